@@ -83,6 +83,9 @@ tolerations: []
 priorityClassName: ""
 podLabels: {}
 podAnnotations: {}
+serviceAccount:
+  # For workload identity, such as eks.amazonaws.com/role-arn.
+  annotations: {}
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

@@ -139,6 +139,7 @@ suspend_snapshots() {
 run_job() {
   kubectl delete job "$1" --ignore-not-found --cascade=foreground && kubectl create --filename - &&
     kubectl wait --for jsonpath='{.status.conditions[0].type}' "job/$1" --timeout "${WAIT_SECONDS}s" || return
+  kubectl logs "job/$1" || true
   [ "$(kubectl get job "$1" --output jsonpath='{.status.succeeded}')" = 1 ] ||
     { echo "the job failed: see kubectl logs job/$1" >&2; return 1; }
   kubectl delete job "$1" --cascade=foreground
@@ -161,7 +162,26 @@ backup_job() {
 
 check_snapshot() { try_restore restore_job "$1"; }
 restore_snapshot() { restore restore_job "$1"; }
-restore_backup() { restore backup_job "$@"; }
+
+# restore_backup [FLAG...]: without a target, it goes on only if the backup has all that the volumes may have.
+restore_backup() {
+  local check= output target volumes
+  if [[ $* != *--to-* ]]; then
+    volumes=$(kubectl get pvc "data-$STATEFULSET-"{0..6} --ignore-not-found --output name) || return
+    check=${volumes:+--to-time=0s}
+  fi
+  output=$(try_restore backup_job "$@" $check) || { echo "$output"; return 1; }
+  echo "$output"
+  # The second job must restore what the first has read, although an age means a later time by then.
+  target=$(sed -n 's/^ *etcdutl backup restore .* --timeline=/--timeline=/p' <<<"$output")
+  if [[ $* = *--to-* && $target ]]; then
+    set -- $target
+  elif [[ $* = *--to-time* ]]; then
+    echo "deleted nothing: without the job's log, the target must be a --to-revision" >&2
+    return 1
+  fi
+  replace_volumes backup_job "$@"
+}
 
 # try_restore COMMAND...: runs the job that it prints on a temporary directory.
 try_restore() {
@@ -170,10 +190,12 @@ try_restore() {
     run_job "$STATEFULSET-restore"
 }
 
-# restore COMMAND...: deletes all members' volumes, and fills the first one's by the job that it prints.
-restore() {
+restore() { try_restore "$@" && replace_volumes "$@"; }
+
+# replace_volumes COMMAND...: deletes all members' volumes, and fills the first one's by the job that it prints.
+replace_volumes() {
   VIA=$STATEFULSET-0
-  try_restore "$@" && stop_members &&
+  stop_members &&
     kubectl delete pvc "data-$STATEFULSET-"{0..6} --ignore-not-found &&
     kubectl get statefulset "$STATEFULSET" --output jsonpath='{.spec.volumeClaimTemplates[0]}' |
     kubectl patch --local --filename - --patch "{\"metadata\": {\"name\": \"data-$VIA\"}}" --output yaml |

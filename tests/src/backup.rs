@@ -4,8 +4,12 @@ mod s3_server;
 mod bucket_proxy;
 mod state;
 mod archive;
+mod azurite;
+mod alerts;
 
+pub use alerts::{firing_alerts, install_promtool};
 pub use archive::Archive;
+pub use azurite::Azurite;
 pub use bucket_proxy::{BucketFault, BucketProxy};
 pub use s3_server::S3Server;
 pub use state::State;

@@ -1,7 +1,7 @@
 //! The programs of etcd that tests build, unpack and run.
 
 pub mod golang;
-mod debian;
+pub(crate) mod debian;
 pub(crate) mod go_workload;
 pub mod release;
 pub mod etcdctl;

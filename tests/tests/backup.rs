@@ -7,3 +7,5 @@ mod damage;
 mod maintenance;
 mod bucket;
 mod plain_etcd;
+mod targets;
+mod reports;

@@ -101,6 +101,7 @@ fn parts(
     } else {
         // The tests have no network from which they could fetch these.
         let mut fetch = Command::new(checkout.target.join("debug/fetch_programs"));
+        fetch.envs(options.full.then_some(("ETCD_TEST_FULL", "1")));
         timings.part("etcd's programs", || subprocess::run_checked(&mut fetch))?;
         if has_checks {
             jobs = checks::jobs(checkout, privileges)?;

@@ -23,7 +23,7 @@ const DECODED_BLOCKS: usize = 3;
 /// The backups under one URL. It is cheap to clone.
 #[derive(Clone)]
 pub struct Archive {
-    pub(crate) bucket: Arc<Bucket>,
+    pub(crate) bucket: Bucket,
     pub(crate) keys: Arc<Keys>,
 }
 
@@ -41,7 +41,14 @@ impl Archive {
     /// # Errors
     /// `Options` if one of them or the URL is invalid.
     pub fn open(url: &str, key_file: Option<&Path>) -> Result<Archive, Error> {
-        Ok(Archive { keys: Keys::load(key_file)?.into(), bucket: Bucket::open(url)?.into() })
+        Ok(Archive { keys: Keys::load(key_file)?.into(), bucket: Bucket::open(url)? })
+    }
+
+    /// Makes each read outlast up to ten minutes of a bucket's trouble. `report` gets a line for each
+    /// attempt that has failed.
+    #[must_use]
+    pub fn with_retries(self, report: impl Fn(&str) + Send + Sync + 'static) -> Archive {
+        Archive { bucket: self.bucket.with_retries(report), ..self }
     }
 
     /// Reads more than a usual object only once its header has proved the size.

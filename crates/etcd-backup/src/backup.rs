@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use etcd_journal::Journal;
@@ -15,16 +16,18 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
+use crate::backoff::Backoff;
 use crate::catalog::Catalog;
-use crate::read::replay::{plans, reached_by};
+use crate::format::state::{retention_micros, retention_text};
+use crate::read::time_search::{plans_for_time, state_at};
 use crate::read::timeline::{Damage, LISTINGS};
 use crate::read::{history, range};
 use crate::source::{Consensus, Source, Standalone};
 use crate::status::Status;
 use crate::write::changes::{find_head, upload_changes};
-use crate::write::context::{Backoff, Context, Schedule};
+use crate::write::context::{Context, Schedule};
 use crate::write::maintenance::Maintenance;
-use crate::{Archive, Error, Target, Timeline};
+use crate::{Archive, Error, Timeline, standby};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
@@ -34,6 +37,8 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 const LEADER_PIN_TIME: Duration = Duration::from_secs(15 * 60);
 /// The same for a follower, which does not know what is uploaded, but may lead soon.
 const FOLLOWER_PIN_TIME: Duration = Duration::from_secs(30);
+/// A retention below this is more likely a slip than meant.
+const SHORT_RETENTION: Duration = Duration::from_secs(3600);
 /// Each reader of the history holds a few objects in memory.
 const MAX_READERS: usize = 2;
 
@@ -66,13 +71,21 @@ impl Backup {
         cluster_id: u64,
         journal: Journal,
     ) -> Backup {
-        let consensus = Box::new(Standalone);
+        let consensus = Box::new(Standalone::default());
         Backup::new(archive, schedule, Source { cluster_id, journal, consensus })
     }
 
     fn new(archive: Archive, schedule: Schedule, source: Source) -> Backup {
         let status = Arc::new(Status::new(schedule.interval));
-        let context = Context { archive, source, schedule, status, upload_now: Notify::new() };
+        let (upload_now, is_stopping) = (Notify::new(), false.into());
+        let context = Context { archive, source, schedule, status, upload_now, is_stopping };
+        let retention = schedule.retention;
+        if !retention.is_zero() && retention < SHORT_RETENTION {
+            tracing::warn!(
+                ?retention,
+                "--backup-retention is very short: m is minutes, M is months"
+            );
+        }
         Backup {
             context: Arc::new(context),
             readers: Arc::new(Semaphore::new(MAX_READERS)),
@@ -82,7 +95,19 @@ impl Backup {
 
     /// Adds the metrics of the backup.
     pub fn register(&self, registry: &Registry) {
-        self.context.status.register(registry);
+        let Context { archive, schedule, status, .. } = &*self.context;
+        let settings = [
+            ("url_hash", format!("{:08x}", archive.bucket.id)),
+            ("key", format!("{:016x}", archive.keys.current_id())),
+            ("retention", retention_text(retention_micros(schedule.retention))),
+        ];
+        status.register(registry, settings);
+    }
+
+    /// Tells the backup [of a copy](Backup::of_copy) that its journal has all changes from before this
+    /// Unix time. Without that, the archive is known to be complete only up to its last change.
+    pub fn confirm_copy(&self, time_micros: i64) {
+        self.context.source.consensus.set_complete_micros(time_micros);
     }
 
     /// The last revision that this process has made restorable; zero if there is none.
@@ -95,13 +120,19 @@ impl Backup {
         let Context { source, status, .. } = &*self.context;
         let uploading = async {
             loop {
-                until(|| source.consensus.is_leader()).await;
-                status.begin_uploading();
+                tokio::select! {
+                    _ = standby::run(&self.context) => {}
+                    () = until(|| source.consensus.is_leader()) => {}
+                }
+                status.set_uploader(true);
                 tokio::select! {
                     () = self.upload() => {}
                     () = until(|| !source.consensus.is_leader()) => {}
                 }
-                status.end_uploading();
+                status.set_uploader(false);
+                if source.last_point().await.is_ok_and(|it| it.revision <= status.revision.get()) {
+                    status.clear_lag();
+                }
             }
         };
         tokio::select! {
@@ -113,11 +144,13 @@ impl Backup {
     /// Waits a few seconds at most until all changes so far are restorable. Returns whether they are,
     /// or another member is the one to upload them.
     pub async fn flush(&self) -> bool {
+        let Context { source, status, is_stopping, upload_now, .. } = &*self.context;
+        is_stopping.store(true, Ordering::Relaxed);
         let now = Instant::now();
-        self.context.upload_now.notify_one();
-        let is_done = || match self.context.status.restorable_until() {
-            Some(moment) => moment >= now && self.restorable_revision() > 0,
-            None => !self.context.source.consensus.is_leader(),
+        upload_now.notify_one();
+        let is_done = || match status.is_uploader() {
+            true => status.restorable_until() >= Some(now) && self.restorable_revision() > 0,
+            false => !source.consensus.is_leader(),
         };
         timeout(FLUSH_TIMEOUT, until(is_done)).await.is_ok()
     }
@@ -139,7 +172,7 @@ impl Backup {
                 catalog
             } else {
                 listings += 1;
-                Arc::new(source.find_timeline(archive).await?.0)
+                Arc::new(source.find_timeline(archive).await?.catalog)
             };
             match history::page(archive, &catalog, request, max_bytes).await {
                 // Objects never change, so an old listing can only be wrong about what is absent.
@@ -160,18 +193,26 @@ impl Backup {
     /// As [`Backup::history`].
     pub async fn revision_at(&self, time_micros: i64) -> Result<Option<i64>, Error> {
         let _permit = self.readers.acquire().await;
-        let journal = self.context.source.journal.clone();
-        let last = spawn_blocking(move || journal.last_point()).await??;
+        let mut listings = 1;
+        loop {
+            match self.find_revision(time_micros).await {
+                Err(Error::Missing(_)) if listings < LISTINGS => listings += 1,
+                revision => return revision,
+            }
+        }
+    }
+
+    async fn find_revision(&self, time: i64) -> Result<Option<i64>, Error> {
+        let (archive, last) = (&self.context.archive, self.context.source.last_point().await?);
         let timeline = [self.timeline().await?];
-        let plans = match plans(&self.context.archive, &timeline, Target::Time(time_micros)).await {
+        let plan = match plans_for_time(archive, &timeline, time).await {
             Err(Error::NotRestorable(_)) => return timeline[0].check_intact().map(|()| None),
-            plans => plans?,
+            plans => plans?[0],
         };
-        let end = plans[0].span.end;
-        if end.time_micros < time_micros && end.revision < last.revision {
+        if plan.span.complete_micros < time && plan.span.end.revision < last.revision {
             return Ok(None);
         }
-        Ok(Some(reached_by(&self.context.archive, plans[0]).await?.revision))
+        Ok(Some(state_at(archive, plan, time).await?.revision))
     }
 
     /// Reads about `max_bytes` of a range at a revision; `None` if the archive is intact, but lacks it.
@@ -195,7 +236,7 @@ impl Backup {
 
     async fn timeline(&self) -> Result<Timeline, Error> {
         let Context { archive, source, .. } = &*self.context;
-        let id = source.find_timeline(archive).await?.0.timeline;
+        let id = source.find_timeline(archive).await?.catalog.timeline;
         Timeline::load(archive, id, &Damage::new()).await
     }
 

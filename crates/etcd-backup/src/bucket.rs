@@ -1,38 +1,57 @@
 //! The place that a URL names: a prefix in a bucket, or a directory.
 
-use std::error::Error as _;
-use std::io::ErrorKind;
+mod store;
+mod retries;
+
+use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
-use futures_util::{StreamExt as _, stream};
-use object_store::aws::AmazonS3Builder;
-use object_store::azure::MicrosoftAzureBuilder;
-use object_store::gcp::GoogleCloudStorageBuilder;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use object_store::list::PaginatedListOptions;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{GetOptions, ObjectStore, ObjectStoreExt as _, PutMode, RetryConfig};
+use object_store::{GetOptions, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
+use tokio::task::spawn_blocking;
 use url::Url;
 
+use self::retries::{Retries, describe, within};
+use self::store::Store;
 use crate::Error;
 use crate::catalog::{Catalog, ObjectMetadata};
 use crate::format::builder::Sealed;
 use crate::format::name::{Name, TimelineId};
 
-const MAX_RETRIES: usize = 5;
-const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
+/// A request fails after this time without a byte of its response.
+const SILENCE: Duration = Duration::from_secs(30);
+/// The progress of a put cannot be seen, so it gets the time for its size at this rate, too.
+const MIN_BYTES_PER_SECOND: usize = 32 << 10;
+/// For a page of a listing, and for a thousand deletions.
+const BULK_TIMEOUT: Duration = Duration::from_secs(90);
 const MAX_FOREIGN_NAMES: usize = 100;
+/// Every name of ours begins with so many hex digits.
+const LEADING_DIGITS: usize = 6;
+/// The object with which a member finds out whether it may write.
+const WRITE_CHECK: &str = "write-check";
 const ADVICE: &str =
     "write s3://BUCKET/PATH, gs://BUCKET/PATH, az://CONTAINER/PATH or file:///PATH";
 
 /// Stores objects by their names. No other module knows the library.
+#[derive(Clone)]
 pub(crate) struct Bucket {
-    store: Box<dyn ObjectStore>,
+    place: Arc<Place>,
     prefix: Path,
-    /// Set for a `file` URL.
-    directory: Option<PathBuf>,
+    retries: Option<Arc<Retries>>,
+    /// A hash of the URL, by which members are compared.
+    pub(crate) id: u32,
+}
+
+enum Place {
+    Remote(Box<Store>),
+    Directory(PathBuf, LocalFileSystem),
 }
 
 impl Bucket {
@@ -40,89 +59,178 @@ impl Bucket {
     pub(crate) fn open(text: &str) -> Result<Bucket, Error> {
         // The text is not repeated, since it may have a password.
         let invalid = |reason: &str| Error::Options(format!("invalid backup URL: {reason}"));
-        let url = Url::parse(text).map_err(|_| invalid(ADVICE))?;
+        let url = Url::from_file_path(text.trim()).or_else(|()| Url::parse(text));
+        let url = url.map_err(|_| invalid(ADVICE))?;
         if url.authority().contains(['@', ':']) || url.query().or(url.fragment()).is_some() {
             return Err(invalid("credentials, endpoints and options belong in the environment"));
         }
         let prefix = Path::from_url_path(url.path()).map_err(|it| invalid(&it.to_string()))?;
-        let (max_retries, retry_timeout) = (MAX_RETRIES, RETRY_TIMEOUT);
-        let retry = RetryConfig { max_retries, retry_timeout, ..RetryConfig::default() };
-        let store = match (url.scheme(), url.host_str()) {
-            ("file", None) => boxed(Ok(LocalFileSystem::new().with_fsync(true))),
-            ("s3", Some(name)) => {
-                boxed(AmazonS3Builder::from_env().with_bucket_name(name).with_retry(retry).build())
+        let place = match (url.scheme(), url.host_str()) {
+            ("file", None) => {
+                let files = LocalFileSystem::new().with_fsync(true);
+                url.to_file_path().ok().map(|path| Place::Directory(path, files))
             }
-            ("gs", Some(name)) => {
-                let builder = GoogleCloudStorageBuilder::from_env().with_bucket_name(name);
-                boxed(builder.with_retry(retry).build())
-            }
-            ("az", Some(name)) => {
-                let builder = MicrosoftAzureBuilder::from_env().with_container_name(name);
-                boxed(builder.with_retry(retry).build())
-            }
-            _ => Err(invalid(ADVICE)),
-        }?;
-        let directory = url.to_file_path().ok().filter(|_| url.scheme() == "file");
-        Ok(Bucket { store, prefix, directory })
+            (scheme, Some(name)) => Store::open(scheme, name)?.map(|it| Place::Remote(it.into())),
+            _ => None,
+        };
+        let id =
+            crc32c::crc32c(format!("{}:{}/{prefix}", url.scheme(), url.authority()).as_bytes());
+        Ok(Bucket {
+            place: place.ok_or_else(|| invalid(ADVICE))?.into(),
+            prefix,
+            retries: None,
+            id,
+        })
+    }
+
+    pub(crate) fn with_retries(self, report: impl Fn(&str) + Send + Sync + 'static) -> Bucket {
+        Bucket { retries: Some(Retries::new(report).into()), ..self }
     }
 
     pub(crate) async fn timelines(&self) -> Result<Vec<TimelineId>, Error> {
-        let listing = self.store.list_with_delimiter(Some(&self.prefix)).await.map_err(failed)?;
-        let folders = listing.common_prefixes.iter();
-        let mut ids = Vec::from_iter(folders.filter_map(|it| it.filename()?.parse().ok()));
+        let mut ids = Vec::new();
+        self.visit("", |name, file| {
+            ids.extend(name.parse::<TimelineId>().ok().filter(|_| file.is_none()))
+        })
+        .await?;
         ids.sort();
+        ids.dedup();
         Ok(ids)
     }
 
     pub(crate) async fn list(&self, timeline: TimelineId) -> Result<Catalog, Error> {
-        let mut catalog = Catalog::new(timeline);
-        let mut listing = self.store.list(Some(&self.path(timeline)));
-        while let Some(object) = listing.next().await.transpose().map_err(failed)? {
-            let text = object.location.as_ref().strip_prefix(self.prefix.as_ref());
-            let text = text.unwrap_or_default().trim_start_matches('/');
-            let modified_micros = object.last_modified.timestamp_micros();
-            if let Some(name) = Name::parse(text) {
-                catalog
-                    .objects
-                    .insert(name, ObjectMetadata { bytes: object.size, modified_micros });
-            } else if catalog.foreign.len() < MAX_FOREIGN_NAMES && text.contains('/') {
-                catalog.foreign.push(text.to_owned());
+        let (mut catalog, folder) = (Catalog::new(timeline), timeline.to_string());
+        self.visit(&folder, |name, file| {
+            let text = format!("{folder}/{name}");
+            match Name::parse(&text).zip(file) {
+                Some(object) => catalog.objects.extend([object]),
+                None if catalog.foreign.len() < MAX_FOREIGN_NAMES => catalog.foreign.push(text),
+                None => {}
             }
-        }
+        })
+        .await?;
         Ok(catalog)
+    }
+
+    /// Passes on the name of all that is directly in `folder`, with the metadata if it is an object.
+    async fn visit(
+        &self,
+        folder: &str,
+        mut visit: impl FnMut(&str, Option<ObjectMetadata>),
+    ) -> Result<(), Error> {
+        let store = match &*self.place {
+            Place::Remote(store) => store,
+            Place::Directory(path, _) => {
+                let path = path.join(folder);
+                let entries = spawn_blocking(move || {
+                    read_directory(&path)
+                        .map_err(|error| Error::Bucket(format!("{}: {error}", path.display())))
+                });
+                entries.await??.into_iter().for_each(|(name, file)| visit(&name, file));
+                return Ok(());
+            }
+        };
+        let folder =
+            String::from_iter(self.path(folder).parts().map(|it| format!("{}/", it.as_ref())));
+        let mut pages = vec![(folder.clone(), None)];
+        while let Some((prefix, page_token)) = pages.pop() {
+            let delimiter = Some("/".into());
+            let options = PaginatedListOptions { delimiter, page_token, ..Default::default() };
+            let start = Some(&*prefix).filter(|it| !it.is_empty());
+            let request =
+                || within(BULK_TIMEOUT, store.client().list_paginated(start, options.clone()));
+            let page = match self.read(request).await {
+                // The library fails a page with a name such as `a//b`. Longer prefixes leave it out.
+                Err(object_store::Error::InvalidPath { .. })
+                    if prefix.len() < folder.len() + LEADING_DIGITS =>
+                {
+                    pages.extend((0..16).rev().map(|digit| (format!("{prefix}{digit:x}"), None)));
+                    continue;
+                }
+                page => page.map_err(failed)?,
+            };
+            let folders = page.result.common_prefixes.iter().map(|path| (path, None));
+            let objects = page.result.objects.iter().map(|object| {
+                let modified_micros = object.last_modified.timestamp_micros();
+                (&object.location, Some(ObjectMetadata { bytes: object.size, modified_micros }))
+            });
+            for (path, file) in folders.chain(objects) {
+                path.as_ref().strip_prefix(&folder).into_iter().for_each(|name| visit(name, file));
+            }
+            pages.extend(page.page_token.map(|token| (prefix, Some(token))));
+        }
+        Ok(())
     }
 
     /// Returns what an object has of `range`, and its whole size.
     pub(crate) async fn get(&self, name: Name, range: Range<usize>) -> Result<(Bytes, u64), Error> {
         let (path, range) = (self.path(name), range.start as u64..range.end as u64);
-        let options = GetOptions { range: Some(range.into()), ..GetOptions::default() };
-        match self.store.get_opts(&path, options).await {
-            Ok(result) => {
-                let size = result.meta.size;
-                Ok((result.bytes().await.map_err(failed)?, size))
-            }
+        match self.read(|| self.get_once(&path, range.clone())).await {
             Err(object_store::Error::NotFound { .. }) => Err(Error::Missing(name.to_string())),
-            // An empty object has no range at all.
-            Err(error) => match self.store.head(&path).await {
-                Ok(object) if object.size == 0 => Ok((Bytes::new(), 0)),
-                _ => Err(failed(error)),
-            },
+            result => result.map_err(failed),
         }
+    }
+
+    async fn get_once(&self, path: &Path, range: Range<u64>) -> object_store::Result<(Bytes, u64)> {
+        let options = GetOptions { range: Some(range.into()), ..GetOptions::default() };
+        let limit = self.limit(SILENCE);
+        let result =
+            match within(limit, async { Ok(self.store().get_opts(path, options).await) }).await? {
+                Ok(result) => result,
+                Err(error @ object_store::Error::NotFound { .. }) => return Err(error),
+                // An empty object has no range at all.
+                Err(error) => match within(limit, self.store().head(path)).await {
+                    Ok(object) if object.size == 0 => return Ok((Bytes::new(), 0)),
+                    _ => return Err(error),
+                },
+            };
+        let size = result.meta.size;
+        if let Place::Directory(..) = *self.place {
+            return Ok((result.bytes().await?, size));
+        }
+        let mut bytes = Vec::with_capacity((result.range.end - result.range.start) as usize);
+        let mut chunks = result.into_stream();
+        while let Some(chunk) = within(limit, chunks.try_next()).await? {
+            bytes.extend_from_slice(&chunk);
+        }
+        Ok((bytes.into(), size))
     }
 
     /// Fails with `Conflict` if the object exists.
     pub(crate) async fn create(&self, object: &Sealed) -> Result<(), Error> {
-        if let Some(directory) = &self.directory {
+        if let Place::Directory(directory, _) = &*self.place {
             // The library would make it readable for everybody, and also create a lost mount's path.
             let folder = directory.join(object.name.timeline.to_string());
             let made = tokio::fs::DirBuilder::new().mode(0o700).create(&folder).await;
             if let Some(error) = made.err().filter(|it| it.kind() != ErrorKind::AlreadyExists) {
-                let path = directory.display();
-                return Err(Error::Bucket(format!("{path} must be a writable directory: {error}")));
+                return Err(not_writable(directory, &error));
             }
         }
-        let (path, payload) = (self.path(object.name), object.chunks.iter().cloned().collect());
-        match self.store.put_opts(&path, payload, PutMode::Create.into()).await {
+        self.put(&self.path(object.name), object.chunks.iter().cloned().collect()).await
+    }
+
+    /// Succeeds if this process may create objects. A server checks the right before the name.
+    pub(crate) async fn check_writable(&self) -> Result<(), Error> {
+        if let Place::Directory(directory, _) = &*self.place {
+            tokio::fs::metadata(directory).await.map_err(|it| not_writable(directory, &it))?;
+        }
+        let text = "Members put this object to check that they could upload the backup.\n";
+        match self.put(&self.path(WRITE_CHECK), text.into()).await {
+            Err(Error::Conflict) => Ok(()),
+            result => result,
+        }
+    }
+
+    async fn put(&self, path: &Path, payload: PutPayload) -> Result<(), Error> {
+        let seconds = (payload.content_length() / MIN_BYTES_PER_SECOND) as u64;
+        let limit = self.limit(SILENCE + Duration::from_secs(seconds));
+        let put =
+            || within(limit, self.store().put_opts(path, payload.clone(), PutMode::Create.into()));
+        let result = match (put().await, &*self.place) {
+            (Err(error), Place::Remote(store)) if store.adapt_to(&error) => put().await,
+            (result, _) => result,
+        };
+        match result {
             Err(object_store::Error::AlreadyExists { .. }) => Err(Error::Conflict),
             result => result.map(drop).map_err(failed),
         }
@@ -130,13 +238,36 @@ impl Bucket {
 
     pub(crate) async fn delete(&self, names: &[Name]) -> Result<(), Error> {
         let paths = Vec::from_iter(names.iter().map(|name| Ok(self.path(name))));
-        let mut results = self.store.delete_stream(stream::iter(paths).boxed());
-        while let Some(result) = results.next().await {
-            if !matches!(result, Err(object_store::Error::NotFound { .. })) {
-                result.map_err(failed)?;
+        let mut results = self.store().delete_stream(stream::iter(paths).boxed());
+        loop {
+            match within(self.limit(BULK_TIMEOUT), results.try_next()).await {
+                Ok(None) => return Ok(()),
+                Ok(Some(_)) | Err(object_store::Error::NotFound { .. }) => {}
+                Err(error) => return Err(failed(error)),
             }
         }
-        Ok(())
+    }
+
+    async fn read<T, F: Future<Output = object_store::Result<T>>>(
+        &self,
+        attempt: impl Fn() -> F,
+    ) -> object_store::Result<T> {
+        match (&self.retries, &*self.place) {
+            (Some(retries), Place::Remote(_)) => retries.run(attempt).await,
+            _ => attempt().await,
+        }
+    }
+
+    /// A call of the file system cannot be given up.
+    fn limit(&self, limit: Duration) -> Duration {
+        if let Place::Remote(_) = *self.place { limit } else { Duration::MAX }
+    }
+
+    fn store(&self) -> &dyn ObjectStore {
+        match &*self.place {
+            Place::Remote(store) => store.client(),
+            Place::Directory(_, files) => files,
+        }
     }
 
     fn path(&self, name: impl ToString) -> Path {
@@ -144,16 +275,33 @@ impl Bucket {
     }
 }
 
-fn boxed(store: object_store::Result<impl ObjectStore>) -> Result<Box<dyn ObjectStore>, Error> {
-    Ok(Box::new(store.map_err(|error| Error::Options(failed(error).to_string()))?))
+/// The library's listing fails on a name with a control character. Blocks.
+fn read_directory(path: &std::path::Path) -> io::Result<Vec<(String, Option<ObjectMetadata>)>> {
+    let mut entries = Vec::new();
+    for entry in unless_missing(std::fs::read_dir(path))?.into_iter().flatten() {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let is_temporary = name.rsplit_once('#').is_some_and(|(_, it)| it.parse::<u64>().is_ok());
+        let Some(metadata) = unless_missing(std::fs::metadata(entry.path()))? else { continue };
+        let modified = metadata.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
+        let file =
+            ObjectMetadata { bytes: metadata.len(), modified_micros: modified.as_micros() as i64 };
+        entries.extend((!is_temporary).then(|| (name, metadata.is_file().then_some(file))));
+    }
+    Ok(entries)
 }
 
-/// Adds the root cause, such as a refused connection, which the library's text leaves out.
-fn failed(error: object_store::Error) -> Error {
-    let cause = std::iter::successors(error.source(), |it| (*it).source()).last();
-    let mut text = error.to_string();
-    if let Some(cause) = cause.map(ToString::to_string).filter(|it| !text.contains(it)) {
-        text = format!("{text}: {cause}");
+fn unless_missing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
     }
-    Error::Bucket(text.replace(char::is_control, " "))
+}
+
+fn not_writable(directory: &std::path::Path, error: &io::Error) -> Error {
+    Error::Bucket(format!("{} must be a writable directory: {error}", directory.display()))
+}
+
+fn failed(error: object_store::Error) -> Error {
+    Error::Bucket(describe(&error))
 }

@@ -1,8 +1,12 @@
 //! What the names of a timeline's objects say about it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use crate::format::name::{Kind, Name, Sequence, TimelineId};
+
+const LISTING_INTERVAL: Duration = Duration::from_secs(5 * 60);
+const OBJECTS_PER_INTERVAL: usize = 5000;
 
 /// What a listing has of an object.
 #[derive(Debug, Clone, Copy)]
@@ -64,6 +68,38 @@ impl Catalog {
         bases.retain(|manifest| self.missing_part(*manifest).is_none());
         bases.sort_by_key(|name| (name.sequence, self.objects[name].modified_micros));
         bases
+    }
+
+    /// The newest base, if the changes after it reach this upload.
+    pub(crate) fn base_for(&self, sequence: Sequence) -> Option<Name> {
+        let reach = |base: &Name| self.changes_after(base.sequence).pop().unwrap_or(*base).sequence;
+        self.bases().pop().filter(|base| reach(base) >= sequence)
+    }
+
+    /// For each base the first of its parts, and the first of its later changes, that is missing.
+    pub(crate) fn missing_objects(&self) -> BTreeSet<Name> {
+        let mut missing =
+            BTreeSet::from_iter(self.manifests().flat_map(|it| self.missing_part(it)));
+        let changes = self.changes();
+        for manifest in self.manifests() {
+            let last = following(&changes, manifest.sequence).last().unwrap_or(&manifest);
+            let name = Name::upload(self.timeline, last.sequence.next());
+            let later = self.objects.range(name..).next();
+            let is_same_chain =
+                later.is_some_and(|(it, _)| it.sequence.chain == name.sequence.chain);
+            missing.extend(is_same_chain.then_some(name));
+        }
+        missing
+    }
+
+    /// The time of the last object, by the bucket's clock.
+    pub(crate) fn newest_micros(&self) -> i64 {
+        self.objects.last_key_value().map_or(0, |(_, it)| it.modified_micros)
+    }
+
+    /// The time until the next routine listing. A large timeline takes many requests to list.
+    pub(crate) fn listing_interval(&self) -> Duration {
+        LISTING_INTERVAL * (1 + self.objects.len() / OBJECTS_PER_INTERVAL) as u32
     }
 
     /// The parts that have no manifest.

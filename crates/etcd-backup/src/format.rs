@@ -5,3 +5,4 @@ pub(crate) mod keys;
 pub(crate) mod block;
 pub(crate) mod object;
 pub(crate) mod builder;
+pub(crate) mod state;

@@ -12,13 +12,17 @@
 mod error;
 mod moment;
 mod format;
+mod origin;
+mod backoff;
 mod catalog;
+mod losses;
 mod bucket;
 mod archive;
 mod read;
 mod source;
 mod status;
 mod write;
+mod standby;
 mod backup;
 
 pub use archive::Archive;
@@ -26,6 +30,7 @@ pub use backup::Backup;
 pub use error::Error;
 pub use format::name::TimelineId;
 pub use moment::{Moment, now_micros};
+pub use origin::Origin;
 pub use read::plan::{Plan, Target};
 pub use read::replay::{Sink, plans, replay};
 pub use read::timeline::Timeline;

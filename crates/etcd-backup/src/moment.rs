@@ -1,7 +1,7 @@
 //! A state of the cluster as users name it: by its revision and its time.
 
 use std::fmt;
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 
 use etcd_cli::time;
 use etcd_proto::backuppb::Point;
@@ -17,11 +17,13 @@ pub struct Moment {
     pub revision: i64,
     /// The Unix time of the command.
     pub time_micros: i64,
+    /// The index of its entry in the log. Leases, users and roles change without a new revision.
+    pub index: u64,
 }
 
 impl Moment {
-    pub(crate) fn of(Point { revision, time_micros, .. }: Point) -> Moment {
-        Moment { revision, time_micros }
+    pub(crate) fn of(Point { revision, time_micros, index, .. }: Point) -> Moment {
+        Moment { revision, time_micros, index }
     }
 }
 
@@ -40,6 +42,12 @@ pub fn now_micros() -> i64 {
 /// change from after it.
 pub(crate) fn known_time(time_micros: i64) -> i64 {
     if time_micros == 0 { now_micros() } else { time_micros }
+}
+
+/// A past Unix time on the monotonic clock.
+pub(crate) fn instant_of(time_micros: i64) -> Instant {
+    let (age, now) = (now_micros().saturating_sub(time_micros).max(0), Instant::now());
+    now.checked_sub(Duration::from_micros(age.unsigned_abs())).unwrap_or(now)
 }
 
 pub(crate) fn dated(point: Point) -> Point {

@@ -3,6 +3,7 @@
 pub(crate) mod timeline;
 pub(crate) mod verify;
 pub(crate) mod plan;
+pub(crate) mod time_search;
 pub(crate) mod replay;
 mod scan;
 pub(crate) mod history;

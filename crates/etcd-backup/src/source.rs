@@ -3,16 +3,18 @@
 use std::time::Duration;
 
 use etcd_journal::{Journal, Relation};
-use etcd_proto::backuppb::ChainEnd;
+use etcd_proto::backuppb::Point;
 use etcd_raft::Raft;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
 use crate::archive::Extent;
 use crate::catalog::{Catalog, is_changes};
-use crate::{Archive, Error, TimelineId};
+use crate::format::object::Object;
+use crate::{Archive, Error, TimelineId, now_micros};
 
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(5);
 /// How many damaged objects at the end of a timeline are skipped in search of its last point.
@@ -26,6 +28,13 @@ pub(crate) trait Consensus: Send + Sync {
     fn history_id(&self) -> u64;
     /// Waits until the journal has everything that any member can have uploaded.
     fn catch_up(&self) -> BoxFuture<'_, Result<(), Error>>;
+    /// A recent time before which the journal has every acknowledged command.
+    fn complete_micros(&self) -> BoxFuture<'_, Option<i64>> {
+        let now = now_micros();
+        self.catch_up().map(move |result| result.ok().map(|()| now)).boxed()
+    }
+    /// Takes that time from a process that keeps a copy.
+    fn set_complete_micros(&self, _time: i64) {}
 }
 
 impl<R: Send + 'static> Consensus for Raft<R> {
@@ -44,7 +53,10 @@ impl<R: Send + 'static> Consensus for Raft<R> {
 }
 
 /// A process that keeps a copy of a cluster, and is no member of it.
-pub(crate) struct Standalone;
+#[derive(Default)]
+pub(crate) struct Standalone {
+    complete_micros: Mutex<Option<i64>>,
+}
 
 impl Consensus for Standalone {
     fn is_leader(&self) -> bool {
@@ -58,6 +70,24 @@ impl Consensus for Standalone {
     fn catch_up(&self) -> BoxFuture<'_, Result<(), Error>> {
         std::future::ready(Ok(())).boxed()
     }
+
+    fn complete_micros(&self) -> BoxFuture<'_, Option<i64>> {
+        std::future::ready(self.complete_micros.lock().take()).boxed()
+    }
+
+    fn set_complete_micros(&self, time: i64) {
+        *self.complete_micros.lock() = Some(time);
+    }
+}
+
+/// The timeline of a state.
+pub(crate) struct Found {
+    /// Empty if the archive has none.
+    pub(crate) catalog: Catalog,
+    /// The last readable header.
+    pub(crate) last: Option<Object>,
+    /// Whether that is the last upload, and the journal has all entries after it.
+    pub(crate) is_continuable: bool,
 }
 
 pub(crate) struct Source {
@@ -67,12 +97,7 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    /// Returns the timeline of this state, which is empty if the archive has none. Also returns the end
-    /// of its last chain if the journal can continue that.
-    pub(crate) async fn find_timeline(
-        &self,
-        archive: &Archive,
-    ) -> Result<(Catalog, Option<ChainEnd>), Error> {
+    pub(crate) async fn find_timeline(&self, archive: &Archive) -> Result<Found, Error> {
         self.consensus.catch_up().await?;
         let owner = self.cluster_id ^ self.consensus.history_id();
         let mut forks = archive.bucket.timelines().await?;
@@ -80,15 +105,25 @@ impl Source {
         let mut after_gap = None;
         for id in forks.iter().rev() {
             let catalog = archive.bucket.list(*id).await?;
-            match self.relate(archive, &catalog).await? {
-                (Relation::Within, end) => return Ok((catalog, end)),
+            let (relation, last) = self.relate(archive, &catalog).await?;
+            let is_last = |it: &Object| is_changes(&it.name) && it.name.sequence == catalog.tail();
+            let is_continuable = relation == Relation::Within && last.as_ref().is_some_and(is_last);
+            let found = Found { catalog, last, is_continuable };
+            match relation {
+                Relation::Within => return Ok(found),
                 // An older fork was left because it had diverged.
-                (Relation::Before, _) if Some(id) == forks.last() => after_gap = Some(catalog),
+                Relation::Before if Some(id) == forks.last() => after_gap = Some(found),
                 _ => {}
             }
         }
         let fork = forks.last().map_or(1, |id| id.fork.saturating_add(1));
-        Ok((after_gap.unwrap_or_else(|| Catalog::new(TimelineId { owner, fork })), None))
+        let catalog = Catalog::new(TimelineId { owner, fork });
+        Ok(after_gap.unwrap_or(Found { catalog, last: None, is_continuable: false }))
+    }
+
+    pub(crate) async fn last_point(&self) -> Result<Point, Error> {
+        let journal = self.journal.clone();
+        Ok(spawn_blocking(move || journal.last_point()).await??)
     }
 
     /// Compares the last point of a timeline with the journal.
@@ -96,7 +131,7 @@ impl Source {
         &self,
         archive: &Archive,
         catalog: &Catalog,
-    ) -> Result<(Relation, Option<ChainEnd>), Error> {
+    ) -> Result<(Relation, Option<Object>), Error> {
         let names = [catalog.bases(), catalog.changes()].concat();
         for name in names.into_iter().rev().take(MAX_DAMAGED_HEADS) {
             let head = match archive.fetch(name, Extent::Header).await {
@@ -106,19 +141,7 @@ impl Source {
             self.consensus.catch_up().await?;
             let (journal, point) = (self.journal.clone(), head.end_point());
             let relation = spawn_blocking(move || journal.relate(point)).await??;
-            let is_last = is_changes(&name) && name.sequence == catalog.tail();
-            let is_usable = match head.authenticate(&archive.keys) {
-                // A member that lacks the flag must not put the state there in clear.
-                Err(error @ Error::WrongKey(_)) if archive.keys.current_id() == 0 => {
-                    return Err(error);
-                }
-                Err(error) => {
-                    tracing::error!(%error, "cannot continue the backup; give all members the same keys");
-                    false
-                }
-                Ok(_) => is_last,
-            };
-            return Ok((relation, is_usable.then(|| head.end())));
+            return Ok((relation, Some(head)));
         }
         Ok((if catalog.objects.is_empty() { Relation::Before } else { Relation::Diverged }, None))
     }

@@ -5,10 +5,14 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use prometheus::core::Collector;
-use prometheus::{IntCounter, IntGauge, PullingGauge, Registry};
+use prometheus::{IntCounter, IntGauge, Opts, PullingGauge, Registry};
 
-use crate::Error;
+use crate::catalog::Catalog;
+use crate::format::object::Object;
+use crate::format::state::TimelineState;
+use crate::{Error, losses, now_micros};
 
+const MICROS: i64 = 1_000_000;
 /// The least time between two lines about the same trouble.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// A longer lag is logged.
@@ -21,15 +25,20 @@ pub(crate) struct Status {
     state: Mutex<State>,
     pub(crate) revision: IntGauge,
     pub(crate) uploaded_bytes: IntCounter,
-    pub(crate) gaps: IntCounter,
+    gaps: IntCounter,
     failures: IntCounter,
+    /// What the next upload records. On a follower, what it has last read.
+    pub(crate) timeline: Mutex<TimelineState>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// Everything that was applied before this can be restored. `None` unless this member uploads.
+    is_uploader: bool,
+    /// Everything that was applied before this can be restored. `None` on a follower that knows of no lag.
     restorable_until: Option<Instant>,
     has_base: bool,
+    /// The first and the last of the checks or rounds of maintenance that have failed in a row.
+    failing: Option<(Instant, Instant)>,
     failure_logged: Option<Instant>,
     lag_logged: Option<Instant>,
 }
@@ -41,6 +50,7 @@ impl Status {
         Status {
             interval,
             state: Mutex::default(),
+            timeline: Mutex::default(),
             revision: IntGauge::new("etcd_backup_revision", help).expect("the name is valid"),
             uploaded_bytes: counter(
                 "etcd_backup_uploaded_bytes_total",
@@ -48,27 +58,61 @@ impl Status {
             ),
             gaps: counter(
                 "etcd_backup_gaps_total",
-                "Gaps that this member has left in the archive.",
+                "Gaps that this member has left or found in the archive.",
             ),
             failures: counter("etcd_backup_failures_total", "Failed steps of the backup."),
         }
     }
 
-    pub(crate) fn register(self: &Arc<Self>, registry: &Registry) {
-        let gauge = |name: &str, help: &str, read: fn(Option<Duration>) -> f64| {
+    /// `settings` are the labels by which members are compared.
+    pub(crate) fn register(self: &Arc<Self>, registry: &Registry, settings: [(&str, String); 3]) {
+        let gauge = |name: &str, help: &str, read: fn(&Status) -> i64| {
             let status = Arc::clone(self);
-            let gauge = PullingGauge::new(name, help, Box::new(move || read(status.lag())));
+            let gauge = PullingGauge::new(name, help, Box::new(move || read(&status) as f64));
             Box::new(gauge.expect("the name is valid"))
         };
-        let collectors: [Box<dyn Collector>; 6] = [
-            gauge("etcd_backup_is_uploader", "Whether this member writes the archive.", |lag| {
-                lag.is_some().into()
+        let info = Opts::new("etcd_backup_info", "The settings that all members must share.");
+        let info = settings.into_iter().fold(info, |it, (name, value)| it.const_label(name, value));
+        let info = IntGauge::with_opts(info).expect("the names are valid");
+        info.set(1);
+        let collectors: [Box<dyn Collector>; 11] = [
+            gauge("etcd_backup_is_uploader", "Whether this member writes the archive.", |it| {
+                it.is_uploader().into()
             }),
             gauge(
                 "etcd_backup_lag_seconds",
                 "How long changes have waited to be restorable, beyond --backup-interval.",
-                |lag| lag.unwrap_or_default().as_secs() as f64,
+                |it| it.lag().as_secs() as i64,
             ),
+            gauge(
+                "etcd_backup_failing_seconds",
+                "How long the leader has failed to make a base, merge or expire, or a follower to check the archive.",
+                |it| {
+                    it.state
+                        .lock()
+                        .failing
+                        .map_or(0, |(first, last)| (last - first).as_secs() as i64)
+                },
+            ),
+            gauge(
+                "etcd_backup_oldest_restorable_timestamp_seconds",
+                "The oldest time that can be restored; 0 if there is none.",
+                |it| it.timeline.lock().oldest_micros / MICROS,
+            ),
+            gauge(
+                "etcd_backup_gap_timestamp_seconds",
+                "When the last gap was left or found; 0 if the retention has passed since.",
+                |it| it.timeline.lock().gap_micros / MICROS,
+            ),
+            gauge(
+                "etcd_backup_shorter_retention_timestamp_seconds",
+                "When the leader's shorter --backup-retention begins to delete history; 0 if it has none.",
+                |it| {
+                    let at = it.timeline.lock().shortening_micros();
+                    at.filter(|_| it.is_uploader()).unwrap_or(0) / MICROS
+                },
+            ),
+            Box::new(info),
             Box::new(self.revision.clone()),
             Box::new(self.uploaded_bytes.clone()),
             Box::new(self.gaps.clone()),
@@ -79,12 +123,65 @@ impl Status {
         }
     }
 
-    pub(crate) fn begin_uploading(&self) {
-        *self.state.lock() = State { restorable_until: Some(Instant::now()), ..State::default() };
+    /// A lag outlasts changes of the leader, so that frequent elections do not hide it.
+    pub(crate) fn set_uploader(&self, is_uploader: bool) {
+        let mut state = self.state.lock();
+        (state.is_uploader, state.has_base) = (is_uploader, false);
+        state.restorable_until.get_or_insert_with(Instant::now);
     }
 
-    pub(crate) fn end_uploading(&self) {
-        *self.state.lock() = State::default();
+    pub(crate) fn is_uploader(&self) -> bool {
+        self.state.lock().is_uploader
+    }
+
+    /// Takes a follower's finding that the archive has lacked changes `since` then. It has all from before `complete`.
+    pub(crate) fn set_behind(&self, since: Instant, complete: Option<Instant>) {
+        let mut state = self.state.lock();
+        state.restorable_until = Some(state.restorable_until.unwrap_or(since)).max(complete);
+    }
+
+    pub(crate) fn clear_lag(&self) {
+        self.state.lock().restorable_until = None;
+    }
+
+    /// Takes the end of an archive that lacks changes, so that a restart does not hide a lag.
+    pub(crate) fn date_lag_back(&self, complete: Instant) {
+        let mut state = self.state.lock();
+        state.restorable_until = state.restorable_until.min(Some(complete));
+    }
+
+    /// Takes the outcome of a check or of a round of maintenance.
+    pub(crate) fn set_outcome(&self, error: Option<&Error>) {
+        error.inspect(|error| self.failed(error));
+        let (mut state, now) = (self.state.lock(), Instant::now());
+        state.failing = error.map(|_| (state.failing.map_or(now, |(first, _)| first), now));
+    }
+
+    /// Takes what the last upload has recorded. Its writer may never have seen the base that this member remembers.
+    pub(crate) fn adopt(&self, catalog: &Catalog, last: Option<&Object>) {
+        let recorded = last.map(|it| &it.state).filter(|it| it.is_recorded());
+        let mut known = self.timeline.lock().clone();
+        known.retention_micros = recorded.map_or(known.retention_micros, |it| it.retention_micros);
+        if losses::lacks_oldest_base(&known, catalog, now_micros()) {
+            self.report_loss();
+            self.timeline.lock().oldest_micros = 0;
+        }
+        let mut own = self.timeline.lock();
+        if let Some(recorded) = recorded {
+            let gap_micros = own.gap_micros.max(recorded.gap_micros);
+            *own = TimelineState { complete_micros: 0, gap_micros, ..recorded.clone() };
+        }
+        own.forget_expired_gap(now_micros());
+    }
+
+    pub(crate) fn report_loss(&self) {
+        self.count_gap();
+        tracing::error!("objects of the backup archive were deleted: earlier states are lost");
+    }
+
+    pub(crate) fn count_gap(&self) {
+        self.gaps.inc();
+        self.timeline.lock().gap_micros = now_micros();
     }
 
     pub(crate) fn set_has_base(&self, has_base: bool) {
@@ -112,7 +209,7 @@ impl Status {
     }
 
     pub(crate) fn log_lag(&self) {
-        let lag = self.lag().unwrap_or_default();
+        let lag = self.lag();
         if lag < LAG_LIMIT && self.state.lock().lag_logged.take().is_some() {
             tracing::info!("the backup has caught up");
         } else if lag >= LAG_LIMIT && is_log_due(&mut self.state.lock().lag_logged) {
@@ -121,8 +218,9 @@ impl Status {
         }
     }
 
-    fn lag(&self) -> Option<Duration> {
-        Some(self.restorable_until()?.elapsed().saturating_sub(self.interval))
+    fn lag(&self) -> Duration {
+        self.restorable_until()
+            .map_or(Duration::ZERO, |it| it.elapsed().saturating_sub(self.interval))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Writes an archive: one task uploads changes, and another one makes bases, merges and expires.
 
 pub(crate) mod context;
+pub(crate) mod retention;
 pub(crate) mod changes;
 pub(crate) mod base;
 pub(crate) mod merge;

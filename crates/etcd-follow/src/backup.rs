@@ -1,6 +1,7 @@
 //! Copies between a backup archive and a cluster: from a running etcd, and into a new cluster.
 
 pub(crate) mod error;
+mod bump;
 mod compaction;
 pub(crate) mod restore;
 mod journaled_copy;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use etcd_migration::{Bootstrap, EtcdVersion};
 use etcd_proto::leasepb::Lease;
+use futures_util::FutureExt as _;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::auth::AuthChange;
@@ -85,7 +86,7 @@ pub fn follow(options: &Options) -> Result<CutOver, Error> {
     follow_with(options, &CutOverOptions::default())
 }
 
-/// Like [`follow`], with further options.
+/// Like [`follow`], with further options. With a fence, SIGINT aborts.
 ///
 /// # Errors
 /// As [`follow`]. A fence is lifted, unless a data directory was made. That of a killed process is
@@ -103,7 +104,8 @@ pub fn follow_with(options: &Options, cut_over: &CutOverOptions) -> Result<CutOv
         source.revision().await?;
         let output_dir = OutputDir::lock(&options.data_dir, cut_over.wal_dir.as_deref())?;
         plan.local_members.iter().try_for_each(|member| Bootstrap::reserve(&member.data_dir))?;
-        let signals = Signals::listen().map_err(Error::io(&options.data_dir))?;
+        // Who leaves a rehearsal with Ctrl-C must not stop the writes of the source.
+        let signals = Signals::listen(cut_over.fence).map_err(Error::io(&options.data_dir))?;
         let progress = Progress::new();
         let follower = Follower {
             options,
@@ -121,7 +123,9 @@ pub fn follow_with(options: &Options, cut_over: &CutOverOptions) -> Result<CutOv
                 true => "the copy has caught up",
                 false => "nothing writes to the source, which only --fence can ensure",
             };
-            progress.print(&format!("cutting over once {when}; a second signal aborts"));
+            if signals.reached(2).now_or_never().is_none() {
+                progress.print(&format!("cutting over once {when}; a second signal aborts"));
+            }
             signals.reached(2).await;
         };
         let outcome = tokio::select! {

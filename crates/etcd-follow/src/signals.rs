@@ -12,18 +12,18 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// Installs handlers for both signals.
-    pub(crate) fn listen() -> io::Result<Signals> {
+    /// Installs handlers for both signals. With `interrupt_aborts`, SIGINT counts as the second signal.
+    pub(crate) fn listen(interrupt_aborts: bool) -> io::Result<Signals> {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
         let (counter, count) = watch::channel(0);
         tokio::spawn(async move {
             loop {
-                tokio::select! {
-                    _ = interrupt.recv() => {}
-                    _ = terminate.recv() => {}
-                }
-                counter.send_modify(|count| *count += 1);
+                let weight = tokio::select! {
+                    _ = interrupt.recv() => 1 + u32::from(interrupt_aborts),
+                    _ = terminate.recv() => 1,
+                };
+                counter.send_modify(|count| *count += weight);
             }
         });
         Ok(Signals { count })

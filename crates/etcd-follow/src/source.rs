@@ -321,7 +321,8 @@ fn options_error(error: etcd_transport::Error) -> Error {
 /// reports it as invalid or, if users have changed since, as an old auth revision.
 fn is_retryable(status: &Status) -> bool {
     match status.code() {
-        Code::PermissionDenied | Code::Unimplemented | Code::FailedPrecondition => false,
+        Code::FailedPrecondition => status.message().contains("not supported for learner"),
+        Code::PermissionDenied | Code::Unimplemented => false,
         Code::InvalidArgument => status.message().contains("revision of auth store is old"),
         _ => true,
     }
@@ -330,4 +331,16 @@ fn is_retryable(status: &Status) -> bool {
 /// Whether the revision was compacted. A future revision has the code `OutOfRange` too.
 fn is_compacted(status: &Status) -> bool {
     status.code() == Code::OutOfRange && status.message().contains("compacted")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_endpoint_may_serve_what_a_learner_refuses() {
+        let is_retried = |text| is_retryable(&Status::failed_precondition(text));
+        assert!(is_retried("etcdserver: rpc not supported for learner"));
+        assert!(!is_retried("etcdserver: user name not found"));
+    }
 }

@@ -28,8 +28,9 @@ impl MemberBackup {
         let (interval, retention) = flags.schedule().map_err(Error::Configuration)?;
         let archive = Archive::open(&flags.backup_url, flags.backup_key_file.as_deref());
         let archive = archive.map_err(|error| Error::Configuration(error.to_string()))?;
-        let archive = Some((archive, Schedule::new(interval, retention)));
-        Ok(MemberBackup { archive, ..MemberBackup::default() })
+        let mut schedule = Schedule::new(interval, retention);
+        schedule.replaced_retention = flags.replaced_retention().map_err(Error::Configuration)?;
+        Ok(MemberBackup { archive: Some((archive, schedule)), ..MemberBackup::default() })
     }
 
     pub(crate) fn keep_journal(&mut self, mut applier: Applier) -> Applier {

@@ -1,8 +1,8 @@
 //! The commands `backup describe`, `verify`, `restore` and `run`.
 
 use etcd_backup::{Archive, Moment, Schedule, Target, Timeline, TimelineId};
-use etcd_cli::{Failure, Format, ParsedArgs, size, time};
-use etcd_follow::{RestoreOptions, RestoreOutput};
+use etcd_cli::{Failure, Format, ParsedArgs, print_error, shell_word, size, time};
+use etcd_follow::{RestoreOptions, RestoreOutput, Restored};
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 
@@ -11,7 +11,7 @@ use crate::{arguments, follow};
 /// Says what an archive can restore.
 pub(crate) fn describe(parsed: &ParsedArgs) -> Result<String, Failure> {
     let (archive, is_json) = (Archive::open(&parsed.arguments[0], None), is_json(parsed)?);
-    let archive = archive.map_err(Failure::bad_arguments)?;
+    let archive = with_retries(archive.map_err(Failure::bad_arguments)?);
     let timelines = block_on(Timeline::describe(&archive, timeline(parsed)?))?;
     Ok(if is_json { as_json(&timelines) } else { as_text(&timelines) })
 }
@@ -19,8 +19,15 @@ pub(crate) fn describe(parsed: &ParsedArgs) -> Result<String, Failure> {
 /// Reads a whole archive, and fails if it has a problem.
 pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
     let (archive, only, is_json) = (open(parsed)?, timeline(parsed)?, is_json(parsed)?);
+    let archive = with_retries(archive);
+    let mut failures = Vec::new();
     let timelines = block_on(async {
         let mut timelines = Timeline::describe(&archive, only).await?;
+        // Before the long reading, which would add to the age.
+        let newest = timelines.iter().max_by_key(|timeline| timeline.complete_micros);
+        if let Some((timeline, max_age)) = newest.zip(parsed.time_limit("max-age")) {
+            failures = timeline.warnings(max_age);
+        }
         for timeline in &mut timelines {
             let bar = ProgressBar::new(timeline.bytes);
             *timeline =
@@ -29,12 +36,15 @@ pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
         Ok::<_, etcd_backup::Error>(timelines)
     })?;
     let report = if is_json { as_json(&timelines) } else { as_text(&timelines) };
-    if timelines.iter().all(|timeline| timeline.problems.is_empty()) {
+    if timelines.iter().any(|timeline| !timeline.problems.is_empty()) {
+        failures.insert(0, "the archive has problems".to_owned());
+    }
+    if failures.is_empty() {
         return Ok(report);
     }
     // The exit status tells of the problems even if stdout is closed.
     let _ = std::io::Write::write_all(&mut std::io::stdout(), report.as_bytes());
-    Err(Failure::error("the archive has problems"))
+    Err(Failure::error(failures.join("; ")))
 }
 
 /// Restores a state of an archive.
@@ -50,22 +60,46 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
     options.timeline = timeline(parsed)?;
     options.target = target(parsed)?;
     options.bump_revision = parsed.uint("bump-revision");
+    options.bumps_beyond_archive = !parsed.is_set("bump-revision");
     options.cluster = follow::new_cluster(parsed);
-    let done = block_on(etcd_follow::restore(&open(parsed)?, &options))?;
+    let done = block_on(etcd_follow::restore(&with_retries(open(parsed)?), &options))?;
+    print_error(&exact_command(parsed, options.target, &done));
     let verb = if is_dry { "would restore" } else { "restored" };
     let (moment, timeline, revision) = (done.moment, done.timeline, done.revision);
     let paths = String::from_iter(done.paths.iter().map(|path| format!("{}\n", path.display())));
     Ok(format!("{verb} {moment} of timeline {timeline} as revision {revision}\n{paths}"))
 }
 
+/// An age means another time on each host, and a revision does not name later leases, users or roles.
+fn exact_command(parsed: &ParsedArgs, target: Target, done: &Restored) -> String {
+    let target = match target {
+        // It may lie within an entry.
+        Target::Revision(revision) => format!("--to-revision={revision}"),
+        _ => format!("--to-index={}", done.moment.index),
+    };
+    let key_file = Some(parsed.text("backup-key-file")).filter(|path| !path.is_empty());
+    let key_file =
+        key_file.map(|path| format!(" --backup-key-file={}", shell_word(path.as_bytes())));
+    format!(
+        "To restore exactly this state on every host, add that host's --data-dir, --name and \
+         --initial-cluster to:\n  etcdutl backup restore {}{} --timeline={} {target} --bump-revision={}\n",
+        shell_word(parsed.arguments[0].as_bytes()),
+        key_file.unwrap_or_default(),
+        done.timeline,
+        done.revision - done.moment.revision,
+    )
+}
+
 /// Backs up a running etcd until a signal.
 pub(crate) fn run(parsed: &ParsedArgs) -> Result<String, Failure> {
     let (interval, retention) = (parsed.text("backup-interval"), parsed.text("backup-retention"));
-    let schedule = etcd_config::Backup::with_schedule(interval, retention).schedule();
-    let (interval, retention) = schedule.map_err(Failure::bad_arguments)?;
+    let flags = etcd_config::Backup::with_schedule(interval, retention);
+    let (interval, retention) = flags.schedule().map_err(Failure::bad_arguments)?;
+    let mut schedule = Schedule::new(interval, retention);
+    schedule.replaced_retention = flags.replaced_retention().map_err(Failure::bad_arguments)?;
     let (source, archive) = (follow::source(parsed)?, open(parsed)?);
     etcd_logging::init(&etcd_config::Config::default().logging).map_err(Failure::error)?;
-    let (directory, schedule) = (parsed.text("data-dir"), Schedule::new(interval, retention));
+    let directory = parsed.text("data-dir");
     block_on(etcd_follow::back_up(&source, directory.as_ref(), &archive, schedule))?;
     Ok(String::new())
 }
@@ -75,17 +109,25 @@ fn open(parsed: &ParsedArgs) -> Result<Archive, Failure> {
     Archive::open(&parsed.arguments[0], key_file.as_deref()).map_err(Failure::bad_arguments)
 }
 
+fn with_retries(archive: Archive) -> Archive {
+    archive.with_retries(|line| print_error(&format!("{line}\n")))
+}
+
 fn timeline(parsed: &ParsedArgs) -> Result<Option<TimelineId>, Failure> {
     let id = parsed.is_set("timeline").then(|| parsed.text("timeline").parse());
     id.transpose().map_err(Failure::bad_arguments)
 }
 
 fn target(parsed: &ParsedArgs) -> Result<Target, Failure> {
-    match (parsed.is_set("to-revision"), parsed.is_set("to-time")) {
-        (false, false) => Ok(Target::Latest),
-        (true, false) => Ok(Target::Revision(parsed.int("to-revision"))),
-        (false, true) => Ok(Target::Time(time::of_flag(parsed, "to-time")?)),
-        (true, true) => Err(Failure::bad_arguments("give either --to-revision or --to-time")),
+    parsed.check_once(&["timeline", "to-revision", "to-time", "to-index"])?;
+    match ["to-revision", "to-time", "to-index"].map(|flag| parsed.is_set(flag)) {
+        [false, false, false] => Ok(Target::Latest),
+        [true, false, false] => Ok(Target::Revision(parsed.int("to-revision"))),
+        [false, true, false] => Ok(Target::Time(time::of_flag(parsed, "to-time")?)),
+        [false, false, true] => Ok(Target::Index(parsed.uint("to-index"))),
+        _ => {
+            Err(Failure::bad_arguments("give only one of --to-revision, --to-time and --to-index"))
+        }
     }
 }
 
@@ -124,6 +166,9 @@ fn as_json(timelines: &[Timeline]) -> String {
             "timeline": it.id.to_string(),
             "clusterId": format!("{:x}", it.cluster_id),
             "ranges": Value::from_iter(it.ranges.iter().map(range)),
+            "completeUntil": (it.complete_micros != 0).then(|| time::format(it.complete_micros)),
+            "live": it.is_live(),
+            "restoredFrom": it.origin.map(|it| json!({ "timeline": it.timeline.to_string(), "revision": it.revision })),
             "objects": it.objects,
             "bytes": it.bytes,
             "keys": keys(it),

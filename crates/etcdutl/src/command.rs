@@ -150,7 +150,16 @@ const BACKUP: Command<Task> = Command {
             about: "Reads and checks all objects of an archive",
             action: Action::Run(Task::BackupVerify),
             arguments: Arguments::One,
-            flags: &[KEY_FILE, TIMELINE],
+            flags: &[
+                KEY_FILE,
+                Flag::new(
+                    "max-age",
+                    Kind::Duration,
+                    "0s",
+                    "Also fail if the backup lacks more than this time, has a new gap, or is about to shrink",
+                ),
+                TIMELINE,
+            ],
             ..Command::EMPTY
         },
     ],
@@ -163,7 +172,7 @@ const BACKUP_RESTORE_FLAGS: &[Flag] = &[
         "bump-revision",
         Kind::Uint,
         "1000000000",
-        "Raise the revision by this and mark it compacted; 0 keeps revision and history",
+        "Raise the revision by this and mark it compacted; 0 keeps revision and history. Unless given, it grows to pass earlier restores",
     ),
     Flag::new("data-dir", Kind::Text, "", "Path to the output data directory")
         .candidates(Candidates::Directories),
@@ -173,6 +182,7 @@ const BACKUP_RESTORE_FLAGS: &[Flag] = &[
     INITIAL_CLUSTER_TOKEN,
     NAME,
     TIMELINE,
+    Flag::new("to-index", Kind::Uint, "0", "Restore exactly the state that a dry run has named"),
     Flag::new("to-revision", Kind::Int, "0", "Restore the state just after this revision"),
     Flag::new("to-snapshot", Kind::Text, "", "Write this snapshot file, not a data directory"),
     Flag::new(

@@ -201,7 +201,7 @@ groups:
           severity: critical
         annotations:
           summary: 'The backup of {{ $labels.instance }} lacks the last {{ $value | humanizeDuration }}'
-          description: 'These changes cannot be restored. Its log has the cause.'
+          description: 'These changes cannot be restored. The log of the leader has the cause.'
           runbook_url: 'deploy/manual/continuous-backup.md#check-it'
       - alert: EtcdBackupHasNoUploader
         expr: 'max without (instance, pod) (etcd_backup_is_uploader) == 0'
@@ -213,11 +213,56 @@ groups:
           description: 'Only the leader does. Give every member the --backup-url.'
           runbook_url: 'deploy/manual/continuous-backup.md#turn-it-on'
       - alert: EtcdBackupHasGap
-        expr: 'increase(etcd_backup_gaps_total[1h]) > 0'
+        expr: 'increase(etcd_backup_gaps_total[1h]) > 0 or time() - (etcd_backup_gap_timestamp_seconds > 0) < 86400'
         for: 1m
         labels:
           severity: warning
         annotations:
           summary: 'The backup of {{ $labels.instance }} has a new gap'
-          description: 'The states in it cannot be restored; earlier and later ones can.'
+          description: 'Uploads have failed for too long, or objects were deleted. The states in the gap cannot be restored.'
           runbook_url: 'deploy/manual/continuous-backup.md#when-the-bucket-fails'
+      - alert: EtcdBackupHasOldGap
+        expr: 'time() - (etcd_backup_gap_timestamp_seconds > 0) >= 86400'
+        for: 1m
+        labels:
+          severity: info
+        annotations:
+          summary: 'The backup of {{ $labels.instance }} has a gap within its retention'
+          description: 'The states in it cannot be restored. This ends once the retention has passed.'
+          runbook_url: 'deploy/manual/continuous-backup.md#when-the-bucket-fails'
+      - alert: EtcdBackupIsFailing
+        expr: 'etcd_backup_failing_seconds > 300'
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A step of the backup keeps failing on {{ $labels.instance }}'
+          description: 'A leader cannot make a base, merge or expire; a follower could not continue the archive. Its log has the cause.'
+          runbook_url: 'deploy/manual/continuous-backup.md#check-it'
+      - alert: EtcdBackupIsOffOnMember
+        expr: '(etcd_server_is_learner == 0 unless etcd_backup_is_uploader) and ignoring (instance, pod) etcd_backup_is_uploader'
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} has no --backup-url'
+          description: 'While it leads, nothing is backed up. Give it the settings of the other members.'
+          runbook_url: 'deploy/manual/continuous-backup.md#turn-it-on'
+      - alert: EtcdBackupSettingsDiffer
+        expr: 'count without (url_hash, key, retention) (count without (instance, pod) (etcd_backup_info)) > 1'
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The members differ in the URL, key or retention of the backup'
+          description: 'What can be restored depends on who leads. etcdctl doctor names the members.'
+          runbook_url: 'deploy/manual/continuous-backup.md#turn-it-on'
+      - alert: EtcdBackupRetentionShrinks
+        expr: 'etcd_backup_shorter_retention_timestamp_seconds > 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} will delete history of the backup within a day'
+          description: 'Its --backup-retention is shorter than that of the archive. If that is a slip, correct it.'
+          runbook_url: 'deploy/manual/continuous-backup.md#retention'

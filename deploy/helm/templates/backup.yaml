@@ -15,6 +15,9 @@ spec:
     spec:
       backoffLimit: 0
       template:
+        metadata:
+          labels: {{- toYaml .Values.podLabels | nindent 12 }}
+          annotations: {{- toYaml .Values.podAnnotations | nindent 12 }}
         spec:
           {{- include "etcd.pod" . | nindent 10 }}
           restartPolicy: Never
@@ -46,6 +49,7 @@ spec:
                   valueFrom:
                     fieldRef:
                       fieldPath: metadata.name
+                {{- with .Values.extraEnvVars }}{{ toYaml . | nindent 16 }}{{ end }}
               volumeMounts:
                 {{- if $backup.keySecret }}
                 - {name: backup-key, mountPath: /etc/etcd/backup, readOnly: true}

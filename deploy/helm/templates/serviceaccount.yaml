@@ -2,4 +2,7 @@
 apiVersion: v1
 kind: ServiceAccount
 {{ include "etcd.metadata" (list . "") }}
+  {{- with (.Values.serviceAccount).annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 automountServiceAccountToken: false

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: f796e1dd4b988d8f
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: ba663a9086c6292d
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

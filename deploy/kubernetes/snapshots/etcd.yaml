@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5c1a0591d0ea6f19
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 831bb55f17010260
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

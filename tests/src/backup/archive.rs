@@ -44,6 +44,18 @@ impl Archive {
         Archive { url: format!("s3://{BUCKET}/prod"), environment }
     }
 
+    pub(super) fn at(url: String) -> Archive {
+        Archive { url, environment: Vec::new() }
+    }
+
+    /// The same archive with another value of a variable.
+    #[must_use]
+    pub fn with(mut self, name: &str, value: &str) -> Archive {
+        self.environment.retain(|(other, _)| other != name);
+        self.environment.push((name.to_owned(), value.to_owned()));
+        self
+    }
+
     /// Makes a member back up to it from its next start on.
     pub fn configure(&self, member: &mut Member, interval: &str) {
         member.set_flag("--backup-url", &self.url);

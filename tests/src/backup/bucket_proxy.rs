@@ -21,6 +21,13 @@ pub enum BucketFault {
     Full,
     /// Deletions get status 403.
     AppendOnly,
+    /// All get status 503.
+    Unavailable,
+    /// Puts of a base get status 507.
+    NoBases,
+    /// Puts without a checksum get status 400, as under Object Lock. The folder `prod` also has the
+    /// name `prod//snapshot.db`, which its listing shows.
+    LockedAndShared,
 }
 
 /// It serves until the process ends.
@@ -63,13 +70,28 @@ impl BucketProxy {
         }
         let fault = *self.fault();
         let luck = (fault == BucketFault::Flaky).then(|| rand::random_range(0..20));
+        let has = |part: &str| String::from_utf8_lossy(&request).contains(part);
+        if fault == BucketFault::LockedAndShared {
+            if request.starts_with(b"PUT") && !has("x-amz-checksum-") {
+                return respond(client, 400, "<Error><Code>InvalidRequest</Code></Error>");
+            } else if has("prefix=prod%2F ") || has("prefix=prod%2F&") {
+                let folder = "<CommonPrefixes><Prefix>prod//</Prefix></CommonPrefixes>";
+                return respond(
+                    client,
+                    200,
+                    &format!("<ListBucketResult>{folder}</ListBucketResult>"),
+                );
+            }
+        }
         let status = match (fault, &request[..3]) {
+            (BucketFault::Unavailable, _) => Some(503),
+            (BucketFault::NoBases, b"PUT") if has("-part-") => Some(507),
             (BucketFault::Forbidden, _) | (BucketFault::AppendOnly, b"DEL" | b"POS") => Some(403),
             (BucketFault::Full, b"PUT") => Some(507),
             _ => (luck == Some(0)).then_some(503),
         };
         if let Some(status) = status {
-            return write!(client, "HTTP/1.1 {status} \r\ncontent-length: 0\r\n{CLOSE}");
+            return respond(client, status, "");
         }
         let (mut server, mut response) = (TcpStream::connect(server)?, Vec::new());
         match luck {
@@ -89,6 +111,10 @@ impl BucketProxy {
 
 /// Ends the head of a message, and makes it the last of its connection.
 const CLOSE: &str = "connection: close\r\n\r\n";
+
+fn respond(mut client: TcpStream, status: u16, body: &str) -> io::Result<()> {
+    write!(client, "HTTP/1.1 {status} \r\ncontent-length: {}\r\n{CLOSE}{body}", body.len())
+}
 
 fn read_request(client: &TcpStream) -> io::Result<Vec<u8>> {
     let (mut reader, mut head, mut body) = (BufReader::new(client), String::new(), Vec::new());

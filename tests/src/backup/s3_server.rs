@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::cluster::eventually;
 use crate::process::command_without_etcd_env;
-use crate::{Process, golang, http_client, ports};
+use crate::{Certificates, Process, golang, http_client, ports};
 
 pub(super) const BUCKET: &str = "backups";
 /// The access key, and its secret too.
@@ -18,6 +18,10 @@ pub(super) const CREDENTIAL: &str = "etcd-tests";
 pub struct S3Server {
     /// Where it listens.
     pub address: SocketAddr,
+    /// Where it listens with TLS.
+    pub tls_address: SocketAddr,
+    /// The private CA of its certificate.
+    pub ca: PathBuf,
     _process: Process,
 }
 
@@ -53,6 +57,11 @@ impl S3Server {
         for service in ["filer", "s3"] {
             command.arg(format!("-{service}.localSocket={}/{service}.sock", directory.display()));
         }
+        let tls_address = SocketAddr::new(s3.ip(), ports::free());
+        let Certificates { ca, server, server_key, .. } =
+            Certificates::new(&home.join("s3-tls"), &[s3.ip()]);
+        command.arg(format!("-s3.port.https={}", tls_address.port()));
+        command.arg("-s3.cert.file").arg(server).arg("-s3.key.file").arg(server_key);
         command.envs([("AWS_ACCESS_KEY_ID", CREDENTIAL), ("AWS_SECRET_ACCESS_KEY", CREDENTIAL)]);
         let log = File::create(home.join("s3.log")).expect("a writable directory");
         let process = Process::start("s3", &command, log);
@@ -61,6 +70,6 @@ impl S3Server {
             let file = format!("http://{filer}/buckets/{BUCKET}/ready");
             http_client::send("PUT", &file, &[], b"yes").filter(|it| it.status == 201)
         });
-        S3Server { address: s3, _process: process }
+        S3Server { address: s3, tls_address, ca, _process: process }
     }
 }

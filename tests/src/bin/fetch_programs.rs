@@ -1,6 +1,7 @@
 //! Builds or unpacks the Go programs that the tests run, while the network is reachable.
 
-use etcd_tests::backup::S3Server;
+use etcd_tests::backup::{Azurite, S3Server, install_promtool};
+use etcd_tests::random::usual_or_full;
 use etcd_tests::{Etcdctl, Etcdutl, Release, golang};
 
 fn main() {
@@ -8,6 +9,10 @@ fn main() {
         release.server();
     }
     S3Server::install();
+    install_promtool();
+    if usual_or_full(false, true) {
+        Azurite::install();
+    }
     Etcdctl::debian();
     Etcdctl::newest();
     Etcdutl::newest();

@@ -1,11 +1,14 @@
 //! A real S3 server that hangs, is full or forbids requests delays no write and loses no change.
 
+use std::fs::File;
 use std::net::Ipv4Addr;
 
-use etcd_tests::backup::{Archive, BucketFault, BucketProxy, S3Server};
+use etcd_tests::Process;
+use etcd_tests::backup::{Archive, Azurite, BucketFault, BucketProxy, S3Server};
 use etcd_tests::cluster::eventually;
+use etcd_tests::random::usual_or_full;
 
-use super::setup::{Setup, change_everything};
+use super::setup::{Setup, assert_fails, change_everything};
 
 #[test]
 fn the_backup_outlasts_the_faults_of_its_bucket() {
@@ -53,4 +56,81 @@ fn the_backup_outlasts_the_faults_of_its_bucket() {
     for state in states {
         assert_eq!(setup.archive.restored(&["--to-revision", &state.revision.to_string()]), state);
     }
+}
+
+#[test]
+fn a_locked_and_shared_bucket_is_written_merged_without_bases_and_read_through_an_outage() {
+    let mut setup = Setup::prepare(1);
+    let server = S3Server::start(setup.cluster.home.path());
+    let proxy = BucketProxy::start(Ipv4Addr::LOCALHOST.into(), server.address);
+    setup.archive = Archive::in_bucket(proxy.address);
+    setup.archive.configure(&mut setup.cluster.members[0], "10ms");
+    proxy.set(BucketFault::LockedAndShared);
+    setup.cluster.start_all();
+    setup.archive.wait_for(1);
+    let last = setup.upload(40);
+    setup.archive.wait_for(last);
+    setup.member().kill();
+
+    let log = File::create(setup.cluster.home.path().join("restore.log")).expect("a file");
+    proxy.set(BucketFault::Unavailable);
+    let mut restore =
+        Process::start("restore", &setup.archive.command(&["restore", "--dry-run"]), log);
+    restore.wait_for_line("for the bucket", Archive::TIMEOUT);
+    proxy.set(BucketFault::None);
+    assert!(restore.wait_for_exit(Archive::TIMEOUT).success());
+
+    // A new key needs a new base.
+    let keys = setup.cluster.home.path().join("keys");
+    std::fs::write(&keys, "A".repeat(43) + "=\nnone").expect("a file");
+    setup.member().set_flag("--backup-key-file", &keys.display().to_string());
+    proxy.set(BucketFault::NoBases);
+    setup.cluster.start_all();
+    setup.wait_for_metric("etcd_backup_failing_seconds", 1.0);
+    let described = setup.archive.run(&["describe", "--write-out=json"]).expect("a timeline");
+    let objects =
+        serde_json::from_str::<serde_json::Value>(&described).expect("JSON")[0]["objects"].as_u64();
+    assert!(objects < Some(40), "{described}");
+}
+
+#[test]
+fn a_private_ca_is_trusted_and_slips_in_the_variables_are_named() {
+    let mut setup = Setup::prepare(1);
+    let server = S3Server::start(setup.cluster.home.path());
+    let plain = Archive::in_bucket(server.address);
+    let endpoint = "AWS_ENDPOINT_URL_S3";
+    let untrusted = plain.clone().with(endpoint, &format!("https://{}\r\n", server.tls_address));
+    setup.archive = untrusted.clone().with("AWS_CA_BUNDLE", &server.ca.display().to_string());
+    setup.archive.configure(&mut setup.cluster.members[0], "10ms");
+    setup.cluster.start_all();
+    setup.archive.wait_for(1);
+    setup.upload(1);
+    assert_eq!(setup.archive.restored(&[]), setup.state());
+    for (archive, name) in [
+        (untrusted.clone(), "AWS_CA_BUNDLE"),
+        (untrusted.with("AWS_CA_BUNDLE", "/dev/null"), "AWS_CA_BUNDLE"),
+        (plain.clone().with(endpoint, &server.address.to_string()), endpoint),
+        (plain.with("AWS_ALLOW_HTTP", "false"), "AWS_ALLOW_HTTP"),
+    ] {
+        assert_fails(archive.run(&["describe"]), &[name]);
+    }
+}
+
+/// Only the full suite installs Azurite.
+#[test]
+fn an_archive_in_azure_is_written_merged_and_restored() {
+    if usual_or_full(true, false) {
+        return;
+    }
+    let mut setup = Setup::prepare(1);
+    let server = Azurite::start(setup.cluster.home.path());
+    setup.archive = server.archive();
+    setup.archive.configure(&mut setup.cluster.members[0], "10ms");
+    setup.cluster.start_all();
+    setup.archive.wait_for(1);
+    setup.upload(100);
+    let state = change_everything(&setup.client(), 0);
+    setup.archive.wait_for(state.revision);
+    setup.archive.run(&["verify"]).expect("no problem");
+    assert_eq!(setup.archive.restored(&[]), state);
 }

@@ -70,4 +70,7 @@ fn a_lost_directory_is_reported_and_an_empty_one_is_filled_again() {
         setup.objects("total").pop()
     });
     assert_eq!(setup.archive.restored(&[]), setup.state());
+    setup.upload(1);
+    assert_eq!(setup.metric("etcd_backup_gaps_total"), 1.0);
+    assert_fails(setup.archive.run(&["verify", "--max-age=1h"]), &["has a gap"]);
 }

@@ -37,7 +37,7 @@ fn kills_during_bases_and_expiry_cost_neither_the_last_state_nor_a_foreign_objec
     let first = setup.objects("total").remove(0);
     let foreign = [setup.directory.join("notes"), first.with_extension("copy")];
     foreign.iter().for_each(|path| fs::write(path, "not ours").expect("a file"));
-    setup.member().set_flag("--backup-retention", "10ms");
+    setup.member().set_flag("--backup-retention", "10ms,was=14d");
     for round in 0..rounds(usual_or_full(4, 50)) {
         let revision = setup.upload(1 + round % 5);
         setup.member().kill();
@@ -53,6 +53,28 @@ fn kills_during_bases_and_expiry_cost_neither_the_last_state_nor_a_foreign_objec
     assert_eq!(setup.archive.restored(&[]), state);
     assert!(foreign.iter().all(|path| path.exists()));
     assert_fails(setup.archive.run(&["verify"]), &[".copy\" is foreign"]);
+}
+
+#[test]
+fn a_shorter_retention_deletes_nothing_until_it_is_confirmed() {
+    let mut setup = Setup::start(1);
+    let first = setup.objects("total").remove(0);
+    setup.upload(1);
+    setup.member().kill();
+    setup.member().set_flag("--backup-retention", "10ms");
+    setup.cluster.start_all();
+    let line = setup.member().process().wait_for_line("will delete history", Archive::TIMEOUT);
+    assert!(line.contains("--backup-retention=10ms,was=14d"), "{line}");
+    setup.upload(30);
+    assert_eq!(setup.objects("total"), std::slice::from_ref(&first));
+    assert_fails(setup.archive.run(&["verify", "--max-age=1h"]), &["shrinks to 10ms"]);
+    setup.member().kill();
+    setup.member().set_flag("--backup-retention", "10ms,was=14d");
+    setup.cluster.start_all();
+    eventually(Archive::TIMEOUT, "an expiry", || {
+        (setup.upload(1) > 0 && !first.exists()).then_some(())
+    });
+    assert_eq!(setup.metric("etcd_backup_gaps_total"), 0.0, "an expiry is no loss");
 }
 
 #[test]

@@ -158,7 +158,7 @@ fn keys_are_rotated_and_a_wrong_one_is_named() {
 fn invalid_flags_are_refused_before_anything_is_written() {
     let mut setup = Setup::prepare(1);
     for (flag, advice) in [
-        ("--backup-url=/mnt/backup", "file:///PATH"),
+        ("--backup-url=mnt/backup", "file:///PATH"),
         ("--backup-url=file://mnt/backup", "file:///PATH"),
         ("--backup-url=ftp://user:hunter2@127.0.0.1/", "environment"),
         ("--backup-retention=14", "14d"),

@@ -9,7 +9,8 @@ use etcd_tests::operator::{TIMEOUT, succeed};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::torture::preload;
 use etcd_tests::{
-    Cluster, ClusterConfig, Release, Signal, SmallDisk, StalledDisk, growth, revision_files,
+    Cluster, ClusterConfig, Etcdutl, Member, Release, Signal, SmallDisk, StalledDisk, growth,
+    revision_files,
 };
 use std::fs;
 use std::process::Command;
@@ -265,4 +266,27 @@ fn a_backup_gets_old_while_its_directory_is_gone() {
     fs::remove_file(&archive).and_then(|()| fs::rename(&moved, &archive)).expect("the directory");
     cluster.members[0].process().signal(Signal::CONT);
     doctor.finds(&[]);
+}
+
+#[test]
+fn different_keys_are_found_where_no_running_checksum_covers_them() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    for (member, value) in cluster.members.iter_mut().zip(["right", "right", "wrong"]) {
+        let (home, file) =
+            (tempfile::tempdir().expect("a directory"), member.data_dir.with_extension("db"));
+        let mut single = Member::standalone(home.path());
+        single.start_serving().put("key", value).expect("a put");
+        single.client().save_snapshot(&file).expect("a snapshot");
+        let flags = ["--data-dir", "--name", "--initial-cluster", "--initial-advertise-peer-urls"];
+        let flags = flags.map(|flag| [flag, member.flag(flag)]);
+        let restore = ["snapshot", "restore", &file.to_string_lossy()].map(str::to_owned);
+        let restore = restore.each_ref().map(String::as_str);
+        Etcdutl::newest().succeed(&[&restore, flags.as_flattened()].concat());
+        member.program = Some(Release::V3_7.server());
+    }
+    cluster.start_all();
+    Doctor::of(&cluster).finds(&["different-keys"]);
 }

@@ -7,6 +7,7 @@ use prost::Message as _;
 use crate::format::keys::Keys;
 use crate::format::name::Name;
 use crate::format::object::{HEADER_NONCE, MAGIC, TAG_BYTES, VERSION};
+use crate::format::state::TimelineState;
 
 /// An object is full at this stored size. The memory of all work is a small multiple of it.
 pub(crate) const OBJECT_BYTES: u64 = 4 << 20;
@@ -28,6 +29,7 @@ pub(crate) struct ObjectBuilder {
     stored_bytes: u64,
     pub(crate) records: u64,
     pub(crate) plain_bytes: u64,
+    pub(crate) state: TimelineState,
 }
 
 /// An object that is ready to be uploaded.
@@ -71,7 +73,8 @@ impl ObjectBuilder {
             header.sections.push(Section { stored_bytes, plain_bytes, crc32c });
             chunks.push(frame.into());
         }
-        let (encoded, mut tag) = (header.encode_to_vec(), Vec::new());
+        let encoded = [header.encode_to_vec(), self.state.encode_to_vec()].concat();
+        let mut tag = Vec::new();
         cipher.seal(HEADER_NONCE, &encoded, &mut tag);
         tag.resize(TAG_BYTES, 0);
         let checked = [&(encoded.len() as u32).to_be_bytes()[..], &encoded, &tag].concat();

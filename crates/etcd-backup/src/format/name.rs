@@ -86,6 +86,14 @@ impl Name {
         Sequence { number: self.sequence.number + 1 - uploads, ..self.sequence }
     }
 
+    /// The id of the base to which it belongs.
+    pub(crate) fn base(self) -> Option<u32> {
+        match self.kind {
+            Kind::Part { base, .. } | Kind::Manifest { base, .. } => Some(base),
+            Kind::Changes { .. } => None,
+        }
+    }
+
     /// The parts that a manifest completes.
     pub(crate) fn parts(self) -> impl Iterator<Item = Name> + Send {
         let (base, parts) = match self.kind {

@@ -10,6 +10,7 @@ use crate::Error;
 use crate::format::block::{Block, decode_records};
 use crate::format::keys::{Cipher, Keys};
 use crate::format::name::Name;
+use crate::format::state::TimelineState;
 
 pub(crate) const MAGIC: &[u8] = b"etcdbak";
 pub(crate) const VERSION: u8 = 1;
@@ -29,6 +30,7 @@ pub(crate) const MALFORMED: &str = "is malformed";
 pub(crate) struct Object {
     pub(crate) name: Name,
     pub(crate) header: Header,
+    pub(crate) state: TimelineState,
     /// Where each section starts, and where the last one ends.
     offsets: Vec<usize>,
     pub(crate) bytes: Bytes,
@@ -53,8 +55,9 @@ impl Object {
         if crc32c::crc32c(checked) != (&bytes[8..]).get_u32() {
             return Err(damaged(CHANGED));
         }
-        let header = Header::decode(&bytes[PREAMBLE_BYTES..end - TAG_BYTES]);
-        let header = header.map_err(|_| damaged(MALFORMED))?;
+        let encoded = &bytes[PREAMBLE_BYTES..end - TAG_BYTES];
+        let header = Header::decode(encoded).map_err(|_| damaged(MALFORMED))?;
+        let state = TimelineState::decode(encoded).map_err(|_| damaged(MALFORMED))?;
         if header.name != name.to_string() {
             return Err(damaged("is foreign: it was written under another name"));
         }
@@ -63,7 +66,7 @@ impl Object {
             offsets.push(offsets[number] + section.stored_bytes as usize);
         }
         match size.checked_sub(offsets[header.sections.len()] as u64) {
-            Some(0) => Ok(Object { name, header, offsets, bytes }),
+            Some(0) => Ok(Object { name, header, state, offsets, bytes }),
             Some(_) => Err(damaged("was changed: it is too long")),
             None => Err(damaged(CUT)),
         }
@@ -93,6 +96,11 @@ impl Object {
 
     pub(crate) fn end_point(&self) -> Point {
         self.end().point.unwrap_or_default()
+    }
+
+    /// The chain up to this upload has all changes from before this Unix time.
+    pub(crate) fn complete_micros(&self) -> i64 {
+        self.end_point().time_micros.max(self.state.complete_micros)
     }
 
     pub(crate) fn blocks(&self) -> usize {

@@ -2,6 +2,8 @@
 
 use std::cmp::Reverse;
 
+use etcd_cli::time;
+
 use crate::format::name::Name;
 use crate::read::timeline::Span;
 use crate::{Error, Moment, Timeline};
@@ -17,6 +19,8 @@ pub enum Target {
     Revision(i64),
     /// The one at this Unix time, in microseconds.
     Time(i64),
+    /// The one just after the entry with this [index](Moment::index).
+    Index(u64),
 }
 
 /// One way to a target: a base, and the changes after it.
@@ -56,6 +60,7 @@ impl<'t> Plan<'t> {
             Target::Latest => plans.sort_by_key(|it| Reverse(it.span.end.index)),
             // A base at the revision itself may have leases and users from after it.
             Target::Revision(wanted) => plans.sort_by_key(|it| it.span.start.revision == wanted),
+            Target::Index(_) => {}
             Target::Time(_) => plans.sort_by_key(|it| Reverse(it.span.start.time_micros)),
         }
         Ok(plans)
@@ -76,17 +81,36 @@ impl<'t> Plan<'t> {
         self.span.manifest.parts().map(|part| self.timeline.catalog.objects[&part].bytes).sum()
     }
 
+    /// Fails if the backup may have ended before the wanted time.
+    pub(crate) fn check_complete(&self) -> Result<(), Error> {
+        let Span { end, complete_micros, clock_resets, end_clock_resets, .. } = self.span;
+        // After a clock was set back, the last time says nothing about earlier ones.
+        let is_beyond = |time| time > complete_micros && clock_resets == end_clock_resets;
+        if !matches!(self.target, Target::Time(time) if is_beyond(time)) {
+            return Ok(());
+        }
+        Err(Error::NotRestorable(format!(
+            "the backup is complete only until {}, and lacks whatever was written after that. To \
+             accept its last state, {}, give --timeline={} --to-index={} as the target",
+            time::format(complete_micros),
+            Moment::of(end),
+            self.timeline.id,
+            end.index
+        )))
+    }
+
     pub(crate) fn changes(&self) -> Vec<Name> {
         self.timeline.catalog.changes_after(self.span.manifest.sequence)
     }
 }
 
 fn reaches(span: &Span, target: Target) -> bool {
-    let Span { start, end, is_current, .. } = *span;
+    let Span { start, end, is_current, complete_micros, .. } = *span;
     match target {
         Target::Latest => is_current,
         Target::Revision(revision) => (start.revision..=end.revision).contains(&revision),
-        // An idle cluster uploads nothing, so its last state holds for all later times.
-        Target::Time(time) => start.time_micros <= time && (time <= end.time_micros || is_current),
+        Target::Index(index) => (start.index..=end.index).contains(&index),
+        // For a later time, [`Plan::check_complete`] says how far the timeline goes.
+        Target::Time(time) => start.time_micros <= time && (time <= complete_micros || is_current),
     }
 }

@@ -61,10 +61,7 @@ pub(crate) async fn page(
 
 /// Two bases of one point differ if a compaction was still removing rows, so a cursor needs this id.
 fn base_id(plan: &Plan<'_>) -> u32 {
-    match plan.span.manifest.kind {
-        Kind::Manifest { base, .. } => base,
-        _ => unreachable!("a span begins with a manifest"),
-    }
+    plan.span.manifest.base().expect("a span begins with a manifest")
 }
 
 struct Page {

@@ -1,6 +1,5 @@
 //! Reads the records that lead to a state.
 
-use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use etcd_proto::backuppb::{ChainEnd, Record};
@@ -10,6 +9,7 @@ use crate::archive::Extent;
 use crate::format::name::{Name, Sequence};
 use crate::format::object::Object;
 use crate::moment::is_clock_set_back;
+use crate::read::time_search::plans_for_time;
 use crate::read::timeline::LISTINGS;
 use crate::{Archive, Error, Moment, Plan, Target, Timeline};
 
@@ -31,29 +31,11 @@ pub async fn plans<'t>(
     timelines: &'t [Timeline],
     target: Target,
 ) -> Result<Vec<Plan<'t>>, Error> {
-    let mut plans = Plan::all(timelines, target)?;
-    // Time rises only between two clock resets. Of these periods, the one that gets closest is meant.
-    let period = |plan: &Plan<'_>| (plan.span.last.chain, plan.span.clock_resets);
-    let shortest = BTreeMap::from_iter(plans.iter().rev().map(|plan| (period(plan), *plan)));
-    if matches!(target, Target::Time(_)) && shortest.len() > 1 {
-        let mut closest = None;
-        for (period, plan) in shortest {
-            closest = closest.max(Some((reached_by(archive, plan).await?.time_micros, period)));
-        }
-        plans.retain(|plan| closest.is_some_and(|(_, it)| it == period(plan)));
-    }
-    Ok(plans)
-}
-
-/// The state that [`replay`] would return. The base is not read.
-pub(crate) async fn reached_by(archive: &Archive, plan: Plan<'_>) -> Result<Moment, Error> {
-    struct Discard;
-    impl Sink for Discard {
-        fn record(&mut self, _: &Record, _: &[u8]) -> Result<(), Error> {
-            Ok(())
-        }
-    }
-    replay_changes(archive, plan, &mut Discard).await
+    let plans = match target {
+        Target::Time(time) => plans_for_time(archive, timelines, time).await?,
+        _ => Plan::all(timelines, target)?,
+    };
+    plans[0].check_complete().map(|()| plans)
 }
 
 /// Passes all records up to the plan's target to `sink`, and returns the state that they make.
@@ -74,15 +56,6 @@ pub async fn replay(
             block.iter().try_for_each(|(record, value)| sink.record(record, value))?;
         }
     }
-    replay_changes(archive, plan, sink).await
-}
-
-/// As [`replay`], without the records of the base.
-async fn replay_changes(
-    archive: &Archive,
-    plan: Plan<'_>,
-    sink: &mut impl Sink,
-) -> Result<Moment, Error> {
     let manifest = archive.fetch(plan.span.manifest, Extent::Header).await?;
     manifest.authenticate(&archive.keys)?;
     let (sequence, end) = (manifest.name.sequence, manifest.start());
@@ -114,7 +87,7 @@ impl Changes<'_> {
         let timeline = self.plan.timeline.id;
         let mut objects = self.archive.fetch_all(self.plan.changes(), Extent::Whole);
         let mut listings = 1;
-        while self.sequence < self.plan.span.last && !self.has_revision() {
+        while self.sequence < self.plan.span.last && !self.has_revision() && !self.has_entry() {
             let missing = Error::Missing(Name::upload(timeline, self.sequence.next()).to_string());
             match objects.next().await.unwrap_or(Err(missing)) {
                 Err(Error::Missing(_)) if listings < LISTINGS => {
@@ -159,8 +132,8 @@ impl Changes<'_> {
                 sink.record(record, value)?;
                 self.is_within_command = !record.ends_command;
                 if record.ends_command {
-                    let Record { revision, time_micros, .. } = *record;
-                    self.reached = Moment { revision, time_micros };
+                    let Record { revision, time_micros, index, .. } = *record;
+                    self.reached = Moment { revision, time_micros, index };
                 }
             }
         }
@@ -171,6 +144,11 @@ impl Changes<'_> {
         self.plan.target == Target::Revision(self.reached.revision)
     }
 
+    fn has_entry(&self) -> bool {
+        let read = self.end.point.unwrap_or_default().index.max(self.plan.span.start.index);
+        matches!(self.plan.target, Target::Index(wanted) if read >= wanted)
+    }
+
     fn is_beyond_target(&self, record: &Record) -> bool {
         let is_late = |wanted| {
             let time = record.time_micros;
@@ -178,6 +156,7 @@ impl Changes<'_> {
         };
         record.index > self.plan.span.end.index
             || self.has_revision()
+            || matches!(self.plan.target, Target::Index(wanted) if record.index > wanted)
             || matches!(self.plan.target, Target::Time(wanted) if is_late(wanted))
     }
 }

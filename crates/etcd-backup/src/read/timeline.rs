@@ -2,18 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 
+use etcd_cli::time;
 use etcd_proto::backuppb::Point;
 use futures_util::StreamExt as _;
 
 use crate::archive::Extent;
 use crate::catalog::{Catalog, following, unbroken};
 use crate::format::name::{Name, Sequence, TimelineId};
-use crate::{Archive, Error, Moment};
+use crate::format::object::Object;
+use crate::format::state::{DAY_MICROS, HEARTBEAT_MICROS, TimelineState, retention_text};
+use crate::{Archive, Error, Moment, Origin, now_micros};
 
 /// How often a reader lists a timeline before it believes that an object is missing: the uploader may
 /// just have merged it.
 pub(crate) const LISTINGS: usize = 3;
+const LIVE_MICROS: u64 = HEARTBEAT_MICROS.unsigned_abs() * 3 / 2;
 
 /// What an archive has of one past of one cluster.
 #[derive(Debug)]
@@ -35,6 +40,13 @@ pub struct Timeline {
     pub problems: Vec<String>,
     /// The first part of each base without a manifest. Its upload may still go on.
     pub unfinished_bases: Vec<String>,
+    /// The restore with which it began.
+    pub origin: Option<Origin>,
+    /// The last range has all changes from before this Unix time, and nothing is known of later ones.
+    /// Zero without a range.
+    pub complete_micros: i64,
+    /// That of the last upload.
+    state: TimelineState,
     /// Whether an object is missing or damaged.
     has_damage: bool,
     pub(crate) spans: Vec<Span>,
@@ -51,6 +63,10 @@ pub(crate) struct Span {
     pub(crate) last: Sequence,
     /// The steps back in time before the base, in its chain.
     pub(crate) clock_resets: u32,
+    /// Those up to its end.
+    pub(crate) end_clock_resets: u32,
+    /// No change was made between `end` and this time.
+    pub(crate) complete_micros: i64,
     /// Whether it goes to the newest upload of the timeline.
     pub(crate) is_current: bool,
 }
@@ -95,6 +111,34 @@ impl Timeline {
         Timeline::load_once(archive, id, damage.clone()).await
     }
 
+    /// Whether a cluster has written to it just now, by this machine's clock.
+    pub fn is_live(&self) -> bool {
+        now_micros().abs_diff(self.complete_micros) < LIVE_MICROS
+    }
+
+    /// What `etcdctl doctor` would say of its backup, one sentence each: that it lacks more than the
+    /// last `max_age`, has a new gap, or is about to lose history.
+    pub fn warnings(&self, max_age: Duration) -> Vec<String> {
+        let (now, state, id) = (now_micros(), &self.state, self.id);
+        let age = Duration::from_micros(now.abs_diff(self.complete_micros));
+        let mut warnings = Vec::new();
+        if age > max_age {
+            warnings.push(match self.complete_micros {
+                0 => format!("timeline {id} has nothing restorable"),
+                end => format!("timeline {id} is complete only up to {}", time::format(end)),
+            });
+        }
+        if now.saturating_sub(state.gap_micros) < DAY_MICROS {
+            let found = time::format(state.gap_micros);
+            warnings.push(format!("timeline {id} has a gap, which was found at {found}"));
+        }
+        warnings.extend(state.shortening_micros().map(|at| {
+            let (shorter, at) = (retention_text(state.shorter_retention_micros), time::format(at));
+            format!("the retention of timeline {id} shrinks to {shorter} at {at}")
+        }));
+        warnings
+    }
+
     /// Fails if damage may be the reason why the timeline lacks a state.
     pub(crate) fn check_intact(&self) -> Result<(), Error> {
         if self.has_damage { Err(Error::NotRestorable(self.problems.join("; "))) } else { Ok(()) }
@@ -108,7 +152,7 @@ impl Timeline {
         let catalog = archive.bucket.list(id).await?;
         let (tail, mut unfinished) = (catalog.tail(), catalog.unfinished_parts());
         unfinished.dedup_by_key(|part| part.sequence);
-        let missing = missing_objects(&catalog);
+        let missing = catalog.missing_objects();
         let mut timeline = Timeline {
             id,
             cluster_id: 0,
@@ -119,27 +163,40 @@ impl Timeline {
             problems: listed_problems(&catalog, &missing),
             has_damage: !missing.is_empty(),
             unfinished_bases: unfinished.iter().map(Name::to_string).collect(),
+            origin: None,
+            complete_micros: 0,
+            state: TimelineState::default(),
             spans: Vec::new(),
             catalog,
         };
-        let points = timeline.read_points(archive, &mut damage).await?;
+        let headers = timeline.read_headers(archive, &mut damage).await?;
         timeline.has_damage |= !damage.is_empty();
         timeline.problems.extend(damage.into_values());
         let changes = timeline.catalog.changes();
         for manifest in timeline.catalog.bases() {
             let last = following(&changes, manifest.sequence).last().unwrap_or(&manifest);
-            let ((start, clock_resets), (end, _), last) =
-                (points[&manifest], points[last], last.sequence);
+            // A base that no upload follows ends with the upload before it.
+            let before = changes.binary_search_by_key(&last.sequence, |it| it.sequence);
+            let last =
+                before.ok().and_then(|at| headers.get(&changes[at])).unwrap_or(&headers[last]);
+            let base = &headers[&manifest];
+            let (start, end) = (base.end_point(), last.end_point());
             let end = if end.index > start.index { end } else { start };
+            let clock_resets = base.start().clock_resets;
             timeline.spans.push(Span {
                 manifest,
                 start,
                 end,
-                last,
+                last: last.name.sequence,
                 clock_resets,
-                is_current: last == tail,
+                end_clock_resets: last.end().clock_resets.max(clock_resets),
+                complete_micros: end.time_micros.max(last.state.complete_micros),
+                is_current: last.name.sequence == tail,
             });
         }
+        timeline.complete_micros = timeline.spans.last().map_or(0, |span| span.complete_micros);
+        timeline.state = changes.last().map(|it| headers[it].state.clone()).unwrap_or_default();
+        timeline.origin = Origin::parse(&timeline.state.origin);
         let is_joined =
             |one: &Span, next: &Span| one.last == next.last && one.end.index >= next.start.index;
         for spans in timeline.spans.chunk_by(is_joined) {
@@ -148,23 +205,23 @@ impl Timeline {
         Ok(timeline)
     }
 
-    /// Reads where each base and each unbroken run of changes ends, and the clock resets before it.
+    /// Reads the manifests, and the first and last header of each unbroken run of changes.
     /// Takes damaged objects out of the catalog, which makes other objects the last of their run.
-    async fn read_points(
+    async fn read_headers(
         &mut self,
         archive: &Archive,
         damage: &mut Damage,
-    ) -> Result<BTreeMap<Name, (Point, u32)>, Error> {
-        let mut points = BTreeMap::new();
+    ) -> Result<BTreeMap<Name, Object>, Error> {
+        let mut headers = BTreeMap::new();
         loop {
             self.catalog.objects.retain(|name, _| !damage.contains_key(name));
             let mut names = self.catalog.bases();
             names.extend(
                 unbroken(&self.catalog.changes()).flat_map(|run| [run[0], run[run.len() - 1]]),
             );
-            names.retain(|name| !points.contains_key(name));
+            names.retain(|name| !headers.contains_key(name));
             if names.is_empty() {
-                return Ok(points);
+                return Ok(headers);
             }
             let mut objects = archive.fetch_all(names.clone(), Extent::Header).enumerate();
             while let Some((number, object)) = objects.next().await {
@@ -172,8 +229,7 @@ impl Timeline {
                     Ok(object) => {
                         self.cluster_id = self.cluster_id.max(object.header.cluster_id);
                         self.key_ids.insert(object.header.key_id);
-                        points
-                            .insert(object.name, (object.end_point(), object.start().clock_resets));
+                        headers.insert(object.name, object);
                     }
                     Err(error) if error.is_damage() => {
                         damage.insert(names[number], error.to_string());
@@ -183,20 +239,6 @@ impl Timeline {
             }
         }
     }
-}
-
-fn missing_objects(catalog: &Catalog) -> BTreeSet<Name> {
-    let mut missing =
-        BTreeSet::from_iter(catalog.manifests().flat_map(|it| catalog.missing_part(it)));
-    let changes = catalog.changes();
-    for manifest in catalog.manifests() {
-        let next =
-            following(&changes, manifest.sequence).last().unwrap_or(&manifest).sequence.next();
-        let name = Name::upload(catalog.timeline, next);
-        let later = catalog.objects.range(name..).next();
-        missing.extend(later.filter(|(it, _)| it.sequence.chain == next.chain).map(|_| name));
-    }
-    missing
 }
 
 /// The problems that show in the names alone.
@@ -215,12 +257,19 @@ fn listed_problems(catalog: &Catalog, missing: &BTreeSet<Name>) -> Vec<String> {
 impl fmt::Display for Timeline {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "timeline {} of cluster {:x}", self.id, self.cluster_id)?;
+        if let Some(origin) = self.origin {
+            write!(formatter, "\n  restored from {origin}")?;
+        }
         if self.ranges.is_empty() {
             formatter.write_str("\n  nothing is restorable")?;
         }
         for (number, (start, end)) in self.ranges.iter().enumerate() {
             let gap = if number > 0 { "\n  gap" } else { "" };
             write!(formatter, "{gap}\n  restorable from {start} up to {end}")?;
+        }
+        if !self.ranges.is_empty() {
+            let life = if self.is_live() { "live" } else { "not live" };
+            write!(formatter, "\n  {life}: complete until {}", time::format(self.complete_micros))?;
         }
         for part in &self.unfinished_bases {
             write!(formatter, "\n  unfinished base: {part} has no manifest")?;

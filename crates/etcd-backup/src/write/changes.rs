@@ -3,24 +3,51 @@
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::time::Instant;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use etcd_journal::{Cursor, ReadEnd};
 use etcd_proto::backuppb::{ChainEnd, Record};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout_at;
+use tokio::time::{timeout, timeout_at};
 
-use crate::Error;
 use crate::format::builder::{ObjectBuilder, Sealed};
 use crate::format::name::{Name, Sequence};
-use crate::moment::{dated, is_clock_set_back, known_time};
+use crate::format::state::{HEARTBEAT_MICROS, TimelineState};
+use crate::moment::{dated, instant_of, is_clock_set_back, known_time};
+use crate::source::Found;
 use crate::write::context::{Context, Head};
-use crate::write::expiry;
+use crate::write::{expiry, retention};
+use crate::{Error, Origin, now_micros};
+
+/// A member that stops without a quorum must still have the time to upload its changes.
+const LAST_HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Finds the chain to continue, or begins one.
 pub(crate) async fn find_head(context: &Arc<Context>) -> Result<Head, Error> {
-    let (mut catalog, end) = context.source.find_timeline(&context.archive).await?;
+    let Context { archive, source, status, .. } = &**context;
+    let Found { mut catalog, last, is_continuable } = source.find_timeline(archive).await?;
+    let end = match last.as_ref().map(|last| last.authenticate(&archive.keys).map(|_| last.end())) {
+        // A member that lacks the flag must not put the state there in clear.
+        Some(Err(error @ Error::WrongKey(_))) if archive.keys.current_id() == 0 => {
+            return Err(error);
+        }
+        Some(Err(error)) => {
+            tracing::error!(%error, "cannot continue the backup; give all members the same keys");
+            None
+        }
+        end => end.transpose()?.filter(|_| is_continuable),
+    };
+    status.adopt(&catalog, last.as_ref());
+    let revision = source.last_point().await?.revision;
+    if let Some(last) = last.filter(|it| it.end_point().revision < revision && is_continuable) {
+        status.date_lag_back(instant_of(last.complete_micros()));
+    }
+    let storage = source.journal.storage().clone();
+    let origin = spawn_blocking(move || Origin::load(&storage)).await??;
+    status.timeline.lock().origin = origin;
+    retention::update(&mut status.timeline.lock(), &context.schedule, &catalog, now_micros());
     let name = Name::upload(catalog.timeline, catalog.tail());
     let head = match end {
         Some(end) => Head { name, end },
@@ -43,12 +70,23 @@ pub(crate) async fn upload_changes(
     context: &Arc<Context>,
     head: &watch::Sender<Head>,
 ) -> Result<Infallible, Error> {
+    // A new leader begins with a heartbeat.
+    let (mut recorded, mut written_micros) = (TimelineState::default(), 0);
     loop {
         let (started, previous, shared) = (Instant::now(), *head.borrow(), Arc::clone(context));
-        let (upload, end) = spawn_blocking(move || next_upload(&shared, previous)).await??;
+        let complete_micros = heartbeat(context, written_micros).await;
+        let state = context.status.timeline.lock().clone();
+        let next_state = TimelineState { complete_micros, ..state.clone() };
+        let is_needed = next_state != recorded;
+        let reading = spawn_blocking(move || next_upload(&shared, previous, next_state, is_needed));
+        let (upload, end) = reading.await??;
         if let Some((object, next)) = upload {
             context.upload(&object, usize::MAX).await?;
             head.send_replace(next);
+            recorded = state;
+            if complete_micros != 0 || next.end.records > previous.end.records {
+                written_micros = now_micros();
+            }
         }
         let current = *head.borrow();
         if end == ReadEnd::Gap {
@@ -64,10 +102,27 @@ pub(crate) async fn upload_changes(
     }
 }
 
-/// Reads one object's worth of the journal. Blocks.
+/// If a heartbeat is due, the time that it confirms; otherwise zero. It tells an idle cluster from a
+/// backup that has ended.
+async fn heartbeat(context: &Context, written_micros: i64) -> i64 {
+    let confirm = || context.source.consensus.complete_micros();
+    let time = if context.is_stopping.swap(false, Ordering::Relaxed) {
+        timeout(LAST_HEARTBEAT_TIMEOUT, confirm()).await.ok().flatten()
+    } else if (now_micros() - written_micros).abs() >= HEARTBEAT_MICROS {
+        confirm().await
+    } else {
+        None
+    };
+    time.unwrap_or(0)
+}
+
+/// Reads one object's worth of the journal. With `is_needed` there is an object without records, too.
+/// Blocks.
 fn next_upload(
     context: &Context,
     previous: Head,
+    mut state: TimelineState,
+    is_needed: bool,
 ) -> Result<(Option<(Sealed, Head)>, ReadEnd), Error> {
     let journal = &context.source.journal;
     journal.release(previous.point().revision);
@@ -83,9 +138,13 @@ fn next_upload(
         builder.push(Record { time_micros, ..record }, value);
         if builder.is_full() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
-    if builder.records == 0 {
+    if builder.records == 0 && !(is_needed && read == ReadEnd::CaughtUp) {
         return Ok((None, read));
     }
+    if read != ReadEnd::CaughtUp {
+        state.complete_micros = 0;
+    }
+    builder.state = state;
     let end = ChainEnd {
         link: rand::random(),
         point: Some(dated(cursor.point)),
@@ -101,11 +160,15 @@ fn next_upload(
 /// Begins the chain after that of `last`, at the current state.
 async fn begin_chain(context: &Arc<Context>, last: Name, attempts: usize) -> Result<Head, Error> {
     context.status.set_has_base(false);
-    let journal = context.source.journal.clone();
-    let point = dated(spawn_blocking(move || journal.last_point()).await??);
+    let point = dated(context.source.last_point().await?);
     let name = Name::upload(last.timeline, Sequence { chain: last.sequence.chain + 1, number: 0 });
     let end = ChainEnd { link: rand::random(), point: Some(point), ..ChainEnd::default() };
-    let object = context.seal(ObjectBuilder::default(), name, Some((end, end)));
+    let mut builder = ObjectBuilder::default();
+    builder.state = context.status.timeline.lock().clone();
+    if last.sequence.chain > 0 {
+        builder.state.gap_micros = now_micros();
+    }
+    let object = context.seal(builder, name, Some((end, end)));
     context.upload(&object, attempts).await?;
     if context.archive.bucket.create(&object).await.is_ok() {
         tracing::warn!(
@@ -114,7 +177,7 @@ async fn begin_chain(context: &Arc<Context>, last: Name, attempts: usize) -> Res
         );
     }
     if last.sequence.chain > 0 {
-        context.status.gaps.inc();
+        context.status.count_gap();
         let revision = point.revision;
         tracing::warn!(revision, "the backup has a gap before this revision; a new base follows");
     }

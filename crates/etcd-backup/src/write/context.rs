@@ -1,11 +1,13 @@
 //! What all steps of the uploader use.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use etcd_proto::backuppb::{ChainEnd, Header, Point};
 use tokio::sync::Notify;
 
+use crate::backoff::Backoff;
 use crate::format::builder::{ObjectBuilder, Sealed};
 use crate::format::name::Name;
 use crate::source::Source;
@@ -20,12 +22,14 @@ pub struct Schedule {
     pub interval: Duration,
     /// How far back a restore must be able to go. With zero nothing expires.
     pub retention: Duration,
+    /// If the archive has recorded this retention, a shorter one replaces it at once, not after a day.
+    pub replaced_retention: Option<Duration>,
 }
 
 impl Schedule {
     /// A schedule with these durations.
     pub fn new(interval: Duration, retention: Duration) -> Schedule {
-        Schedule { interval, retention }
+        Schedule { interval, retention, replaced_retention: None }
     }
 }
 
@@ -36,6 +40,8 @@ pub(crate) struct Context {
     pub(crate) status: Arc<Status>,
     /// Ends the pause between two uploads.
     pub(crate) upload_now: Notify,
+    /// Asks for a last heartbeat.
+    pub(crate) is_stopping: AtomicBool,
 }
 
 /// The last upload of a timeline.
@@ -76,22 +82,5 @@ impl Context {
         }
         self.status.uploaded_bytes.inc_by(object.chunks.iter().map(|it| it.len() as u64).sum());
         Ok(())
-    }
-}
-
-/// Pauses that double.
-pub(crate) struct Backoff {
-    next: Duration,
-    max: Duration,
-}
-
-impl Backoff {
-    pub(crate) fn up_to(max: Duration) -> Backoff {
-        Backoff { next: Duration::from_millis(100), max }
-    }
-
-    pub(crate) async fn wait(&mut self) {
-        tokio::time::sleep(self.next).await;
-        self.next = self.max.min(self.next * 2);
     }
 }

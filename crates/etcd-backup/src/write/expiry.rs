@@ -9,14 +9,13 @@ use crate::write::context::Context;
 
 /// Deletes everything before the newest readable base that is older than the retention.
 pub(crate) async fn expire(context: &Context, catalog: &mut Catalog) -> Result<(), Error> {
-    let retention = i64::try_from(context.schedule.retention.as_micros()).unwrap_or(i64::MAX);
+    let retention = context.status.timeline.lock().retention_micros;
     // A base must be old by this member's clock and by the bucket's, as either may be wrong.
-    let newest = catalog.objects.last_key_value().map_or(0, |(_, it)| it.modified_micros);
-    let limit = now_micros().min(newest).saturating_sub(retention);
+    let limit = now_micros().min(catalog.newest_micros()).saturating_sub(retention);
     let mut bases = catalog.bases();
     // A base with too early a time must not take younger ones with it.
     let old = bases.iter().take_while(|it| catalog.objects[it].modified_micros <= limit).count();
-    bases.truncate(if retention > 0 { old } else { 0 });
+    bases.truncate(old);
     while let Some(kept) = bases.pop() {
         let earlier = catalog.objects.keys().copied().take_while(|it| it.sequence < kept.sequence);
         let (manifests, others): (Vec<_>, Vec<_>) =

@@ -79,6 +79,7 @@ async fn merge(context: &Arc<Context>, merged: Name, inputs: &[Name]) -> Result<
             let mut end = start;
             for object in objects {
                 object.check_follows(std::mem::replace(&mut end, object.end()))?;
+                builder.state = object.state.clone();
                 let cipher = object.authenticate(&shared.archive.keys)?;
                 for number in 0..object.blocks() {
                     let block = object.block(&cipher, number)?;

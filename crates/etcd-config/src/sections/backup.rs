@@ -41,25 +41,49 @@ impl Backup {
     /// The text names the invalid flag.
     pub fn schedule(&self) -> Result<(Duration, Duration), String> {
         let Backup { backup_interval: interval, backup_retention: retention, .. } = self;
+        let retention = retention.split_once(WAS).map_or(&**retention, |(own, _)| own);
+        self.replaced_retention()?;
         let allowed = Duration::from_millis(1)..=Duration::from_secs(3600);
         let parsed = parse_with_days(interval).filter(|it| allowed.contains(it));
         Ok((
             parsed.ok_or(format!("invalid --backup-interval {interval:?}: write 1ms to 1h"))?,
-            parse_with_days(retention).ok_or(format!(
-                "invalid --backup-retention {retention:?}: write a duration such as 14d or 36h"
-            ))?,
+            parse_retention(retention)?,
         ))
+    }
+
+    /// The `14d` of `--backup-retention=36h,was=14d`, with which an operator confirms a shorter one.
+    ///
+    /// # Errors
+    /// The text names the invalid flag.
+    pub fn replaced_retention(&self) -> Result<Option<Duration>, String> {
+        self.backup_retention.split_once(WAS).map(|(_, old)| parse_retention(old)).transpose()
     }
 }
 
-/// Parses a Go duration, which whole days may precede.
+const WAS: &str = ",was=";
+/// A month and a year are as long as the longest, so that no day of them is deleted.
+const DAYS: [(char, u32); 4] = [('y', 366), ('M', 31), ('w', 7), ('d', 1)];
+
+fn parse_retention(text: &str) -> Result<Duration, String> {
+    parse_with_days(text).ok_or(format!(
+        "invalid --backup-retention {text:?}: write a duration such as 36h, 14d, 2w, 6M or 1y"
+    ))
+}
+
+/// Parses a Go duration, which whole years, months, weeks and days may precede.
 fn parse_with_days(text: &str) -> Option<Duration> {
-    let (days, rest) = match text.trim().split_once('d') {
-        Some((days, "")) => (days, "0"),
-        split => split.unwrap_or(("0", text.trim())),
-    };
-    let rest = Duration::from_nanos(duration::parse(rest).ok()?.try_into().ok()?);
-    Some(Duration::from_secs(24 * 3600) * days.parse().ok()? + rest)
+    let (mut rest, mut days) = (text.trim(), None);
+    for (unit, length) in DAYS {
+        if let Some((count, after)) = rest.split_once(unit) {
+            let before: u32 = days.unwrap_or(0);
+            days = Some(before.checked_add(length.checked_mul(count.parse().ok()?)?)?);
+            rest = after;
+        }
+    }
+    let nanos = if rest.is_empty() && days.is_some() { 0 } else { duration::parse(rest).ok()? };
+    Some(
+        Duration::from_hours(24) * days.unwrap_or(0) + Duration::from_nanos(nanos.try_into().ok()?),
+    )
 }
 
 pub(crate) const FLAGS: &[Flag] = &[
@@ -92,6 +116,7 @@ mod tests {
     fn a_retention_needs_a_unit_and_may_have_days() {
         let hours = |text| parse_with_days(text).map(|it| it.as_secs() / 3600);
         assert_eq!(["14d", "1d12h", "36h", "0"].map(hours), [336, 36, 36, 0].map(Some));
-        assert_eq!(["14", "", "d", "-1d", "-1h", "2w"].map(hours), [None; 6]);
+        assert_eq!(["2w", "6M", "1y1d"].map(hours), [14, 186, 367].map(|days| Some(days * 24)));
+        assert_eq!(["14", "", "d", "-1d", "-1h", "1d1w"].map(hours), [None; 6]);
     }
 }

@@ -2,15 +2,19 @@
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
-use etcd_backup::{Archive, Moment, Plan, Sink, Target, Timeline, TimelineId, replay};
+use etcd_backup::{Archive, Moment, Origin, Plan, Sink, Target, Timeline, TimelineId, replay};
+use etcd_cli::time;
 use etcd_migration::Bootstrap;
 use etcd_mvcc::Replica;
 use etcd_proto::backuppb::Record;
 use etcd_proto::leasepb::Lease;
 use etcd_storage::{Batch, Storage, Table};
 use prost::Message as _;
+use tokio::time::sleep;
 
+use crate::backup::bump;
 use crate::backup::compaction::remove_compacted;
 use crate::backup::error::BackupError;
 use crate::cluster::ClusterPlan;
@@ -19,6 +23,9 @@ use crate::progress::Progress;
 use crate::{Error, NewCluster};
 
 const BATCH_BYTES: usize = 4 << 20;
+/// An idle cluster writes a heartbeat every minute.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(90);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The options of [`restore`].
 #[derive(Debug, Clone, Default)]
@@ -30,6 +37,9 @@ pub struct RestoreOptions {
     pub target: Target,
     /// Added to the revision, below which all is then compacted. Zero keeps revision and history.
     pub bump_revision: u64,
+    /// Replaces `bump_revision` by as many billions as pass all revisions of the archive, also those
+    /// of earlier restores.
+    pub bumps_beyond_archive: bool,
     /// The members of the new cluster.
     pub cluster: NewCluster,
     /// What is written.
@@ -74,9 +84,21 @@ pub struct Restored {
 /// The archive lacks the state, the output is in the way, or I/O fails. No server starts on a data
 /// directory that is left incomplete, and the next call takes it over.
 pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Restored, BackupError> {
-    let timelines = Timeline::describe(archive, options.timeline).await?;
+    let progress = Progress::new();
+    let cluster = match &options.output {
+        RestoreOutput::DataDir { data_dir, .. } => Some(options.cluster.plan(data_dir)?.cluster.0),
+        _ => None,
+    };
+    let timelines = describe_once_confirmed(archive, options, &progress).await?;
     let plans = etcd_backup::plans(archive, &timelines, options.target).await?;
-    let restore = Restore { archive, options, plans, progress: Progress::new() };
+    let complete = time::format(plans[0].timeline().complete_micros);
+    progress.print(&format!("the backup is complete until {complete}"));
+    let all = match options.bumps_beyond_archive && options.timeline.is_some() {
+        true => Some(Timeline::describe(archive, None).await?),
+        false => None,
+    };
+    let timelines = all.as_deref().unwrap_or(&timelines);
+    let restore = Restore { archive, options, timelines, cluster, plans, progress };
     let (moment, paths) = match &options.output {
         RestoreOutput::Nothing => (restore.read(None).await?.0, Vec::new()),
         RestoreOutput::Snapshot(path) => (restore.to_snapshot(path).await?, vec![path.clone()]),
@@ -93,9 +115,37 @@ pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Rest
     Ok(Restored { timeline, moment, revision: restore.bumped(moment)?, paths })
 }
 
+/// Describes the archive. If a live timeline has yet to confirm the wanted time, waits for that.
+async fn describe_once_confirmed(
+    archive: &Archive,
+    options: &RestoreOptions,
+    progress: &Progress,
+) -> Result<Vec<Timeline>, BackupError> {
+    let deadline = Instant::now() + CONFIRMATION_TIMEOUT;
+    loop {
+        let timelines = Timeline::describe(archive, options.timeline).await?;
+        match (&timelines[..], options.target) {
+            ([only], Target::Time(time))
+                if only.complete_micros < time && only.is_live() && Instant::now() < deadline =>
+            {
+                let complete = time::format(only.complete_micros);
+                progress.show(format!(
+                    "the backup is complete until {complete}: waiting for the cluster's next heartbeat"
+                ));
+                sleep(POLL_INTERVAL).await;
+            }
+            _ => return Ok(timelines),
+        }
+    }
+}
+
 struct Restore<'r> {
     archive: &'r Archive,
     options: &'r RestoreOptions,
+    /// All of the archive, if the bump depends on them.
+    timelines: &'r [Timeline],
+    /// The id of the new cluster, if it is known.
+    cluster: Option<u64>,
     plans: Vec<Plan<'r>>,
     progress: Progress,
 }
@@ -112,6 +162,9 @@ impl Restore<'_> {
             Bootstrap::reserve(&member.data_dir).map_err(Error::from)?;
         }
         let (moment, mut bootstrap, leases) = self.build(&output_dir.unfinished()).await?;
+        let mut batch = Batch::new();
+        self.origin(moment).save(&mut batch);
+        bootstrap.storage().commit(batch).map_err(Error::from)?;
         bootstrap.prepare().map_err(Error::from)?;
         let bootstrap = bootstrap.with_wal_dir(wal_dir);
         bootstrap.finish(*cluster, members, &leases, local_members).map_err(Error::from)?;
@@ -177,7 +230,7 @@ impl Restore<'_> {
             let found = replica.last.main;
             return Err(Error::Outdated(format!("the state at {moment} has revision {found}")));
         }
-        if self.options.bump_revision > 0 {
+        if self.bumped(moment)? > moment.revision {
             let mut batch = Batch::new();
             replica.compact(&mut batch, self.bumped(moment)?);
             storage.commit(batch)?;
@@ -191,8 +244,16 @@ impl Restore<'_> {
         Ok(leases)
     }
 
+    fn origin(&self, moment: Moment) -> Origin {
+        Origin::new(self.plans[0].timeline().id, moment.revision)
+    }
+
     fn bumped(&self, moment: Moment) -> Result<i64, Error> {
-        let revision = moment.revision.checked_add_unsigned(self.options.bump_revision);
+        let bump = match self.options.bumps_beyond_archive {
+            true => bump::beyond(self.timelines, self.origin(moment), self.cluster),
+            false => self.options.bump_revision,
+        };
+        let revision = moment.revision.checked_add_unsigned(bump);
         let too_large = || Error::Options("--bump-revision is too large".to_owned());
         revision.filter(|revision| *revision < i64::MAX / 2).ok_or_else(too_large)
     }

@@ -44,7 +44,7 @@ pub async fn back_up(
     let source = Source::new(source)?;
     source.revision().await?;
     let output_dir = OutputDir::lock(directory, None)?;
-    let signals = Signals::listen().map_err(Error::io(directory))?;
+    let signals = Signals::listen(false).map_err(Error::io(directory))?;
     let run = Run { source, output_dir, signals, archive, schedule, progress: Progress::new() };
     let outcome = loop {
         match run.back_up_one_copy().await {
@@ -73,6 +73,8 @@ struct Run<'r> {
 #[derive(Default)]
 struct Polled {
     revision: i64,
+    /// The source had no later revision at this time.
+    time_micros: Option<i64>,
     /// The keys of these leases are deleted by that revision.
     revoked: BTreeSet<i64>,
 }
@@ -122,6 +124,8 @@ impl Run<'_> {
             }
             if copy.converter.revision() < polled.revision {
                 watch.fail_over_if_silent();
+            } else if let Some(time) = polled.time_micros.take() {
+                backup.confirm_copy(time);
             }
             let restorable = backup.restorable_revision();
             self.progress.show(match self.poll(copy, &mut polled).await {
@@ -169,6 +173,7 @@ impl Run<'_> {
 
     /// Copies leases and the compact revision, and returns the source's revision.
     async fn poll(&self, copy: &mut JournaledCopy, polled: &mut Polled) -> Result<i64, Error> {
+        let time_micros = Some(etcd_backup::now_micros());
         let live = BTreeSet::from_iter(lease_ids(&self.source).await?);
         let revision = self.source.revision().await?;
         if revision < copy.converter.revision() {
@@ -179,7 +184,7 @@ impl Run<'_> {
         }
         if copy.converter.revision() >= polled.revision {
             copy.change_leases(&[], &Vec::from_iter(std::mem::take(&mut polled.revoked)))?;
-            *polled = Polled { revision, revoked: &copy.leases - &live };
+            *polled = Polled { revision, time_micros, revoked: &copy.leases - &live };
         }
         let granted = leases_by_id(&self.source, &live - &copy.leases).await?;
         copy.change_leases(&granted, &[])?;

@@ -3,15 +3,16 @@
 mod sample;
 mod endpoints;
 mod survey;
+mod key_hashes;
 mod finding;
 mod availability;
 mod upkeep;
+mod backup;
 mod report;
 
 use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs};
 
 use self::survey::Survey;
-use self::upkeep::Thresholds;
 use super::{Command, MAINTENANCE};
 use crate::Result;
 use crate::arguments::exactly;
@@ -60,14 +61,11 @@ async fn doctor(args: &ParsedArgs) -> Result {
         _ => return Err(Failure::unsupported("doctor prints only text or JSON")),
     };
     let survey = Survey::take(config, &MetricsUrls(args.list("metrics-urls")), interval).await?;
-    let thresholds = Thresholds {
-        backup_lag: args.duration("max-backup-lag"),
-        history: args.uint("max-history"),
-    };
     let mut findings = availability::check(&survey);
     // Any other advice could hit the wrong cluster.
     if survey.strangers.is_empty() {
-        findings.extend(upkeep::check(&survey, &thresholds));
+        findings.extend(upkeep::check(&survey, args.uint("max-history")));
+        findings.extend(backup::check(&survey, args.duration("max-backup-lag")));
     }
     print(render(&survey, &findings))?;
     match (survey.has_quorum, findings.is_empty()) {

@@ -31,6 +31,8 @@ const PASSING_ERRORS: [&str; 5] = [
     "member ID already exist",
     "Peer URLs already exists",
 ];
+const OTHER_SETTINGS: &str = "Copy its other settings from a member. With a continuous backup, these are also \
+    the --backup-* flags, the key file and the bucket's variables\n";
 const LIST: pb::MemberListRequest = pb::MemberListRequest { linearizable: true };
 
 /// The command is hidden so that `re` still stands for `remove`.
@@ -124,6 +126,7 @@ impl Replacement {
                 let settings = self.plan.settings(&members);
                 if settings != self.settings {
                     print(&settings)?;
+                    print_error(OTHER_SETTINGS);
                     self.settings = settings;
                 }
                 self.promote(new, &live).await

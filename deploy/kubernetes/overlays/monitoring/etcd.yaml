@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 4a13f5a6340c5a5a
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 6a6a40e96b20e3e6
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1
@@ -234,7 +234,8 @@ spec:
     rules:
     - alert: EtcdBackupIsBehind
       annotations:
-        description: These changes cannot be restored. Its log has the cause.
+        description: These changes cannot be restored. The log of the leader has the
+          cause.
         runbook_url: deploy/manual/continuous-backup.md#check-it
         summary: The backup of {{ $labels.instance }} lacks the last {{ $value | humanizeDuration
           }}
@@ -253,13 +254,68 @@ spec:
         severity: critical
     - alert: EtcdBackupHasGap
       annotations:
-        description: The states in it cannot be restored; earlier and later ones can.
+        description: Uploads have failed for too long, or objects were deleted. The
+          states in the gap cannot be restored.
         runbook_url: deploy/manual/continuous-backup.md#when-the-bucket-fails
         summary: The backup of {{ $labels.instance }} has a new gap
-      expr: increase(etcd_backup_gaps_total[1h]) > 0
+      expr: increase(etcd_backup_gaps_total[1h]) > 0 or time() - (etcd_backup_gap_timestamp_seconds
+        > 0) < 86400
       for: 1m
       labels:
         severity: warning
+    - alert: EtcdBackupHasOldGap
+      annotations:
+        description: The states in it cannot be restored. This ends once the retention
+          has passed.
+        runbook_url: deploy/manual/continuous-backup.md#when-the-bucket-fails
+        summary: The backup of {{ $labels.instance }} has a gap within its retention
+      expr: time() - (etcd_backup_gap_timestamp_seconds > 0) >= 86400
+      for: 1m
+      labels:
+        severity: info
+    - alert: EtcdBackupIsFailing
+      annotations:
+        description: A leader cannot make a base, merge or expire; a follower could
+          not continue the archive. Its log has the cause.
+        runbook_url: deploy/manual/continuous-backup.md#check-it
+        summary: A step of the backup keeps failing on {{ $labels.instance }}
+      expr: etcd_backup_failing_seconds > 300
+      for: 10m
+      labels:
+        severity: warning
+    - alert: EtcdBackupIsOffOnMember
+      annotations:
+        description: While it leads, nothing is backed up. Give it the settings of the
+          other members.
+        runbook_url: deploy/manual/continuous-backup.md#turn-it-on
+        summary: '{{ $labels.instance }} has no --backup-url'
+      expr: (etcd_server_is_learner == 0 unless etcd_backup_is_uploader) and ignoring
+        (instance, pod) etcd_backup_is_uploader
+      for: 15m
+      labels:
+        severity: warning
+    - alert: EtcdBackupSettingsDiffer
+      annotations:
+        description: What can be restored depends on who leads. etcdctl doctor names
+          the members.
+        runbook_url: deploy/manual/continuous-backup.md#turn-it-on
+        summary: The members differ in the URL, key or retention of the backup
+      expr: count without (url_hash, key, retention) (count without (instance, pod)
+        (etcd_backup_info)) > 1
+      for: 15m
+      labels:
+        severity: warning
+    - alert: EtcdBackupRetentionShrinks
+      annotations:
+        description: Its --backup-retention is shorter than that of the archive. If
+          that is a slip, correct it.
+        runbook_url: deploy/manual/continuous-backup.md#retention
+        summary: '{{ $labels.instance }} will delete history of the backup within a
+          day'
+      expr: etcd_backup_shorter_retention_timestamp_seconds > 0
+      for: 1m
+      labels:
+        severity: critical
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 1bafb28462257af9
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5b2cc9086d08dc37
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 1569eb5a5e5919bd
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 88b4d927197adcdd
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

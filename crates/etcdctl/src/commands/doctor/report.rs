@@ -3,6 +3,7 @@
 use etcd_cli::table;
 use serde_json::json;
 
+use super::backup;
 use super::finding::Finding;
 use super::survey::{Health, Member, Survey};
 
@@ -15,6 +16,9 @@ pub(super) fn text(survey: &Survey, findings: &[Finding]) -> String {
             "The endpoints belong to different clusters. One has these members:\n".to_owned()
         }
         _ if !survey.has_quorum => "The cluster has no quorum.\n".to_owned(),
+        _ if survey.is_disputed() => {
+            "The cluster has a quorum, but members refuse requests for keys.\n".to_owned()
+        }
         _ if unreachable > 0 => format!(
             "The cluster has a quorum, but {unreachable} of {voters} voters cannot be checked from here.\n"
         ),
@@ -39,6 +43,7 @@ pub(super) fn text(survey: &Survey, findings: &[Finding]) -> String {
     );
     let unchecked = unchecked(survey);
     text.extend(unchecked.iter().map(|what| format!("Not checked: {what}\n")));
+    text.extend(backup::remark(survey));
     for Finding { kind, message, advice, .. } in findings {
         text += &format!("\n{kind}: {message}\n");
         text.extend(advice.iter().map(|line| format!("  {line}\n")));
@@ -118,7 +123,11 @@ fn unchecked(survey: &Survey) -> Vec<String> {
     };
     let uncompared = survey.with_health(Health::Serving).filter(|member| !is_compared(member));
     let names: Vec<_> = uncompared.map(Member::name).collect();
-    if !names.is_empty() && survey.members.len() > 1 {
+    if survey.is_disputed() {
+        return lines;
+    } else if survey.key_hashes.is_none() && names.is_empty() {
+        lines.push("keys from before an upgrade or a move (etcdctl endpoint hashkv --cluster compares them)".to_owned());
+    } else if !names.is_empty() && survey.members.len() > 1 {
         lines.push(format!(
             "whether the others have the same data as {} (etcdctl endpoint hashkv --cluster compares the keys)",
             names.join(", ")

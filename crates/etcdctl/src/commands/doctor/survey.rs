@@ -9,6 +9,7 @@ use etcd_proto::etcdserverpb as pb;
 use futures_util::future::{join_all, select_ok};
 
 use super::endpoints::{self, Endpoint};
+use super::key_hashes;
 use super::sample::Sample;
 use crate::Result;
 use crate::client::Client;
@@ -25,6 +26,8 @@ pub(super) struct Survey {
     pub(super) silent_endpoints: Vec<Endpoint>,
     /// The URLs of members that belong to another cluster than `members`, or lead beside one of those.
     pub(super) strangers: Vec<String>,
+    /// See [`key_hashes::take`].
+    pub(super) key_hashes: Option<Vec<(String, u32)>>,
 }
 
 pub(super) struct Member {
@@ -93,7 +96,10 @@ impl Survey {
             endpoints.into_iter().filter(|it| it.sample.id().is_none()).collect();
         // etcd 3.4 confirms no list.
         let has_quorum = is_confirmed && has_leader;
-        Ok(Survey { members, list_error, has_quorum, silent_endpoints, strangers })
+        let answering =
+            members.iter().filter_map(|it| Some((&it.record, it.last.status.as_ref()?)));
+        let key_hashes = key_hashes::take(&client, &Vec::from_iter(answering)).await;
+        Ok(Survey { members, list_error, has_quorum, silent_endpoints, strangers, key_hashes })
     }
 
     pub(super) fn health(&self, member: &Member) -> Health {
@@ -133,6 +139,11 @@ impl Survey {
                 voters.clone().filter(|it| it.last.id().is_some()).count() <= voters.count() / 2
             }
         }
+    }
+
+    /// Whether members refuse requests, since their checksums differ.
+    pub(super) fn is_disputed(&self) -> bool {
+        self.members.iter().any(|it| it.last.is_set("etcd_member_checksum_disputed"))
     }
 
     /// The members in a state.

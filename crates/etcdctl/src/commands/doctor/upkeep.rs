@@ -1,7 +1,6 @@
-//! The findings about data, disks, clocks, certificates, the backup and versions.
+//! The findings about data, disks, clocks, certificates and versions.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use etcd_cli::size;
 use etcd_proto::{CHECKSUM_ALARM_ID, FENCE_MARK};
@@ -11,7 +10,7 @@ use super::sample::now;
 use super::survey::{Health, Member, Survey};
 use crate::client::metrics::label;
 
-const DAY_SECONDS: f64 = 86_400.0;
+pub(super) const DAY_SECONDS: f64 = 86_400.0;
 /// These three are the limits of the chart's alerts.
 const QUOTA_SHARE: f64 = 0.85;
 const SYNC_SECONDS: f64 = 0.25;
@@ -25,24 +24,18 @@ const FREE_BYTES: u64 = 256 << 20;
 const MIN_SYNCS: f64 = 2.0;
 const REJOIN: &str = "While the others serve: stop it, move its data away, and start it with --initial-cluster-state=existing.";
 
-pub(super) struct Thresholds {
-    pub(super) backup_lag: Duration,
-    pub(super) history: u64,
-}
-
-pub(super) fn check(survey: &Survey, thresholds: &Thresholds) -> Vec<Finding> {
+pub(super) fn check(survey: &Survey, max_history: u64) -> Vec<Finding> {
     let mut alarmed = alarms(survey, "CORRUPT");
-    let is_disputed = alarmed.remove(&CHECKSUM_ALARM_ID)
-        || survey.members.iter().any(|it| it.last.is_set("etcd_member_checksum_disputed"));
+    let is_disputed = alarmed.remove(&CHECKSUM_ALARM_ID) || survey.is_disputed();
     let mut findings = Vec::from_iter(is_disputed.then(|| different_data(survey)));
+    findings.extend(different_keys(survey).filter(|_| !is_disputed && alarmed.is_empty()));
     findings.extend(alarmed.into_iter().map(|id| corrupt(survey, id)));
-    findings.extend(space(survey).or_else(|| history(survey, thresholds.history)));
+    findings.extend(space(survey).or_else(|| history(survey, max_history)));
     for member in &survey.members {
         findings.extend(damage(survey, member));
         let checks = [full_disk, slow_disk, certificates];
         findings.extend(checks.iter().filter_map(|check| check(member)));
         findings.extend(clock(survey, member));
-        findings.extend(backup(member, thresholds.backup_lag));
     }
     findings.extend(versions(survey));
     findings
@@ -63,17 +56,33 @@ fn stopped_voters(survey: &Survey) -> Option<String> {
 }
 
 fn different_data(survey: &Survey) -> Finding {
-    let finding =
-        Finding::new("different-data", "members have different data, and no majority agrees");
+    let finding = Finding::new(
+        "different-data",
+        "members have different keys, leases or users, and no majority agrees",
+    );
     match stopped_voters(survey) {
-        Some(names) => finding.note(&format!(
-            "Start {names}. Once a majority agrees, the others get its data, and the alarm ends by itself."
-        )),
+        Some(names) => finding
+            .note(&format!(
+                "Start {names} with its own data. Once a majority agrees, the others get its data, and the alarm ends by itself."
+            ))
+            .note("A member without data copies the leader's, right or wrong. Before you start one, save a snapshot of each member."),
         None => finding
             .note("Members that do not reach each other cannot agree: check their logs first.")
             .note("Otherwise save a snapshot of each member with `etcdctl snapshot save`, and choose one.")
             .note("Then stop all members, keep their data directories, and restore that snapshot on each."),
     }
+}
+
+fn different_keys(survey: &Survey) -> Option<Finding> {
+    let hashes =
+        survey.key_hashes.as_ref().filter(|it| it.iter().any(|(_, hash)| *hash != it[0].1))?;
+    let hashes = Vec::from_iter(hashes.iter().map(|(name, hash)| format!("{name} has {hash}")));
+    let message = format!("the hashes of the members' keys differ: {}", hashes.join(", "));
+    Some(
+        Finding::new("different-keys", message)
+            .note("Save a snapshot of each member with `etcdctl snapshot save`, and find out which is wrong.")
+            .note(REJOIN),
+    )
 }
 
 fn corrupt(survey: &Survey, id: u64) -> Finding {
@@ -246,15 +255,6 @@ fn clock(survey: &Survey, member: &Member) -> Option<Finding> {
             .note("On its host:")
             .run("timedatectl set-ntp true"),
     )
-}
-
-fn backup(member: &Member, limit: Duration) -> Option<Finding> {
-    let lag = member.last.metrics.total("etcd_backup_lag_seconds")?;
-    (lag > limit.as_secs_f64()).then(|| {
-        Finding::about(member, "old-backup", &format!("has changes that have waited {lag:.0} s for the backup"))
-            .note("Let it write to its --backup-url again; its log says what fails. Then check the archive:")
-            .run("etcdutl backup describe BACKUP_URL")
-    })
 }
 
 fn versions(survey: &Survey) -> Option<Finding> {

@@ -1,0 +1,160 @@
+//! Makes the library's client from a URL and the environment.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
+use object_store::azure::MicrosoftAzureBuilder;
+use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::list::PaginatedListStore;
+use object_store::{Certificate, ClientOptions, ObjectStore, RetryConfig};
+
+use crate::Error;
+
+/// The library's own retries, which bridge a second.
+const MAX_RETRIES: usize = 5;
+const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
+const CA_BUNDLE: &str = "AWS_CA_BUNDLE";
+/// The first that is set counts.
+const ENDPOINTS: [&str; 5] = [
+    "AWS_ENDPOINT_URL_S3",
+    "AWS_ENDPOINT_URL",
+    "AWS_ENDPOINT",
+    "AZURE_STORAGE_ENDPOINT",
+    "AZURE_ENDPOINT",
+];
+
+pub(super) trait Client: ObjectStore + PaginatedListStore {}
+impl<T: ObjectStore + PaginatedListStore> Client for T {}
+
+/// A bucket of a cloud, or of a server with the same API.
+pub(super) struct Store {
+    client: Arc<dyn Client>,
+    s3: Option<AmazonS3Builder>,
+    /// A bucket with Object Lock takes no put without a checksum, and some servers none with one.
+    uses_checksums: AtomicBool,
+    with_checksums: OnceLock<Option<AmazonS3>>,
+}
+
+impl Store {
+    /// `None` for an unknown scheme. Connects to nothing.
+    pub(super) fn open(scheme: &str, bucket: &str) -> Result<Option<Store>, Error> {
+        let prefix = match scheme {
+            "s3" => "AWS_",
+            "gs" => "GOOGLE_",
+            "az" => "AZURE_",
+            _ => return Ok(None),
+        };
+        let variables = Variables::read(prefix);
+        variables.check_endpoint()?;
+        let (max_retries, retry_timeout) = (MAX_RETRIES, RETRY_TIMEOUT);
+        let retry = RetryConfig { max_retries, retry_timeout, ..RetryConfig::default() };
+        macro_rules! configured {
+            ($builder:ty) => {{
+                let builder = <$builder>::from_env().with_retry(retry);
+                let builder = builder.with_client_options(variables.client_options()?);
+                variables.known().fold(builder, |it, (key, value)| it.with_config(key, value))
+            }};
+        }
+        let mut s3 = None;
+        let client = match scheme {
+            "s3" => {
+                let builder = configured!(AmazonS3Builder).with_bucket_name(bucket);
+                shared(s3.insert(builder).clone().build())
+            }
+            "gs" => shared(configured!(GoogleCloudStorageBuilder).with_bucket_name(bucket).build()),
+            _ => shared(configured!(MicrosoftAzureBuilder).with_container_name(bucket).build()),
+        };
+        let client = client.map_err(|error| {
+            let names = Vec::from_iter(variables.values.iter().map(|(name, _)| &**name));
+            Error::Options(format!("{error}: check the variables {prefix}* (set: {names:?})"))
+        })?;
+        Ok(Some(Store {
+            client,
+            s3,
+            uses_checksums: false.into(),
+            with_checksums: OnceLock::new(),
+        }))
+    }
+
+    pub(super) fn client(&self) -> &dyn Client {
+        let build = || self.s3.clone()?.with_checksum_algorithm(Checksum::SHA256).build().ok();
+        let is_used = self.uses_checksums.load(Ordering::Relaxed);
+        let other = is_used.then(|| self.with_checksums.get_or_init(build).as_ref()).flatten();
+        other.map_or(&*self.client, |client| client)
+    }
+
+    /// Turns checksums on or off if `error` may be about them, and returns whether it has.
+    pub(super) fn adapt_to(&self, error: &object_store::Error) -> bool {
+        let text = error.to_string().to_lowercase();
+        let signs = ["invalidrequest", "x-amz-checksum", "content-md5"];
+        let is_about_them = self.s3.is_some() && signs.iter().any(|it| text.contains(it));
+        self.uses_checksums.fetch_xor(is_about_them, Ordering::Relaxed);
+        is_about_them
+    }
+}
+
+fn shared(client: object_store::Result<impl Client>) -> object_store::Result<Arc<dyn Client>> {
+    Ok(Arc::new(client?))
+}
+
+/// The variables of one provider, without the line end that a secret made by `echo` has.
+struct Variables {
+    prefix: &'static str,
+    values: Vec<(String, String)>,
+}
+
+impl Variables {
+    fn read(prefix: &'static str) -> Variables {
+        let all = std::env::vars_os().filter_map(|(name, value)| {
+            Some((name.into_string().ok()?, value.into_string().ok()?))
+        });
+        let own = all.filter(|(name, _)| name.starts_with(prefix));
+        let values = own.map(|(name, value)| (name, value.trim().to_owned())).collect();
+        Variables { prefix, values }
+    }
+
+    fn get(&self, wanted: &str) -> Option<&str> {
+        self.values.iter().find(|(name, _)| name == wanted).map(|(_, value)| &**value)
+    }
+
+    /// Those that the library has a key for.
+    fn known<K: std::str::FromStr>(&self) -> impl Iterator<Item = (K, &str)> {
+        self.values.iter().filter_map(|(name, it)| Some((name.to_lowercase().parse().ok()?, &**it)))
+    }
+
+    fn check_endpoint(&self) -> Result<(), Error> {
+        let Some((name, value)) = ENDPOINTS.iter().find_map(|it| Some((it, self.get(it)?))) else {
+            return Ok(());
+        };
+        let allow = format!("{}ALLOW_HTTP", self.prefix);
+        let is_allowed = self
+            .get(&allow)
+            .or(self.get("AZURE_STORAGE_USE_EMULATOR"))
+            .is_some_and(|it| ["1", "true", "on", "yes", "y"].contains(&&*it.to_lowercase()));
+        // The value is not repeated, since it may have a password.
+        match url::Url::parse(value).as_ref().map(url::Url::scheme) {
+            Ok("https") => Ok(()),
+            Ok("http") if is_allowed => Ok(()),
+            Ok("http") => {
+                Err(Error::Options(format!("{name} has no TLS: to accept that, set {allow}=true")))
+            }
+            _ => Err(Error::Options(format!("{name} is no URL: write https://HOST:PORT"))),
+        }
+    }
+
+    /// The library's timeout is for a whole request, which a slow link cannot meet.
+    fn client_options(&self) -> Result<ClientOptions, Error> {
+        let options = ClientOptions::new().with_timeout_disabled();
+        let Some(path) = self.get(CA_BUNDLE).filter(|it| !it.is_empty()) else {
+            return Ok(options);
+        };
+        let invalid = |reason: String| Error::Options(format!("{CA_BUNDLE}={path}: {reason}"));
+        let pem = std::fs::read(path).map_err(|error| invalid(error.to_string()))?;
+        let certificates = Certificate::from_pem_bundle(&pem).ok().filter(|it| !it.is_empty());
+        let certificates =
+            certificates.ok_or_else(|| invalid("it has no PEM certificate".into()))?;
+        Ok(certificates.into_iter().fold(options, ClientOptions::with_root_certificate))
+    }
+}

@@ -1,0 +1,73 @@
+//! What each upload records about its timeline.
+
+use std::time::Duration;
+
+/// An idle cluster makes an upload without records after this time.
+pub(crate) const HEARTBEAT_MICROS: i64 = 60_000_000;
+pub(crate) const DAY_MICROS: i64 = 24 * 3600 * 1_000_000;
+
+/// These fields follow those of `Header`. All are zero in the objects of release 0.1.2.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct TimelineState {
+    /// Only in a heartbeat: the chain has every command that was acknowledged before this time.
+    #[prost(int64, tag = "8")]
+    pub(crate) complete_micros: i64,
+    /// The retention that is in force, as [`retention_micros`] gives it.
+    #[prost(int64, tag = "9")]
+    pub(crate) retention_micros: i64,
+    /// A retention that waits to replace it.
+    #[prost(int64, tag = "10")]
+    pub(crate) shorter_retention_micros: i64,
+    #[prost(int64, tag = "11")]
+    pub(crate) shorter_since_micros: i64,
+    /// The id of the oldest base.
+    #[prost(fixed32, tag = "12")]
+    pub(crate) oldest_base: u32,
+    /// When that base was completed; zero without one.
+    #[prost(int64, tag = "13")]
+    pub(crate) oldest_micros: i64,
+    /// The missing objects that were reported already.
+    #[prost(uint32, tag = "14")]
+    pub(crate) missing_objects: u32,
+    /// When the last gap was left or found; zero once that is longer ago than the retention.
+    #[prost(int64, tag = "15")]
+    pub(crate) gap_micros: i64,
+    /// The text of an [`Origin`](crate::Origin), or empty.
+    #[prost(string, tag = "16")]
+    pub(crate) origin: String,
+}
+
+impl TimelineState {
+    pub(crate) fn is_recorded(&self) -> bool {
+        self.retention_micros != 0
+    }
+
+    pub(crate) fn forget_expired_gap(&mut self, now_micros: i64) {
+        if self.is_recorded() && now_micros.saturating_sub(self.gap_micros) > self.retention_micros
+        {
+            self.gap_micros = 0;
+        }
+    }
+
+    /// When the shorter retention comes into force.
+    pub(crate) fn shortening_micros(&self) -> Option<i64> {
+        (self.shorter_retention_micros != 0)
+            .then(|| self.shorter_since_micros.saturating_add(DAY_MICROS))
+    }
+}
+
+/// Zero means for ever, and so becomes the largest number.
+pub(crate) fn retention_micros(retention: Duration) -> i64 {
+    let micros = i64::try_from(retention.as_micros()).ok().filter(|_| !retention.is_zero());
+    micros.map_or(i64::MAX, |micros| micros.max(1))
+}
+
+/// As `--backup-retention` takes it.
+pub(crate) fn retention_text(micros: i64) -> String {
+    match micros {
+        i64::MAX => "0".to_owned(),
+        _ if micros % DAY_MICROS == 0 => format!("{}d", micros / DAY_MICROS),
+        _ if micros % 3_600_000_000 == 0 => format!("{}h", micros / 3_600_000_000),
+        _ => format!("{:?}", Duration::from_micros(micros.unsigned_abs())),
+    }
+}

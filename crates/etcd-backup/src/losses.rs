@@ -1,0 +1,31 @@
+//! Notices that somebody else has deleted objects: an operator, or a lifecycle rule.
+
+use crate::catalog::Catalog;
+use crate::format::name::Sequence;
+use crate::format::state::TimelineState;
+
+/// Whether a listing lacks more than the last one did. It may miss uploads after `head`.
+pub(crate) fn has_new(state: &TimelineState, catalog: &Catalog, head: Sequence, now: i64) -> bool {
+    lacks_oldest_base(state, catalog, now) || missing_objects(catalog, head) > state.missing_objects
+}
+
+pub(crate) fn lacks_oldest_base(state: &TimelineState, catalog: &Catalog, now: i64) -> bool {
+    let bases = catalog.bases();
+    let is_gone =
+        state.oldest_micros != 0 && !bases.iter().any(|it| it.base() == Some(state.oldest_base));
+    // Expiry keeps a base that is older than the retention.
+    let limit = now.saturating_sub(state.retention_micros);
+    is_gone && bases.first().is_none_or(|it| catalog.objects[it].modified_micros > limit)
+}
+
+/// Records what the next listing is compared with.
+pub(crate) fn record(state: &mut TimelineState, catalog: &Catalog, head: Sequence) {
+    let oldest = catalog.bases().first().copied();
+    state.oldest_base = oldest.and_then(|it| it.base()).unwrap_or(0);
+    state.oldest_micros = oldest.map_or(0, |it| catalog.objects[&it].modified_micros);
+    state.missing_objects = missing_objects(catalog, head);
+}
+
+fn missing_objects(catalog: &Catalog, head: Sequence) -> u32 {
+    catalog.missing_objects().iter().filter(|name| name.sequence <= head).count() as u32
+}

@@ -1,0 +1,21 @@
+//! Chooses how far a restore raises the revision.
+
+use etcd_backup::{Origin, Timeline};
+
+const STEP: u64 = 1_000_000_000;
+
+/// The least multiple of a billion that leaves every timeline of the archive half a billion behind.
+///
+/// The first hosts of a restore may run already, and write a timeline as `cluster`. That is left out,
+/// so that the last host gets the same revision.
+pub(super) fn beyond(timelines: &[Timeline], origin: Origin, cluster: Option<u64>) -> u64 {
+    let is_same_restore = |it: &Timeline| {
+        it.id != origin.timeline
+            && Some(it.cluster_id) == cluster
+            && it.origin.is_none_or(|other| other == origin)
+            && it.is_live()
+    };
+    let ranges = timelines.iter().filter(|it| !is_same_restore(it)).flat_map(|it| &it.ranges);
+    let highest = ranges.map(|(_, end)| end.revision).fold(origin.revision, i64::max);
+    (highest.abs_diff(origin.revision) + STEP / 2).div_ceil(STEP) * STEP
+}

@@ -1,0 +1,49 @@
+//! Evaluates the shipped alert rules with Prometheus' own tool.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::process::Command;
+
+use serde_json::json;
+
+use crate::programs::debian;
+use crate::{Member, Scrape};
+
+const RULES: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/helm/monitoring/etcd-rules.yaml");
+/// These grow while nothing changes, once they are above the little that a busy machine explains.
+const GROWING: [&str; 2] = ["etcd_backup_lag_seconds", "etcd_backup_failing_seconds"];
+
+/// Unpacks the distribution's build into the target directory.
+pub fn install_promtool() -> PathBuf {
+    debian::promtool()
+}
+
+/// The alerts of the backup that fire if the members stay as they are for an hour.
+pub fn firing_alerts(members: &[Member]) -> BTreeSet<String> {
+    let mut input = Vec::new();
+    for (number, member) in members.iter().enumerate() {
+        let scrape = Scrape::of(&member.client_url);
+        let wanted =
+            scrape.with_prefix("etcd_backup_").chain(scrape.with_prefix("etcd_server_is_learner"));
+        input.extend(wanted.map(|(series, value)| {
+            let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
+            let step = if GROWING.contains(&name) && value >= 2.0 { 60 } else { 0 };
+            let series = format!("{name}{{job=\"etcd\",instance=\"m{number}\",{labels}");
+            json!({"series": series, "values": format!("{value}+{step}x60")})
+        }));
+    }
+    let expr = r#"ALERTS{alertstate="firing",alertname=~"EtcdBackup.*"}"#;
+    let none = json!([{"expr": expr, "eval_time": "1h", "exp_samples": []}]);
+    let test = json!([{"interval": "1m", "input_series": input, "promql_expr_test": none}]);
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, json!({"rule_files": [RULES], "tests": test}).to_string())
+        .expect("a file");
+    let mut promtool = Command::new(install_promtool());
+    let output = promtool.args(["test", "rules"]).arg(file.path()).output().expect("promtool");
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    let names = text.split("alertname=\"").skip(1).filter_map(|rest| rest.split('"').next());
+    let names = BTreeSet::from_iter(names.map(str::to_owned));
+    assert_eq!(names.is_empty(), output.status.success(), "{text}");
+    names
+}

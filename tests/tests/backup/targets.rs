@@ -1,0 +1,82 @@
+//! A restore gives the state that was asked for, the same on every host, or fails.
+
+use etcd_tests::backup::Archive;
+use etcd_tests::cluster::eventually;
+use etcd_tests::torture::preload;
+use etcd_tests::{Member, Signal};
+
+use super::setup::{Setup, assert_fails};
+
+/// The flags from `--timeline` on of the command that a dry run prints.
+fn exact_target(archive: &Archive, arguments: &[&str]) -> Vec<String> {
+    let output = archive.command(&[&["restore", "--dry-run"], arguments].concat()).output();
+    let text = String::from_utf8(output.expect("etcdutl").stderr).expect("text");
+    let words = text.split_whitespace().skip_while(|it| !it.starts_with("--timeline="));
+    words.take_while(|it| it.starts_with("--")).map(str::to_owned).collect()
+}
+
+fn words(flags: &[String]) -> Vec<&str> {
+    flags.iter().map(String::as_str).collect()
+}
+
+#[test]
+fn an_idle_cluster_is_told_from_a_backup_that_has_ended() {
+    let mut setup = Setup::prepare(1);
+    let clock = preload::install(&mut setup.cluster, None).remove(0);
+    clock.set_offset(-3 * 3600);
+    setup.cluster.start_all();
+    setup.archive.wait_for(1);
+    setup.upload(2);
+    let restore = |age| setup.archive.run(&["restore", "--dry-run", "--to-time", age]);
+    assert_fails(restore("2h"), &["complete only until", "revision 3 "]);
+    assert_fails(setup.archive.run(&["verify", "--max-age=2h"]), &["complete only"]);
+
+    clock.set_offset(-3600);
+    let output = eventually(Archive::TIMEOUT, "a heartbeat", || restore("2h").ok());
+    assert!(output.contains("restore revision 3 "), "{output}");
+    setup.archive.run(&["verify", "--max-age=2h"]).expect("no problem");
+    assert_fails(restore("0s"), &["complete only until"]);
+    let accepted = exact_target(&setup.archive, &["--to-time=0s"]);
+    assert_eq!(setup.archive.restored(&words(&accepted)), setup.state());
+}
+
+#[test]
+fn the_printed_target_names_changes_without_a_revision() {
+    let setup = Setup::start(1);
+    setup.upload(1);
+    setup.client().add_user("ann", "password").expect("a user");
+    let state = setup.state();
+    eventually(Archive::TIMEOUT, "the user", || {
+        (setup.archive.restored(&[]) == state).then_some(())
+    });
+    let target = exact_target(&setup.archive, &["--bump-revision=0"]);
+    setup.client().add_user("bob", "password").expect("a user");
+    setup.upload(1);
+    assert_eq!(setup.archive.restored(&words(&target)), state);
+}
+
+#[test]
+fn a_second_restore_passes_the_revisions_of_the_first() {
+    let mut setup = Setup::start(1);
+    let timeline = setup.archive.wait_for(setup.upload(1));
+    setup.member().stop(Signal::TERM);
+    setup.member().delete_data();
+    let (archive, only) = (setup.archive.clone(), ["--timeline", &timeline]);
+    archive.restore(setup.member(), &only).expect("a restore");
+    setup.cluster.start_all();
+    archive.wait_for(1_000_000_002);
+    let described = archive.run(&["describe"]).expect("two timelines");
+    assert!(
+        described.contains(&format!("restored from revision 2 of timeline {timeline}")),
+        "{described}"
+    );
+
+    let home = tempfile::tempdir().expect("a directory");
+    let output = archive.restore(&Member::standalone(home.path()), &only).expect("another cluster");
+    assert!(output.contains("as revision 2000000002"), "{output}");
+    // The last host of the first restore comes late, but while that cluster writes.
+    setup.member().set_data_dir(home.path().join("late"));
+    setup.upload(1);
+    let output = archive.restore(setup.member(), &only).expect("the same cluster");
+    assert!(output.contains("as revision 1000000002"), "{output}");
+}
