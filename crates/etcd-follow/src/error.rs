@@ -51,8 +51,8 @@ pub enum Error {
         /// The last revision of the source.
         source_revision: i64,
     },
-    /// A second signal arrived before the cut-over was complete.
-    #[error("aborted by a second signal")]
+    /// A second signal, or SIGINT with a fence, arrived before the cut-over was complete.
+    #[error("aborted by a signal")]
     Aborted,
     /// A file operation failed.
     #[error("{path}: {source}")]

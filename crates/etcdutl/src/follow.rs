@@ -1,6 +1,6 @@
 //! The command `follow`.
 
-use etcd_cli::{Failure, ParsedArgs};
+use etcd_cli::{Failure, ParsedArgs, print_error};
 use etcd_follow::{Credentials, CutOverOptions, NewCluster, Options, SourceOptions};
 
 use crate::arguments;
@@ -24,6 +24,12 @@ pub(crate) fn follow(parsed: &ParsedArgs) -> Result<String, Failure> {
     let mut text = format!("cut over at revision {revision} with {leases} leases\n");
     for data_dir in done.data_dirs {
         text += &format!("{}\n", data_dir.display());
+    }
+    if cut_over.fence {
+        print_error(
+            "the source stays fenced, and takes no writes. To give the move up, delete all new \
+             directories, and run `etcdctl alarm disarm` at the source\n",
+        );
     }
     Ok(text)
 }

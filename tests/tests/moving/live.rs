@@ -122,6 +122,18 @@ fn a_failed_cut_over_lifts_the_fence_and_no_server_starts_on_its_directory() {
 }
 
 #[test]
+fn ctrl_c_ends_a_rehearsal_without_a_fence() {
+    let fixture = Fixture::new();
+    let (source, target) = source_and_target(&fixture, V3_7);
+    let mut host = follow(&source, &target, &["--fence"]);
+    host.wait_for_line("caught up", TIMEOUT);
+    host.signal(Signal::INT);
+    assert!(!host.wait_for_exit(TIMEOUT).success());
+    source.client().put("later", "v").expect("the source takes writes");
+    assert!(!target.data_dir.join("member").is_dir());
+}
+
+#[test]
 fn the_same_command_lifts_the_fence_of_a_killed_one_and_takes_over_its_wal_dir() {
     for (release, flag) in [(None, "--fence"), (Some(V3_7), "--target-version=3.7")] {
         let fixture = Fixture::new();
