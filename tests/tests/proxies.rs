@@ -10,6 +10,7 @@ mod watches;
 mod pushed_progress;
 mod leases;
 mod reads;
+mod history;
 mod users;
 mod tls;
 mod silent_peers;

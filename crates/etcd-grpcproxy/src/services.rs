@@ -9,6 +9,9 @@ use etcd_grpc::response_body::ResponseBody;
 use etcd_proto::etcdserverpb::LeaseTimeToLiveResponse;
 use etcd_proto::etcdserverpb::request_op::Request::{RequestDeleteRange, RequestPut};
 use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
+use etcd_proto::historypb::{
+    ArchivedRangeRequest, ArchivedRangeResponse, ChangesRequest, ChangesResponse,
+};
 use etcd_proxy_config::GrpcProxyFlags;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http::{Request, Response};
@@ -148,6 +151,26 @@ impl Services {
                     decode(self.upstream.read(caller, path, &request).await?)?;
                 lease.keys.retain_mut(|key| self.kv.namespace.strip(key));
                 Ok(encode(&lease))
+            }
+            (methods::CHANGES, _) => {
+                let mut request: ChangesRequest = decode(request)?;
+                self.kv.namespace.prefix_range(&mut request.key, &mut request.range_end);
+                let mut page: ChangesResponse =
+                    decode(self.upstream.call(caller, path, &encode(&request)).await?)?;
+                let events = page.changes.iter_mut().flat_map(|change| &mut change.events);
+                self.kv
+                    .namespace
+                    .strip_all(events.flat_map(|it| it.kv.iter_mut().chain(&mut it.prev_kv)));
+                Ok(encode(&page))
+            }
+            (methods::ARCHIVED_RANGE, _) => {
+                let mut request: ArchivedRangeRequest = decode(request)?;
+                self.kv.namespace.prefix_range(&mut request.key, &mut request.range_end);
+                let mut page: ArchivedRangeResponse =
+                    decode(self.upstream.call(caller, path, &encode(&request)).await?)?;
+                self.kv.namespace.strip_all(&mut page.kvs);
+                page.deleted_keys.retain_mut(|key| self.kv.namespace.strip(key));
+                Ok(encode(&page))
             }
             (methods::MEMBER_LIST, Some(list)) => Ok(encode(&list.response().await)),
             _ => {
