@@ -28,7 +28,7 @@ fn prepare() -> Option<(TempDir, Member, PathBuf)> {
     server_is_ours().then_some((home, member, path))
 }
 
-/// Makes a request whose line has 400 kB.
+/// Makes a request whose line has 56 kB.
 fn write_long_line(client: &Client) {
     let delete = pb::DeleteRangeRequest { key: vec![1; 512].into(), ..Default::default() };
     let failure = vec![pb::RequestOp { request: Some(Request::RequestDeleteRange(delete)) }; 128];
@@ -87,11 +87,18 @@ fn the_log_is_rotated_and_comes_back_when_it_is_moved_deleted_or_blocked() {
             lines(&path).pop().filter(|it| it["revision"] == revision)
         });
     };
-    (0..5).for_each(|_| write_long_line(&client));
+    (0..45).for_each(|_| write_long_line(&client));
     put();
     let files = fs::read_dir(home.path()).expect("a directory").flatten();
     let rotated = files.filter(|it| it.file_name().to_string_lossy().starts_with("audit-"));
-    assert_eq!(rotated.map(|it| lines(&it.path()).len()).collect::<Vec<_>>(), [2, 2]);
+    let rotated = Vec::from_iter(
+        rotated.map(|it| (it.metadata().expect("a file").len(), lines(&it.path()).len())),
+    );
+    assert!(
+        rotated.len() == 2 && rotated.iter().all(|(bytes, _)| *bytes <= 1 << 20),
+        "{rotated:?}"
+    );
+    assert_eq!(rotated[0].1 + rotated[1].1 + lines(&path).len(), 46);
     fs::rename(&path, home.path().join("moved")).expect("moved");
     put();
     fs::remove_file(&path).expect("removed");
@@ -104,14 +111,14 @@ fn the_log_is_rotated_and_comes_back_when_it_is_moved_deleted_or_blocked() {
 }
 
 #[test]
-fn a_stalled_file_stops_no_request_and_every_lost_line_is_counted() {
-    const REQUESTS: u64 = 25;
+fn a_pipe_without_a_reader_stops_no_request_and_every_lost_line_is_counted() {
+    const REQUESTS: u64 = 170;
     let Some((_home, mut member, path)) = prepare() else { return };
     rustix::fs::mkfifoat(rustix::fs::CWD, &path, rustix::fs::Mode::RWXU).expect("a pipe");
-    let pipe = fs::File::options().read(true).write(true).open(&path).expect("the pipe");
     let client = member.start_serving();
     (0..REQUESTS).for_each(|_| write_long_line(&client));
     assert!(dropped(&member) > 0);
+    let pipe = fs::File::open(&path).expect("the pipe");
     let (sender, received) = std::sync::mpsc::channel();
     std::thread::spawn(move || BufReader::new(pipe).lines().try_for_each(|line| sender.send(line)));
     let (mut written, mut reported) = (0, 0);
@@ -123,4 +130,40 @@ fn a_stalled_file_stops_no_request_and_every_lost_line_is_counted() {
         }
     }
     assert_eq!((written + reported, reported), (REQUESTS, dropped(&member)));
+}
+
+#[test]
+fn unknown_callers_are_summed_up_and_a_lease_names_its_audited_keys() {
+    const REQUESTS: u64 = 200;
+    let Some((_home, mut member, _)) = prepare() else { return };
+    for (flag, value) in [("log", "stderr"), ("events", "denied"), ("prefixes", "/secret/*")] {
+        member.set_flag(&format!("--audit-{flag}"), value);
+    }
+    let client = member.start_serving();
+    client.grant(7, 600).and_then(|_| client.put_leased("/secret/a", "", 7)).expect("a key");
+    client.revoke(7).expect("a revocation");
+    client
+        .add_user("root", "secret")
+        .and_then(|()| client.grant_role("root", "root"))
+        .expect("root");
+    client.enable_auth().expect("authentication");
+    let compare = vec![pb::Compare { key: vec![1; 512].into(), ..Default::default() }; 128];
+    for _ in 0..REQUESTS {
+        client
+            .txn(pb::TxnRequest { compare: compare.clone(), ..Default::default() })
+            .expect_err("no user");
+    }
+    member.process().signal(Signal::TERM);
+    let mut process = member.take_process();
+    process.wait_for_exit(PATIENCE);
+    process.wait_for_line("\"repeated\"", PATIENCE);
+    let found = process.lines().into_iter().filter(|it| it.starts_with("{\"time\""));
+    let found = Vec::from_iter(found.map(|it| serde_json::from_str::<Value>(&it).expect("JSON")));
+    assert_eq!(
+        [&found[1]["operation"], &found[1]["ranges"][0]["key"]],
+        ["LeaseRevoke", "/secret/a"]
+    );
+    let counts = found[2..].iter().map(|line| line["repeated"].as_u64().unwrap_or(1));
+    assert_eq!(counts.sum::<u64>(), REQUESTS);
+    assert!(Value::from(found).to_string().len() < 100_000);
 }

@@ -3,3 +3,4 @@
 pub(crate) mod archive;
 mod stored;
 pub(crate) mod service;
+mod turns;

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_config::{Audit, LogRotation};
-use etcd_logging::RotatingFile;
+use bytes::Bytes;
+use etcd_config::Audit;
 use etcd_metrics::Counter;
 
+use crate::output::Output;
 use crate::policy::Policy;
 use crate::queue::Queue;
 use crate::writer::Writer;
@@ -32,16 +33,8 @@ impl AuditLog {
         let Some(path) = &flags.audit_log else {
             return if policy.has_prefixes() { Err(Error::NoFile) } else { Ok(None) };
         };
-        // A pipe, or a link such as /dev/stdout, must not be renamed.
-        let is_special = path.symlink_metadata().is_ok_and(|found| !found.is_file());
-        let max_size = Some(flags.audit_log_max_megabytes).filter(|size| *size > 0 && !is_special);
-        let rotation = LogRotation {
-            max_size: max_size.unwrap_or(u64::MAX),
-            max_backups: flags.audit_log_max_backups,
-            ..LogRotation::default()
-        };
         let failed = |error| Error::Open(path.clone(), error);
-        let writer = Writer::new(RotatingFile::open(path, &rotation).map_err(failed)?);
+        let writer = Writer::new(Output::open(path, flags).map_err(failed)?);
         let queue = Arc::default();
         let (thread, lines) = (std::thread::Builder::new(), Arc::downgrade(&queue));
         thread.name("audit".to_owned()).spawn(move || writer.run(&lines)).map_err(failed)?;
@@ -55,7 +48,21 @@ impl AuditLog {
 
     /// Queues the line of a request, or counts it as dropped. Never waits for the file.
     pub fn write(&self, record: &Record) {
-        self.queue.push(&line::of_record(record));
+        if !record.is_refused() || self.queue.repeats.lock().admit(&record.user, &record.address) {
+            self.queue.push(&line::of_record(record));
+        }
+    }
+
+    /// Makes a record that cannot keep all its ranges prefer those with an audited prefix.
+    pub fn prefer_audited_ranges(&self, record: &mut Record) {
+        record.prefixes = self.policy.has_prefixes().then(|| Arc::clone(&self.policy.prefixes));
+    }
+
+    /// Those of some keys that have an audited prefix. Without a prefix, `keys` is not called.
+    pub fn audited_keys(&self, keys: impl FnOnce() -> Vec<Bytes>) -> Vec<Bytes> {
+        let mut keys = if self.policy.has_prefixes() { keys() } else { Vec::new() };
+        keys.retain(|key| self.policy.prefixes.iter().any(|it| key.starts_with(it.as_bytes())));
+        keys
     }
 
     /// The lines that were lost, since the queue was full or the file failed.
@@ -65,6 +72,7 @@ impl AuditLog {
 
     /// Blocks until the queued lines are written, for two seconds at most.
     pub fn flush(&self) {
+        self.queue.push_repeats(true);
         if !self.queue.drain(FLUSH_TIMEOUT) {
             tracing::warn!("the audit log is stalled, and lacks its last lines");
         }

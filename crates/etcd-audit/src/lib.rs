@@ -8,7 +8,9 @@ mod error;
 mod record;
 mod line;
 mod policy;
+mod repeats;
 mod queue;
+mod output;
 mod writer;
 mod audit_log;
 

@@ -1,18 +1,19 @@
 //! Decides which requests are logged.
 
-use crate::record::Range;
+use std::sync::Arc;
+
 use crate::{Class, Error, Record};
 
 #[derive(Debug, Default)]
 pub(crate) struct Policy {
     classes: Vec<Class>,
     selects_denied: bool,
-    prefixes: Vec<String>,
+    pub(crate) prefixes: Arc<[String]>,
 }
 
 impl Policy {
     pub(crate) fn new(events: &[String], prefixes: &[String]) -> Result<Policy, Error> {
-        let prefixes = prefixes.iter().filter(|prefix| !prefix.is_empty()).cloned().collect();
+        let prefixes = prefixes.iter().flat_map(|text| meant_prefixes(text)).collect();
         let mut policy = Policy { prefixes, ..Policy::default() };
         for event in events {
             match event.trim() {
@@ -34,8 +35,7 @@ impl Policy {
 
     pub(crate) fn selects(&self, record: &Record) -> bool {
         let may_touch = |prefix: &String| {
-            record.omitted_ranges > 0
-                || record.ranges.iter().any(|it| overlaps(it, prefix.as_bytes()))
+            record.omitted_ranges > 0 || record.ranges.iter().any(|it| it.overlaps(prefix))
         };
         self.classes.contains(&record.class)
             || self.selects_denied && record.is_denied
@@ -43,13 +43,30 @@ impl Policy {
     }
 }
 
-fn overlaps(Range { key, end, .. }: &Range, prefix: &[u8]) -> bool {
-    key.starts_with(prefix) || &key[..] < prefix && (end[..] == [0] || &end[..] > prefix)
+/// Spaces and a `*` are seldom part of a key. The result covers the text as it stands, too.
+fn meant_prefixes(text: &str) -> Vec<String> {
+    let before_star = |word: &str| word.split('*').next().unwrap_or_default().to_owned();
+    let prefixes = Vec::from_iter(text.split_whitespace().map(before_star));
+    if prefixes.iter().any(|prefix| prefix != text.trim()) {
+        tracing::warn!(
+            text,
+            ?prefixes,
+            "--audit-prefixes takes no spaces or wildcards, so these prefixes are audited"
+        );
+    }
+    prefixes
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn wildcards_and_spaces_audit_what_was_meant() {
+        let policy =
+            Policy::new(&[], &["/s/*", " /t/", "/u/ /v/*/w", ""].map(str::to_owned)).unwrap();
+        assert_eq!(*policy.prefixes, ["/s/", "/t/", "/u/", "/v/"]);
+    }
 
     #[test]
     fn a_read_is_selected_if_its_range_overlaps_a_prefix() {

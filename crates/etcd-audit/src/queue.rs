@@ -5,6 +5,8 @@ use std::time::Duration;
 use etcd_metrics::Counter;
 use parking_lot::{Condvar, Mutex};
 
+use crate::repeats::Repeats;
+
 /// The most bytes that wait, beside as many that are being written.
 const MAX_BYTES: usize = 4 << 20;
 /// How long the writer waits for lines before it tries again to report lost ones.
@@ -16,6 +18,7 @@ pub(crate) struct Queue {
     changed: Condvar,
     /// All lines that were lost, here or in a failed write.
     pub(crate) dropped: Counter,
+    pub(crate) repeats: Mutex<Repeats>,
 }
 
 #[derive(Debug, Default)]
@@ -33,6 +36,14 @@ impl Queue {
         pending.lines.push_str(line);
         if !pending.is_writing {
             self.changed.notify_all();
+        }
+    }
+
+    /// Queues the sums of refused requests, if their period is over or `is_last`.
+    pub(crate) fn push_repeats(&self, is_last: bool) {
+        let mut repeats = self.repeats.lock();
+        if is_last || repeats.is_over() {
+            repeats.end().split_inclusive('\n').for_each(|line| self.push(line));
         }
     }
 

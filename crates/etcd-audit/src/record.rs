@@ -1,6 +1,7 @@
 //! What is known of one request.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -48,8 +49,14 @@ pub struct Record {
     pub error: String,
     /// Whether the caller lacked credentials or a right.
     pub is_denied: bool,
+    /// Whether authentication is on, so that a caller without a user is unknown.
+    pub needs_login: bool,
     pub(crate) ranges: Vec<Range>,
     pub(crate) omitted_ranges: usize,
+    /// The audited prefixes, whose ranges are kept before others.
+    pub(crate) prefixes: Option<Arc<[String]>>,
+    /// No range of a full record has a lower [rank](Record::rank).
+    lowest_rank: u8,
 }
 
 /// Keys that a request names, by etcd's conventions, and what it does with them.
@@ -66,16 +73,53 @@ impl Record {
         Record { operation, class, ..Record::default() }
     }
 
-    /// Adds keys that the request names. Beyond a bound, ranges are only counted.
+    /// Adds keys that the request names. Beyond a bound, the least important ranges are only counted.
     pub fn add_range(&mut self, action: &'static str, key: &Bytes, end: &Bytes) {
+        let range = Range { action, key: key.clone(), end: end.clone() };
         if self.ranges.len() < MAX_RANGES {
             if self.ranges.is_empty() {
                 // Most requests have one range.
                 self.ranges.reserve_exact(1);
             }
-            self.ranges.push(Range { action, key: key.clone(), end: end.clone() });
-        } else {
-            self.omitted_ranges += 1;
+            return self.ranges.push(range);
         }
+        self.omitted_ranges += 1;
+        let rank = self.rank(&range);
+        if rank > self.lowest_rank {
+            let ranks = self.ranges.iter().map(|it| self.rank(it)).enumerate();
+            let (at, lowest) = ranks.rev().min_by_key(|(_, rank)| *rank).expect("it is full");
+            self.lowest_rank = lowest;
+            if rank > lowest {
+                self.ranges.remove(at);
+                self.ranges.push(range);
+            }
+        }
+    }
+
+    /// Audited prefixes count most, since only this log knows of a read. Then come writes.
+    pub(crate) fn rank(&self, range: &Range) -> u8 {
+        let is_write = range.action.ends_with("put") || range.action.ends_with("delete");
+        let is_audited = self.prefixes.iter().flat_map(|it| &**it).any(|it| range.overlaps(it));
+        2 * u8::from(is_audited) + u8::from(is_write)
+    }
+
+    /// Whether it has done nothing, and its caller needed no right to send it.
+    pub(crate) fn is_refused(&self) -> bool {
+        const HARMLESS: [&str; 5] = [
+            "InvalidArgument",
+            "ResourceExhausted",
+            "NotFound",
+            "OutOfRange",
+            "FailedPrecondition",
+        ];
+        let has_failed = || self.user.is_empty() || HARMLESS.contains(&&*self.result);
+        self.is_denied || self.needs_login && self.result != "OK" && has_failed()
+    }
+}
+
+impl Range {
+    pub(crate) fn overlaps(&self, prefix: &str) -> bool {
+        let (Range { key, end, .. }, prefix) = (self, prefix.as_bytes());
+        key.starts_with(prefix) || &key[..] < prefix && (end[..] == [0] || &end[..] > prefix)
     }
 }

@@ -1,12 +1,11 @@
 //! The thread that writes the queue to the file.
 
-use std::io::{self, Write as _};
+use std::io;
 use std::sync::Weak;
 use std::time::Duration;
 
-use etcd_logging::RotatingFile;
-
 use crate::line;
+use crate::output::Output;
 use crate::queue::Queue;
 
 /// The pause between two batches, so that few requests have to wake the thread.
@@ -15,7 +14,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 const WRITE_BYTES: usize = 64 << 10;
 
 pub(crate) struct Writer {
-    file: RotatingFile,
+    output: Output,
     /// How many of the dropped lines the log has reported.
     reported: u64,
     has_failed: bool,
@@ -24,13 +23,14 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    pub(crate) fn new(file: RotatingFile) -> Writer {
-        Writer { file, reported: 0, has_failed: false, is_torn: false }
+    pub(crate) fn new(output: Output) -> Writer {
+        Writer { output, reported: 0, has_failed: false, is_torn: false }
     }
 
     /// Writes until the queue is dropped.
     pub(crate) fn run(mut self, queue: &Weak<Queue>) {
         while let Some(queue) = queue.upgrade() {
+            queue.push_repeats(false);
             let lines = queue.take();
             let mut rest = lines.as_str();
             while !rest.is_empty() {
@@ -62,11 +62,11 @@ impl Writer {
     }
 
     fn try_write(&mut self, lines: &str) -> io::Result<()> {
-        self.file.reopen_if_moved()?;
+        let file = self.output.current()?;
         if std::mem::replace(&mut self.is_torn, true) {
-            self.file.write_all(b"\n")?;
+            file.write_all(b"\n")?;
         }
-        self.file.write_all(lines.as_bytes())?;
+        file.write_all(lines.as_bytes())?;
         self.is_torn = false;
         Ok(())
     }

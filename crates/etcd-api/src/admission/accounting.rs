@@ -133,6 +133,10 @@ impl Admission {
         self.reserve_whole(caller, bytes).await
     }
 
+    pub(crate) fn is_auth_enabled(&self) -> bool {
+        self.views.auth.is_enabled()
+    }
+
     /// Counts a response that exists already and must be sent; `None` for a small one.
     pub(crate) fn count_response(&self, caller: &Caller, bytes: usize) -> Option<Reservation> {
         (bytes > SMALL_BYTES).then(|| {

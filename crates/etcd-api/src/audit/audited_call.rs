@@ -40,7 +40,15 @@ impl AuditedCall {
     pub(crate) fn note_txn(&self, txn: &TxnRequest) {
         let mut record = self.record.lock();
         if record.operation == "Txn" {
+            self.log.prefer_audited_ranges(&mut record);
             txn.describe(&mut record);
+        }
+    }
+
+    /// Notes those keys of a revoked lease that have an audited prefix. Without a prefix `keys` is not called.
+    pub(crate) fn note_lease_keys(&self, keys: impl FnOnce() -> Vec<Bytes>) {
+        for key in self.log.audited_keys(keys) {
+            self.record.lock().add_range("delete", &key, &Bytes::new());
         }
     }
 

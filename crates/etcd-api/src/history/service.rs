@@ -5,24 +5,24 @@ use std::time::Duration;
 
 use etcd_apply::{Reply, Views};
 use etcd_auth::Identity;
-use etcd_budget::{Pool, Reservation};
+use etcd_grpc::response_body::Held;
 use etcd_proto::historypb::{
     ArchivedRangeRequest, ArchivedRangeResponse, ChangesRequest, ChangesResponse, Gap,
     RevisionAtRequest, RevisionAtResponse,
 };
 use etcd_raft::Raft;
 use prost::Message;
-use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 
-use crate::admission::accounting::{Admission, holding};
+use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::read_index::make_linearizable;
 use crate::call::response_header::ResponseHeaders;
 use crate::history::archive::{Archive, ArchiveRead};
 use crate::history::stored::{self, EMPTY_REVISION};
+use crate::history::turns::Turns;
 use crate::kv::reader::Reader;
 use crate::{Api, Error, Limits};
 
@@ -32,8 +32,6 @@ const PAGE_BYTES: usize = 1 << 20;
 const RANGE_PAGE_BYTES: usize = 8 << 20;
 /// The memory of a page: as it is read, decoded, and encoded.
 const PAGE_MEMORY_BYTES: usize = 3 * PAGE_BYTES;
-/// How many calls read the archive at a time. Each holds some of its objects in memory.
-const ARCHIVE_READS: usize = 2;
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(240);
 const UNREADABLE: &str = "the archive cannot be read; the member's log says why";
 
@@ -47,7 +45,7 @@ pub(crate) struct HistoryService {
     admission: Arc<Admission>,
     reader: Arc<Reader>,
     archive: Option<Arc<dyn Archive>>,
-    archive_reads: Semaphore,
+    turns: Turns,
 }
 
 impl HistoryService {
@@ -61,7 +59,7 @@ impl HistoryService {
             admission: Admission::new(api),
             reader: Reader::new(api),
             archive,
-            archive_reads: Semaphore::new(ARCHIVE_READS),
+            turns: Turns::new(),
         }
     }
 
@@ -100,7 +98,7 @@ impl HistoryService {
         let mut found = self.reader.read_admitted(&caller, PAGE_MEMORY_BYTES, read).await?.0;
         if let Some(archive) = self.archive.as_ref().filter(|_| !found.exact)
             && let Some(Some(revision)) =
-                self.read_archive(&caller, archive.revision_at(time_micros)).await?.0
+                self.read_archive(&caller, archive.revision_at(time_micros), |_| 0).await?.0
             && (found.revision..=self.views.mvcc.revision()).contains(&revision)
         {
             (found.revision, found.exact) = (revision, true);
@@ -120,7 +118,9 @@ impl HistoryService {
         }
         let archive = self.archive.as_ref().ok_or(Error::Compacted)?;
         let read = archive.range(request.clone(), RANGE_PAGE_BYTES);
-        let (page, memory) = self.read_archive(&caller, read).await?;
+        let size =
+            |page: &Option<ArchivedRangeResponse>| page.as_ref().map_or(0, Message::encoded_len);
+        let (page, memory) = self.read_archive(&caller, read, size).await?;
         let mut page = page.ok_or_else(|| Error::other(UNREADABLE))?.ok_or(Error::Compacted)?;
         self.authorizer.check_unchanged(&identity)?;
         page.header = self.headers.complete_header(None);
@@ -142,7 +142,7 @@ impl HistoryService {
         &self,
         caller: &Caller,
         request: &ChangesRequest,
-    ) -> Result<(ChangesResponse, Option<Reservation>), Error> {
+    ) -> Result<(ChangesResponse, Option<Held>), Error> {
         let first_revision = request.first_revision;
         if first_revision > request.last_revision {
             return Ok(Default::default());
@@ -152,7 +152,11 @@ impl HistoryService {
             let read = move |views: &Views, _: &mut _| stored::changes(views, &request, PAGE_BYTES);
             match self.reader.read_admitted(caller, PAGE_MEMORY_BYTES, read).await {
                 Err(Error::Compacted) => {}
-                read => return read.map(|(page, memory)| (page, Some(memory))),
+                read => {
+                    let (page, mut memory) = read?;
+                    memory.resize(page.encoded_len());
+                    return Ok((page, Some(Held::new(memory))));
+                }
             }
         }
         let last_revision =
@@ -170,7 +174,7 @@ impl HistoryService {
             Some(archive) => {
                 let read = archive
                     .changes(ChangesRequest { last_revision, ..request.clone() }, PAGE_BYTES);
-                let (page, memory) = self.read_archive(caller, read).await?;
+                let (page, memory) = self.read_archive(caller, read, Message::encoded_len).await?;
                 (page.unwrap_or_else(|| gap(UNREADABLE)), Some(memory))
             }
         };
@@ -180,21 +184,24 @@ impl HistoryService {
         Ok((page, memory))
     }
 
-    /// Reads a page, and waits for its memory before the next read may begin. Logs a failure, and returns `None` for it.
+    /// Reads a page, and returns it with memory of its `size`. Logs a failure, and returns `None` for it.
     async fn read_archive<T>(
         &self,
         caller: &Caller,
         read: ArchiveRead<'_, T>,
-    ) -> Result<(Option<T>, Reservation), Error> {
-        let deadline = Instant::now() + ARCHIVE_TIMEOUT;
-        let _turn = timeout_at(deadline, self.archive_reads.acquire())
-            .await
-            .map_err(|_| Error::TooManyRequests)?;
-        let page = timeout_at(deadline, read).await.unwrap_or_else(|late| Err(late.into()));
-        let page = page
-            .inspect_err(|error| tracing::warn!(%error, "cannot read history from the archive"));
-        let (budget, client) = (self.admission.budget(), self.admission.client(caller));
-        Ok((page.ok(), budget.reserve(Pool::Lists, &client, PAGE_MEMORY_BYTES).await?))
+        size: fn(&T) -> usize,
+    ) -> Result<(Option<T>, Held), Error> {
+        let read = async {
+            let page = timeout(ARCHIVE_TIMEOUT, read).await.unwrap_or_else(|late| Err(late.into()));
+            let page = page.inspect_err(
+                |error| tracing::warn!(%error, "cannot read history from the archive"),
+            );
+            let bytes = page.as_ref().map_or(0, size);
+            (page.ok(), bytes)
+        };
+        let account = (self.admission.budget(), self.admission.client(caller));
+        let page = timeout(2 * ARCHIVE_TIMEOUT, self.turns.read(account, PAGE_MEMORY_BYTES, read));
+        page.await.map_err(|_| Error::TooManyRequests)?
     }
 
     /// The response keeps its memory until it is sent, so that further reads wait for a stalled client.
@@ -203,13 +210,13 @@ impl HistoryService {
         caller: &Caller,
         key: &[u8],
         message: M,
-        mut memory: Option<Reservation>,
+        memory: Option<Held>,
     ) -> Response<M> {
-        let bytes = message.encoded_len();
-        self.admission.record_cost(caller, "History", key, bytes);
-        if let Some(memory) = &mut memory {
-            memory.resize(bytes);
+        self.admission.record_cost(caller, "History", key, message.encoded_len());
+        let mut response = Response::new(message);
+        if let Some(memory) = memory {
+            response.extensions_mut().insert(memory);
         }
-        holding(message, memory)
+        response
     }
 }

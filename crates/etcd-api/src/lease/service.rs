@@ -120,6 +120,7 @@ impl Lease for LeaseService {
         let (caller, request) = Caller::split(request);
         let _step = caller.step("lease_revoke", || span_attributes::lease(request.id));
         self.authorizer.permit_any_user(&caller, deadline).await?;
+        caller.audit(|call| call.note_lease_keys(|| self.views.lessor.keys(request.id)));
         let lease_revoke = Some(request);
         let command =
             EncodedCommand::of(&InternalRaftRequest { lease_revoke, ..Default::default() });

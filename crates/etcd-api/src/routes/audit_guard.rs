@@ -34,6 +34,7 @@ impl AuditGuard {
         request: &mut Request<B>,
     ) -> AuditGuard {
         let mut record = Record::new(method.name, class_of(method.service, method.name));
+        record.needs_login = admission.is_auth_enabled();
         let caller = Caller::of(request);
         record.address = caller.address_text();
         caller.accounted_name().unwrap_or_default().clone_into(&mut record.certificate);

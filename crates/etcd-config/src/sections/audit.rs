@@ -39,7 +39,7 @@ pub(crate) const FLAGS: &[Flag] = &[
         "audit-log",
         Kind::Text,
         "",
-        "File that gets a line of JSON for each audited request.",
+        "File that gets a line of JSON for each audited request, or 'stdout'.",
     ),
     Flag::new(
         "audit-events",
