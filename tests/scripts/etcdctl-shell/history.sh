@@ -46,3 +46,6 @@ prints '0 written.*permission denied' fails etcdctl undo --revision 9 other --ye
 etcdctl undo --revision 9 --prefix app/ --yes
 prints '9, TIME, root, .*10, TIME, ann, ' masked app/a
 prints '^$' etcdctl get other
+
+printf 'k8s\0secret' | etcdctl put app/binary
+prints 'PUT, app/binary.  \+ \(10 bytes; --hex shows them\)$' masked --match 'app/*in*' --diff

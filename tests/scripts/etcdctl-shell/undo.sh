@@ -21,6 +21,7 @@ END
 prints 'nothing was written.*exit 1' fails etcdctl undo --prefix p/ --to $time </dev/null
 prints 'name a key.*exit 128' fails etcdctl undo --to 1m --yes
 prints 'exactly one.*exit 128' fails etcdctl undo p/a --to 1m --revision 3
+prints 'before the cluster.s first write.*--force.*exit 1' fails etcdctl undo --prefix p/ --to 2001-01-01 --yes
 prints 'future revision' fails etcdctl undo --revision 99
 [[ $(state) == 'p/d 2 p/e 1 p/new 2' ]]
 
@@ -50,3 +51,25 @@ done
 etcdctl undo --prefix p/ --from-snapshot before.db --only-deleted --yes
 [[ $(state) == 'p/a 1 p/b 3 p/c 1 p/d 2 p/e 1 p/new 3' ]]
 prints '0 written$' etcdctl undo --prefix p/ --from-snapshot before.db --only-deleted
+
+prints 'end of a range.*--force' fails etcdctl undo /p --to 0s ago --yes
+prints 'end of a range' fails etcdctl undo /app /zoo --to 0s --yes
+prints 'nothing to undo' fails etcdctl undo --match 'p/x,*' --to-revision 14 --yes
+prints 'taken as a key' fails etcdctl undo --revision 14 15 --yes
+prints 'given twice' fails etcdctl undo p/a --to 1s --to 2s
+prints 'add --prefix' fails etcdctl undo p/ --to 0s
+prints 'no wildcard' fails etcdctl undo 'p/*' --to 0s
+etcdctl put q/a 1
+prints 'has none of these keys' fails etcdctl undo --prefix q/ --from-snapshot before.db --yes
+etcdctl undo --prefix q/ --from-snapshot before.db --yes --force
+prints '^$' etcdctl get q/a
+
+# A lock is neither taken from its holder nor given back to one that has released it.
+lease=$(etcdctl lease grant 600 | cut -d' ' -f2)
+etcdctl put lock/released '' --lease $lease
+time=$(etcdctl history lock/released | tail -n 1 | cut -d, -f2)
+etcdctl del lock/released
+etcdctl put lock/taken '' --lease $lease
+prints 'has a lease\), lock/released.*has a lease\), lock/taken.*0 written.*exit 1' fails etcdctl undo --prefix lock/ --to $time --yes
+prints '2 written.*--with-leases --match=.lock/\*. --dial-timeout=1m1s --user=ann$' \
+    env -u ETCDCTL_DIAL_TIMEOUT "$(type -P etcdctl)" undo --match 'lock/*' --to $time --with-leases --yes --dial-timeout 61s --user ann:secret

@@ -150,8 +150,8 @@ impl Model {
             false => format!("--to-revision={revision}"),
         };
         let only = format!("--only-deleted={only_deleted}");
-        let output =
-            etcdctl(member).run(&["undo", "--prefix", "k/", &source, &only, "-wjson"], "y\n");
+        let output = etcdctl(member)
+            .run(&["undo", "--prefix", "k/", &source, &only, "--with-leases", "-wjson"], "y\n");
         let report: Value =
             serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
         let found =

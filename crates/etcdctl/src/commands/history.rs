@@ -29,6 +29,7 @@ pub(super) const HISTORY: Command = Command {
     action: run!(history),
     flags: &[
         Flag::new("diff", Kind::Bool, "false", "show how each value changed"),
+        Keys::MATCH,
         Flag::new("prefix", Kind::Bool, "false", "show all keys with this prefix"),
         Flag::new("rev", Kind::Int, "0", "start at this revision"),
         Flag::new("since", Kind::Text, "", "start at this age (1h) or time ('2026-12-28 09:41')"),
@@ -81,7 +82,7 @@ async fn next_page(
     request: &mut ChangesRequest,
     unfinished: &mut Option<Change>,
 ) -> Result<ChangesResponse> {
-    let mut page = reader.call(request.clone()).await?;
+    let mut page = reader.changes(request).await?;
     // A gap begins with the unfinished revision.
     if let Some(mut start) = unfinished.take().filter(|_| page.gap.is_none()) {
         if page.changes.first().is_some_and(|rest| rest.revision == start.revision) {

@@ -3,6 +3,7 @@
 mod revisions;
 mod step;
 mod plan;
+mod slips;
 mod writes;
 mod report;
 
@@ -16,6 +17,7 @@ use self::revisions::Revisions;
 use self::step::{Status, Step};
 use super::{Command, KEY_VALUE};
 use crate::Result;
+use crate::key_range::NUL;
 use crate::past::keys::Keys;
 use crate::past::reader::Reader;
 use crate::past::snapshot_file;
@@ -31,12 +33,20 @@ pub(super) const UNDO: Command = Command {
     action: run!(undo),
     flags: &[
         Flag::new("dry-run", Kind::Bool, "false", "only show what would be written"),
+        Flag::new("force", Kind::Bool, "false", "go on although the command looks like a slip"),
         Flag::new("from-snapshot", Kind::Text, "", "go back to the values in this snapshot file"),
+        Keys::MATCH,
         Flag::new("only-deleted", Kind::Bool, "false", "leave keys that exist as they are"),
         Flag::new("prefix", Kind::Bool, "false", "undo all keys with this prefix"),
         Flag::new("revision", Kind::Text, "", "take back what these revisions did (7 or 7,9-12)"),
         Flag::new("to", Kind::Text, "", "go back to this age (10m) or time ('2026-12-28 09:41')"),
         Flag::new("to-revision", Kind::Int, "0", "go back to the values at this revision"),
+        Flag::new(
+            "with-leases",
+            Kind::Bool,
+            "false",
+            "also write keys that have a lease, such as locks",
+        ),
         Flag::new("yes", Kind::Bool, "false", "do not ask"),
     ],
     ..Command::EMPTY
@@ -53,13 +63,14 @@ enum Source {
 impl Source {
     fn of(args: &ParsedArgs) -> Result<Source> {
         let flags = ["to", "to-revision", "revision", "from-snapshot"];
+        args.check_once(&["to-revision", "from-snapshot"])?;
         match flags.into_iter().filter(|name| args.is_set(name)).collect::<Vec<_>>()[..] {
-            ["to"] => time::of_flag(args, "to").map(Source::Time),
+            ["to"] => time::read_flag(args, "to").map(Source::Time),
             ["to-revision"] => match args.int("to-revision") {
                 ..1 => Err(Failure::bad_arguments("--to-revision must be 1 or more")),
                 revision => Ok(Source::Revision(revision)),
             },
-            ["revision"] => Revisions::parse(&args.text("revision")).map(Source::Before),
+            ["revision"] => Revisions::parse(&args.texts("revision").join(",")).map(Source::Before),
             ["from-snapshot"] => Ok(Source::Snapshot(args.text("from-snapshot").into())),
             _ => Err(Failure::bad_arguments(
                 "undo needs exactly one of --to, --to-revision, --revision and --from-snapshot",
@@ -67,31 +78,87 @@ impl Source {
         }
     }
 
-    async fn plan(self, reader: &Reader) -> Result<Vec<Step>> {
-        match self {
-            Source::Time(time) => plan::to_revision(reader, revision_at(reader, time).await?).await,
-            Source::Revision(revision) => plan::to_revision(reader, revision).await,
-            Source::Before(revisions) => plan::before(reader, &revisions).await,
-            Source::Snapshot(path) => {
-                plan::to_values(reader, snapshot_file::read(&path, &reader.keys)?).await
+    /// Says how the command is understood, and returns the steps, with a reason to doubt them.
+    async fn plan(self, args: &ParsedArgs, reader: &Reader) -> Result<(Vec<Step>, Option<String>)> {
+        let keys = &reader.keys;
+        let (values, snapshot_revision, is_before_all) = match self {
+            Source::Time(time) => {
+                let revision = revision_at(reader, time).await?;
+                print_error(&format!(
+                    "Taking {keys} back to {}, which is --to-revision {revision}.\n",
+                    time::format(time)
+                ));
+                (plan::values_at(reader, revision).await?, None, revision == 1)
             }
-        }
+            Source::Revision(revision) => {
+                print_error(&format!("Taking {keys} back to revision {revision}.\n"));
+                (plan::values_at(reader, revision).await?, None, false)
+            }
+            Source::Before(revisions) => {
+                print_error(&format!("Taking back what revision {revisions} did to {keys}.\n"));
+                return Ok((
+                    select(args, reader, plan::before(reader, &revisions).await?).await?,
+                    None,
+                ));
+            }
+            Source::Snapshot(path) => {
+                let (revision, values) = snapshot_file::read(&path, keys)?;
+                print_error(&format!(
+                    "Taking {keys} back to the snapshot {path:?} of revision {revision}.\n"
+                ));
+                (values, Some(revision), false)
+            }
+        };
+        let (steps, shares_keys) = plan::to_values(reader, values).await?;
+        let steps = select(args, reader, steps).await?;
+        let deletes = steps.iter().any(|it| it.status == Status::Planned && it.target.is_none());
+        let doubt = match snapshot_revision.map(|revision| slips::other_cluster(&steps, revision)) {
+            Some(None) if deletes && !shares_keys && !keys.is_single() => {
+                Some(slips::UNRELATED.to_owned())
+            }
+            None if deletes && is_before_all => Some(slips::BEFORE_ALL.to_owned()),
+            doubt => doubt.flatten(),
+        };
+        Ok((steps, doubt))
     }
 }
 
-async fn undo(args: &ParsedArgs) -> Result {
-    let source = Source::of(args)?;
-    let keys = match source {
-        Source::Before(_) if args.arguments.is_empty() && !args.is_true("prefix") => Keys::all(),
-        _ => Keys::of(args)?,
-    };
-    let (reader, printer) = Reader::connect(args, keys).await?;
-    let mut steps = source.plan(&reader).await?;
+/// Applies `--only-deleted` and `--with-leases`. To name a single key is to ask for it.
+async fn select(args: &ParsedArgs, reader: &Reader, mut steps: Vec<Step>) -> Result<Vec<Step>> {
     if args.is_true("only-deleted") {
         steps.retain(|step| step.mod_revision == 0);
     }
-    plan::check_leases(&reader.client, &mut steps).await?;
+    let wants_leases = args.is_true("with-leases") || reader.keys.is_single();
+    plan::check_leases(&reader.client, &mut steps, wants_leases).await?;
+    Ok(steps)
+}
+
+async fn undo(args: &ParsedArgs) -> Result {
+    let check = |doubt: Option<String>| match doubt.filter(|_| !args.is_true("force")) {
+        Some(doubt) => Err(Failure::error(format!(
+            "nothing was written: {doubt}. If it is meant, add --force"
+        ))),
+        None => Ok(()),
+    };
+    let source = Source::of(args)?;
+    let has_keys = !args.arguments.is_empty() || args.is_true("prefix") || args.is_set("match");
+    let keys = match source {
+        Source::Before(_) if !has_keys => Keys::range(NUL, NUL),
+        _ => Keys::of(args)?,
+    };
+    check(slips::stray_word(args))?;
+    let (reader, printer) = Reader::connect(args, keys).await?;
+    let (mut steps, doubt) = source.plan(args, &reader).await?;
     let report = Report::of_plan(printer, &steps)?;
+    check(doubt)?;
+    if steps.is_empty() {
+        check(slips::revision_as_key(args))?;
+        print_error(&format!("There is nothing to undo.{}\n", slips::hint(args, &reader.keys)));
+    } else if steps.iter().any(|step| step.status == Status::Leased) {
+        print_error(
+            "Keys with a lease are left, since they may be locks. --with-leases writes them too.\n",
+        );
+    }
     if args.is_true("dry-run") {
         return report.result(&steps, None);
     }
@@ -107,7 +174,8 @@ async fn undo(args: &ParsedArgs) -> Result {
     });
     report.result(&steps, reverse)?;
     ended?;
-    match steps.iter().filter(|step| step.status.is_failure()).count() {
+    let is_all_leased = steps.iter().all(|step| step.status == Status::Leased);
+    match steps.iter().filter(|step| step.status.is_failure() || is_all_leased).count() {
         0 => Ok(()),
         left => {
             Err(Failure::error(format!("{left} of {} keys were left as they are", steps.len())))
@@ -118,12 +186,12 @@ async fn undo(args: &ParsedArgs) -> Result {
 async fn revision_at(reader: &Reader, time_micros: i64) -> Result<i64> {
     let found = reader.call(RevisionAtRequest { time_micros }).await?;
     if !found.exact {
-        return Err(Failure::error(
-            "the revision at that time is unknown: it is compacted and in no archive, or has no \
+        return Err(Failure::error(format!(
+            "the revision at that time is unknown: {} is compacted and in no archive, or has no \
              time. Find one with `etcdctl history` and use --to-revision, or use --from-snapshot",
-        ));
+            time::format(time_micros)
+        )));
     }
-    print_error(&format!("To repeat this later, use --to-revision {}\n", found.revision));
     Ok(found.revision)
 }
 

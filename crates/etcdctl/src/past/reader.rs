@@ -6,7 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use etcd_cli::{Failure, ParsedArgs};
 use etcd_proto::etcdserverpb::RangeRequest;
-use etcd_proto::historypb::{ArchivedRangeRequest, RevisionAtRequest};
+use etcd_proto::historypb::{
+    ArchivedRangeRequest, ChangesRequest, ChangesResponse, RevisionAtRequest,
+};
 use etcd_proto::mvccpb::KeyValue;
 use tonic::Code;
 
@@ -42,7 +44,7 @@ impl Reader {
         let timeout =
             if args.is_set("command-timeout") { config.command_timeout } else { PAGE_TIMEOUT };
         let client = Client::connect(config).await?;
-        let Keys { key, range_end } = keys.clone();
+        let Keys { key, range_end, .. } = keys.clone();
         let count = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
         let current = match client.timed().call(count).await {
             Err(error) if error.is("permission denied") && args.arguments.is_empty() => {
@@ -64,6 +66,16 @@ impl Reader {
         })
     }
 
+    /// Reads a page of changes, and leaves out those of keys that match no pattern.
+    pub(crate) async fn changes(&self, request: &ChangesRequest) -> Result<ChangesResponse> {
+        let mut page = self.call(request.clone()).await?;
+        page.changes.retain_mut(|change| {
+            change.events.retain(|it| it.kv.as_ref().is_some_and(|kv| self.keys.contains(&kv.key)));
+            !change.events.is_empty()
+        });
+        Ok(page)
+    }
+
     pub(crate) async fn has_history(&self) -> bool {
         self.client.timed().call(RevisionAtRequest { time_micros: i64::MAX }).await.is_ok()
     }
@@ -77,11 +89,14 @@ impl Reader {
         let mut rest = self.keys.clone();
         while let Some((kvs, more)) = self.page(rest.clone(), revision).await? {
             let next = kvs.last().filter(|_| more).map(|last| successor(&last.key));
-            kvs.into_iter().for_each(&mut visit);
+            kvs.into_iter()
+                .filter(|kv| self.keys.contains(&kv.key))
+                .map(detach)
+                .for_each(&mut visit);
             let Some(next) = next else { return Ok(true) };
             rest.key = next;
         }
-        let rest = self.archived(rest, revision, |_| true).await?;
+        let rest = self.archived(rest, revision, |key| self.keys.contains(key)).await?;
         Ok(rest.map(|values| values.into_values().for_each(visit)).is_some())
     }
 
@@ -101,9 +116,9 @@ impl Reader {
         let mut values = Values::new();
         while let (Some(first), Some(last)) = (wanted.first(), wanted.last()) {
             let range_end = if first == last { Bytes::new() } else { successor(last) };
-            let span = Keys { key: first.clone(), range_end };
+            let span = Keys::range(first.clone(), range_end);
             let Some((kvs, more)) = self.page(span.clone(), revision).await? else {
-                let single = |key: &Bytes| Keys { key: key.clone(), range_end: Bytes::new() };
+                let single = |key: &Bytes| Keys::range(key.clone(), Bytes::new());
                 let is_few = wanted.len() <= SINGLE_KEYS;
                 for keys in if is_few { wanted.iter().map(single).collect() } else { vec![span] } {
                     let found = self.archived(keys, revision, |key| wanted.contains(key)).await?;
@@ -122,7 +137,7 @@ impl Reader {
 
     /// The first keys of a range, and whether more follow; `None` if the revision is compacted.
     async fn page(&self, keys: Keys, revision: i64) -> Result<Option<(Vec<KeyValue>, bool)>> {
-        let (client, Keys { key, range_end }) = (self.client.within(self.timeout), keys);
+        let (client, Keys { key, range_end, .. }) = (self.client.within(self.timeout), keys);
         let limit = PAGE_KEYS as i64;
         match client
             .call(RangeRequest { key, range_end, revision, limit, ..Default::default() })
@@ -140,7 +155,7 @@ impl Reader {
     /// The wanted keys of a range; `None` if no archive has the revision.
     async fn archived(
         &self,
-        Keys { key, range_end }: Keys,
+        Keys { key, range_end, .. }: Keys,
         revision: i64,
         is_wanted: impl Fn(&Bytes) -> bool,
     ) -> Result<Option<Values>> {

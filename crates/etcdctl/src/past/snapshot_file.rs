@@ -20,8 +20,8 @@ const REVISION_BYTES: usize = 17;
 const SECTOR_BYTES: usize = 512;
 const HASH_BYTES: usize = 32;
 
-/// Those of `keys` that are live at the snapshot's revision.
-pub(crate) fn read(path: &Path, keys: &Keys) -> Result<Values> {
+/// The snapshot's revision, and those of `keys` that are live at it.
+pub(crate) fn read(path: &Path, keys: &Keys) -> Result<(i64, Values)> {
     let file = File::open(path).map_err(|error| Failure::io("open", path, &error))?;
     check_hash(&file).and_then(|()| live_keys(file, keys)).map_err(|failure| {
         Failure::error(format!("{} is no intact snapshot: {}", path.display(), failure.message))
@@ -44,18 +44,19 @@ fn check_hash(file: &File) -> Result {
     if hash == hasher.finalize()[..] { Ok(()) } else { Err(Failure::error("its hash is wrong")) }
 }
 
-fn live_keys(file: File, keys: &Keys) -> Result<Values> {
+fn live_keys(file: File, keys: &Keys) -> Result<(i64, Values)> {
     let reader = BoltReader::of(file)?;
     let buckets = reader.entries(&reader.root()).collect::<Result<Vec<_>, _>>()?;
     let found = buckets.into_iter().find(|entry| entry.key == "key");
     let Some(Content::Bucket(bucket)) = found.map(|entry| entry.content) else {
         return Err(Failure::error("it has no bucket of keys"));
     };
-    let mut values = Values::new();
+    let (mut revision, mut values) = (1, Values::new());
     for entry in reader.entries(&bucket) {
         let entry = entry?;
         let Content::Value(record) = entry.content else { continue };
         let kv = KeyValue::decode(record)?;
+        revision = entry.key.first_chunk().map_or(revision, |main| i64::from_be_bytes(*main));
         if entry.key.len() > REVISION_BYTES {
             values.remove(&kv.key);
         } else if keys.contains(&kv.key) {
@@ -63,5 +64,5 @@ fn live_keys(file: File, keys: &Keys) -> Result<Values> {
             values.insert(kv.key.clone(), kv);
         }
     }
-    Ok(values)
+    Ok((revision, values))
 }

@@ -90,6 +90,18 @@ impl Listing {
             self.add_row(["", "", "", "", "?", "the value before is unknown"], text);
         }
         let [old, new] = [event.prev_kv.as_ref(), new].map(|kv| kv.map(|kv| &kv.value[..]));
+        // Such as the protobuf of a Kubernetes Secret, which nobody wants on the screen by accident.
+        let is_binary = |value: &[u8]| value.contains(&0) || str::from_utf8(value).is_err();
+        if !self.printer.is_hex && [old, new].into_iter().flatten().any(is_binary) {
+            for (sign, value) in [("-", old), ("+", new)] {
+                let Some(len) = value.map(<[u8]>::len) else { continue };
+                self.add_row(
+                    ["", "", "", "", sign, &format!("({len} bytes; --hex shows them)")],
+                    text,
+                );
+            }
+            return;
+        }
         for (sign, line) in changed_lines(old, new) {
             let line = if self.printer.is_hex { self.printer.word(line) } else { escape(line) };
             self.add_row(["", "", "", "", &sign.to_string(), &line], text);

@@ -26,22 +26,25 @@ struct Touched {
     is_interleaved: bool,
 }
 
-/// The steps that make the keys what they were at a revision.
-pub(super) async fn to_revision(reader: &Reader, revision: i64) -> Result<Vec<Step>> {
-    let values = reader.all_values(revision).await?.ok_or_else(|| compacted(revision))?;
-    to_values(reader, values).await
+/// The keys as they were at a revision.
+pub(super) async fn values_at(reader: &Reader, revision: i64) -> Result<Values> {
+    reader.all_values(revision).await?.ok_or_else(|| compacted(revision))
 }
 
-/// The steps that make the keys equal to `values`.
-pub(super) async fn to_values(reader: &Reader, mut values: Values) -> Result<Vec<Step>> {
-    let mut steps = Vec::new();
-    let compare = |now: KeyValue| steps.extend(Step::new(Some(&now), values.remove(&now.key)));
+/// The steps that make the keys equal to `values`. Also returns whether a key has lived on since then.
+pub(super) async fn to_values(reader: &Reader, mut values: Values) -> Result<(Vec<Step>, bool)> {
+    let (mut steps, mut shares_keys) = (Vec::new(), false);
+    let compare = |now: KeyValue| {
+        let then = values.remove(&now.key);
+        shares_keys |= then.as_ref().is_some_and(|it| it.create_revision == now.create_revision);
+        steps.extend(Step::new(Some(&now), then));
+    };
     if !reader.scan(reader.current, compare).await? {
         return Err(overtaken());
     }
     steps.extend(values.into_values().filter_map(|deleted| Step::new(None, Some(deleted))));
     steps.sort_by(|one, other| one.key.cmp(&other.key));
-    Ok(steps)
+    Ok((steps, shares_keys))
 }
 
 /// The steps that take back some revisions, and no others.
@@ -76,7 +79,7 @@ async fn add_revisions(
     };
     let (mut before, mut after) = (None, BTreeMap::new());
     while request.first_revision != 0 {
-        let page = reader.call(request.clone()).await?;
+        let page = reader.changes(&request).await?;
         if let Some(gap) = page.gap {
             let (revision, reason) =
                 (gap.first_revision, gap.reason.replace(char::is_control, " "));
@@ -104,8 +107,12 @@ async fn add_revisions(
     Ok(())
 }
 
-/// Marks the steps whose lease is gone. Without it such a key would stay for ever.
-pub(super) async fn check_leases(client: &Client, steps: &mut [Step]) -> Result {
+/// Marks the steps whose lease is gone, since such a key would stay for ever. Unless they are wanted, it
+/// also marks the others that have a lease.
+pub(super) async fn check_leases(client: &Client, steps: &mut [Step], is_wanted: bool) -> Result {
+    for step in steps.iter_mut().filter(|step| step.is_leased && !is_wanted) {
+        step.status = Status::Leased;
+    }
     let lease = |step: &Step| step.target.as_ref().map(|kv| kv.lease).filter(|id| *id != 0);
     let mut gone = BTreeSet::new();
     for id in steps.iter().filter_map(lease).collect::<BTreeSet<_>>() {

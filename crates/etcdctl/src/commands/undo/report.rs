@@ -1,7 +1,7 @@
 //! Prints the plan of an undo, and its result.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use etcd_cli::{Format, ParsedArgs, print_error, table};
+use etcd_cli::{Format, ParsedArgs, print_error, shell_word, table};
 use serde_json::json;
 
 use super::step::{Status, Step};
@@ -77,18 +77,24 @@ impl Report {
     }
 }
 
-/// An undo of the same keys from another source, for a shell.
+/// An undo of the same keys in the same cluster from another source, for a shell. It has no secret.
 pub(super) fn command_line(args: &ParsedArgs, source: &str) -> String {
     let mut words = vec![format!("etcdctl undo {source}")];
-    words.extend(args.is_true("prefix").then(|| "--prefix".to_owned()));
+    let switches = ["prefix", "with-leases", "force"].into_iter().filter(|name| args.is_true(name));
+    words.extend(switches.map(|name| format!("--{name}")));
+    words.extend(
+        args.texts("match").iter().map(|it| format!("--match={}", shell_word(it.as_bytes()))),
+    );
+    for name in args.inherited.iter().map(|flag| flag.name).filter(|name| args.is_set(name)) {
+        let value = match name {
+            "password" | "auth-jwt-token" => continue,
+            "user" => args.text(name).split(':').next().unwrap_or_default().to_owned(),
+            "endpoints" => args.list(name).join(","),
+            _ => args.display(name),
+        };
+        words.push(format!("--{name}={}", shell_word(value.as_bytes())));
+    }
     words.extend(args.arguments.iter().any(|it| it.starts_with('-')).then(|| "--".to_owned()));
-    words.extend(args.raw_arguments.iter().map(|argument| {
-        let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-:".contains(byte);
-        match !argument.is_empty() && argument.iter().all(is_plain) {
-            true => argument.escape_ascii().to_string(),
-            // A shell without `$'…'` would end the word at `\'`.
-            false => format!("$'{}'", argument.escape_ascii().to_string().replace("\\'", "\\x27")),
-        }
-    }));
+    words.extend(args.raw_arguments.iter().map(|argument| shell_word(argument)));
     words.join(" ")
 }

@@ -9,6 +9,10 @@ pub(super) struct Step {
     pub(super) target: Option<KeyValue>,
     /// The key's revision when the plan was made; zero if it did not exist. The write is guarded by it.
     pub(super) mod_revision: i64,
+    /// The revision that created the key as it is now; zero if it does not exist.
+    pub(super) create_revision: i64,
+    /// Whether the key has a lease now, or would get one.
+    pub(super) is_leased: bool,
     pub(super) status: Status,
 }
 
@@ -20,6 +24,8 @@ pub(super) enum Status {
     Unknown,
     Changed,
     LeaseGone,
+    /// It may be a lock, which two clients would hold or none could take.
+    Leased,
     /// With its comparison the value exceeds the limit for requests.
     TooLarge,
 }
@@ -29,7 +35,17 @@ impl Step {
     pub(super) fn new(now: Option<&KeyValue>, target: Option<KeyValue>) -> Option<Step> {
         let [have, want] = [now, target.as_ref()].map(|kv| kv.map(|kv| (&kv.value, kv.lease)));
         let key = Bytes::copy_from_slice(&now.or(target.as_ref()).filter(|_| have != want)?.key);
-        Some(Step { key, target, mod_revision: mod_revision(now), status: Status::Planned })
+        let is_leased = [have, want].into_iter().flatten().any(|(_, lease)| lease != 0);
+        let (mod_revision, create_revision) =
+            (mod_revision(now), now.map_or(0, |kv| kv.create_revision));
+        Some(Step {
+            key,
+            target,
+            mod_revision,
+            create_revision,
+            is_leased,
+            status: Status::Planned,
+        })
     }
 
     pub(super) fn action(&self) -> &'static str {
@@ -53,13 +69,14 @@ impl Status {
             Status::Unknown => "perhaps written",
             Status::Changed => "changed meanwhile",
             Status::LeaseGone => "lease is gone",
+            Status::Leased => "has a lease",
             Status::TooLarge => "too large for a txn",
         }
     }
 
     /// A key whose lease is gone would be gone without the mistake, too.
     pub(super) fn is_failure(self) -> bool {
-        !matches!(self, Status::Written(_) | Status::LeaseGone)
+        !matches!(self, Status::Written(_) | Status::LeaseGone | Status::Leased)
     }
 }
 
