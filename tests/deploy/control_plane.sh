@@ -24,8 +24,13 @@ kubectl create $(printf -- '--filename %s ' \
   $CHECK/definitions/*/*_{certificates,issuers,servicemonitors,prometheusrules}.yaml)
 kubectl wait --for condition=Established crd --all --timeout 5m
 options=(--kubeconfig kubeconfig --leader-elect=false --secure-port 0)
-kube-controller-manager "${options[@]}" --controllers '*,-node-lifecycle-controller' \
-  --pvclaimbinder-sync-period 1s &> kube-controller-manager.log &
+start_controllers() {
+  kube-controller-manager "${options[@]}" --controllers '*,-node-lifecycle-controller' \
+    --pvclaimbinder-sync-period 1s &>> kube-controller-manager.log &
+  controllers=$!
+}
+stop_controllers() { kill $controllers; wait $controllers || true; }
+start_controllers
 kube-scheduler "${options[@]}" &> kube-scheduler.log &
 kubelet-stand-in --kubeconfig kubeconfig --image $CHECK/image --directory "$PWD/nodes" --bridge pods \
   --certificate admin &> kubelet.log &

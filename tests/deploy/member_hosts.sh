@@ -41,7 +41,7 @@ systemctl() {
       [ ! -e $HOST/log ] || mv --backup=numbered $HOST/log $HOST/earlier.log
       {
         flock 4
-        env --ignore-environment $(grep ^ETCD_ /etc/etcd/etcd.conf | xargs) \
+        env --ignore-environment $(grep -hsE '^(ETCD|AWS)_' /etc/etcd/{etcd.conf,backup.env} | xargs) \
           setpriv --reuid etcd --regid etcd --clear-groups "$(command -v etcd-server)" &
       } 4> $HOST/lock &> $HOST/log
       echo $! > $HOST/pid ;;

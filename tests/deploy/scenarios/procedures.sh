@@ -63,8 +63,22 @@ done
 intact m1 m2 m3
 refuses compacted etcdctl get key/100 --rev 1000000000
 
-install --directory --owner etcd /run/archive
-export URL=file:///run/archive TIME TIMELINE
+export URL TIME TARGET
+if [ -e $CHECK/bin/weed ]; then
+  say "the archive is on an S3 server"
+  URL=s3://bucket/prod
+  source $CHECK/scripts/s3.sh
+  (mkdir s3-server && cd s3-server && start_s3 10.0.0.254)
+  for host in m1 m2 m3; do
+    cp s3-server/ca.crt $HOSTS/$host/etc/s3-ca.crt
+    install --mode 0600 <(cat s3-server/s3.env; echo AWS_CA_BUNDLE=/etc/etcd/s3-ca.crt) $HOSTS/$host/etc/backup.env
+  done
+  # Nothing is exported, so that the hosts have only their file.
+  etcdutl() { env $(< s3-server/s3.env) AWS_CA_BUNDLE=s3-server/ca.crt etcdutl "$@"; }
+else
+  URL=file:///run/archive
+  install --directory --owner etcd /run/archive
+fi
 restores() { etcdutl backup restore $URL --backup-key-file backup.key --dry-run --to-revision "$1"; }
 put_revision() { etcdctl put "$@" --write-out fields | awk '/Revision/ {print $3}'; }
 documented continuous-backup/turn-it-on-1
@@ -85,7 +99,7 @@ eventually restores "$(put_revision key/later "than that time")"
   kill $!
 )
 for host in m1 m2 m3; do lose $host; done
-TIMELINE=$(documented continuous-backup/restore-1 | sed -n 's/.* of timeline \([^ ]*\) .*/\1/p')
+TARGET=$(documented continuous-backup/restore-1 2>&1 | sed -n 's/.* --timeline=/--timeline=/p')
 for host in m1 m2 m3; do on $host documented continuous-backup/restore-2; done
 intact m1 m2 m3
 

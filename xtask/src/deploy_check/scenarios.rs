@@ -15,8 +15,8 @@ use crate::host;
 use crate::timings::Timings;
 
 /// The files of `tests/deploy/scenarios`, except the one that needs a release.
-pub(crate) const NAMES: [&str; 6] =
-    ["procedures", "hosts", "moving", "helm", "manifests", "scaling"];
+pub(crate) const NAMES: [&str; 8] =
+    ["procedures", "hosts", "moving", "helm", "manifests", "scaling", "undo", "backup"];
 /// Ends a scenario in which a documented loop never does.
 const TIMEOUT: &str = "30m";
 
@@ -35,10 +35,13 @@ pub(crate) fn run(
     let directory = context.scratch.join("scenarios");
     lay_out(checkout, context, &programs, &directory)?;
     let mut blocks = write_blocks(&context.deploy, &directory.join("blocks"))?;
-    for name in NAMES {
-        if options.scenario.is_empty() || options.scenario.iter().any(|one| one == name) {
-            timings.part(name, || run_scenario(&directory, name))?;
-        }
+    let is_selected =
+        |name: &str| options.scenario.is_empty() || options.scenario.iter().any(|one| one == name);
+    if is_selected("procedures") || is_selected("backup") {
+        provide_s3_server(checkout, &directory.join("bin"))?;
+    }
+    for name in NAMES.into_iter().filter(|name| is_selected(name)) {
+        timings.part(name, || run_scenario(&directory, name))?;
     }
     if options.scenario.is_empty() {
         for covered in fs::read_to_string(directory.join("covered"))?.lines() {
@@ -98,6 +101,23 @@ fn lay_out(
     copy(&context.tools.etcd, "bin/go-etcd")?;
     copy(&context.deploy, "deploy")?;
     copy(&checkout.root.join("tests/deploy"), "scripts")
+}
+
+/// Copies conda-forge's SeaweedFS to `bin`. The cluster tests install it in the same directory.
+fn provide_s3_server(checkout: &Checkout, bin: &Path) -> Result<()> {
+    let prefix = checkout.target.join("seaweedfs");
+    let program = prefix.join("bin/weed");
+    if !program.is_file() {
+        if run_checked(Command::new("micromamba").arg("--version")).is_err() {
+            say!("Left out: backups to S3. Install micromamba, which fetches SeaweedFS");
+            return Ok(());
+        }
+        let mut install = Command::new("micromamba");
+        install.args(["create", "--yes", "--channel=conda-forge", "seaweedfs", "--prefix"]);
+        run_checked(install.arg(&prefix))?;
+    }
+    fs::copy(program, bin.join("weed")).context("copying SeaweedFS")?;
+    Ok(())
 }
 
 /// Writes each block to a file `PAGE/HEADING-N`, and returns these names.

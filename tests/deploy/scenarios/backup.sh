@@ -1,0 +1,78 @@
+# The chart backs up to an S3 server with credentials and a private CA, and restore_backup restores from it.
+if [ ! -e $CHECK/bin/weed ]; then
+  skipped kubernetes/continuous-backup-1 "it needs SeaweedFS"
+  return
+fi
+source $CHECK/scripts/control_plane.sh
+source $CHECK/scripts/s3.sh
+start_s3 10.244.0.1
+
+# The kubelet's stand-in serves no logs, and takes a set of variables only from a ConfigMap.
+kubectl() {
+  [ "$1" = logs ] || { command kubectl "$@"; return; }
+  cat "${LOGS:-nodes}/$(command kubectl get pod --selector "job-name=${2#job/}" --output jsonpath='{..metadata.name}').log"
+}
+sed --in-place 's/- secretRef:/- configMapRef:/' deploy/helm/templates/{statefulset,backup}.yaml
+kubectl create configmap etcd-bucket --from-env-file <(cat s3.env; echo AWS_CA_BUNDLE=/etc/etcd/backup/ca.crt)
+
+documented continuous-backup/turn-it-on-1
+kubectl create secret generic etcd-backup-key --from-file backup.key --from-file ca.crt
+helm install etcd deploy/helm --values - <<END
+backup: {url: s3://bucket/prod, credentialsSecret: etcd-bucket, keySecret: etcd-backup-key, egressPorts: [8443]}
+serviceAccount: {annotations: {example.com/role: backup}}
+podLabels: {example.com/identity: "true"}
+extraEnvVars: [{name: TZ, value: UTC}]
+END
+prints backup kubectl get serviceaccount etcd --output jsonpath='{.metadata.annotations.example\.com/role}'
+prints "true UTC" eval "backup_job | kubectl patch --local --filename - --patch {} \
+  --output jsonpath='{.spec.template.metadata.labels.example\.com/identity} {..env[?(@.name==\"TZ\")].value}'"
+documented kubernetes/after-the-first-start-1
+backup() { kubectl exec etcd-0 -- etcdutl backup "$1" s3://bucket/prod "${@:2}"; }
+eventually backup verify --backup-key-file /etc/etcd/backup/backup.key
+intact 3
+
+say "without the first job's log, a time deletes nothing"
+volumes=$(uids pvc) time=$(date +@%s.%N)
+ctl put tick 0
+LOGS=missing refuses "deleted nothing" restore_backup --to-time "$time"
+prints "$volumes" uids pvc
+rm nodes/etcd-restore-*.log
+
+say "an age means the same time in both jobs"
+timeline() { backup describe --write-out json | jq --exit-status --raw-output 'max_by(.completeUntil).timeline'; }
+first=$(timeline) wanted=$SECONDS
+for n in {1..15}; do ctl put tick $n; sleep 1; done
+ctl put later "than that time"
+TIME=$((SECONDS - wanted))s documented kubernetes/continuous-backup-1
+intact 3
+prints "" ctl get later
+mapfile -t restored < <(grep --no-filename ^restored nodes/etcd-restore-*.log)
+[ "${restored[0]}" = "${restored[1]}" ]
+
+say "a healthy backup gives the latest state, once it has only one timeline"
+refuses "choose one with --timeline" restore_backup
+curl --fail --request DELETE "http://10.244.0.1:8888/buckets/bucket/prod/$first?recursive=true"
+volumes=$(uids pvc data-etcd-0) second=$(timeline)
+ctl put latest write
+restore_backup
+[ "$(uids pvc data-etcd-0)" != "$volumes" ]
+intact 1
+prints write ctl get latest --print-value-only
+
+say "a backup that has ended deletes nothing"
+has_continued() { third=$(timeline) && [ "$third" != "$second" ]; }
+eventually has_continued
+kubectl set env statefulset/etcd ETCD_BACKUP_{URL,RETENTION,KEY_FILE}-
+restart_members
+ctl put only "on the volume"
+volumes=$(uids pvc)
+if restore_backup --timeline "$third" &> refusal; then fail "restore_backup succeeded"; fi
+cat refusal
+grep "complete only until" refusal
+prints "$volumes" uids pvc
+prints "on the volume" ctl get only --print-value-only
+
+say "the printed flags accept its last state"
+restore_backup $(grep --only-matching -- '--timeline=[^ ]* --to-index=[0-9]*' refusal)
+intact 1
+prints "" ctl get only
