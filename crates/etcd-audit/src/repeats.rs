@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 use crate::line;
 
 const PERIOD: Duration = Duration::from_secs(60);
-/// The lines of a period: for one caller, and for all together. Unknown callers and users each have these.
-const LINES_PER_CALLER: u64 = 20;
-const LINES: u64 = 100;
+/// The lines of a period for one unknown caller, and for one user, whose attempts are worth more.
+const LINES_PER_CALLER: [u64; 2] = [20, 200];
+/// Those for all unknown callers together, and for all users.
+const LINES: [u64; 2] = [100, 1000];
 /// Further callers are counted as one without an address.
 const MAX_CALLERS: usize = 50;
 
@@ -33,8 +34,9 @@ impl Repeats {
             caller.1.clear();
         }
         let (lines, repeats) = self.callers.entry(caller).or_default();
-        let all = &mut self.lines[usize::from(!user.is_empty())];
-        let is_admitted = *lines < LINES_PER_CALLER && *all < LINES;
+        let kind = usize::from(!user.is_empty());
+        let all = &mut self.lines[kind];
+        let is_admitted = *lines < LINES_PER_CALLER[kind] && *all < LINES[kind];
         *(if is_admitted { lines } else { repeats }) += 1;
         *all += u64::from(is_admitted);
         is_admitted
