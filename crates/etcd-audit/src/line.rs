@@ -25,23 +25,23 @@ pub(crate) fn of_record(record: &Record) -> String {
     }
     if is_refused {
         ranges.to_mut().truncate(REFUSED_RANGES);
-        line.1 = REFUSED_TEXT_BYTES;
+        line.text_bytes = REFUSED_TEXT_BYTES;
     }
     line.text("user", &record.user);
     line.text("certificate", &record.certificate);
     line.text("address", &record.address);
     line.text("operation", record.operation);
     let keys: usize = ranges.iter().map(|range| 1 + usize::from(!range.end.is_empty())).sum();
-    let text_bytes = line.1;
-    line.1 = text_bytes.min(KEYS_BYTES / keys.max(1));
+    let text_bytes = line.text_bytes;
+    line.text_bytes = text_bytes.min(KEYS_BYTES / keys.max(1));
     for (at, range) in ranges.iter().enumerate() {
         let before = if at == 0 { r#","ranges":["# } else { "," };
-        line.0.extend([before, r#"{"action":""#, range.action, "\""]);
+        line.json.extend([before, r#"{"action":""#, range.action, "\""]);
         line.key("key", &range.key);
         line.key("end", &range.end);
-        line.0.push_str(if at + 1 == ranges.len() { "}]" } else { "}" });
+        line.json.push_str(if at + 1 == ranges.len() { "}]" } else { "}" });
     }
-    line.1 = text_bytes;
+    line.text_bytes = text_bytes;
     if let omitted @ 1.. = record.omitted_ranges + record.ranges.len() - ranges.len() {
         line.add(format_args!(r#","omitted-ranges":{omitted}"#));
     }
@@ -54,12 +54,12 @@ pub(crate) fn of_record(record: &Record) -> String {
     }
     line.text("result", &record.result);
     line.text("error", &record.error);
-    line.0 + if record.is_denied { ",\"denied\":true}\n" } else { "}\n" }
+    line.json + if record.is_denied { ",\"denied\":true}\n" } else { "}\n" }
 }
 
 /// The line that stands for lines which were lost.
 pub(crate) fn of_dropped(count: u64) -> String {
-    format!("{},\"dropped\":{count}}}\n", Line::start().0)
+    format!("{},\"dropped\":{count}}}\n", Line::start().json)
 }
 
 /// The line that stands for the further requests of a caller that was refused again and again.
@@ -67,45 +67,48 @@ pub(crate) fn of_repeats(user: &str, host: &str, count: u64) -> String {
     let mut line = Line::start();
     line.text("user", user);
     line.text("address", host);
-    format!("{},\"repeated\":{count}}}\n", line.0)
+    format!("{},\"repeated\":{count}}}\n", line.json)
 }
 
-/// With the most bytes that one text may add to it.
-struct Line(String, usize);
+struct Line {
+    json: String,
+    /// The most bytes that one text may add to it, with its escapes.
+    text_bytes: usize,
+}
 
 impl Line {
     fn start() -> Line {
-        let mut line = Line(String::with_capacity(320), usize::MAX);
+        let mut line = Line { json: String::with_capacity(320), text_bytes: usize::MAX };
         let time = humantime::format_rfc3339_micros(SystemTime::now().max(SystemTime::UNIX_EPOCH));
         line.add(format_args!(r#"{{"time":"{time}""#));
         line
     }
 
     fn add(&mut self, text: Arguments<'_>) {
-        self.0.write_fmt(text).expect("writing to a string cannot fail");
+        self.json.write_fmt(text).expect("writing to a string cannot fail");
     }
 
     fn text(&mut self, name: &str, text: &str) {
         if text.is_empty() {
             return;
         }
-        self.0.extend([",\"", name, "\":\""]);
+        self.json.extend([",\"", name, "\":\""]);
         let is_plain = |byte: u8| matches!(byte, b' '..=b'~') && byte != b'"' && byte != b'\\';
-        let mut left = self.1;
+        let mut left = self.text_bytes;
         let fits = |char: &char| {
             let bytes =
                 if u8::try_from(*char).is_ok_and(is_plain) { 1 } else { 6 * char.len_utf16() };
             left.checked_sub(bytes).map(|rest| left = rest).is_some()
         };
         let mut kept = &text[..text.floor_char_boundary(MAX_TEXT_BYTES)];
-        if 6 * kept.len() > self.1 {
+        if 6 * kept.len() > self.text_bytes {
             kept = &kept[..kept.chars().take_while(fits).map(char::len_utf8).sum()];
         }
         let (plain, rest) = kept.split_at(kept.bytes().take_while(|byte| is_plain(*byte)).count());
-        self.0.push_str(plain);
+        self.json.push_str(plain);
         for unit in rest.encode_utf16() {
             match u8::try_from(unit) {
-                Ok(byte) if is_plain(byte) => self.0.push(byte.into()),
+                Ok(byte) if is_plain(byte) => self.json.push(byte.into()),
                 _ => self.add(format_args!("\\u{unit:04x}")),
             }
         }
@@ -116,18 +119,18 @@ impl Line {
         if let Ok(text) = str::from_utf8(key) {
             return self.text(name, text);
         }
-        self.0.extend([",\"", name, "-hex\":\""]);
-        let kept = MAX_TEXT_BYTES.min(self.1 / 2);
+        self.json.extend([",\"", name, "-hex\":\""]);
+        let kept = MAX_TEXT_BYTES.min(self.text_bytes / 2);
         for byte in key.iter().take(kept) {
             for digit in [byte >> 4, byte & 15] {
-                self.0.push(b"0123456789abcdef"[usize::from(digit)].into());
+                self.json.push(b"0123456789abcdef"[usize::from(digit)].into());
             }
         }
         self.end_text(name, kept, key.len());
     }
 
     fn end_text(&mut self, name: &str, kept: usize, len: usize) {
-        self.0.push('"');
+        self.json.push('"');
         if len > kept {
             self.add(format_args!(r#","{name}-bytes":{len}"#));
         }

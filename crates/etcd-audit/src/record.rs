@@ -103,7 +103,7 @@ impl Record {
         2 * u8::from(is_audited) + u8::from(is_write)
     }
 
-    /// Whether it has done nothing, and its caller needed no right to send it.
+    /// Whether the request was denied, or has failed in a way that any caller can repeat without a permission.
     pub(crate) fn is_refused(&self) -> bool {
         const HARMLESS: [&str; 5] = [
             "InvalidArgument",
@@ -112,8 +112,8 @@ impl Record {
             "OutOfRange",
             "FailedPrecondition",
         ];
-        let has_failed = || self.user.is_empty() || HARMLESS.contains(&&*self.result);
-        self.is_denied || self.needs_login && self.result != "OK" && has_failed()
+        let is_harmless = || self.user.is_empty() || HARMLESS.contains(&&*self.result);
+        self.is_denied || self.needs_login && self.result != "OK" && is_harmless()
     }
 }
 

@@ -144,8 +144,8 @@ impl Status {
         self.state.lock().restorable_until = None;
     }
 
-    /// Takes the end of an archive that lacks changes, so that a restart does not hide a lag.
-    pub(crate) fn date_lag_back(&self, complete: Instant) {
+    /// Counts the lag from the end of an archive that lacks changes, so that a restart does not hide it.
+    pub(crate) fn count_lag_from(&self, complete: Instant) {
         let mut state = self.state.lock();
         state.restorable_until = state.restorable_until.min(Some(complete));
     }

@@ -14,7 +14,7 @@ const MAX_PAUSES: u32 = 1200;
 const FLUSH_FILES: usize = 8;
 
 /// Calls `open` until it does not fail for lack of descriptors.
-pub(crate) fn patiently<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+pub(crate) fn retry_open<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     let is_shortage = |error: &io::Error| {
         matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
     };
@@ -33,12 +33,12 @@ pub(crate) fn patiently<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Resul
 }
 
 pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
-    patiently(|| File::open(directory))?.sync_all()
+    retry_open(|| File::open(directory))?.sync_all()
 }
 
 /// Waits until RocksDB can open its files. It does not recover from a flush that has failed.
 pub(crate) fn wait_for_flush(directory: &Path) -> io::Result<()> {
     let open_all =
         || (0..FLUSH_FILES).map(|_| File::open(directory)).collect::<io::Result<Vec<_>>>();
-    patiently(open_all).map(drop)
+    retry_open(open_all).map(drop)
 }

@@ -37,12 +37,13 @@ pub(crate) async fn find_head(context: &Arc<Context>) -> Result<Head, Error> {
             tracing::error!(%error, "cannot continue the backup; give all members the same keys");
             None
         }
-        end => end.transpose()?.filter(|_| is_continuable),
+        Some(Ok(end)) if is_continuable => Some(end),
+        Some(Ok(_)) | None => None,
     };
     status.adopt(&catalog, last.as_ref());
     let revision = source.last_point().await?.revision;
     if let Some(last) = last.filter(|it| it.end_point().revision < revision && is_continuable) {
-        status.date_lag_back(instant_of(last.complete_micros()));
+        status.count_lag_from(instant_of(last.complete_micros()));
     }
     let storage = source.journal.storage().clone();
     let origin = spawn_blocking(move || Origin::load(&storage)).await??;

@@ -23,11 +23,11 @@ pub(crate) enum Covers {
     StateAtStart = 2,
 }
 
-/// The checksum after one entry. It is a sum with a term for each entry, so it does not depend on batches.
+/// The checksum after one entry. It is the sum of a hash of each entry, so it does not depend on batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Checksum {
     pub(crate) covers: Covers,
-    /// The last entry that has no term in the sum.
+    /// The last entry that has no hash in the sum.
     pub(crate) start: u64,
     pub(crate) index: u64,
     pub(crate) sum: u64,
@@ -68,13 +68,13 @@ pub struct RunningChecksum(Arc<Mutex<Recent>>);
 #[derive(Debug)]
 struct Recent {
     latest: Checksum,
-    /// The terms of the last entries, the latest first.
-    terms: VecDeque<u32>,
+    /// The hashes of the last entries, the latest first.
+    hashes: VecDeque<u32>,
 }
 
 impl Recent {
     fn new(latest: Checksum) -> Recent {
-        Recent { latest, terms: VecDeque::new() }
+        Recent { latest, hashes: VecDeque::new() }
     }
 
     fn load(storage: &Storage) -> Result<Recent, Error> {
@@ -86,8 +86,8 @@ impl Recent {
 
     fn at(&self, index: u64) -> Option<Checksum> {
         let later = usize::try_from(self.latest.index.checked_sub(index)?).ok()?;
-        (later <= self.terms.len() && index >= self.latest.start).then(|| {
-            let added: u64 = self.terms.range(..later).copied().map(u64::from).sum();
+        (later <= self.hashes.len() && index >= self.latest.start).then(|| {
+            let added: u64 = self.hashes.range(..later).copied().map(u64::from).sum();
             Checksum { index, sum: self.latest.sum.wrapping_sub(added), ..self.latest }
         })
     }
@@ -129,23 +129,23 @@ impl RunningChecksum {
     /// release.
     pub fn add(&self, entry: &Entry, outcome: u32) {
         let mix = |crc, number: u64| crc32c_append(crc, &number.to_be_bytes());
-        let (index, term) = (entry.position.index, mix(outcome, entry.position.term));
+        let (index, hash) = (entry.position.index, mix(outcome, entry.position.term));
         // The ids of proposals are unique, so they stand for the commands.
-        let term = match &entry.payload {
-            Payload::Blank => term,
-            Payload::Commands(proposals) => proposals.iter().map(|it| it.id).fold(term, mix),
-            Payload::Membership(it) => it.members.keys().map(|id| id.0).fold(term, mix),
+        let hash = match &entry.payload {
+            Payload::Blank => hash,
+            Payload::Commands(proposals) => proposals.iter().map(|it| it.id).fold(hash, mix),
+            Payload::Membership(it) => it.members.keys().map(|id| id.0).fold(hash, mix),
         };
         let recent = &mut *self.0.lock();
         if index != recent.latest.index + 1 {
             *recent = Recent::new(Checksum::empty(index));
             return;
         }
-        let term = mix(term, index);
-        let sum = recent.latest.sum.wrapping_add(term.into());
+        let hash = mix(hash, index);
+        let sum = recent.latest.sum.wrapping_add(hash.into());
         recent.latest = Checksum { index, sum, ..recent.latest };
-        recent.terms.truncate(RECENT_ENTRIES - 1);
-        recent.terms.push_front(term);
+        recent.hashes.truncate(RECENT_ENTRIES - 1);
+        recent.hashes.push_front(hash);
     }
 
     /// Adds the checksum to the batch with the changes of the entries up to it.

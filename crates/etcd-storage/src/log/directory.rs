@@ -12,7 +12,7 @@ use rustix::io::{Errno, retry_on_intr};
 
 use super::index::Segment;
 use super::newest_frame::{self, FrameId, NewestFrame, PRIVATE};
-use crate::descriptors::{patiently, sync_directory};
+use crate::descriptors::{retry_open, sync_directory};
 use crate::free_space::SHORT_BYTES;
 use crate::reserve_file::ReserveFile;
 use crate::{Disk, Error};
@@ -82,7 +82,7 @@ impl Directory {
     /// takes over.
     pub(super) fn open_segment(&self, number: u64) -> Result<Segment, Error> {
         let path = self.segment_path(number);
-        let file = patiently(|| OpenOptions::new().read(true).write(true).open(&path));
+        let file = retry_open(|| OpenOptions::new().read(true).write(true).open(&path));
         let file = file.map_err(|error| Error::from_io(&path, &error))?;
         lock_file(&file, &path)?;
         Ok(Segment { number, file: Arc::new(file) })
@@ -115,7 +115,7 @@ impl Directory {
             }
             let mut options = OpenOptions::new();
             options.write(true).create(true).truncate(true).mode(PRIVATE);
-            patiently(|| options.open(&path))
+            retry_open(|| options.open(&path))
                 .and_then(|file| {
                     disable_copy_on_write(&file);
                     preallocate(&file)

@@ -14,7 +14,7 @@ use super::compressed::{self, Compressed};
 use super::damage::FileDamage;
 use super::file_names::{self, FileKind};
 use crate::Error;
-use crate::descriptors::patiently;
+use crate::descriptors::retry_open;
 use crate::failing_reads::{read_pages, read_twice};
 use crate::reserve_file::ReserveFile;
 
@@ -67,7 +67,7 @@ impl RowFile {
 
     fn open_with(directory: &Path, number: u64, options: &OpenOptions) -> Result<RowFile, Error> {
         let path = directory.join(file_name(number));
-        let file = patiently(|| options.open(&path)).map_err(|error| match error.kind() {
+        let file = retry_open(|| options.open(&path)).map_err(|error| match error.kind() {
             ErrorKind::NotFound => Error::damaged(&path, "the file is missing"),
             _ => Error::from_io(&path, &error),
         })?;
