@@ -5,6 +5,7 @@ module etcd-tests/kubernetes
 go 1.26.0
 
 tool (
+	etcd-tests/kubernetes/envtest-check
 	etcd-tests/kubernetes/kubelet-stand-in
 	helm.sh/helm/v4/cmd/helm
 	k8s.io/kubernetes/cmd/kube-apiserver
@@ -21,6 +22,7 @@ require (
 	k8s.io/cri-streaming v0.0.0
 	k8s.io/kubernetes v1.37.3
 	k8s.io/utils v0.0.0-20260626114624-be93311217bd
+	sigs.k8s.io/controller-runtime v0.25.2
 )
 
 require (
@@ -224,7 +226,6 @@ require (
 	k8s.io/system-validators v1.12.1 // indirect
 	oras.land/oras-go/v2 v2.6.2 // indirect
 	sigs.k8s.io/apiserver-network-proxy/konnectivity-client v0.36.0 // indirect
-	sigs.k8s.io/controller-runtime v0.25.2 // indirect
 	sigs.k8s.io/json v0.0.0-20250730193827-2d320260d730 // indirect
 	sigs.k8s.io/kustomize/api v0.21.1 // indirect
 	sigs.k8s.io/kustomize/kustomize/v5 v5.8.1 // indirect
