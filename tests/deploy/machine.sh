@@ -30,6 +30,7 @@ cd "$CHECK/$1"
 cp --recursive $CHECK/deploy .
 
 # The scenario's own lines go to the terminal, and the commands' output to a file.
+COMMANDS_LOG=$PWD/commands.log
 exec 3>&1 >commands.log 2>&1
 trap '((BASH_SUBSHELL)) || fail "${BASH_SOURCE[0]##*/}:$LINENO: $BASH_COMMAND"' ERR
 
@@ -41,6 +42,37 @@ documented() {
   say "$1"
   echo "$1" >> $CHECK/covered
   source "$CHECK/blocks/$1"
+}
+
+# text_block PAGE/HEADING-N: prints the n-th `text` block under that heading.
+text_block() {
+  awk -v wanted="${1#*/}" '
+    $1 == "```" { fence = ""; next }
+    $1 ~ /^```/ { fence = $1 == "```text" ? heading "-" ++count[heading] : "other"; next }
+    fence == wanted { print }
+    !fence && /^#/ { heading = tolower($0); gsub(/[^a-z0-9]+/, "-", heading); gsub(/^-|-$/, "", heading) }
+  ' "$CHECK/deploy/manual/${1%/*}.md"
+}
+
+# shows PAGE/HEADING-N [FILE]: the n-th `text` block under that heading is what the last documented block
+# has printed, or is in the file. Each of its lines must have a real line with the same words in the same order.
+# Sizes and words with a digit do not count, since ids, revisions and times differ between runs.
+shows() {
+  local shown actual line pattern
+  shown=$(text_block "$1")
+  [ -n "$shown" ] || fail "the manual has no text block $1"
+  actual=$(awk '/^== / { count = 0; next } { lines[count++] = $0 } END { for (n = 0; n < count; n++) print lines[n] }' \
+    "${2:-$COMMANDS_LOG}")
+  while read -r line; do
+    pattern=$(sed -E 's/[0-9] [kMG]i?B/0/g; s/[[:alnum:]]*[0-9][[:alnum:]]*//g; s/[^[:alpha:]]+/.*/g' <<< "$line")
+    grep --quiet -- "$pattern" <<< "$actual" || { echo "$1 shows a line that was not printed: $line" >&3; return 1; }
+  done <<< "$shown"
+}
+
+# checked PAGE/HEADING-N [M]: runs that block, which must print the m-th `text` block under its heading, or the n-th.
+checked() {
+  documented "$1"
+  shows "${1%-*}-${2:-${1##*-}}"
 }
 
 # skipped PAGE/HEADING-N REASON

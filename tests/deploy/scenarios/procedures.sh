@@ -36,30 +36,56 @@ configure() {
 add() {
   local NAME=$1 IP=10.0.0.${1#m}
   documented operate/add-a-member-1
+  shows operate/add-a-member-1 join.env
   cp join.env $HOSTS/$1
   on $1 documented operate/add-a-member-2
-  documented operate/add-a-member-3
+  checked operate/add-a-member-3 2
+}
+
+# A busy machine can cause findings, and doctor would wait out the long timeouts for each dead member.
+doctor_shows() { env --unset ETCDCTL_DIAL_TIMEOUT etcdctl doctor &> doctor.log || true; cat doctor.log; shows "$1" doctor.log; }
+
+# damage HOST FILE TEXT: overwrites the start of this text in a file below `member`.
+damage() {
+  local file=$(echo $HOSTS/$1/data/default/member/$2) offset
+  offset=$(grep --text --byte-offset --only-matching "$3" $file | tail --lines 1)
+  printf damaged | dd of=$file bs=1 seek=${offset%:*} conv=notrunc
 }
 
 documented install/make-certificates-1
 for host in m1 m2 m3; do configure $host; done
 for host in m1 m2 m3; do on $host documented install/start-1; done
 documented install/connect-1
-documented security/add-a-user-1
-documented security/add-a-user-2
+checked security/add-a-user-1
+checked security/add-a-user-2
 as_app() { ETCDCTL_CERT=app.crt ETCDCTL_KEY=app.key etcdctl "$@"; }
 intact m1 m2 m3
-documented monitor/monitor-1
-documented troubleshoot/troubleshoot-1
+checked monitor/monitor-1
+checked troubleshoot/troubleshoot-1
+eventually documented doctor/etcdctl-doctor-1
+shows doctor/etcdctl-doctor-1
 
-documented backup/back-up-1
+checked upgrade/rolling-upgrade-1
+on m1 documented upgrade/rolling-upgrade-2
+shows upgrade/rolling-upgrade-2
+
+for key in cache db; do eventually etcdctl put /config/$key "value of $key"; done
+DELETED=$(etcdctl del --prefix /config/ --write-out fields | awk '/Revision/ {print $3}')
+checked history/a-deleted-prefix-1
+checked history/a-deleted-prefix-2 <<< y
+prints "value of db" etcdctl get /config/db --print-value-only
+
+checked backup/back-up-1
 etcdctl put key/later "than the backup"
 lose m3
+eventually doctor_shows doctor/etcdctl-doctor-2
 for host in m1 m2 m3; do on $host documented backup/restore-1; done
 for host in m1 m2 m3; do
   cp backup.db $HOSTS/$host
   on $host documented backup/restore-2
+  shows backup/restore-1
 done
+checked backup/restore-3 2
 intact m1 m2 m3
 refuses compacted etcdctl get key/100 --rev 1000000000
 
@@ -87,6 +113,7 @@ for host in m1 m2 m3; do
   on $host documented continuous-backup/turn-it-on-2
 done
 eventually documented continuous-backup/check-it-1
+shows continuous-backup/check-it-1
 intact m1 m2 m3
 TIME=$(date '+%F %T.%6N')
 eventually restores "$(put_revision key/later "than that time")"
@@ -99,18 +126,29 @@ eventually restores "$(put_revision key/later "than that time")"
   kill $!
 )
 for host in m1 m2 m3; do lose $host; done
-TARGET=$(documented continuous-backup/restore-1 2>&1 | sed -n 's/.* --timeline=/--timeline=/p')
-for host in m1 m2 m3; do on $host documented continuous-backup/restore-2; done
+documented continuous-backup/restore-1
+documented continuous-backup/restore-2 &> dry-run.log
+cat dry-run.log
+shows continuous-backup/restore-1 dry-run.log
+TARGET=$(sed -n 's/.* --timeline=/--timeline=/p' dry-run.log)
+for host in m1 m2 m3; do
+  on $host documented continuous-backup/restore-3
+  shows continuous-backup/restore-2
+done
 intact m1 m2 m3
 
 lose m2
 on m2 documented operate/lost-data-1
 intact m1 m2 m3
+eventually shows operate/lost-data-1 $HOSTS/m2/log
 
 lose m1
 lose m3
+eventually doctor_shows operate/a-lost-quorum-1
+eventually shows troubleshoot/no-leader-1 $HOSTS/m2/log
 for host in m1 m3; do on $host documented operate/a-lost-quorum-1; done
 on m2 documented operate/a-lost-quorum-2
+IP=10.0.0.2 checked operate/a-lost-quorum-3 2
 intact m2
 add m1
 add m3
@@ -120,7 +158,7 @@ intact m1 m2 m3
 
 lose m3
 eventually etcdctl get any
-NAME=m3 documented operate/remove-a-member-1
+NAME=m3 checked operate/remove-a-member-1
 member_certificates m4 10.0.0.4
 configure m4
 add m4
@@ -130,15 +168,53 @@ say "a live member is replaced through a follower"
 use m1
 [ "$(etcdctl endpoint status -w fields | awk '/"(MemberID|Leader)"/ {print $3}' | uniq | wc --lines)" = 2 ] || use m2
 rm join.env
-OLD=m4 NAME=m3 IP=10.0.0.3 documented operate/replace-a-member-1 &
+OLD=m4 NAME=m3 IP=10.0.0.3 documented operate/replace-a-member-1 &> replace.log &
 replacing=$!
 eventually grep --quiet STATE join.env
 cp join.env $HOSTS/m3
 on m3 documented operate/add-a-member-2
 wait $replacing
+cat replace.log
+shows operate/replace-a-member-1 replace.log
 intact m1 m2 m3
 
 documented operate/free-space-1
 intact m1 m2 m3
 prints hello as_app get /app/greeting --print-value-only
 refuses "permission denied" as_app get key/100
+
+say "a lone member"
+for host in m1 m2 m3 m4; do on $host systemctl stop etcd; done
+rm --recursive $HOSTS/m4/data/default
+printf '%s\n' ETCD_INITIAL_CLUSTER=m4=https://10.0.0.4:2380 ETCD_INITIAL_CLUSTER_STATE=new \
+  ETCD_QUOTA_BACKEND_BYTES=100000 >> $HOSTS/m4/etc/etcd.conf
+on m4 systemctl start etcd
+use m4
+KEY=/config/db VALUE="the value to damage"
+etcdctl put $KEY "$VALUE"
+on m4 systemctl stop etcd
+damage m4 "state/*/revisions-0*" "$VALUE"
+on m4 systemctl start etcd
+etcdctl get $KEY &> damaged.log || true
+shows operate/a-damaged-value-1 damaged.log
+eventually documented operate/a-damaged-value-1
+shows operate/a-damaged-value-2
+
+etcdctl put later "than the damaged entry"
+on m4 systemctl stop etcd
+damage m4 "log/*.segment" "$VALUE"
+on m4 systemctl enable --now --no-block etcd
+on m4 eventually is_stopped
+shows operate/a-lone-member-that-does-not-start-1 $HOSTS/m4/log
+on m4 documented operate/a-lone-member-that-does-not-start-1 && fail "verify has found no damage"
+shows operate/a-lone-member-that-does-not-start-2
+on m4 documented operate/a-lone-member-that-does-not-start-2
+shows operate/a-lone-member-that-does-not-start-3
+on m4 documented operate/a-lone-member-that-does-not-start-3
+prints "$VALUE" etcdctl get $KEY --print-value-only
+
+fill() { etcdctl put large "$(printf %20000s)"; }
+while fill; do :; done
+refuses "database space exceeded" fill
+checked operate/free-space-1
+fill

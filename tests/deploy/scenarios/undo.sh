@@ -75,7 +75,7 @@ time=$(now)
 kubectl delete namespace prod --wait=false
 kubectl delete secret leaked --namespace prod-eu
 other=$(objects prod-eu)
-documented history/a-kubernetes-namespace-1
+checked history/a-kubernetes-namespace-1
 mapfile -t puts < <(puts_since "$time" /registry/namespaces/prod)
 
 say "after too late a revision, the namespace vanishes again"
