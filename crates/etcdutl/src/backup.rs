@@ -19,6 +19,9 @@ pub(crate) fn describe(parsed: &ParsedArgs) -> Result<String, Failure> {
 /// Reads a whole archive, and fails if it has a problem.
 pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
     let (archive, only, is_json) = (open(parsed)?, timeline(parsed)?, is_json(parsed)?);
+    if parsed.is_set("max-age") && parsed.time_limit("max-age").is_none() {
+        return Err(Failure::bad_arguments("--max-age must be positive, such as 10m"));
+    }
     let archive = with_retries(archive);
     let mut failures = Vec::new();
     let timelines = block_on(async {

@@ -35,6 +35,9 @@ fn an_idle_cluster_is_told_from_a_backup_that_has_ended() {
     let output = eventually(Archive::TIMEOUT, "a heartbeat", || restore("2h").ok());
     assert!(output.contains("restore revision 3 "), "{output}");
     setup.archive.run(&["verify", "--max-age=2h"]).expect("no problem");
+    for flag in ["--max-age=0", "--max-age=-5m"] {
+        assert_fails(setup.archive.run(&["verify", flag]), &["must be positive"]);
+    }
     assert_fails(restore("0s"), &["complete only until"]);
     let accepted = exact_target(&setup.archive, &["--to-time=0s"]);
     assert_eq!(setup.archive.restored(&words(&accepted)), setup.state());
