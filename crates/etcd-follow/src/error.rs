@@ -51,7 +51,7 @@ pub enum Error {
         /// The last revision of the source.
         source_revision: i64,
     },
-    /// A second signal, or SIGINT with a fence, arrived before the cut-over was complete.
+    /// A signal has aborted the copy before the cut-over was complete.
     #[error("aborted by a signal")]
     Aborted,
     /// A file operation failed.

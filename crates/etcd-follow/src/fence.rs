@@ -7,18 +7,23 @@
 
 use std::cell::Cell;
 use std::hash::{BuildHasher as _, RandomState};
+use std::time::Duration;
 
 use etcd_membership::ClusterId;
 use etcd_proto::FENCE_MARK;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, StatusRequest};
+use tokio::time::{Instant, sleep};
 
 use crate::Error;
 use crate::source::{REQUEST_TIMEOUT, Source};
 
 /// The member id of an alarm has [`FENCE_MARK`], two bytes of the new cluster's id, and so many random bits.
 const RANDOM_BITS: u32 = 24;
+/// For how long, and how often, lifting the alarm is tried.
+const LIFT_TIMEOUT: Duration = Duration::from_secs(30);
+const LIFT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// This process's alarm at the source.
 pub(crate) struct Fence<'s> {
@@ -87,8 +92,17 @@ impl<'s> Fence<'s> {
         self.is_raised.set(false);
     }
 
+    /// Deactivates the alarm. It waits for a source that is unreachable, which is why most cut-overs fail.
     pub(crate) async fn lift(&self) -> Result<(), Error> {
-        self.alarm(AlarmAction::Deactivate).await.map(drop)
+        let deadline = Instant::now() + LIFT_TIMEOUT;
+        loop {
+            match self.alarm(AlarmAction::Deactivate).await {
+                Err(Error::Unreachable(_)) if Instant::now() < deadline => {
+                    sleep(LIFT_INTERVAL).await
+                }
+                outcome => return outcome.map(drop),
+            }
+        }
     }
 
     async fn alarm(&self, action: AlarmAction) -> Result<Vec<u64>, Error> {

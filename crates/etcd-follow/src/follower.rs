@@ -6,19 +6,18 @@ use std::time::Duration;
 
 use etcd_migration::{Bootstrap, EtcdVersion};
 use etcd_proto::leasepb::Lease;
-use futures_util::FutureExt as _;
+use tokio::sync::SetOnce;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::auth::AuthChange;
 use crate::cluster::ClusterPlan;
 use crate::download::download;
 use crate::fence::Fence;
-use crate::leases::leases;
 use crate::local_copy::{LocalCopy, verify_checkpoint};
 use crate::output_dir::OutputDir;
 use crate::progress::Progress;
-use crate::signals::Signals;
 use crate::source::Source;
+use crate::trigger::Trigger;
 use crate::watch::Watch;
 use crate::{Error, NewCluster, SourceOptions, alarm_record};
 
@@ -32,6 +31,8 @@ const CUT_OVER_INTERVAL: Duration = Duration::from_millis(50);
 const FENCE_INTERVAL: Duration = Duration::from_millis(10);
 /// The longest time for which the copy may lag behind a fenced source.
 const FENCE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How many leases are fetched in one poll, during which the watch is not read.
+const LEASES_PER_POLL: usize = 2000;
 /// Without a fence: after this time without a change, the writers are assumed to have stopped.
 const QUIET_TIME: Duration = Duration::from_millis(200);
 
@@ -63,6 +64,8 @@ pub struct CutOverOptions {
     pub wal_dir: Option<PathBuf>,
     /// Makes the data directories for this etcd instead of this server.
     pub etcd_version: Option<EtcdVersion>,
+    /// Cuts over when this file is created. Every signal then aborts.
+    pub trigger_file: Option<PathBuf>,
 }
 
 /// The result of a cut-over.
@@ -94,6 +97,7 @@ pub fn follow(options: &Options) -> Result<CutOver, Error> {
 pub fn follow_with(options: &Options, cut_over: &CutOverOptions) -> Result<CutOver, Error> {
     let plan = options.cluster.plan(&options.data_dir)?;
     plan.check_wal_dir(cut_over.wal_dir.as_deref())?;
+    cut_over.trigger_file.as_deref().map_or(Ok(()), Trigger::check_file)?;
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime =
@@ -104,8 +108,8 @@ pub fn follow_with(options: &Options, cut_over: &CutOverOptions) -> Result<CutOv
         source.revision().await?;
         let output_dir = OutputDir::lock(&options.data_dir, cut_over.wal_dir.as_deref())?;
         plan.local_members.iter().try_for_each(|member| Bootstrap::reserve(&member.data_dir))?;
-        // Who leaves a rehearsal with Ctrl-C must not stop the writes of the source.
-        let signals = Signals::listen(cut_over.fence).map_err(Error::io(&options.data_dir))?;
+        let trigger = Trigger::listen(cut_over.trigger_file.clone(), cut_over.fence);
+        let (trigger, requested) = (trigger.map_err(Error::io(&options.data_dir))?, SetOnce::new());
         let progress = Progress::new();
         let follower = Follower {
             options,
@@ -114,24 +118,24 @@ pub fn follow_with(options: &Options, cut_over: &CutOverOptions) -> Result<CutOv
             plan,
             source: &source,
             output_dir: &output_dir,
-            signals: &signals,
+            requested: &requested,
             progress: &progress,
         };
-        let aborted = async {
-            signals.reached(1).await;
+        let request = async {
+            trigger.requested().await;
             let when = match cut_over.fence {
                 true => "the copy has caught up",
                 false => "nothing writes to the source, which only --fence can ensure",
             };
-            if signals.reached(2).now_or_never().is_none() {
-                progress.print(&format!("cutting over once {when}; a second signal aborts"));
-            }
-            signals.reached(2).await;
+            progress.print(&format!("cutting over once {when}; Ctrl-C aborts"));
+            requested.set(()).expect("only this sets it");
+            std::future::pending().await
         };
         let outcome = tokio::select! {
             biased;
+            () = trigger.aborted() => Err(Error::Aborted),
+            outcome = request => outcome,
             outcome = follower.run() => outcome,
-            () = aborted => Err(Error::Aborted),
         };
         if outcome.is_err() {
             follower.lift_fence().await;
@@ -152,7 +156,8 @@ struct Follower<'f> {
     plan: ClusterPlan,
     source: &'f Source,
     output_dir: &'f OutputDir,
-    signals: &'f Signals,
+    /// Set once the operator has asked for the cut-over.
+    requested: &'f SetOnce<()>,
     progress: &'f Progress,
 }
 
@@ -196,13 +201,10 @@ impl Follower<'_> {
 
     async fn lift_fence(&self) {
         let Some(fence) = self.raised_fence() else { return };
-        let advice = "run this command again, or give the move up with `etcdctl alarm disarm`";
         self.progress.print(&match (fence.lift().await, fence.has_begun().await) {
             (Ok(()), Ok(false)) => "the fence is lifted: the source takes writes again".to_owned(),
-            (Ok(()), Ok(true)) => format!("another host keeps the source fenced: {advice}"),
-            (Err(error), _) | (_, Err(error)) => {
-                format!("the source may still be fenced ({error}): {advice}")
-            }
+            (Ok(()), Ok(true)) => "another host keeps the source fenced".to_owned(),
+            (Err(error), _) | (_, Err(error)) => format!("the source may still be fenced: {error}"),
         });
     }
 
@@ -239,7 +241,7 @@ impl Follower<'_> {
         let mut watch = Watch::new(self.source, self.progress);
         let mut catch_up = CatchUp::begin(&copy);
         let mut next_poll = Instant::now();
-        let mut is_signalled = false;
+        let mut is_requested = false;
         loop {
             let mut is_fenced = false;
             tokio::select! {
@@ -248,16 +250,18 @@ impl Follower<'_> {
                     continue;
                 }
                 () = sleep_until(next_poll) => {}
-                () = self.signals.reached(1), if !is_signalled => is_signalled = true,
-                () = self.fenced_by_another_host(), if !is_signalled => {
-                    (is_signalled, is_fenced) = (true, true);
+                _ = self.requested.wait(), if !is_requested => is_requested = true,
+                () = self.fenced_by_another_host(), if !is_requested => {
+                    (is_requested, is_fenced) = (true, true);
                 }
             }
             // Behind a fence the clients wait, and the cut-over syncs all at once.
-            if !is_fenced {
+            if is_fenced {
+                catch_up.is_fenced = true;
+            } else {
                 copy.prepare()?;
             }
-            let is_due = is_signalled || (self.options.cut_over && catch_up.has_caught_up);
+            let is_due = is_requested || (self.options.cut_over && catch_up.has_caught_up);
             match self.compare(&mut copy, &mut watch, &mut catch_up, is_due).await {
                 Ok(Some(leases)) => return self.cut_over(copy, &leases).await,
                 Ok(None) => {}
@@ -266,7 +270,11 @@ impl Follower<'_> {
                 }
                 Err(error) => return Err(error),
             }
-            let interval = if is_due { CUT_OVER_INTERVAL } else { POLL_INTERVAL };
+            let interval = if is_due || catch_up.missing_leases > 0 {
+                CUT_OVER_INTERVAL
+            } else {
+                POLL_INTERVAL
+            };
             next_poll = Instant::now() + interval;
         }
     }
@@ -285,16 +293,17 @@ impl Follower<'_> {
         // The source may have advanced during the poll, so the copy only has to reach the revision
         // of the previous poll.
         let expected_revision = revision.min(mem::replace(&mut catch_up.source_revision, revision));
+        let has_leases = catch_up.is_fenced || self.fetch_leases(copy, catch_up).await?;
         if copy.revision() < expected_revision {
             watch.fail_over_if_silent();
-        } else if !is_due && !catch_up.has_caught_up {
+        } else if !is_due && !catch_up.has_caught_up && has_leases {
             catch_up.has_caught_up = !self.options.verify || self.verify(copy).await?;
             if catch_up.has_caught_up {
                 self.progress.print(&format!("caught up at revision {}", copy.revision()));
             }
         }
         if let Some(fence) = &self.fence {
-            let is_ready = is_due && copy.revision() >= expected_revision;
+            let is_ready = is_due && has_leases && copy.revision() >= expected_revision;
             return if is_ready {
                 self.drain(fence, copy, watch).await.map(Some)
             } else {
@@ -304,10 +313,21 @@ impl Follower<'_> {
         if !is_due || copy.revision() < revision || copy.last_change.elapsed() < QUIET_TIME {
             return Ok(None);
         }
-        let leases = leases(self.source).await?;
+        let leases = copy.leases.all(self.source).await?;
         // A lease that expired in the meantime deletes its keys, which raises the revision.
         let is_last = self.source.revision().await? == copy.revision();
         Ok(is_last.then_some(leases))
+    }
+
+    /// Fetches more leases. Returns whether the copy has all, or gains no longer on the source's clients.
+    async fn fetch_leases(
+        &self,
+        copy: &mut LocalCopy,
+        catch_up: &mut CatchUp,
+    ) -> Result<bool, Error> {
+        let missing = copy.leases.refresh(self.source, LEASES_PER_POLL).await?;
+        let before = mem::replace(&mut catch_up.missing_leases, missing);
+        Ok(missing == 0 || (1..=missing).contains(&before))
     }
 
     /// Fences the source, copies its last changes, and returns its leases.
@@ -326,7 +346,7 @@ impl Follower<'_> {
                 &timeout_at(deadline, watch.next(copy.watch_revision())).await.map_err(late)??,
             )?;
         }
-        let leases = leases(self.source).await?;
+        let leases = copy.leases.all(self.source).await?;
         if self.poll_source(copy).await? != last {
             return Err(Error::Outdated(
                 "the source has taken a write in spite of the fence".to_owned(),
@@ -430,6 +450,10 @@ impl Follower<'_> {
 struct CatchUp {
     /// Whether the copy has caught up at least once.
     has_caught_up: bool,
+    /// Whether another host has fenced the source.
+    is_fenced: bool,
+    /// The number of leases that the last poll has left for later.
+    missing_leases: usize,
     /// The revision of the source at the last poll.
     source_revision: i64,
     /// The number of changes in the copy at the last poll.
@@ -440,7 +464,14 @@ struct CatchUp {
 impl CatchUp {
     fn begin(copy: &LocalCopy) -> CatchUp {
         let (source_revision, last_poll) = (i64::MAX, Instant::now());
-        CatchUp { has_caught_up: false, source_revision, changes: copy.changes, last_poll }
+        CatchUp {
+            has_caught_up: false,
+            is_fenced: false,
+            missing_leases: 0,
+            source_revision,
+            changes: copy.changes,
+            last_poll,
+        }
     }
 
     /// Formats the progress line: revision, lag and rate.

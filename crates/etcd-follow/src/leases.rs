@@ -1,10 +1,11 @@
 //! Fetches the leases of the source.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use etcd_proto::etcdserverpb::lease_client::LeaseClient;
 use etcd_proto::etcdserverpb::{
-    LeaseLeasesRequest, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
+    LeaseLeasesRequest, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, WatchResponse,
 };
 use etcd_proto::leasepb::Lease;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -15,9 +16,42 @@ use crate::source::{RESPONSE_BYTES_MAX, Source};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_IN_FLIGHT: usize = 64;
 
-/// Fetches all current leases, as the records that a state stores.
-pub(crate) async fn leases(source: &Source) -> Result<Vec<Lease>, Error> {
-    leases_by_id(source, lease_ids(source).await?).await
+/// The leases of the source. A list of them has only their ids, and each TTL takes a request. So they
+/// are fetched while the source still serves, and the cut-over asks only for the newest.
+#[derive(Debug, Default)]
+pub(crate) struct Leases {
+    known: HashMap<i64, Lease>,
+}
+
+impl Leases {
+    /// Drops the leases that are gone, and fetches up to `limit` new ones. Returns how many are left.
+    pub(crate) async fn refresh(&mut self, source: &Source, limit: usize) -> Result<usize, Error> {
+        let (ids, mut missing) = (lease_ids(source).await?, Vec::new());
+        let mut earlier = std::mem::take(&mut self.known);
+        for id in ids {
+            match earlier.remove(&id) {
+                Some(lease) => drop(self.known.insert(id, lease)),
+                None => missing.push(id),
+            }
+        }
+        let left = missing.split_off(limit.min(missing.len())).len();
+        self.known.extend(leases_by_id(source, missing).await?.into_iter().map(|it| (it.id, it)));
+        Ok(left)
+    }
+
+    /// Forgets the leases that keys are put with. A client may have revoked one since the last list, and
+    /// granted its id again with another TTL.
+    pub(crate) fn observe(&mut self, response: &WatchResponse) {
+        for kv in response.events.iter().filter_map(|event| event.kv.as_ref()) {
+            self.known.remove(&kv.lease);
+        }
+    }
+
+    /// Returns all current leases, as the records that a state stores.
+    pub(crate) async fn all(&mut self, source: &Source) -> Result<Vec<Lease>, Error> {
+        self.refresh(source, usize::MAX).await?;
+        Ok(self.known.values().copied().collect())
+    }
 }
 
 pub(crate) async fn lease_ids(source: &Source) -> Result<Vec<i64>, Error> {

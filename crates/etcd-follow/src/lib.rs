@@ -13,6 +13,7 @@
 mod error;
 mod progress;
 mod signals;
+mod trigger;
 mod cluster;
 mod output_dir;
 mod alarm_record;
@@ -22,8 +23,8 @@ mod fence;
 mod watch;
 mod download;
 mod event_converter;
-mod local_copy;
 mod leases;
+mod local_copy;
 mod follower;
 mod backup;
 

@@ -11,6 +11,7 @@ use etcd_storage::{Batch, Storage, StorageOptions};
 use crate::Error;
 use crate::auth::AuthState;
 use crate::event_converter::EventConverter;
+use crate::leases::Leases;
 
 /// The directory name of the first generation of a storage.
 const FIRST_GENERATION: &str = "00000001";
@@ -25,6 +26,7 @@ pub(crate) struct LocalCopy {
     /// The time of the last added change, or of the creation of the copy.
     pub(crate) last_change: Instant,
     pub(crate) auth: AuthState,
+    pub(crate) leases: Leases,
     /// The value of `changes` at the last [`LocalCopy::prepare`].
     prepared_changes: u64,
 }
@@ -42,8 +44,16 @@ impl LocalCopy {
         bootstrap.prepare()?;
         let converter = EventConverter::new(Replica::load(bootstrap.storage())?);
         let auth = AuthState::load(bootstrap.storage())?;
-        let last_change = Instant::now();
-        Ok(LocalCopy { bootstrap, converter, changes: 0, last_change, auth, prepared_changes: 0 })
+        let (last_change, leases) = (Instant::now(), Leases::default());
+        Ok(LocalCopy {
+            bootstrap,
+            converter,
+            changes: 0,
+            last_change,
+            auth,
+            leases,
+            prepared_changes: 0,
+        })
     }
 
     /// The last revision whose changes have all arrived.
@@ -64,6 +74,7 @@ impl LocalCopy {
     pub(crate) fn add(&mut self, response: &WatchResponse) -> Result<(), Error> {
         let mut batch = Batch::new();
         let added = self.converter.add(self.bootstrap.storage(), &mut batch, response)?;
+        self.leases.observe(response);
         if added > 0 {
             self.changes += added;
             self.last_change = Instant::now();

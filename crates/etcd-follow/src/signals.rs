@@ -1,38 +1,53 @@
-//! Counts SIGINT and SIGTERM: the first signal requests the cut-over, the second aborts.
+//! Receives SIGINT and SIGTERM.
 
 use std::io;
 
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
+/// The signals that have arrived.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Received {
+    pub(crate) count: u32,
+    /// Whether one was SIGINT.
+    pub(crate) has_interrupt: bool,
+}
+
 /// Counts the signals since it was made.
 #[derive(Debug, Clone)]
 pub(crate) struct Signals {
-    count: watch::Receiver<u32>,
+    received: watch::Receiver<Received>,
 }
 
 impl Signals {
-    /// Installs handlers for both signals. With `interrupt_aborts`, SIGINT counts as the second signal.
-    pub(crate) fn listen(interrupt_aborts: bool) -> io::Result<Signals> {
+    /// Installs handlers for both signals.
+    pub(crate) fn listen() -> io::Result<Signals> {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
-        let (counter, count) = watch::channel(0);
+        let (sender, received) = watch::channel(Received::default());
         tokio::spawn(async move {
             loop {
-                let weight = tokio::select! {
-                    _ = interrupt.recv() => 1 + u32::from(interrupt_aborts),
-                    _ = terminate.recv() => 1,
+                let is_interrupt = tokio::select! {
+                    _ = interrupt.recv() => true,
+                    _ = terminate.recv() => false,
                 };
-                counter.send_modify(|count| *count += weight);
+                sender.send_modify(|received| {
+                    received.count += 1;
+                    received.has_interrupt |= is_interrupt;
+                });
             }
         });
-        Ok(Signals { count })
+        Ok(Signals { received })
     }
 
-    /// Completes once `wanted` signals have arrived.
-    pub(crate) async fn reached(&self, wanted: u32) {
-        let mut count = self.count.clone();
-        if count.wait_for(|count| *count >= wanted).await.is_err() {
+    /// Completes once a signal has arrived.
+    pub(crate) async fn any(&self) {
+        self.until(|received| received.count > 0).await;
+    }
+
+    /// Completes once the signals so far meet the condition.
+    pub(crate) async fn until(&self, condition: impl Fn(&Received) -> bool) {
+        if self.received.clone().wait_for(condition).await.is_err() {
             // The runtime is shutting down.
             std::future::pending::<()>().await;
         }

@@ -1,8 +1,7 @@
 //! The client of the source cluster, with failover between its endpoints.
 
 use std::path::PathBuf;
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use etcd_proto::etcdserverpb::auth_client::AuthClient;
@@ -12,6 +11,7 @@ use etcd_proto::etcdserverpb::{
     AuthenticateRequest, HashKvRequest, HashKvResponse, RangeRequest, ResponseHeader,
 };
 use etcd_transport::{ClientTls, DialOptions, Dialer, ServerVerification, Tls};
+use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::Channel;
@@ -80,14 +80,42 @@ pub(crate) struct Connection {
     /// The index of the endpoint.
     index: usize,
     pub(crate) channel: Channel,
-    token: Option<MetadataValue<Ascii>>,
+    /// Shared by all requests on this connection, since each login costs the source a bcrypt.
+    login: Arc<OnceCell<Result<Option<Token>, Status>>>,
 }
 
+type Token = MetadataValue<Ascii>;
+
 impl Connection {
+    fn new(index: usize, channel: Channel) -> Connection {
+        Connection { index, channel, login: Arc::default() }
+    }
+
+    /// Logs in, unless that was done. There is no token if authentication is not enabled.
+    async fn log_in(&self, credentials: &Credentials) -> Result<(), Status> {
+        let login = self.login.get_or_init(async || {
+            let Credentials { name, password } = credentials.clone();
+            let request = AuthenticateRequest { name, password };
+            match AuthClient::new(self.channel.clone()).authenticate(request).await {
+                Ok(response) => {
+                    let token = response.into_inner().token.parse().map(Some);
+                    token.map_err(|_| Status::internal("the token has invalid characters"))
+                }
+                Err(status) if status.code() == Code::FailedPrecondition => Ok(None),
+                Err(status) => Err(status),
+            }
+        });
+        login.await.as_ref().map(drop).map_err(Status::clone)
+    }
+
+    fn token(&self) -> Option<&Token> {
+        self.login.get()?.as_ref().ok()?.as_ref()
+    }
+
     /// Builds a request with the token and `hasleader` in its metadata.
     pub(crate) fn request<M>(&self, message: M) -> Request<M> {
         let mut request = Request::new(message);
-        if let Some(token) = &self.token {
+        if let Some(token) = self.token() {
             request.metadata_mut().insert("token", token.clone());
         }
         // With this, a member that has lost its leader returns an error instead of hanging.
@@ -144,7 +172,7 @@ impl Source {
         let Some(channel) = channels.into_iter().next() else {
             return Err(Error::Options("no endpoint of the source is given".to_owned()));
         };
-        let connection = Mutex::new(Connection { index: 0, channel, token: None });
+        let connection = Mutex::new(Connection::new(0, channel));
         Ok(Source { dialer, endpoints, credentials: options.credentials.clone(), connection })
     }
 
@@ -160,10 +188,11 @@ impl Source {
     ) -> Result<T, Error> {
         let mut reasons = Vec::new();
         for _ in 0..=self.endpoints.len() {
-            let mut connection =
-                self.connection.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner).clone();
             let result = timeout(limit, async {
-                self.authenticate(&mut connection).await?;
+                if let Some(credentials) = &self.credentials {
+                    connection.log_in(credentials).await?;
+                }
                 rpc(&connection).await
             });
             let result = result.await;
@@ -175,8 +204,12 @@ impl Source {
             let endpoint = self.endpoints[connection.index].clone();
             let reason = Dialer::reason(&status);
             self.fail_over(&connection);
-            // Authentication may have been enabled between the two requests.
-            let lacks_token = self.credentials.is_some() && reason.contains("user name is empty");
+            // Authentication may have been enabled since the login. A client certificate then names
+            // another user.
+            let lacks_token = self.credentials.is_some()
+                && connection.token().is_none()
+                && (reason.contains("user name is empty")
+                    || status.code() == Code::PermissionDenied);
             if !is_retryable(&status) && !lacks_token {
                 return Err(Error::Rejected { endpoint, reason });
             }
@@ -188,41 +221,17 @@ impl Source {
 
     /// Switches to the next endpoint, unless another request has already done so.
     pub(crate) fn fail_over(&self, connection: &Connection) {
-        let index = (connection.index + 1) % self.endpoints.len();
-        let channel = self.dialer.channel(&[&self.endpoints[index]]);
         let mut current = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
-        if current.index == connection.index {
-            let channel = channel.expect("the endpoint was checked at the start");
-            *current = Connection { index, channel, token: None };
+        if Arc::ptr_eq(&current.login, &connection.login) {
+            let index = (connection.index + 1) % self.endpoints.len();
+            let channel = self.dialer.channel(&[&self.endpoints[index]]);
+            *current = Connection::new(index, channel.expect("it was checked at the start"));
         }
     }
 
     /// The endpoint of a connection.
     pub(crate) fn endpoint(&self, connection: &Connection) -> &str {
         &self.endpoints[connection.index]
-    }
-
-    async fn authenticate(&self, connection: &mut Connection) -> Result<(), Status> {
-        let (Some(Credentials { name, password }), None) = (&self.credentials, &connection.token)
-        else {
-            return Ok(());
-        };
-        let request = AuthenticateRequest { name: name.clone(), password: password.clone() };
-        match AuthClient::new(connection.channel.clone()).authenticate(request).await {
-            Ok(response) => {
-                let token = response.into_inner().token.parse();
-                connection.token =
-                    Some(token.map_err(|_| Status::internal("the token has invalid characters"))?);
-            }
-            // Authentication is not enabled.
-            Err(status) if status.code() == Code::FailedPrecondition => return Ok(()),
-            Err(status) => return Err(status),
-        }
-        let mut current = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
-        if current.index == connection.index {
-            current.token.clone_from(&connection.token);
-        }
-        Ok(())
     }
 
     /// The header of a linearizable read.

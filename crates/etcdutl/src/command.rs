@@ -421,6 +421,13 @@ const FOLLOW_FLAGS: &[Flag] = &[
     PASSWORD,
     PASSWORD_FILE,
     Flag::new("target-version", Kind::Text, "", "Write for this etcd, 3.4 to 3.7, not this server"),
+    Flag::new(
+        "trigger-file",
+        Kind::Text,
+        "",
+        "Cut over when this file is created, and never at a signal",
+    )
+    .candidates(Candidates::Files),
     USER,
     Flag::new("verify", Kind::Bool, "false", "Compare the hash of all keys with the source's"),
     NEW_WAL_DIR,

@@ -1,9 +1,14 @@
 //! The command `follow`.
 
+use std::io::Write as _;
+
 use etcd_cli::{Failure, ParsedArgs, print_error};
-use etcd_follow::{Credentials, CutOverOptions, NewCluster, Options, SourceOptions};
+use etcd_follow::{Credentials, CutOverOptions, Error, NewCluster, Options, SourceOptions};
 
 use crate::arguments;
+
+const HOW_TO_LIFT: &str =
+    "To give the move up, delete all new directories, and run `etcdctl alarm disarm` at the source";
 
 /// Copies a running etcd and follows it, until a new cluster takes its place.
 pub(crate) fn follow(parsed: &ParsedArgs) -> Result<String, Failure> {
@@ -19,19 +24,32 @@ pub(crate) fn follow(parsed: &ParsedArgs) -> Result<String, Failure> {
     cut_over.fence = parsed.is_true("fence");
     cut_over.wal_dir = arguments::path(parsed, "wal-dir");
     cut_over.etcd_version = arguments::target_version(parsed)?;
-    let done = etcd_follow::follow_with(&options, &cut_over).map_err(Failure::error)?;
+    cut_over.trigger_file = arguments::path(parsed, "trigger-file");
+    if options.cut_over && cut_over.trigger_file.is_some() {
+        return Err(Failure::bad_arguments("give only one of --cut-over and --trigger-file"));
+    }
+    let done = etcd_follow::follow_with(&options, &cut_over).map_err(|error| {
+        // Another host, or an earlier run, may have fenced the source too.
+        match cut_over.fence && !matches!(error, Error::Options(_)) {
+            true => Failure::error(format!(
+                "{error}\nIf `etcdctl alarm list` shows CORRUPT, the source is fenced: run this command \
+                 again. {HOW_TO_LIFT}"
+            )),
+            false => Failure::error(error),
+        }
+    })?;
     let (revision, leases) = (done.revision, done.leases);
     let mut text = format!("cut over at revision {revision} with {leases} leases\n");
     for data_dir in done.data_dirs {
         text += &format!("{}\n", data_dir.display());
     }
-    if cut_over.fence {
-        print_error(
-            "the source stays fenced, and takes no writes. To give the move up, delete all new \
-             directories, and run `etcdctl alarm disarm` at the source\n",
-        );
+    if !cut_over.fence {
+        return Ok(text);
     }
-    Ok(text)
+    // The advice comes last, and even if stdout is closed.
+    let _ = std::io::stdout().write_all(text.as_bytes());
+    print_error(&format!("The source stays fenced, and takes no writes. {HOW_TO_LIFT}\n"));
+    Ok(String::new())
 }
 
 pub(crate) fn source(parsed: &ParsedArgs) -> Result<SourceOptions, Failure> {

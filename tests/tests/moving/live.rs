@@ -8,7 +8,8 @@ use etcd_tests::operator::{
     TIMEOUT, add_wal_dir, assert_refuses, bootstrap, command, lone_member, serve,
 };
 use etcd_tests::{
-    Client, Cluster, ClusterConfig, Contents, Fixture, History, Member, Process, Release, Signal,
+    Client, Cluster, ClusterConfig, Contents, Fixture, History, Member, Process, Release, Scrape,
+    Signal,
 };
 use std::fs::{self, File};
 use tonic::Code;
@@ -131,6 +132,87 @@ fn ctrl_c_ends_a_rehearsal_without_a_fence() {
     assert!(!host.wait_for_exit(TIMEOUT).success());
     source.client().put("later", "v").expect("the source takes writes");
     assert!(!target.data_dir.join("member").is_dir());
+}
+
+#[test]
+fn with_a_trigger_file_no_signal_cuts_over() {
+    let fixture = Fixture::new();
+    let (source, mut target) = source_and_target(&fixture, V3_7);
+    let file = fixture.home().join("trigger");
+    let flags = ["--fence", "--trigger-file", &file.to_string_lossy()];
+    let mut host = follow(&source, &target, &flags);
+    host.wait_for_line("caught up", TIMEOUT);
+    host.signal(Signal::TERM);
+    assert!(!host.wait_for_exit(TIMEOUT).success());
+    source.client().put("k2", "v").expect("the source takes writes");
+
+    fs::write(&file, "").expect("a file from a rehearsal");
+    let mut host = follow(&source, &target, &flags);
+    assert!(!host.wait_for_exit(TIMEOUT).success());
+    host.wait_for_line("exists already", TIMEOUT);
+    fs::remove_file(&file).expect("the file");
+
+    let mut host = follow(&source, &target, &flags);
+    host.wait_for_line("caught up", TIMEOUT);
+    fs::write(&file, "").expect("a file");
+    assert!(host.wait_for_exit(TIMEOUT).success());
+    host.wait_for_line("alarm disarm", TIMEOUT);
+    assert!(host.lines().last().is_some_and(|line| line.contains("alarm disarm")));
+    assert_eq!(serve(&mut target, None).get_prefix("k").expect("a range").len(), 2);
+}
+
+/// The calls of a method that a member has begun.
+fn calls(member: &Member, method: &str) -> f64 {
+    let (scrape, label) = (Scrape::of(&member.client_url), format!("\"{method}\""));
+    let series = scrape.with_prefix("grpc_server_started_total");
+    series.filter(|(name, _)| name.contains(&label)).map(|(_, count)| count).sum()
+}
+
+#[test]
+fn the_cut_over_asks_only_for_the_leases_that_have_changed() {
+    let fixture = Fixture::new();
+    let (source, mut target) = source_and_target(&fixture, V3_7);
+    let client = source.client();
+    (1..=200).for_each(|id| drop(client.grant(id, 1000 + id).expect("a lease")));
+    let mut host = follow(&source, &target, &["--fence"]);
+    host.wait_for_line("caught up", TIMEOUT);
+    host.pause();
+    let before = calls(&source, "LeaseTimeToLive");
+    [1, 2].into_iter().for_each(|id| client.revoke(id).expect("a revocation"));
+    client.put_leased("again", "v", client.grant(2, 2222).expect("a lease")).expect("a put");
+    client.grant(201, 3333).expect("a lease");
+    host.signal(Signal::TERM);
+    host.signal(Signal::CONT);
+    assert!(host.wait_for_exit(TIMEOUT).success());
+    assert_eq!(calls(&source, "LeaseTimeToLive") - before, 2.0);
+    let client = serve(&mut target, None);
+    assert_eq!(client.leases().expect("the leases").len(), 200);
+    let ttls = [2, 200, 201].map(|id| client.time_to_live(id).expect("a lease").granted_ttl);
+    assert_eq!(ttls, [2222, 1200, 3333]);
+}
+
+#[test]
+fn requests_that_fail_together_share_one_login() {
+    let fixture = Fixture::new();
+    let (mut source, mut target) = (lone_member(&fixture), lone_member(&fixture));
+    target.set_data_dir(fixture.home().join("new"));
+    source.set_flag("--bcrypt-cost", "4");
+    let client = serve(&mut source, Some(V3_7));
+    (1..=3000).for_each(|id| drop(client.grant(id, 1000).expect("a lease")));
+    client.add_user("root", "secret").expect("a user");
+    client.add_role("root", Permission { key: "k".into(), ..Default::default() }).expect("a role");
+    client.grant_role("root", "root").expect("a grant");
+    client.enable_auth().expect("there is a root");
+    let host = follow(&source, &target, &["--fence", "--user=root:secret"]);
+    eventually(TIMEOUT, "a lease", || (calls(&source, "LeaseTimeToLive") > 0.0).then_some(()));
+    host.pause();
+    source.kill();
+    source.start();
+    source.wait_until_ready();
+    host.signal(Signal::CONT);
+    host.wait_for_line("caught up", TIMEOUT);
+    // The watch may fail over once more.
+    assert!(calls(&source, "Authenticate") <= 3.0);
 }
 
 #[test]

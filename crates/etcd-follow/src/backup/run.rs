@@ -44,7 +44,7 @@ pub async fn back_up(
     let source = Source::new(source)?;
     source.revision().await?;
     let output_dir = OutputDir::lock(directory, None)?;
-    let signals = Signals::listen(false).map_err(Error::io(directory))?;
+    let signals = Signals::listen().map_err(Error::io(directory))?;
     let run = Run { source, output_dir, signals, archive, schedule, progress: Progress::new() };
     let outcome = loop {
         match run.back_up_one_copy().await {
@@ -84,14 +84,14 @@ impl Run<'_> {
     async fn back_up_one_copy(&self) -> Result<(), BackupError> {
         let (cluster_id, mut copy) = tokio::select! {
             copy = self.copy() => copy?,
-            () = self.signals.reached(1) => return Err(BackupError::NotFlushed),
+            () = self.signals.any() => return Err(BackupError::NotFlushed),
         };
         let (archive, journal) = (self.archive.clone(), copy.journal.clone());
         let backup = Backup::of_copy(archive, self.schedule, cluster_id, journal);
         let uploading = tokio::spawn(backup.clone().run());
         let outcome = tokio::select! {
             Err(error) = self.follow(&mut copy, &backup) => Err(error),
-            () = self.signals.reached(1) => Ok(()),
+            () = self.signals.any() => Ok(()),
         };
         let is_flushed = backup.flush().await;
         uploading.abort();
