@@ -19,6 +19,11 @@ pub fn add_wal_dir(member: &mut Member) {
     member.set_flag("--wal-dir", &member.data_dir.with_extension("wal").to_string_lossy());
 }
 
+/// Takes the manual's step before an earlier release starts on the member's directory.
+pub fn remove_guard(member: &Member) {
+    succeed(Command::new("rm").arg("-rf").arg(member.data_dir.join("member/snap")));
+}
+
 /// Starts a server on the member's directories, and waits until it has applied its log and has a
 /// cluster version.
 #[track_caller]

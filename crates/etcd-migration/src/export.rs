@@ -5,6 +5,7 @@ pub(crate) mod working_copy;
 pub(crate) mod v2_members;
 pub(crate) mod etcd_member;
 mod uncommitted;
+mod refusal;
 pub(crate) mod rollback;
 pub(crate) mod delivery;
 

@@ -80,15 +80,20 @@ pub(crate) fn copy_missing(from: &Path, to: &Path) -> Result<(), Error> {
     for name in names(from)? {
         let (from, to) = (from.join(&name), to.join(&name));
         if !exists(&to)? {
-            let partial = with_suffix(&to, PARTIAL_SUFFIX);
-            remove(&partial)?;
-            fs::copy(&from, &partial).map_err(Error::io(&partial))?;
-            copy_owner(&from, &partial)?;
-            sync(&partial)?;
-            rename(&partial, &to)?;
+            rename(&copy_partial(&from, &to)?, &to)?;
         }
     }
     Ok(())
+}
+
+/// Copies a file durably to the name `to` with [`PARTIAL_SUFFIX`], and returns that name.
+pub(crate) fn copy_partial(from: &Path, to: &Path) -> Result<PathBuf, Error> {
+    let partial = with_suffix(to, PARTIAL_SUFFIX);
+    remove(&partial)?;
+    fs::copy(from, &partial).map_err(Error::io(&partial))?;
+    copy_owner(from, &partial)?;
+    sync(&partial)?;
+    Ok(partial)
 }
 
 /// Removes a file or a whole directory, if it exists.

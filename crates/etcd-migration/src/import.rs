@@ -72,7 +72,7 @@ impl EtcdDirectory {
         let path = paths.etcd_database();
         let has_log = Wal::exists(&paths.etcd_wal())?;
         // An export leaves a WAL beside this server's log.
-        if !path.exists() && (!has_log || paths.state().exists()) {
+        if !paths.has_etcd_database()? && (!has_log || paths.state().exists()) {
             exported_wal::ensure_unused(&paths.etcd_wal())?;
             return reject_proxy(paths).map(|()| None);
         }

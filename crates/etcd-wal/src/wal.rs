@@ -1,11 +1,15 @@
-//! An existing log, opened for reading.
+//! An existing log.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use etcd_proto::raftpb::HardState;
 use etcd_proto::walpb::{Metadata, Snapshot};
+use prost::Message as _;
 
 use crate::file_name::{self, NumberedFile, SEGMENT_SUFFIX};
+use crate::record::{Record, kind};
 use crate::record_index::RecordIndex;
 use crate::segment::{End, Segment};
 use crate::{Error, Log};
@@ -23,6 +27,8 @@ pub struct Wal {
     /// Invariant: its snapshots are the valid ones.
     record_index: RecordIndex,
     torn_tail: Option<TornTail>,
+    /// Where the records of the last segment end.
+    end: End,
 }
 
 /// The end of a log whose last record was incomplete when the member was killed. No response to a
@@ -103,7 +109,8 @@ impl Wal {
         })?;
         record_index.drop_uncommitted_snapshots();
         let torn_tail = end.torn.then(|| TornTail { file: last.path.clone(), offset: end.offset });
-        Ok(Wal { directory: directory.to_owned(), segments, metadata, record_index, torn_tail })
+        let directory = directory.to_owned();
+        Ok(Wal { directory, segments, metadata, record_index, torn_tail, end })
     }
 
     /// The ids of the member and of its cluster.
@@ -142,5 +149,25 @@ impl Wal {
     /// Where the log was torn, if it was.
     pub fn torn_tail(&self) -> Option<&TornTail> {
         self.torn_tail.as_ref()
+    }
+
+    /// Appends a hard state without a vote, whose term is higher by `terms`, and syncs it. It takes the
+    /// place of a torn tail.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub fn raise_term(self, terms: u64) -> Result<(), Error> {
+        let HardState { term, commit, .. } = self.hard_state();
+        let data = &HardState { term: term.saturating_add(terms), vote: 0, commit }.encode_to_vec();
+        let crc = crc32c::crc32c_append(self.end.crc, data);
+        let frame = Record { kind: kind::HARD_STATE, crc, data }.encode();
+        let path = &self.segments.last().expect("an open log has a segment").path;
+        let append = || {
+            let file = File::options().write(true).open(path)?;
+            file.set_len(self.end.offset)?;
+            file.write_all_at(&frame, self.end.offset)?;
+            file.sync_all()
+        };
+        append().map_err(Error::io(path))
     }
 }

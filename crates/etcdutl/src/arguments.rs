@@ -23,7 +23,7 @@ pub(crate) fn snapshot_source(argument: &str) -> &Path {
     let data_dir = argument.strip_suffix("member/snap/db");
     let data_dir = data_dir.map(|it| Path::new(if it.is_empty() { "." } else { it }));
     let path = Path::new(argument);
-    data_dir.filter(|it| !path.exists() && it.join("member/state").is_dir()).unwrap_or(path)
+    data_dir.filter(|it| !path.is_file() && it.join("member/state").is_dir()).unwrap_or(path)
 }
 
 /// Warns if a data directory of this server has its log elsewhere. A command that reads it lacks what is only there.

@@ -29,7 +29,7 @@ pub(crate) fn rollback(parsed: &ParsedArgs) -> Result<String, Failure> {
             ),
         });
     }
-    let Some(RollbackPlan { version, revision, suffix, .. }) =
+    let Some(RollbackPlan { version, revision, suffix, last_entry, .. }) =
         etcd_migration::rollback(&paths, &options)?
     else {
         return Ok(format!("{data_dir} has etcd's format already; nothing was changed\n"));
@@ -38,7 +38,11 @@ pub(crate) fn rollback(parsed: &ParsedArgs) -> Result<String, Failure> {
     let data = revision
         .map_or("without the writes since the move".to_owned(), |it| format!("at revision {it}"));
     if options.is_dry_run {
-        return Ok(format!("{data_dir} can be rolled back to {etcd}, {data}\n"));
+        let mut text = format!("{data_dir} can be rolled back to {etcd}, {data}\n");
+        if let Some((term, index)) = last_entry {
+            text += &format!("Its last entry has term {term}, index {index}\n");
+        }
+        return Ok(text);
     }
     let wal_dir = paths.wal_dir.as_ref().map(|it| format!(" --wal-dir {}", it.display()));
     Ok(format!(

@@ -72,6 +72,7 @@ fn check_snapshot(sender: Option<&Path>, receiver: Option<&Path>) {
         let member = &mut cluster.members[0];
         member.stop(Signal::TERM);
         revision_files::decompress(member);
+        etcd_tests::operator::remove_guard(member);
         member.program = receiver.map(Path::to_owned);
         member.start();
         assert_eq!(hash(member), sent, "going back has changed the data");

@@ -139,8 +139,11 @@ impl Nemesis {
     /// Lets a member start with the other release next time, if there are two.
     pub(super) fn switch_release(&mut self, member: usize) {
         if let Some(earlier) = &self.earlier_release {
-            let program = &mut self.cluster.members[member].program;
-            *program = program.is_none().then(|| earlier.clone());
+            let member = &mut self.cluster.members[member];
+            member.program = member.program.is_none().then(|| earlier.clone());
+            if member.program.is_some() {
+                crate::operator::remove_guard(member);
+            }
         }
     }
 

@@ -62,6 +62,7 @@ impl Victim {
             Place::State => files(member, ROWS)
                 .into_values()
                 .chain([member.data_dir.join("member/snap/db")])
+                .filter(|path| path.is_file())
                 .collect(),
             Place::Log => {
                 list("member/log").chain(list("member/wal")).flatten().map(|it| it.path()).collect()

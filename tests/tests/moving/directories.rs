@@ -4,9 +4,10 @@ use super::kills::Kills;
 use etcd_tests::Release::{V3_4, V3_5, V3_6, V3_7};
 use etcd_tests::operator::{
     TIMEOUT, assert_fails, assert_refuses, bootstrap, command, etcdutl, listing, lone_member,
-    serve, succeed,
+    remove_guard, serve, succeed,
 };
 use etcd_tests::{Fixture, Signal};
+use std::process::Command;
 
 #[test]
 fn every_etcd_refuses_a_directory_once_this_server_has_started_on_it() {
@@ -14,16 +15,46 @@ fn every_etcd_refuses_a_directory_once_this_server_has_started_on_it() {
     let mut member = lone_member(&fixture);
     serve(&mut member, None).put("k", "v").expect("a put");
     member.kill();
-    // Earlier releases write no guard.
-    std::fs::remove_file(member.data_dir.join("member/snap")).expect("the guard");
+    // The guard of format 3.
+    remove_guard(&member);
+    std::os::unix::fs::symlink("see/NOT-FOR-ETCD", member.data_dir.join("member/snap"))
+        .expect("a link");
     serve(&mut member, None);
     member.kill();
     for release in [V3_4, V3_5, V3_6, V3_7] {
         assert_refuses(&mut member, Some(release), "member/snap");
     }
-    // Release 0.1.0 refuses a directory in which one of these exists.
-    assert!(!["member/snap", "member/wal"].iter().any(|it| member.data_dir.join(it).exists()));
     assert_eq!(serve(&mut member, None).get_prefix("k").expect("a range").len(), 1);
+}
+
+#[test]
+fn walks_and_copies_work_and_every_etcd_refuses_each_copy() {
+    let fixture = Fixture::new();
+    let mut member = lone_member(&fixture);
+    serve(&mut member, None).put("k", "v").expect("a put");
+    member.kill();
+    let original = member.data_dir.clone();
+    let shell = |script: &str| {
+        let mut shell = Command::new("bash");
+        shell.args(["-eo", "pipefail", "-c", script]).current_dir(&original);
+        shell
+    };
+    succeed(&mut shell("find . -exec chown $UID {} + && du -L . && test -e member/snap/db"));
+    assert_fails(&mut shell("cp member/snap/db ../backup"), "member/snap/db");
+    // The last one keeps neither links nor empty directories, like a copy through an object store.
+    let copies =
+        ["cp -rL . $0", "tar -ch . | tar -xC $0", "find . -type f -exec cp --parents -t $0 {} +"];
+    for (number, script) in copies.into_iter().enumerate() {
+        let copy = fixture.home().join(format!("copy-{number}"));
+        std::fs::create_dir(&copy).expect("a directory");
+        succeed(shell(script).arg(&copy));
+        member.set_data_dir(copy);
+        for release in [V3_4, V3_5, V3_6, V3_7] {
+            assert_refuses(&mut member, Some(release), "member/snap/db");
+        }
+        assert_eq!(serve(&mut member, None).get_prefix("k").expect("a range").len(), 1);
+        member.kill();
+    }
 }
 
 #[test]
@@ -71,7 +102,7 @@ fn an_etcd_that_starts_amid_an_import_costs_no_key() {
         member.take_process().wait_for_exit(TIMEOUT);
         member.environment.clear();
         let snap = member.data_dir.join("member/snap");
-        assert!(snap.with_extension("etcd").is_dir() && !snap.is_symlink());
+        assert!(snap.with_extension("etcd").is_dir() && !snap.exists());
 
         if has_whole_log {
             serve(&mut member, Some(V3_7)).put("k9", "v").expect("a put");

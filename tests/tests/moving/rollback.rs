@@ -2,8 +2,8 @@
 
 use etcd_tests::client::Consistency::Linearizable;
 use etcd_tests::cluster::eventually;
-use etcd_tests::operator::{TIMEOUT, assert_fails, etcdutl, succeed};
-use etcd_tests::{Cluster, ClusterConfig, Contents, Member, Release, random};
+use etcd_tests::operator::{TIMEOUT, assert_fails, command, etcdutl, lone_member, serve, succeed};
+use etcd_tests::{Cluster, ClusterConfig, Contents, Fixture, Member, Release, random};
 use std::time::Duration;
 
 /// Returns a stopped cluster: the first member lags, the second has all acknowledged writes, and
@@ -60,14 +60,86 @@ fn etcd_overwrites_an_uncommitted_entry_and_keeps_the_acknowledged_ones() {
     }
 }
 
-#[test]
-fn an_uncommitted_entry_that_etcd_may_apply_differently_is_refused() {
+/// Returns a cluster whose third member is refused, and the commands that the refusal prints.
+fn refused_cluster() -> (Cluster, Vec<String>) {
     let mut cluster = uneven_cluster(|client| client.grant_role("ann", "undecided").is_ok());
-    let rollback = |member: &Member| etcdutl("rollback --target-version 3.4 --dry-run", member);
-    succeed(&mut rollback(&cluster.members[1]));
-    assert_fails(&mut rollback(&cluster.members[2]), "start the cluster without clients");
-    cluster.members.iter_mut().for_each(|member| member.set_flag("--election-timeout", "1000"));
+    let output = etcdutl("rollback --target-version 3.7", &cluster.members[2]).output();
+    let output = output.expect("it runs");
+    let refusal = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && refusal.contains("last entry has term"), "{refusal}");
+    for member in &mut cluster.members {
+        member.program = Some(Release::V3_7.server());
+        member.set_flag("--election-timeout", "1000");
+    }
+    (cluster, refusal.lines().filter_map(|it| it.strip_prefix("  ")).map(Into::into).collect())
+}
+
+#[track_caller]
+fn assert_has_acknowledged_writes(cluster: &Cluster) {
+    let client = cluster.members[0].client();
+    Contents::of(cluster, eventually(TIMEOUT, "a put", || client.put("later", "v").ok()));
+    assert!(client.get("acknowledged", Linearizable).expect("a get").is_some());
+}
+
+#[test]
+fn the_exports_that_a_refusal_prints_take_all_members_to_etcd() {
+    let (mut cluster, commands) = refused_cluster();
+    let lagging =
+        succeed(&mut etcdutl("rollback --target-version 3.7 --dry-run", &cluster.members[0]));
+    assert!(lagging.contains("last entry has term"), "{lagging}");
+    let exports: Vec<_> = commands.iter().filter_map(|it| it.strip_prefix("etcdutl ")).collect();
+    assert_eq!(exports.len(), 3);
+    for export in exports {
+        // It prints `DIRECTORY: NAME (ID) …`.
+        let printed = succeed(&mut command(export));
+        let (directory, rest) = printed.split_once(": ").expect("a directory");
+        let member = cluster.members.iter_mut().find(|it| rest.split(' ').next() == Some(&it.name));
+        member.expect("the name of a member").set_data_dir(directory.into());
+    }
     cluster.start_all();
-    cluster.members[2].stop(etcd_tests::Signal::TERM);
-    succeed(&mut rollback(&cluster.members[2]));
+    assert_has_acknowledged_writes(&cluster);
+}
+
+#[test]
+fn a_refused_member_is_replaced_once_a_majority_is_rolled_back() {
+    let (mut cluster, commands) = refused_cluster();
+    let id = commands.iter().find_map(|it| it.strip_prefix("etcdctl member remove "));
+    let id = u64::from_str_radix(id.expect("a removal"), 16).expect("an id");
+    for member in &mut cluster.members[..2] {
+        succeed(&mut etcdutl("rollback --target-version 3.7", member));
+        member.set_flag("--strict-reconfig-check", "false");
+        member.start();
+    }
+    let client = cluster.members[0].client();
+    eventually(TIMEOUT, "a put", || client.put("first", "v").ok());
+    client.remove_member(id).expect("a removal");
+    let refused = &mut cluster.members[2];
+    client.add_member(&refused.peer_url).expect("an addition");
+    refused.delete_data();
+    refused.set_flag("--initial-cluster-state", "existing");
+    refused.start_serving();
+    assert_has_acknowledged_writes(&cluster);
+}
+
+/// A member that is rolled back without the flag keeps the later writes, under their terms.
+#[test]
+fn the_original_files_use_no_term_again_and_the_reserve_is_freed() {
+    for release in [Release::V3_4, Release::V3_7] {
+        let fixture = Fixture::new();
+        let mut member = lone_member(&fixture);
+        let reserve = ["-name", "etcd-reserve"];
+        let find = || succeed(std::process::Command::new("find").arg(fixture.home()).args(reserve));
+        let mut terms = Vec::new();
+        for server in [Some(release), None, None] {
+            terms.push(serve(&mut member, server).status().expect("a status").raft_term);
+            eventually(TIMEOUT, "the reserve", || {
+                (server.is_some() || !find().is_empty()).then_some(())
+            });
+            member.kill();
+        }
+        succeed(&mut etcdutl("rollback --to-original", &member));
+        assert_eq!(find(), "");
+        let term = serve(&mut member, Some(release)).status().expect("a status").raft_term;
+        assert!(terms.iter().all(|earlier| *earlier < term), "{term} after {terms:?}");
+    }
 }

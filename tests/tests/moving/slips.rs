@@ -8,7 +8,7 @@ use rand::RngExt as _;
 use std::process::Command;
 
 /// No import or rollback has more renames.
-const RENAMES: i32 = 14;
+const RENAMES: i32 = 16;
 
 #[test]
 fn from_etcd_3_4() {

@@ -1,23 +1,23 @@
 //! Keeps a server from bootstrapping an empty cluster in a directory whose data it cannot see.
 //!
-//! A guard takes the place of a directory that the server needs. A text file as `member` stops every
-//! server. A dangling link as `member/snap` stops only etcd: releases 0.1.0 and 0.1.1 refuse what
-//! exists there, but do not see the link.
+//! A guard has the wrong type for its name. A text file as `member` stops every server. A directory
+//! as `member/snap/db` stops only etcd. It holds a note, so that no copy drops it for being empty.
 
 use std::fs;
-use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::io::Errno;
 
 use crate::database::Database;
+use crate::directory::paths::DATABASE;
 use crate::{DataPaths, Error, files};
 
-/// The file in `member` that explains the link.
-pub(crate) const NOTE: &str = "NOT-FOR-ETCD";
+/// The file that explains the directory `member/snap/db`.
+const NOTE: &str = "NOT-FOR-ETCD";
 const NOT_FOR_ETCD: &str = "\
-This directory has the format of etcd-rust: the data are in member/state, and in member/log or --wal-dir.
-etcd would start empty here. The link member/snap prevents that, so do not remove it.
+This member has the format of etcd-rust: the data are in member/state, and in member/log or --wal-dir.
+etcd would start empty here. The directory member/snap/db prevents that, so do not remove it.
 
 To go back to etcd, stop all members, and run for each:  etcdutl rollback --data-dir DIR [--wal-dir DIR]
 In place of member/snap/db, copy the whole directory:    etcdutl snapshot restore DIR
@@ -49,25 +49,43 @@ pub fn guard_against_etcd(paths: &DataPaths) -> Result<(), Error> {
 }
 
 pub(crate) fn guard_snap(snap: &Path) -> Result<(), Error> {
-    let database = snap.join("db");
-    files::ensure_absent(&database)?;
-    // A directory may be a mount point.
-    let link = if snap.is_dir() { &database } else { snap };
-    if !is_guard(link) {
-        match symlink(format!("see/{NOTE}"), link) {
-            // Some file systems have no links.
-            Err(_) if link == snap => files::write(snap, NOT_FOR_ETCD)?,
-            linked => linked.map_err(Error::io(link))?,
-        }
-        files::copy_owner(files::parent(link), link)?;
-        files::sync(files::parent(link))?;
+    let database = snap.join(DATABASE);
+    if database.is_file() {
+        return files::ensure_absent(&database);
     }
-    let note = snap.with_file_name(NOTE);
+    // Format 3 has a dangling link in one of these places, and the note beside `snap`.
+    for old_guard in [snap, &database, &snap.with_file_name(NOTE)] {
+        if is_file_guard(old_guard) {
+            files::remove(old_guard)?;
+        }
+    }
+    files::create_like(files::parent(snap), snap)?;
+    files::create_like(snap, &database)?;
+    let note = database.join(NOTE);
     if note.exists() { Ok(()) } else { files::write(&note, NOT_FOR_ETCD) }
 }
 
+/// Moves etcd's database `from` into the place of the guard in `snap`, atomically if the file system
+/// can. A crash may leave the guard under the name `from`, or as `db.part`.
+pub(crate) fn install_database(from: &Path, snap: &Path) -> Result<(), Error> {
+    let guard = snap.join(DATABASE);
+    match renameat_with(CWD, from, CWD, &guard, RenameFlags::EXCHANGE) {
+        Ok(()) => {
+            files::sync(snap)?;
+            files::remove(from)
+        }
+        Err(Errno::XDEV) if files::parent(from) != snap => {
+            install_database(&files::copy_partial(from, &guard)?, snap)
+        }
+        Err(_) => {
+            files::remove(&guard)?;
+            files::rename(from, &guard)
+        }
+    }
+}
+
 /// Whether there is a file or a dangling link.
-pub(crate) fn is_guard(path: &Path) -> bool {
+fn is_file_guard(path: &Path) -> bool {
     path.is_file() || path.is_symlink() && !path.exists()
 }
 
@@ -84,7 +102,7 @@ pub(crate) fn reserve(data_dir: &Path) -> Result<(), Error> {
 
 /// Puts a directory in the place of a guard, atomically if the file system can.
 pub(crate) fn replace(guard: &Path, directory: &Path) -> Result<(), Error> {
-    if is_guard(guard) {
+    if is_file_guard(guard) {
         if renameat_with(CWD, directory, CWD, guard, RenameFlags::EXCHANGE).is_ok() {
             files::sync(files::parent(guard))?;
             return fs::remove_file(directory).map_err(Error::io(directory));

@@ -8,6 +8,9 @@ use crate::files::{self, with_suffix};
 /// The suffix that etcd's files and directories get after the import.
 pub(crate) const BACKUP_SUFFIX: &str = ".etcd";
 
+/// The name of etcd's database in `member/snap`.
+pub(crate) const DATABASE: &str = "db";
+
 /// The directories of one member, as `--data-dir` and `--wal-dir` name them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DataPaths {
@@ -44,13 +47,19 @@ impl DataPaths {
     }
 
     pub(crate) fn etcd_database(&self) -> PathBuf {
-        self.etcd_snap().join("db")
+        self.etcd_snap().join(DATABASE)
+    }
+
+    /// Whether etcd's database exists. A directory of that name is this server's guard.
+    pub(crate) fn has_etcd_database(&self) -> Result<bool, Error> {
+        let path = self.etcd_database();
+        Ok(files::exists(&path)? && !path.is_dir())
     }
 
     /// etcd's database from before the import, if it was kept.
     pub(crate) fn original_database(&self) -> Option<PathBuf> {
         let in_mount_point = with_suffix(&self.etcd_database(), BACKUP_SUFFIX);
-        let usual = with_suffix(&self.etcd_snap(), BACKUP_SUFFIX).join("db");
+        let usual = with_suffix(&self.etcd_snap(), BACKUP_SUFFIX).join(DATABASE);
         [usual, in_mount_point].into_iter().find(|path| path.is_file())
     }
 

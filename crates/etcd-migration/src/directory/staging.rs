@@ -142,7 +142,7 @@ fn finish(paths: &DataPaths) -> Result<bool, Error> {
     }
     // etcd bootstraps only without a WAL, so the guard comes before the WAL goes.
     let snap = paths.etcd_snap();
-    if snap.is_dir() {
+    if !unrenamed_files(&snap)?.is_empty() {
         rename_to_backup(&snap)?;
     }
     guard::guard_snap(&snap)?;
@@ -167,18 +167,20 @@ fn finish(paths: &DataPaths) -> Result<bool, Error> {
 fn rename_to_backup(old: &Path) -> Result<(), Error> {
     match rename(old, &with_suffix(old, BACKUP_SUFFIX)) {
         Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::ResourceBusy => {
-            let is_kept = |name: &str| name.contains(BACKUP_SUFFIX);
             // In this order the database goes before the snapshot files.
-            for name in names(old)?.into_iter().rev().filter(|name| !is_kept(name)) {
-                let path = old.join(name);
-                if path.is_file() {
-                    rename(&path, &with_suffix(&path, BACKUP_SUFFIX))?;
-                }
+            for path in unrenamed_files(old)?.iter().rev() {
+                rename(path, &with_suffix(path, BACKUP_SUFFIX))?;
             }
             sync(old)
         }
         renamed => renamed,
     }
+}
+
+/// The files of a directory that lack the backup suffix, sorted.
+fn unrenamed_files(directory: &Path) -> Result<Vec<PathBuf>, Error> {
+    let names = names(directory)?.into_iter().filter(|name| !name.contains(BACKUP_SUFFIX));
+    Ok(names.map(|name| directory.join(name)).filter(|path| path.is_file()).collect())
 }
 
 /// Lists etcd's `snap` and `wal` directories. A `--wal-dir` may be a mount point, so its files are

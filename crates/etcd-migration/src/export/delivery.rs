@@ -57,7 +57,7 @@ pub fn finish_export(paths: &DataPaths, options: &RollbackOptions) -> Result<boo
 /// Whether an export of a member without a `--wal-dir` is given one that has no WAL.
 fn lacks_wal(paths: &DataPaths, own_wal: &Path) -> Result<bool, Error> {
     let Some(wal_dir) = &paths.wal_dir else { return Ok(false) };
-    Ok(files::exists(&paths.etcd_database())?
+    Ok(paths.has_etcd_database()?
         && !files::exists(&paths.state())?
         && !etcd_wal::Wal::exists(wal_dir)?
         && matches!(exported_wal::find(own_wal)?, Found::Unused(_)))

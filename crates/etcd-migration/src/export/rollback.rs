@@ -8,23 +8,27 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use etcd_raft::HardState;
+use etcd_raft::{HardState, Position};
 use serde::{Deserialize, Serialize};
 
 use crate::directory::etcd_version::ORIGIN;
 use crate::directory::exported_wal;
 use crate::directory::guard::{self, ROLLBACK};
 use crate::directory::member_lock::MemberLock;
-use crate::directory::paths::BACKUP_SUFFIX;
+use crate::directory::paths::{BACKUP_SUFFIX, DATABASE};
 use crate::directory::staging;
 use crate::export::etcd_member::EtcdMember;
-use crate::export::uncommitted;
 use crate::export::working_copy::WorkingCopy;
-use crate::files::with_suffix;
+use crate::export::{refusal, uncommitted};
+use crate::files::{PARTIAL_SUFFIX, with_suffix};
 use crate::{DataPaths, Error, EtcdVersion, files};
 
 const UNFINISHED: &str = "rollback.tmp";
 const PLAN: &str = "plan";
+/// By how much the term of etcd's original WAL is raised: more elections than a cluster holds. Otherwise
+/// etcd would use terms again that name other entries in a member that has kept the later writes. This
+/// server's log is not asked, since it may be damaged, and may lag behind that member's.
+const SKIPPED_TERMS: u64 = 1_000_000;
 
 /// The options of [`rollback()`].
 #[derive(Debug, Clone, Default)]
@@ -50,6 +54,9 @@ pub struct RollbackPlan {
     pub revision: Option<i64>,
     /// The suffix of the files that etcd does not need.
     pub suffix: String,
+    /// The term and the index of the last entry; `None` for the files from before the import.
+    #[serde(default)]
+    pub last_entry: Option<(u64, u64)>,
     wal_dir: Option<PathBuf>,
 }
 
@@ -69,12 +76,16 @@ pub fn rollback(
         return resume(paths, options).map(Some);
     }
     staging::recover(paths)?;
-    if files::exists(&paths.etcd_database())? && !files::exists(&paths.state())? {
+    if paths.has_etcd_database()? && !files::exists(&paths.state())? {
         return Ok(None);
     }
     let lock = MemberLock::take(paths, options.lock_timeout)?;
-    files::ensure_absent(&paths.etcd_database())?;
+    if paths.has_etcd_database()? {
+        files::ensure_absent(&paths.etcd_database())?;
+    }
     exported_wal::ensure_unused(&paths.etcd_wal())?;
+    // The conversion needs its space, and etcd has no use for it. This server allocates it anew.
+    files::remove(&paths.state().join(etcd_storage::RESERVE_FILE))?;
     files::remove(&unfinished)?;
     files::create(&unfinished)?;
     let plan = match prepare(paths, options, &lock, &unfinished) {
@@ -119,23 +130,25 @@ fn prepare(
     directory: &Path,
 ) -> Result<RollbackPlan, Error> {
     let version = options.version.or_else(|| EtcdVersion::origin(paths));
-    let revision = if options.to_original {
-        ensure_originals(paths)?;
-        None
-    } else if version.is_none() {
-        let reason = "it does not tell which etcd the data came from: give --target-version, the \
-                      same for all members";
-        return Err(Error::data(&paths.data_dir, reason));
-    } else {
-        Some(convert(paths, WorkingCopy::of(paths, lock, directory)?, version, directory)?)
+    let converted = match version {
+        _ if options.to_original => ensure_originals(paths).map(|()| None)?,
+        Some(version) => {
+            Some(convert(paths, WorkingCopy::of(paths, lock, directory)?, version, directory)?)
+        }
+        None => {
+            let reason = "it does not tell which etcd the data came from: give --target-version, the \
+                          same for all members";
+            return Err(Error::data(&paths.data_dir, reason));
+        }
     };
+    let (revision, last_entry) = converted.map(|(it, last)| (it, (last.term, last.index))).unzip();
     let taken = [paths.member(), paths.etcd_wal(), paths.etcd_snap()].map(|it| files::names(&it));
     let taken = taken.into_iter().collect::<Result<Vec<_>, _>>()?.concat();
     let mut suffixes = (1..=taken.len() + 1).map(|number| format!(".rollback-{number}"));
     let suffix = suffixes.find(|suffix| !taken.iter().any(|name| name.ends_with(suffix)));
     let suffix = suffix.expect("there are more suffixes than names");
     let version = version.map(|version| version.to_string());
-    let plan = RollbackPlan { version, revision, suffix, wal_dir: wal_dir(paths)? };
+    let plan = RollbackPlan { version, revision, suffix, last_entry, wal_dir: wal_dir(paths)? };
     let text = serde_json::to_string(&plan).map_err(|it| Error::data(directory, it.to_string()))?;
     files::write(&directory.join(PLAN), &text)?;
     files::copy_owner(&paths.member(), directory)?;
@@ -156,19 +169,13 @@ fn ensure_originals(paths: &DataPaths) -> Result<(), Error> {
     Err(Error::data(&paths.data_dir, reason))
 }
 
-/// Writes etcd's files to `directory`, and returns the last committed revision.
+/// Writes etcd's files to `directory`. Returns the last committed revision, and the end of the log.
 fn convert(
     paths: &DataPaths,
     mut copy: WorkingCopy,
-    version: Option<EtcdVersion>,
+    version: EtcdVersion,
     directory: &Path,
-) -> Result<i64, Error> {
-    let refused = |why: &str| {
-        let advice = "start the cluster without clients, stop it once it is healthy, and try again; \
-                      or, if a majority is rolled back, replace this member in etcd; or make all \
-                      members from one with `etcdutl export`";
-        Error::data(&paths.log(), format!("{why}: {advice}"))
-    };
+) -> Result<(i64, Position), Error> {
     let mut rest = etcd_raft::replay_committed(&copy.log, &mut copy.applier)?;
     let cluster = copy.views.cluster();
     if cluster.members.voters().map(|it| it.id).eq([copy.identity.member])
@@ -179,66 +186,84 @@ fn convert(
         rest.clear();
     }
     if cluster.members.is_empty() || etcd_raft::is_recovering(&copy.log)? {
-        return Err(refused("the member has not received its cluster's data"));
+        return Err(refusal::without_data(paths, copy.identity.member));
     }
+    let last = rest.last().map_or(copy.views.applied(), |entry| entry.position);
+    let entries = rest.iter().map(|entry| uncommitted::convert(entry, &copy.views));
+    let Some(entries) = entries.collect::<Option<Vec<_>>>() else {
+        // An export has the members at the end of the log.
+        copy.apply_all()?;
+        let members = &copy.views.cluster().members;
+        return Err(refusal::amid_requests(paths, copy.identity.member, members, last, version));
+    };
     let WorkingCopy { identity, views, log, .. } = &copy;
-    let entries = rest.iter().map(|entry| uncommitted::convert(entry, views));
-    let entries = entries
-        .collect::<Option<Vec<_>>>()
-        .ok_or_else(|| refused("the member stopped amid requests that etcd's log cannot hold"))?;
-    let hard_state = HardState::load(log)?;
-    let member = EtcdMember { entries, ..EtcdMember::of(*identity, views, hard_state, version) };
-    member.write(views, directory)?;
-    Ok(views.mvcc.revision())
+    let member = EtcdMember::of(*identity, views, HardState::load(log)?, Some(version));
+    EtcdMember { entries, ..member }.write(views, directory)?;
+    Ok((views.mvcc.revision(), last))
 }
 
 /// Every step can be repeated, even after etcd has run.
 fn finish(paths: &DataPaths, plan: &RollbackPlan) -> Result<(), Error> {
     let (member, snap, wal) = (paths.member(), paths.etcd_snap(), paths.etcd_wal());
     let staged = member.join(ROLLBACK);
-    let original = |name: &str| with_suffix(&member.join(name), BACKUP_SUFFIX);
-    if !files::exists(&paths.etcd_database())? {
+    let [original_wal, original_snap] =
+        ["wal", "snap"].map(|name| with_suffix(&member.join(name), BACKUP_SUFFIX));
+    if !paths.has_etcd_database()? {
+        guard::guard_snap(&snap)?;
         // The WAL comes first: release 0.1.1 refuses a directory with a WAL and no database.
         match plan.revision {
             Some(_) if paths.wal_dir.is_some() => files::copy_missing(&staged.join("wal"), &wal)?,
-            Some(_) => install(&staged.join("wal"), &wal)?,
-            None if paths.wal_dir.is_none() && original("wal").is_dir() => {
-                install(&original("wal"), &wal)?
+            Some(_) => install_wal(&staged.join("wal"), &wal)?,
+            None if paths.wal_dir.is_none() && original_wal.is_dir() => {
+                install_wal(&original_wal, &wal)?
             }
             None => restore_names(&wal)?,
         }
         exported_wal::remove_retired(&wal)?;
+        if plan.revision.is_none() {
+            etcd_wal::Wal::open(&wal)?.raise_term(SKIPPED_TERMS)?;
+        }
         set_aside(paths, plan)?;
-        match plan.revision {
-            Some(_) => install(&staged.join("snap"), &snap)?,
-            None if original("snap").is_dir() => install(&original("snap"), &snap)?,
-            None => restore_names(&snap)?,
+        let from = if plan.revision.is_some() { &staged.join("snap") } else { &original_snap };
+        let database = if from.is_dir() {
+            // This skips the database, whose name the guard has.
+            files::copy_missing(from, &snap)?;
+            from.join(DATABASE)
+        } else {
+            restore_names(&snap)?;
+            with_suffix(&paths.etcd_database(), BACKUP_SUFFIX)
+        };
+        guard::install_database(&database, &snap)?;
+    }
+    // Remove what the exchange with the guard has left.
+    for suffix in [BACKUP_SUFFIX, PARTIAL_SUFFIX] {
+        let leftover = with_suffix(&paths.etcd_database(), suffix);
+        if leftover.is_dir() {
+            files::remove(&leftover)?;
         }
     }
-    // A crash may have left the guard there.
-    if guard::is_guard(&original("snap")) {
-        files::remove(&original("snap"))?;
+    if !original_snap.join(DATABASE).is_file() {
+        files::remove(&original_snap)?;
     }
-    files::remove(&member.join(guard::NOTE))?;
     files::rename(&staged, &member.join(UNFINISHED))?;
     files::remove(&member.join(UNFINISHED))
 }
 
-/// Moves a directory to `to`, which may be a guard, an empty directory or a mount point.
-fn install(from: &Path, to: &Path) -> Result<(), Error> {
+/// Moves a directory to `to`, which may be an empty directory or a mount point.
+fn install_wal(from: &Path, to: &Path) -> Result<(), Error> {
     if !from.is_dir() {
         Ok(())
     } else if to.is_dir() && fs::remove_dir(to).is_err() {
         files::copy_missing(from, to)
     } else {
-        guard::replace(to, from)
+        files::rename(from, to)
     }
 }
 
-/// Takes the import's suffix off the files of a directory. `db` sorts after the snapshot files.
+/// Takes the import's suffix off the files of a directory, except for the database.
 fn restore_names(directory: &Path) -> Result<(), Error> {
     for name in files::names(directory)? {
-        if let Some(original) = name.strip_suffix(BACKUP_SUFFIX) {
+        if let Some(original) = name.strip_suffix(BACKUP_SUFFIX).filter(|it| *it != DATABASE) {
             files::rename(&directory.join(&name), &directory.join(original))?;
         }
     }

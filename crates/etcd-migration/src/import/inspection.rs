@@ -3,7 +3,7 @@
 use crate::database::Database;
 use crate::directory::guard;
 use crate::directory::staging;
-use crate::{DataPaths, Error, EtcdDirectory, files};
+use crate::{DataPaths, Error, EtcdDirectory};
 
 /// A read that overlaps a write of etcd can look like damage, so it is repeated.
 const ATTEMPTS: usize = 5;
@@ -30,7 +30,7 @@ impl Inspection {
     /// There are no data of an etcd, or the import would refuse them.
     pub fn of(paths: &DataPaths, max_learners: usize) -> Result<Inspection, Error> {
         guard::ensure_complete(paths)?;
-        if !files::exists(&paths.etcd_database())? {
+        if !paths.has_etcd_database()? {
             let reason = match paths.state().exists() {
                 true => "it has this server's format already",
                 false => {

@@ -49,7 +49,7 @@ impl Defragmentation {
             let (path, size) = (paths.state(), DatabaseSize::of(&state.storage));
             return Ok(Defragmentation { path, size, backend: Backend::State(state) });
         }
-        let path = paths.etcd_snap().join("db");
+        let path = paths.etcd_database();
         let database = Database::open_with_timeout(&path, Lock::Exclusive, lock_timeout)?;
         let bytes = database.byte_size();
         let rewrite = Rewrite::measure(database, Edits::default())?;

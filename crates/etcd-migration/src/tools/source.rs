@@ -54,8 +54,8 @@ impl Source {
         if paths.state().is_dir() {
             return State::open_to_read(&paths, lock_timeout).map(Source::State);
         }
-        let database = paths.etcd_snap().join("db");
-        if !database.exists() {
+        let database = paths.etcd_database();
+        if !paths.has_etcd_database()? {
             let reason = "it is neither a snapshot nor the data directory of a member";
             return Err(Error::data(path, reason));
         }

@@ -36,7 +36,7 @@ impl VersionedStorage {
         paths: &DataPaths,
         lock_timeout: Option<Duration>,
     ) -> Result<VersionedStorage, Error> {
-        let path = paths.etcd_snap().join("db");
+        let path = paths.etcd_database();
         let database = Database::open_with_timeout(&path, Lock::Exclusive, lock_timeout)?;
         let stored = database.storage_version()?;
         let stored = stored.and_then(|version| Version::parse(&version));

@@ -39,7 +39,8 @@ fn what_was_applied_comes_from_the_database_and_the_rest_from_the_log() {
         assert!(find(&paths).expect("readable").is_none(), "the data are imported only once");
     }
     let retired = |name: &str| paths.member().join(name).exists();
-    assert!(retired("snap.etcd") && retired("wal.etcd") && !retired("snap") && !retired("wal"));
+    assert!(retired("snap.etcd") && retired("wal.etcd") && !retired("wal"));
+    assert!(paths.etcd_snap().join("db").is_dir(), "the guard");
 }
 
 #[test]
