@@ -4,7 +4,6 @@
 #     docker build --file deploy/Dockerfile --tag etcd-rust:3.7.5-0.1.3 .
 # It takes minutes: RocksDB is compiled too. Give it 8 GB of memory: the server's link alone takes 4.
 
-# Both base images are Debian 12, so the binary runs with the libraries it was linked against.
 FROM rust:1.95-bookworm AS build
 # RocksDB is C++20 (g++ 11 or newer), its header is read with libclang, jemalloc's build is a makefile.
 RUN apt-get update \
@@ -14,7 +13,9 @@ WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     cargo xtask rocksdb \
- && cargo build --release --locked --package etcd-server --package etcdctl --package etcdutl
+ && cargo build --release --locked --config .cargo/static.toml --target host-tuple \
+    --package etcd-server --package etcdctl --package etcdutl \
+ && cp target/*/release/etcd-server target/*/release/etcdctl target/*/release/etcdutl target/release
 
 # Lays out the files that the image adds. `cargo xtask deploy-check` runs this same command.
 # The server keeps the names of its functions, for /debug/pprof/profile.
@@ -27,9 +28,9 @@ RUN install -d usr/local/bin var/etcd var/lib/etcd \
  && chmod 0755 usr/local/bin/* \
  && ln -s etcd usr/local/bin/etcd-server
 
-# No shell, no package manager: glibc, libstdc++ and certificate authorities. As in etcd's image,
+# No shell and no libraries, only users and certificate authorities. As in etcd's image,
 # whoever runs it chooses the program and the user.
-FROM gcr.io/distroless/cc-debian12
+FROM gcr.io/distroless/static-debian12
 COPY --from=files /image/usr /usr
 COPY --from=files /image/var /var
 WORKDIR /var/lib/etcd

@@ -230,9 +230,10 @@ fn lay_out(scratch: &Path, server: &Path, dockerfile: &Dockerfile, files: &Path)
     Ok(())
 }
 
-/// The shared libraries that a program is linked with, and the loader.
+/// The shared libraries and the loader of a debug build. A release has none.
 fn libraries(program: &Path) -> Result<Vec<String>> {
-    let text = output(Command::new("ldd").arg(program))?;
+    // ldd fails on some static programs.
+    let text = String::from_utf8(Command::new("ldd").arg(program).output()?.stdout)?;
     let libraries = text.lines().filter_map(library);
     Ok(libraries.map(str::to_owned).collect())
 }

@@ -28,7 +28,7 @@ const GET: &str = "etcdctl --command-timeout=60s get key --print-value-only";
 /// Options of `dist-check`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// The Debian release to install the package in. Its glibc must be as new as this machine's.
+    /// The Debian release to install the package in.
     #[arg(long, default_value = "bookworm")]
     suite: String,
     /// The Debian mirror, instead of debootstrap's default.
@@ -54,7 +54,7 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
         namespace: network.name(0),
     };
     Timings::run_and_report(|timings| {
-        timings.part("archive", || archive(&find(&dist, "tar.gz")?, &scratch))?;
+        timings.part("archive", || archive(&find(&dist, "tar.gz")?, &system("archive")))?;
         timings.part("image", || image(&find(&dist, "oci")?, &system("bundle/rootfs")))?;
         // The page names the files for amd64.
         if cfg!(target_arch = "x86_64") {
@@ -79,11 +79,28 @@ fn find(dist: &Path, extension: &str) -> Result<PathBuf> {
     found.with_context(|| format!("{} has no *{end}", dist.display()))
 }
 
-/// Unpacks the archive as the notes of etcd's releases do.
-fn archive(file: &Path, directory: &Path) -> Result<()> {
-    let script = "tar xzf \"$0\" --strip-components=1 \
-                  && ./etcd --version && ./etcdctl version && ./etcdutl version";
-    run_checked(Command::new("sh").args(["-c", script]).arg(file).current_dir(directory))
+/// Unpacks the archive into an empty root, where a member must run and be found by its name.
+fn archive(file: &Path, system: &System<'_>) -> Result<()> {
+    system.root.create_directory("/bin", (0, 0), 0o755)?;
+    system.root.create_directory("/proc", (0, 0), 0o755)?;
+    let mut tar = Command::new("tar");
+    tar.arg("xzf").arg(file).arg("--strip-components=1");
+    run_checked(tar.current_dir(system.root.path("/bin")))?;
+    system.root.write_file("/etc/hosts", "127.0.0.1 localhost member\n", (0, 0), 0o644)?;
+    // The programs must not depend on the modules of another glibc.
+    system.root.write_file("/etc/nsswitch.conf", "hosts: foreign\n", (0, 0), 0o644)?;
+    let member = system.start(LaunchSpec {
+        role: Role::Container,
+        namespace: system.namespace,
+        root: &system.root.host_path,
+        directory: "/",
+        user: (0, 0),
+        command: &["/bin/etcd".to_owned()],
+        environment: &BTreeMap::new(),
+    })?;
+    system.run(&format!("{PUT} --endpoints=member:2379"))?;
+    system.run("etcdutl follow --cut-over --from=member:2379 --data-dir=/copy")?;
+    member.stop(TIMEOUT)
 }
 
 /// Has umoci verify and unpack the image, and runs the process that umoci derives from it.

@@ -3,9 +3,8 @@
 use std::fs;
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
-use super::elf::Elf;
 use super::file_tree::FileTree;
 use super::programs::Programs;
 use super::release::Release;
@@ -52,14 +51,10 @@ pub(super) fn package(
     let sums = output(Command::new("md5sum").args(&files).current_dir(&tree.root))?;
     tree.write("DEBIAN/md5sums", sums)?;
     let sizes = files.iter().map(|name| Ok(fs::metadata(tree.path(name))?.len().div_ceil(1024)));
-    let glibc = programs.headers()?.iter().filter_map(Elf::glibc_minor).max();
-    let gcc = output(Command::new(programs.target.tool("g++")).arg("-dumpversion"))?;
     let control = fs::read_to_string(deploy.join("debian/control"))?
         .replace("@VERSION@", &release.version)
         .replace("@ARCHITECTURE@", programs.architecture)
-        .replace("@KIB@", &sizes.sum::<Result<u64>>()?.to_string())
-        .replace("@GLIBC@", &format!("2.{}", glibc.context("the programs do not use glibc")?))
-        .replace("@GCC@", gcc.trim());
+        .replace("@KIB@", &sizes.sum::<Result<u64>>()?.to_string());
     tree.write("DEBIAN/control", control)?;
 
     let mut build = Command::new("dpkg-deb");

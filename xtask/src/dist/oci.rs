@@ -1,24 +1,22 @@
 //! Writes an image as an OCI layout, without a container engine or a registry.
 //!
-//! It runs like the image of `deploy/Dockerfile`. In place of a base image it has the libraries
-//! that the programs were linked against.
+//! It runs like the image of `deploy/Dockerfile`. In place of a base image it has users and
+//! certificate authorities.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::elf::Elf;
 use super::file_tree::FileTree;
 use super::programs::Programs;
-use super::release::Release;
+use super::release::{Release, SYSTEM_LICENSES};
 use super::sbom;
 use crate::deploy_check::{IMAGE_PATH, NSS_FILES};
 use crate::subprocess::output;
-use crate::target::Target;
 
 const MEDIA_TYPE: &str = "application/vnd.oci.image";
 /// The public authorities. The machine's own bundle may have private ones too.
@@ -35,13 +33,13 @@ pub(super) fn image(
     own.copy(&programs.files.root, "usr/local/bin")?;
     own.subtree("var/etcd")?;
     own.subtree("var/lib/etcd")?;
-    for name in ["LICENSE", sbom::LICENSES, sbom::FILE] {
+    for name in ["LICENSE", sbom::LICENSES, sbom::FILE, SYSTEM_LICENSES] {
         own.copy(&documents.path(name), &format!("usr/share/doc/etcd-rust/{name}"))?;
     }
     layout.subtree("blobs/sha256")?;
     let (mut layers, mut diff_ids) = (Vec::new(), Vec::new());
     // The base has a fixed time, so that releases can share it.
-    for (tree, time) in [(base_layer(release.work, programs)?, 0), (own, release.time)] {
+    for (tree, time) in [(base_layer(release.work)?, 0), (own, release.time)] {
         tree.tar(&layout.path("layer"), time)?;
         diff_ids.push(digest(&layout.path("layer"))?);
         layout.gzip("layer")?;
@@ -73,20 +71,8 @@ pub(super) fn image(
     layout.write("oci-layout", r#"{"imageLayoutVersion":"1.0.0"}"#)
 }
 
-fn base_layer(work: &FileTree, programs: &Programs) -> Result<FileTree> {
+fn base_layer(work: &FileTree) -> Result<FileTree> {
     let base = work.subtree("base")?;
-    let mut pending = programs.headers()?;
-    while let Some(elf) = pending.pop() {
-        let cpu = programs.target.cpu();
-        let libraries = elf.libraries().map(|name| format!("lib/{cpu}-linux-gnu/{name}"));
-        for path in libraries.chain(elf.interpreter().map(str::to_owned)) {
-            if !base.path(&path).exists() {
-                let name = path.rsplit('/').next().unwrap_or_default();
-                base.copy(&find_library(&programs.target, name)?, &path)?;
-                pending.push(Elf::read(&base.path(&path))?);
-            }
-        }
-    }
     for (name, text) in NSS_FILES {
         base.write(name, text)?;
     }
@@ -94,19 +80,10 @@ fn base_layer(work: &FileTree, programs: &Programs) -> Result<FileTree> {
     let files = authorities.files()?.into_iter().map(|name| fs::read(authorities.path(&name)));
     let bundle = files.collect::<Result<Vec<_>, _>>()?.join(&b'\n');
     base.write("etc/ssl/certs/ca-certificates.crt", bundle)?;
-    for package in ["libc6", "libstdc++6", "ca-certificates"] {
-        let copyright = format!("/usr/share/doc/{package}/copyright");
-        base.copy(Path::new(&copyright), &copyright)?;
-    }
+    let copyright = "/usr/share/doc/ca-certificates/copyright";
+    base.copy(Path::new(copyright), copyright)?;
     fs::set_permissions(base.subtree("tmp")?.root, Permissions::from_mode(0o1777))?;
     Ok(base)
-}
-
-fn find_library(target: &Target, name: &str) -> Result<PathBuf> {
-    let compiler = target.tool("g++");
-    let path = output(Command::new(&compiler).arg(format!("-print-file-name={name}")))?;
-    ensure!(path.starts_with('/'), "the programs need {name}, which {compiler} does not have");
-    Ok(path.trim().into())
 }
 
 /// Moves a file of the layout among its blobs, and returns its descriptor.

@@ -20,6 +20,9 @@ pub(super) const PACKAGES: [&str; 3] = ["etcd-server", "etcdctl", "etcdutl"];
 /// The names of these binaries in a release.
 pub(super) const NAMES: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 
+/// The argument with which cargo links statically.
+const STATIC: &str = "--config=.cargo/static.toml";
+
 /// The stripped programs of one architecture.
 pub(super) struct Programs {
     pub(super) target: Target,
@@ -46,7 +49,9 @@ impl Programs {
         let files = work.subtree(architecture)?;
         for (package, name) in PACKAGES.into_iter().zip(NAMES) {
             let built = directory.join(package);
-            let is_same = Elf::read(&built)?.machine() == server.machine();
+            let elf = Elf::read(&built)?;
+            ensure!(elf.is_static(), "{} is not static: build it with {STATIC}", built.display());
+            let is_same = elf.machine() == server.machine();
             ensure!(is_same, "{} is not for {architecture}, as the server is", built.display());
             // /debug/pprof/profile needs the names of the server's functions.
             let level = if name == "etcd" { "--strip-debug" } else { "--strip-all" };
@@ -55,10 +60,6 @@ impl Programs {
         }
         std::os::unix::fs::symlink("etcd", files.path("etcd-server"))?;
         Ok(Programs { target, architecture, files })
-    }
-
-    pub(super) fn headers(&self) -> Result<Vec<Elf>> {
-        NAMES.iter().map(|name| Elf::read(&self.files.path(name))).collect()
     }
 
     /// Runs a command line such as `etcdctl get --help`, and returns what it prints.
@@ -71,6 +72,12 @@ impl Programs {
 
 /// Builds for this machine, and for arm64 if it can. Returns the directories of the programs.
 pub(super) fn build(checkout: &Checkout, use_pgo: bool) -> Result<Vec<PathBuf>> {
+    for name in ["RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS"] {
+        ensure!(
+            std::env::var_os(name).is_none(),
+            "{name} would override a release's flags: unset it"
+        );
+    }
     host::provide(host::BUILD)?;
     rocksdb::provide(checkout)?;
     let (built, usual) = (build_for_host(checkout, use_pgo)?, checkout.target.join("release"));
@@ -95,11 +102,6 @@ fn build_for_host(checkout: &Checkout, use_pgo: bool) -> Result<PathBuf> {
     if !use_pgo {
         return compile(checkout, &host, &[]);
     }
-    if ["RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS"].iter().any(|name| std::env::var_os(name).is_some())
-    {
-        say!("No profile-guided optimization: RUSTFLAGS would override its flags");
-        return compile(checkout, &host, &[]);
-    }
     let Some(profdata) = Profdata::find()? else {
         say!("No profile-guided optimization: that needs the llvm-profdata of rustc's LLVM");
         return compile(checkout, &host, &[]);
@@ -117,6 +119,7 @@ fn build_for_host(checkout: &Checkout, use_pgo: bool) -> Result<PathBuf> {
 fn compile(checkout: &Checkout, target: &Target, more_arguments: &[&str]) -> Result<PathBuf> {
     // With `--target`, the compiler's flags do not apply to build scripts and macros.
     let mut arguments = vec!["build", "--release", "--locked", "--target", &target.triple];
+    arguments.push(STATIC);
     arguments.extend(PACKAGES.iter().flat_map(|package| ["--package", package]));
     arguments.extend(more_arguments);
     let mut environment = BTreeMap::new();

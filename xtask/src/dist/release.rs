@@ -20,6 +20,9 @@ const DOCUMENTS: [(&str, &str); 5] = [
     ("deploy", "Documentation"),
 ];
 
+/// The directory with the licences of glibc and libstdc++, which the programs contain.
+pub(super) const SYSTEM_LICENSES: &str = "system-licenses";
+
 pub(super) struct Release<'a> {
     /// The root of the checkout.
     pub(super) sources: &'a Path,
@@ -62,6 +65,10 @@ impl<'a> Release<'a> {
         let documents = self.work.subtree("documents")?;
         for (source, name) in DOCUMENTS {
             documents.copy(&self.sources.join(source), name)?;
+        }
+        for package in ["libc6", "libstdc++6"] {
+            let copyright = Path::new("/usr/share/doc").join(package).join("copyright");
+            documents.copy(&copyright, &format!("{SYSTEM_LICENSES}/{package}"))?;
         }
         sbom::write(self.sources, &programs.target, &self.version, &documents)?;
         Ok(documents)
