@@ -100,7 +100,7 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     Timings::run_and_report(|timings| parts(checkout, options, timings))
 }
 
-/// `cargo xtask manual-check`: runs the scenarios that need only this project's programs.
+/// `cargo xtask manual-check`: runs the scenarios that need no Kubernetes.
 pub(crate) fn run_manual(checkout: &Checkout, server: Option<PathBuf>) -> Result<()> {
     require_root()?;
     host::provide(host::MANUAL)?;

@@ -115,6 +115,8 @@ pub(crate) const MANUAL: &[Prerequisite] = &[
     Prerequisite { kind: Kind::Program("ip"), package: "iproute2", purpose: "for the hosts" },
     Prerequisite { kind: Kind::Program("curl"), package: "curl", purpose: "to run HTTP probes" },
     Prerequisite { kind: Kind::Program("openssl"), package: "openssl", purpose: "for TLS" },
+    Prerequisite { kind: Kind::Program("jq"), package: "jq", purpose: "to read responses" },
+    Prerequisite { kind: Kind::Program("go"), package: "golang-go", purpose: "for etcd's etcdutl" },
 ];
 
 /// Also needed by `deploy-check --control-plane`.

@@ -72,7 +72,7 @@ for program in go-etcd etcd; do
   mv etcd.yaml /etc/kubernetes/manifests
 done
 
-documented migrate/back-to-etcd-1
+documented migrate/export-1
 go-etcd --data-dir /var/lib/etcd.back &> back.log &
 has "for etcd"
 stop_servers
@@ -127,7 +127,7 @@ done
 documented migrate/from-a-running-etcd-1 &> follow.log &
 eventually grep --ignore-case "caught up" follow.log
 put followed "${client[@]}"
-kill "$(pidof etcdutl)"
+documented migrate/from-a-running-etcd-2
 wait $!
 etcd --data-dir /var/lib/etcd.new &> followed.log &
 has followed
@@ -150,5 +150,9 @@ documented migrate/back-to-etcd-3-6-2
 eventually prints 3.7.0 storage_version
 stop_servers
 
+mkdir --parents /var/lib/etcd
+mv m2.etcd /var/lib/etcd/default
+documented upgrade/back-to-0-1-2-1
+[ ! -e /var/lib/etcd/default/member/snap ]
 mv m1.etcd DIRECTORY
 documented upgrade/back-to-0-1-0-1

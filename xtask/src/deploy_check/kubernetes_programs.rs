@@ -11,7 +11,7 @@ use crate::checkout::Checkout;
 
 pub(crate) const HELM: &str = "helm.sh/helm/v4/cmd/helm";
 /// The Go packages of all programs, Helm first.
-pub(crate) const ALL: [&str; 7] = [
+pub(crate) const ALL: [&str; 8] = [
     HELM,
     "k8s.io/kubernetes/cmd/kube-apiserver",
     "k8s.io/kubernetes/cmd/kube-controller-manager",
@@ -19,6 +19,7 @@ pub(crate) const ALL: [&str; 7] = [
     "k8s.io/kubernetes/cmd/kubeadm",
     "k8s.io/kubernetes/cmd/kubectl",
     "./kubelet-stand-in",
+    "./envtest-check",
 ];
 
 /// Returns the program of each package. Those that `--programs` lacks are built without

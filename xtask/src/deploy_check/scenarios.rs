@@ -9,14 +9,24 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 
 use super::subprocess::run_checked;
-use super::{Options, RunContext, chart, command_blocks, kubernetes_programs};
+use super::{Options, RunContext, chart, command_blocks, kubernetes_programs, tools};
 use crate::checkout::Checkout;
 use crate::host;
 use crate::timings::Timings;
 
 /// The files of `tests/deploy/scenarios`, except the one that needs a release.
-pub(crate) const NAMES: [&str; 8] =
-    ["procedures", "hosts", "moving", "helm", "manifests", "scaling", "undo", "backup"];
+pub(crate) const NAMES: [&str; 10] = [
+    "procedures",
+    "launchers",
+    "real_launchers",
+    "hosts",
+    "moving",
+    "helm",
+    "manifests",
+    "scaling",
+    "undo",
+    "backup",
+];
 /// Ends a scenario in which a documented loop never does.
 const TIMEOUT: &str = "30m";
 
@@ -52,7 +62,7 @@ pub(crate) fn run(
     Ok(())
 }
 
-/// Runs the procedures for hosts, with `server` and the programs beside it.
+/// Runs the procedures for hosts and the imitations of launchers, with `server` and the programs beside it.
 pub(super) fn run_manual(checkout: &Checkout, server: &Path, directory: &Path) -> Result<()> {
     let bin = directory.join("bin");
     fs::create_dir(&bin)?;
@@ -61,6 +71,7 @@ pub(super) fn run_manual(checkout: &Checkout, server: &Path, directory: &Path) -
     for name in ["etcdctl", "etcdutl"] {
         fs::copy(server.with_file_name(name), bin.join(name)).context(name)?;
     }
+    fs::copy(tools::go_etcdutl(checkout)?, bin.join("go-etcdutl"))?;
     for (from, to) in [("deploy", "deploy"), ("tests/deploy", "scripts")] {
         let paths = [checkout.root.join(from), directory.join(to)];
         run_checked(Command::new("cp").arg("--archive").args(paths))?;
@@ -68,7 +79,8 @@ pub(super) fn run_manual(checkout: &Checkout, server: &Path, directory: &Path) -
     // The members run as their own user, whatever the umask was.
     run_checked(Command::new("chmod").args(["--recursive", "a+rX"]).arg(directory))?;
     write_blocks(&checkout.root.join("deploy"), &directory.join("blocks"))?;
-    run_scenario(directory, "procedures")
+    run_scenario(directory, "procedures")?;
+    run_scenario(directory, "launchers")
 }
 
 /// Runs the scenario that installs the release in `dist` on a private copy of this machine.
@@ -99,6 +111,7 @@ fn lay_out(
     programs.iter().try_for_each(|program| copy(program, "bin"))?;
     context.tools.definitions.iter().try_for_each(|crds| copy(crds, "definitions"))?;
     copy(&context.tools.etcd, "bin/go-etcd")?;
+    copy(&tools::go_etcdutl(checkout)?, "bin/go-etcdutl")?;
     copy(&context.deploy, "deploy")?;
     copy(&checkout.root.join("tests/deploy"), "scripts")
 }

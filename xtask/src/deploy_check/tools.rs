@@ -125,6 +125,11 @@ fn definitions(work_directory: &Path, module: &str, directory: &str) -> Result<P
     Ok(destination)
 }
 
+/// etcd's own etcdutl, whose code launchers restore with.
+pub(super) fn go_etcdutl(checkout: &Checkout) -> Result<PathBuf> {
+    etcd(checkout, "3.7", "go.etcd.io/etcd/etcdutl/v3", "etcdutl-3.7.5")
+}
+
 /// Builds one of etcd's programs with the versions that a module in `tests/go` pins. The cluster
 /// tests use the same output directory.
 fn etcd(checkout: &Checkout, module: &str, package: &str, name: &str) -> Result<PathBuf> {

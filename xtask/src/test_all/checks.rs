@@ -30,6 +30,7 @@ pub(super) fn jobs(checkout: &Checkout, privileges: &Privileges) -> Result<Vec<J
     // Two jobs could not install packages at the same time.
     if privileges.allow("deploy-check") {
         host::provide(host::DEPLOY)?;
+        host::provide(host::MANUAL)?;
     }
     let programs = checkout.target.join("debug");
     let xtask = |arguments: &[&str]| {
