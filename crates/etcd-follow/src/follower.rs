@@ -202,7 +202,10 @@ impl Follower<'_> {
     async fn lift_fence(&self) {
         let Some(fence) = self.raised_fence() else { return };
         self.progress.print(&match (fence.lift().await, fence.has_begun().await) {
-            (Ok(()), Ok(false)) => "the fence is lifted: the source takes writes again".to_owned(),
+            (Ok(()), Ok(false)) => {
+                "the fence is lifted: the source takes writes again, unless other hosts go on"
+                    .to_owned()
+            }
             (Ok(()), Ok(true)) => "another host keeps the source fenced".to_owned(),
             (Err(error), _) | (_, Err(error)) => format!("the source may still be fenced: {error}"),
         });
@@ -299,6 +302,8 @@ impl Follower<'_> {
         } else if !is_due && !catch_up.has_caught_up && has_leases {
             catch_up.has_caught_up = !self.options.verify || self.verify(copy).await?;
             if catch_up.has_caught_up {
+                // Hosts cut over together only if they agree on it.
+                self.progress.print(&format!("the new cluster has the id {}", self.plan.cluster));
                 self.progress.print(&format!("caught up at revision {}", copy.revision()));
             }
         }

@@ -26,7 +26,8 @@ impl Trigger {
     pub(crate) fn check_file(file: &Path) -> Result<(), Error> {
         let directory = file.parent().filter(|it| !it.as_os_str().is_empty());
         let reason = if file.try_exists().map_err(Error::io(file))? {
-            "the trigger file exists already, and would start the cut-over at once: remove it"
+            "the trigger file exists already, and would start the cut-over at once: remove it, and run this \
+             command again, which also lifts the fence of an interrupted run"
         } else if directory.is_some_and(|it| !it.is_dir()) {
             "the directory of the trigger file does not exist"
         } else {

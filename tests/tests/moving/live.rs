@@ -173,7 +173,7 @@ fn the_cut_over_asks_only_for_the_leases_that_have_changed() {
     let fixture = Fixture::new();
     let (source, mut target) = source_and_target(&fixture, V3_7);
     let client = source.client();
-    (1..=200).for_each(|id| drop(client.grant(id, 1000 + id).expect("a lease")));
+    (1..=200).for_each(|id| _ = client.grant(id, 1000 + id).expect("a lease"));
     let mut host = follow(&source, &target, &["--fence"]);
     host.wait_for_line("caught up", TIMEOUT);
     host.pause();
@@ -198,7 +198,7 @@ fn requests_that_fail_together_share_one_login() {
     target.set_data_dir(fixture.home().join("new"));
     source.set_flag("--bcrypt-cost", "4");
     let client = serve(&mut source, Some(V3_7));
-    (1..=3000).for_each(|id| drop(client.grant(id, 1000).expect("a lease")));
+    (1..=3000).for_each(|id| _ = client.grant(id, 1000).expect("a lease"));
     client.add_user("root", "secret").expect("a user");
     client.add_role("root", Permission { key: "k".into(), ..Default::default() }).expect("a role");
     client.grant_role("root", "root").expect("a grant");

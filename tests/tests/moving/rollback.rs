@@ -1,9 +1,13 @@
 //! Three members that stopped at different positions are rolled back, each by itself.
 
+use super::kills::Kills;
 use etcd_tests::client::Consistency::Linearizable;
 use etcd_tests::cluster::eventually;
-use etcd_tests::operator::{TIMEOUT, assert_fails, command, etcdutl, lone_member, serve, succeed};
+use etcd_tests::operator::{
+    TIMEOUT, assert_fails, assert_refuses, command, etcdutl, lone_member, serve, succeed,
+};
 use etcd_tests::{Cluster, ClusterConfig, Contents, Fixture, Member, Release, random};
+use std::process::Command;
 use std::time::Duration;
 
 /// Returns a stopped cluster: the first member lags, the second has all acknowledged writes, and
@@ -26,7 +30,7 @@ fn uneven_cluster(last_request: impl Fn(&etcd_tests::Client) -> bool) -> Cluster
     );
     eventually(TIMEOUT, "an uncommitted entry", || {
         assert!(!last_request(&client), "there is no quorum");
-        let mut grep = std::process::Command::new("grep");
+        let mut grep = Command::new("grep");
         grep.args(["-rq", "undecided"]).arg(&log).status().ok()?.success().then_some(())
     });
     cluster.members.iter_mut().for_each(Member::kill);
@@ -128,7 +132,7 @@ fn the_original_files_use_no_term_again_and_the_reserve_is_freed() {
         let fixture = Fixture::new();
         let mut member = lone_member(&fixture);
         let reserve = ["-name", "etcd-reserve"];
-        let find = || succeed(std::process::Command::new("find").arg(fixture.home()).args(reserve));
+        let find = || succeed(Command::new("find").arg(fixture.home()).args(reserve));
         let mut terms = Vec::new();
         for server in [Some(release), None, None] {
             terms.push(serve(&mut member, server).status().expect("a status").raft_term);
@@ -142,4 +146,22 @@ fn the_original_files_use_no_term_again_and_the_reserve_is_freed() {
         let term = serve(&mut member, Some(release)).status().expect("a status").raft_term;
         assert!(terms.iter().all(|earlier| *earlier < term), "{term} after {terms:?}");
     }
+}
+
+/// Where names cannot be exchanged, as on NFS, a crash may leave neither the guard nor the database.
+#[test]
+fn an_etcd_that_starts_in_the_last_step_of_a_rollback_costs_no_key() {
+    let fixture = Fixture::new();
+    let (mut member, kills) = (lone_member(&fixture), Kills::build(&fixture));
+    serve(&mut member, None).put("k", "v").expect("a put");
+    member.kill();
+    let (data, words) = (member.data_dir.join("member"), "rollback --target-version 3.7");
+    while !succeed(Command::new("ls").arg(data.join("snap"))).contains(".snap\n") {
+        let status = etcdutl(words, &member).envs(kills.after_rename(1)).status();
+        assert_eq!(status.expect("it runs").code(), None);
+    }
+    std::fs::remove_dir_all(data.join("snap/db")).expect("the guard");
+    assert_refuses(&mut member, Some(Release::V3_7), "snapshot");
+    succeed(&mut etcdutl(words, &member));
+    assert_eq!(serve(&mut member, Some(Release::V3_7)).get_prefix("k").expect("a range").len(), 1);
 }

@@ -41,11 +41,17 @@ pub(crate) const ROLLBACK: &str = "rollback";
 /// # Errors
 /// An I/O error occurs, or the directory has data of an etcd.
 pub fn guard_against_etcd(paths: &DataPaths) -> Result<(), Error> {
+    remove_unused_database(paths)?;
+    guard_snap(&paths.etcd_snap())
+}
+
+/// Removes the empty database that an etcd leaves when it fails to start without a guard.
+pub(crate) fn remove_unused_database(paths: &DataPaths) -> Result<(), Error> {
     let database = paths.etcd_database();
     if database.is_file() && Database::open(&database)?.is_unused()? {
         files::remove(&database)?;
     }
-    guard_snap(&paths.etcd_snap())
+    Ok(())
 }
 
 pub(crate) fn guard_snap(snap: &Path) -> Result<(), Error> {

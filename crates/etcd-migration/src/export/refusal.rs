@@ -26,16 +26,21 @@ pub(super) fn amid_requests(
         let to = quote(&files::with_suffix(data_dir, &format!(".for-{}", it.id)));
         format!("  {export} --target-version {version} --member {} --to {to}\n", it.id)
     });
+    let delivery = match paths.wal_dir {
+        Some(_) => " There, run `etcdutl rollback` on it with the member's --wal-dir.",
+        None => "",
+    };
     let reason = format!(
         "the member stopped amid requests that etcd's log cannot hold. Its last entry has term {}, index {}.\n\
-         Run `etcdutl rollback --dry-run` on all members that are not rolled back, and compare their last entries.\n\
-         On the voter with the highest term, and then index, make a data directory for each member:\n{}\
-         Copy each to its member's host, in the place of the data directory, and start etcd {version}.\n\
-         But if more than half of the voters are rolled back already, {}",
+         Run `etcdutl rollback --dry-run` on all members.\n\
+         If more than half of the voters can be rolled back, do that, {}.\n\
+         Otherwise export all members from the voter whose last entry has the highest term, and then index. \
+         An export from any other one LOSES ACKNOWLEDGED WRITES. Only if it is this member, run:\n{}\
+         Copy each export to its member's host, in the place of the data directory.{delivery} Then start etcd {version}",
         last.term,
         last.index,
-        exports.collect::<String>(),
         replacement(member),
+        exports.collect::<String>(),
     );
     Error::data(&paths.data_dir, reason)
 }

@@ -208,6 +208,15 @@ fn finish(paths: &DataPaths, plan: &RollbackPlan) -> Result<(), Error> {
     let staged = member.join(ROLLBACK);
     let [original_wal, original_snap] =
         ["wal", "snap"].map(|name| with_suffix(&member.join(name), BACKUP_SUFFIX));
+    let from = if plan.revision.is_some() { &staged.join("snap") } else { &original_snap };
+    let database = match from.is_dir() {
+        true => from.join(DATABASE),
+        false => with_suffix(&paths.etcd_database(), BACKUP_SUFFIX),
+    };
+    if database.is_file() {
+        // Some file systems cannot exchange it with the guard, so a crash may have left neither.
+        guard::remove_unused_database(paths)?;
+    }
     if !paths.has_etcd_database()? {
         guard::guard_snap(&snap)?;
         // The WAL comes first: release 0.1.1 refuses a directory with a WAL and no database.
@@ -224,15 +233,11 @@ fn finish(paths: &DataPaths, plan: &RollbackPlan) -> Result<(), Error> {
             etcd_wal::Wal::open(&wal)?.raise_term(SKIPPED_TERMS)?;
         }
         set_aside(paths, plan)?;
-        let from = if plan.revision.is_some() { &staged.join("snap") } else { &original_snap };
-        let database = if from.is_dir() {
+        match from.is_dir() {
             // This skips the database, whose name the guard has.
-            files::copy_missing(from, &snap)?;
-            from.join(DATABASE)
-        } else {
-            restore_names(&snap)?;
-            with_suffix(&paths.etcd_database(), BACKUP_SUFFIX)
-        };
+            true => files::copy_missing(from, &snap)?,
+            false => restore_names(&snap)?,
+        }
         guard::install_database(&database, &snap)?;
     }
     // Remove what the exchange with the guard has left.
