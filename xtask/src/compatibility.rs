@@ -1,7 +1,10 @@
 //! `cargo xtask compatibility`: whether programs written against an earlier release still compile.
 //!
 //! The release's own examples and integration tests are such programs. They take the place of today's in a
-//! copy of the last commit. Then cargo-semver-checks compares all public items.
+//! copy of the last commit. Then cargo-semver-checks compares all public items. Finally the crates are packaged, and
+//! a program in another workspace uses them.
+
+mod downstream;
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
@@ -64,7 +67,8 @@ pub(crate) struct Options {
 
 /// Compiles each release's programs against the last commit, and compares the public items.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
-    RELEASES.into_iter().try_for_each(|release| check(checkout, release, options))
+    RELEASES.into_iter().try_for_each(|release| check(checkout, release, options))?;
+    if options.programs { Ok(()) } else { downstream::run(checkout) }
 }
 
 fn check(checkout: &Checkout, release: &str, options: &Options) -> Result<()> {

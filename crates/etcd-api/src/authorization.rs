@@ -1,4 +1,5 @@
 //! Who a caller is, and what it may do.
 
+pub(crate) mod authentication;
 pub(crate) mod auth_log;
 pub(crate) mod authorizer;

@@ -1,5 +1,10 @@
 //! What the calls of all services have in common: the caller, the header of the response, the trace and the log.
 
+pub(crate) mod overload;
+pub(crate) mod limits;
+pub(crate) mod stopping;
+pub(crate) mod request_metrics;
+pub(crate) mod metrics;
 pub(crate) mod caller;
 pub(crate) mod response_header;
 pub(crate) mod require_leader;

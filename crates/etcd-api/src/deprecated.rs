@@ -1,4 +1,9 @@
-//! Earlier names of public items.
+//! What exists only for programs that were written against an earlier release.
+
+#![allow(deprecated, reason = "these items call each other")]
+
+pub(crate) mod service_options;
+pub(crate) mod api;
 
 use etcd_proto::etcdserverpb::InternalRaftRequest;
 use prometheus::Registry;

@@ -25,11 +25,10 @@ use prost::Message as _;
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-use crate::lease::leadership::LeaseLeader;
 use crate::{
     AlarmLock, Api, Authentication, AuthenticationOptions, Defragmenting, Detail, Health,
     LeaseOptions, Leases, Limits, Metrics, Reconfiguration, Services, Stopping, Strictness,
-    Versions, routes,
+    Versions,
 };
 
 pub(crate) const MEMBER: MemberId = MemberId(0x8e9e_05c5_2164_694d);
@@ -100,9 +99,12 @@ impl Harness {
             stopping: stopping.clone(),
         };
         if let Start::Alone = start {
-            assert!(LeaseLeader::new(&api).primary_term().is_some(), "the leader's clocks run");
+            assert!(
+                api.clone().services().lease.expiry.lease_leader.clone().primary_term().is_some(),
+                "the leader's clocks run"
+            );
         }
-        let router = routes(api.clone());
+        let router = api.clone().services().client_routes();
         Harness { _directory: directory, raft, views, stopping, router, api, registry }
     }
 
@@ -136,12 +138,12 @@ impl Harness {
 
     /// Starts the task that revokes expired leases.
     pub(crate) fn run_expiry(&self) {
-        tokio::spawn(crate::expire_leases(self.api.clone()));
+        tokio::spawn(self.api.clone().services().expire_leases());
     }
 
     /// Starts the task that raises alarms for an exceeded quota.
     pub(crate) fn run_alarms(&self) {
-        tokio::spawn(crate::raise_alarms(self.api.clone()));
+        tokio::spawn(self.api.clone().services().raise_alarms());
     }
 
     /// Starts the thread that removes compacted revisions.

@@ -4,3 +4,30 @@ pub(crate) mod archive;
 mod stored;
 pub(crate) mod service;
 mod turns;
+
+use std::sync::Arc;
+
+use self::archive::Archive;
+use self::service::HistoryService;
+use self::turns::Turns;
+use crate::components::Components;
+use crate::kv::KvReads;
+
+/// Builds the service. It reads compacted history from `archive`.
+pub(crate) fn service(
+    member: &Components,
+    reads: &KvReads,
+    archive: Option<Arc<dyn Archive>>,
+) -> Arc<HistoryService> {
+    Arc::new(HistoryService {
+        raft: member.raft.clone(),
+        views: member.views.clone(),
+        limits: member.limits.clone(),
+        headers: member.headers.clone(),
+        authorizer: member.authorizer.clone(),
+        admission: member.admission.clone(),
+        reader: reads.reader.clone(),
+        archive,
+        turns: Turns::new(),
+    })
+}

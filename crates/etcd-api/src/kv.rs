@@ -21,3 +21,117 @@ pub(crate) mod range;
 pub(crate) mod txn;
 #[cfg(test)]
 mod tests;
+
+use std::sync::Arc;
+
+use self::compact::CompactHandler;
+use self::delete::DeleteHandler;
+use self::needed_values::ValueCheck;
+use self::put::PutHandler;
+use self::range::RangeHandler;
+use self::range_stream::RangeStreamHandler;
+use self::reader::RangeReader;
+use self::txn::TxnHandler;
+use self::write_paging::WritePaging;
+use crate::components::Components;
+
+/// What reads keys.
+pub(crate) struct KvReads {
+    pub(crate) reader: Arc<RangeReader>,
+    pub(crate) ranges: Arc<RangeHandler>,
+    pub(crate) range_streams: Arc<RangeStreamHandler>,
+}
+
+impl KvReads {
+    pub(crate) fn new(member: &Components) -> KvReads {
+        let reader = Arc::new(RangeReader {
+            views: member.views.clone(),
+            limits: member.limits.clone(),
+            headers: member.headers.clone(),
+            admission: member.admission.clone(),
+        });
+        let ranges = Arc::new(RangeHandler {
+            raft: member.raft.clone(),
+            views: member.views.clone(),
+            member_id: member.member_id,
+            limits: member.limits.clone(),
+            metrics: member.metrics.clone(),
+            authorizer: member.authorizer.clone(),
+            admission: member.admission.clone(),
+            reader: reader.clone(),
+        });
+        let range_streams = Arc::new(RangeStreamHandler {
+            raft: member.raft.clone(),
+            views: member.views.clone(),
+            limits: member.limits.clone(),
+            headers: member.headers.clone(),
+            authorizer: member.authorizer.clone(),
+            admission: member.admission.clone(),
+            reader: reader.clone(),
+        });
+        KvReads { reader, ranges, range_streams }
+    }
+}
+
+/// What may change keys.
+pub(crate) struct KvWrites {
+    pub(crate) puts: Arc<PutHandler>,
+    pub(crate) deletes: Arc<DeleteHandler>,
+    pub(crate) txns: Arc<TxnHandler>,
+    pub(crate) compactions: Arc<CompactHandler>,
+}
+
+impl KvWrites {
+    pub(crate) fn new(member: &Components, reads: &KvReads) -> KvWrites {
+        let write_paging = Arc::new(WritePaging {
+            views: member.views.clone(),
+            authorizer: member.authorizer.clone(),
+            admission: member.admission.clone(),
+            reader: reads.reader.clone(),
+        });
+        let value_check = Arc::new(ValueCheck {
+            views: member.views.clone(),
+            authorizer: member.authorizer.clone(),
+        });
+        let puts = Arc::new(PutHandler {
+            views: member.views.clone(),
+            limits: member.limits.clone(),
+            headers: member.headers.clone(),
+            admission: member.admission.clone(),
+            quota: member.quota.clone(),
+            writer: member.writer.clone(),
+            value_check: value_check.clone(),
+        });
+        let deletes = Arc::new(DeleteHandler {
+            views: member.views.clone(),
+            limits: member.limits.clone(),
+            headers: member.headers.clone(),
+            admission: member.admission.clone(),
+            writer: member.writer.clone(),
+            reader: reads.reader.clone(),
+            write_paging: write_paging.clone(),
+        });
+        let txns = Arc::new(TxnHandler {
+            raft: member.raft.clone(),
+            views: member.views.clone(),
+            limits: member.limits.clone(),
+            metrics: member.metrics.clone(),
+            headers: member.headers.clone(),
+            authorizer: member.authorizer.clone(),
+            admission: member.admission.clone(),
+            quota: member.quota.clone(),
+            writer: member.writer.clone(),
+            reader: reads.reader.clone(),
+            write_paging: write_paging.clone(),
+            value_check: value_check.clone(),
+        });
+        let compactions = Arc::new(CompactHandler {
+            views: member.views.clone(),
+            limits: member.limits.clone(),
+            headers: member.headers.clone(),
+            authorizer: member.authorizer.clone(),
+            writer: member.writer.clone(),
+        });
+        KvWrites { puts, deletes, txns, compactions }
+    }
+}

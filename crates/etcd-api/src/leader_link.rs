@@ -6,11 +6,14 @@ use std::time::Duration;
 
 use etcd_apply::{Reply, Views};
 use etcd_membership::{ClusterId, Member, MemberId};
-use etcd_raft::Raft;
+use etcd_proto::leasepb::leader_client::LeaderClient;
+use etcd_raft::{Connect, Identity, Raft};
+use parking_lot::Mutex;
 use tokio::time::Instant;
+use tonic::transport::Channel;
 use tonic::{Request, Status};
 
-use crate::{Api, Error, Leases, Stopping};
+use crate::{Error, Stopping};
 
 /// The pause before the leader is looked up or asked again (etcd: 50 ms).
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -29,19 +32,28 @@ pub(crate) struct LeaderLink {
     views: Views,
     cluster_id: ClusterId,
     member_id: MemberId,
-    leases: Leases,
+    connect: Connect,
+    /// The URLs of the leader that was asked last, and the connection to it.
+    connection: Mutex<Option<(Vec<String>, Channel)>>,
     stopping: Stopping,
 }
 
 impl LeaderLink {
-    pub(crate) fn new(api: &Api) -> Arc<LeaderLink> {
+    pub(crate) fn new(
+        identity: Identity,
+        raft: &Raft<Reply>,
+        views: &Views,
+        connect: Connect,
+        stopping: &Stopping,
+    ) -> Arc<LeaderLink> {
         Arc::new(LeaderLink {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            cluster_id: api.cluster_id,
-            member_id: api.member_id,
-            leases: api.leases.clone(),
-            stopping: api.stopping.clone(),
+            raft: raft.clone(),
+            views: views.clone(),
+            cluster_id: identity.cluster,
+            member_id: identity.member,
+            connect,
+            connection: Mutex::default(),
+            stopping: stopping.clone(),
         })
     }
 
@@ -82,12 +94,24 @@ impl LeaderLink {
         Ok(())
     }
 
-    pub(crate) fn leader_client(
-        &self,
-        leader: &Member,
-    ) -> Option<etcd_proto::leasepb::leader_client::LeaderClient<tonic::transport::Channel>> {
-        let client = self.leases.client(&leader.peer_urls);
-        client.map_err(|reason| tracing::debug!(%reason, "cannot connect to the leader")).ok()
+    /// A new connection to the member at these URLs.
+    pub(crate) fn connect(&self, urls: &[String]) -> Result<Channel, String> {
+        (self.connect)(urls)
+    }
+
+    /// A client of the leader. All clients share one connection.
+    pub(crate) fn leader_client(&self, leader: &Member) -> Option<LeaderClient<Channel>> {
+        let mut connection = self.connection.lock();
+        let channel = match &*connection {
+            Some((urls, channel)) if *urls == leader.peer_urls => channel.clone(),
+            _ => {
+                let channel = self.connect(&leader.peer_urls);
+                let log = |reason| tracing::debug!(%reason, "cannot connect to the leader");
+                connection.insert((leader.peer_urls.clone(), channel.map_err(log).ok()?)).1.clone()
+            }
+        };
+        // A lease may have any number of keys.
+        Some(LeaderClient::new(channel).max_decoding_message_size(usize::MAX))
     }
 
     pub(crate) fn peer_request<T>(&self, message: T) -> Request<T> {
@@ -119,7 +143,7 @@ impl LeaderLink {
             Err(status) => {
                 tracing::debug!(%status, leader = %leader.id, "the leader did not respond");
                 if status.code() == tonic::Code::Unavailable {
-                    self.leases.disconnect();
+                    self.connection.lock().take();
                 }
                 None
             }

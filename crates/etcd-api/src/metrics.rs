@@ -6,11 +6,15 @@ mod disk;
 mod budget;
 mod consensus;
 
+use std::sync::Arc;
+
+use etcd_audit::AuditLog;
 use etcd_grpc::families;
 use etcd_grpc::families::Families;
 use prometheus::Registry;
 
-use crate::{Api, Metrics};
+use crate::Metrics;
+use crate::components::Components;
 
 /// A feature gate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,25 +27,32 @@ pub struct Feature {
     pub is_on: bool,
 }
 
-impl Metrics {
-    /// Registers all metrics of a member.
-    ///
-    /// # Panics
-    /// If the registry has the metrics of a member.
-    pub fn register(registry: &Registry, api: &Api, features: Vec<Feature>) {
-        let register = |name: &str, collect: fn(&Api, &mut Families)| {
-            let api = api.clone();
-            families::register(registry, name, move |families| collect(&api, families));
-        };
-        register("calls", |api, families| api.metrics.collect(families));
-        register("keys", |api, families| keys::collect(&api.views, families));
-        register("budget", budget::collect);
-        register("disk", disk::collect);
-        register("consensus", consensus::collect);
-        Metrics::register_process(registry);
-        let api = api.clone();
-        families::register(registry, "member", move |families| {
-            member::collect(&api, &features, families);
-        });
-    }
+/// Registers all metrics of a member, except that of its audit log.
+pub(crate) fn register(
+    registry: &Registry,
+    components: &Arc<Components>,
+    server_version: &'static str,
+    features: Vec<Feature>,
+) {
+    let register = |name: &str, collect: fn(&Components, &mut Families)| {
+        let components = components.clone();
+        families::register(registry, name, move |families| collect(&components, families));
+    };
+    register("calls", |member, families| member.metrics.collect(families));
+    register("keys", |member, families| keys::collect(&member.views, families));
+    register("budget", budget::collect);
+    register("disk", disk::collect);
+    register("consensus", consensus::collect);
+    Metrics::register_process(registry);
+    let components = components.clone();
+    families::register(registry, "member", move |families| {
+        member::collect(&components, server_version, &features, families);
+    });
+}
+
+pub(crate) fn register_audit(registry: &Registry, log: Arc<AuditLog>) {
+    families::register(registry, "audit", move |families| {
+        let help = "Lines that the audit log has lost to a full queue or a failed write.";
+        families.counter("etcd_audit_dropped_lines_total", help, log.dropped());
+    });
 }

@@ -3,9 +3,8 @@
 mod interceptor;
 mod trace_guard;
 mod audit_guard;
-pub(crate) mod options;
 mod encoder;
-mod handlers;
+pub(crate) mod handlers;
 pub(crate) mod clients;
 pub(crate) mod peers;
 #[cfg(test)]

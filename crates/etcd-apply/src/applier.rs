@@ -67,7 +67,7 @@ const RECORD_OVERHEAD_BYTES: usize = 64;
 pub struct Applier {
     storage: Storage,
     writer: Writer,
-    leases: etcd_lease::Writer,
+    leases: etcd_lease::LeaseWriter,
     quotas: QuotaTracker,
     journal: JournalWriter,
     checksum: RunningChecksum,
@@ -94,17 +94,25 @@ pub struct Applier {
 }
 
 impl Applier {
-    /// Loads the state in `storage`.
+    /// Loads the state in `storage`, with a budget of its own.
     ///
     /// # Errors
     /// Fails if the storage fails, or with `Damaged` if a row cannot be decoded.
     pub fn open(storage: Storage) -> Result<(Applier, Views), Error> {
+        Applier::with_budget(storage, Budget::default())
+    }
+
+    /// Like [`Applier::open`]. Reads, watchers and replication count against `budget`.
+    ///
+    /// # Errors
+    /// As [`Applier::open`].
+    pub fn with_budget(storage: Storage, budget: Budget) -> Result<(Applier, Views), Error> {
         let (mvcc, writer) = Mvcc::open(storage.clone())?;
         let cluster = Arc::new(Cluster::load(&storage)?);
         let applied = Applied::load(&storage)?.position;
         let (lessor, leases) = Lessor::open(&storage, mvcc.leased_keys()?, Clock::machine())?;
         let auth = Arc::new(Store::open(&storage)?);
-        let hub = Hub::new(mvcc.clone());
+        let hub = Hub::with_budget(mvcc.clone(), budget);
         let events = hub.event_batch();
         let published_auth = Auth::new(Arc::clone(&auth));
         let views = Views::new(
@@ -189,7 +197,7 @@ impl Applier {
                         self.journal
                             .end_command(&batch, self.writer.revision(), || self.author.clone());
                         let took = stopwatch.lap();
-                        if self.views.figures.record_command(kind, outcome(&reply), took) {
+                        if self.views.metrics().record_command(kind, outcome(&reply), took) {
                             self.log_slow(took, std::iter::once(proposal));
                         }
                         replies.push(reply);
@@ -237,7 +245,7 @@ impl Applier {
     }
 
     fn log_slow<'c>(&self, took: Duration, proposals: impl Iterator<Item = &'c Proposal> + Clone) {
-        slow_log::log(took, self.views.figures.slow_threshold(), proposals);
+        slow_log::log(took, self.views.metrics().slow_threshold(), proposals);
     }
 
     fn reconcile(&mut self, membership: &Membership, batch: &mut Batch) -> Result<(), Error> {
@@ -439,7 +447,7 @@ impl Applier {
     /// Adds the cluster version to the metrics.
     fn record_version(&self) {
         if let Some(version) = self.cluster.version_number() {
-            self.views.figures.record_version(version);
+            self.views.metrics().record_version(version);
         }
     }
 
@@ -523,7 +531,7 @@ impl StateMachine for Applier {
         self.publish_rest(applied.position);
         // The time since the last command was spent on committing and publishing the batch.
         let took = stopwatch.lap();
-        if took > self.views.figures.slow_threshold() {
+        if took > self.views.metrics().slow_threshold() {
             self.log_slow(took, entries.iter().flat_map(slow_log::commands));
         }
         Ok(replies)

@@ -17,7 +17,7 @@ use prost::Message as _;
 use std::cell::RefCell;
 
 use super::*;
-use crate::harness::{Harness, Proposer, delete, nested, put, put_request, value_is};
+use crate::harness::{Harness, ProposedBy, delete, nested, put, put_request, value_is};
 
 fn command(put: PutRequest) -> InternalRaftRequest {
     InternalRaftRequest { put: Some(put), ..Default::default() }
@@ -159,7 +159,7 @@ fn an_overrun_is_reported_until_there_is_an_alarm() {
     let mut harness = Harness::new();
     harness.views.quota.limit_to(1);
     let is_reported = |harness: &Harness| harness.views.quota.overrun().now_or_never().is_some();
-    for proposer in [Proposer::Here, Proposer::Elsewhere] {
+    for proposer in [ProposedBy::Here, ProposedBy::Elsewhere] {
         assert!(!is_reported(&harness));
         harness.apply_bytes(&[(command(put_request("a", "1")).encode_to_vec().into(), proposer)]);
         assert!(is_reported(&harness), "{proposer:?}");
@@ -192,7 +192,7 @@ fn malformed_and_unsupported_commands_are_refused_without_affecting_others() {
     let mut harness = Harness::new();
     let range = InternalRaftRequest { range: Some(Default::default()), ..Default::default() };
     let put = command(put_request("a", "1")).encode_to_vec();
-    let here = |bytes: Bytes| (bytes, Proposer::Here);
+    let here = |bytes: Bytes| (bytes, ProposedBy::Here);
     let replies = harness.apply_bytes(&[
         here(Bytes::from_static(b"\xff\xff\xff")),
         here(Bytes::new()),
@@ -313,10 +313,10 @@ fn commands() -> impl Strategy<Value = InternalRaftRequest> {
     ]
 }
 
-type Commands = Vec<(InternalRaftRequest, Proposer)>;
+type Commands = Vec<(InternalRaftRequest, ProposedBy)>;
 
 fn histories() -> impl Strategy<Value = (Commands, usize)> {
-    let proposer = prop::sample::select(vec![Proposer::Here, Proposer::Elsewhere]);
+    let proposer = prop::sample::select(vec![ProposedBy::Here, ProposedBy::Elsewhere]);
     (prop::collection::vec((commands(), proposer), 1..24), 1..9usize)
 }
 
@@ -344,13 +344,13 @@ fn check_history(
 ) -> Result<(), TestCaseError> {
     proposing.clear();
     following.clear();
-    let commands: Vec<(Bytes, Proposer)> = commands
+    let commands: Vec<(Bytes, ProposedBy)> = commands
         .iter()
         .map(|(request, proposer)| (request.encode_to_vec().into(), *proposer))
         .collect();
     let mut expected = Vec::new();
     for (command, _) in &commands {
-        expected.extend(proposing.apply_bytes(&[(command.clone(), Proposer::Here)]));
+        expected.extend(proposing.apply_bytes(&[(command.clone(), ProposedBy::Here)]));
     }
     let batches = commands.chunks(batch);
     let replies: Vec<Reply> = batches.flat_map(|batch| following.apply_bytes(batch)).collect();
@@ -358,8 +358,8 @@ fn check_history(
     prop_assert_eq!(replies.len(), expected.len());
     for ((reply, expected), (_, proposer)) in replies.iter().zip(&expected).zip(&commands) {
         match proposer {
-            Proposer::Here => prop_assert_eq!(reply, expected),
-            Proposer::Elsewhere => {
+            ProposedBy::Here => prop_assert_eq!(reply, expected),
+            ProposedBy::Elsewhere => {
                 prop_assert_eq!(reply.is_ok(), expected.is_ok());
                 prop_assert!(!matches!(reply, Ok(answer) if *answer != CommandResponse::Done));
             }

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use etcd_auth::Identity;
+use etcd_mvcc::{KeyValues, RangeResult};
+use etcd_proto::etcdserverpb::RangeRequest;
 
-use crate::{Metrics, Outcome, Refusal, Views};
+use crate::{Error, Metrics, Outcome, Refusal, Views};
 
 /// The earlier name of [`CommandResponse`](crate::CommandResponse).
 #[deprecated(note = "renamed to `CommandResponse`")]
@@ -39,6 +41,15 @@ impl Metrics {
 }
 
 impl Views {
+    /// [`Views::range_within`] without a limit.
+    ///
+    /// # Errors
+    /// Fails like [`Views::range`].
+    #[deprecated(note = "use `range_within`")]
+    pub fn long_range(&self, request: &RangeRequest) -> Result<RangeResult<KeyValues>, Error> {
+        Ok(self.range_within(request, usize::MAX)?.expect("no result exceeds this limit"))
+    }
+
     /// The earlier name of [`Views::check_authenticated`].
     ///
     /// # Errors

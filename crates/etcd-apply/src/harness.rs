@@ -34,7 +34,7 @@ pub(crate) struct Harness {
 
 /// Whether a command was proposed on this member, where a caller then waits for the reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Proposer {
+pub(crate) enum ProposedBy {
     Here,
     Elsewhere,
 }
@@ -73,15 +73,15 @@ impl Harness {
     }
 
     pub(crate) fn apply(&mut self, request: InternalRaftRequest) -> Reply {
-        self.apply_bytes(&[(request.encode_to_vec().into(), Proposer::Here)]).remove(0)
+        self.apply_bytes(&[(request.encode_to_vec().into(), ProposedBy::Here)]).remove(0)
     }
 
     /// Applies commands as one entry in one batch.
-    pub(crate) fn apply_bytes(&mut self, commands: &[(Bytes, Proposer)]) -> Vec<Reply> {
+    pub(crate) fn apply_bytes(&mut self, commands: &[(Bytes, ProposedBy)]) -> Vec<Reply> {
         let proposals = commands.iter().enumerate().map(|(id, (command, proposer))| Proposal {
             id: id as u64,
             command: command.clone(),
-            awaited: *proposer == Proposer::Here,
+            awaited: *proposer == ProposedBy::Here,
         });
         self.apply_payload(Payload::Commands(proposals.collect()))
     }

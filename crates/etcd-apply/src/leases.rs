@@ -1,7 +1,7 @@
 //! Executes commands on leases.
 
 use bytes::Bytes;
-use etcd_lease::Writer;
+use etcd_lease::LeaseWriter;
 use etcd_mvcc::{KeyRange, Previous};
 use etcd_proto::etcdserverpb::{
     LeaseCheckpointRequest, LeaseExpireRequest, LeaseGrantRequest, LeaseGrantResponse,
@@ -15,7 +15,7 @@ use crate::{Error, Refusal};
 /// Grants a lease. The member that proposed the command has chosen the id and applied its minimum
 /// time to live, as the result must not depend on the configuration of each member.
 pub(crate) fn grant(
-    leases: &mut Writer,
+    leases: &mut LeaseWriter,
     request: &LeaseGrantRequest,
     revision: i64,
     batch: &mut Batch,
@@ -40,7 +40,11 @@ pub(crate) fn delete_keys(txn: &mut LeasedTxn<'_>, keys: Vec<Bytes>) -> Result<(
 }
 
 /// Stores the remaining time to live of leases.
-pub(crate) fn checkpoint(leases: &mut Writer, request: &LeaseCheckpointRequest, batch: &mut Batch) {
+pub(crate) fn checkpoint(
+    leases: &mut LeaseWriter,
+    request: &LeaseCheckpointRequest,
+    batch: &mut Batch,
+) {
     for checkpoint in &request.checkpoints {
         leases.checkpoint(checkpoint.id, checkpoint.remaining_ttl, batch);
     }

@@ -43,7 +43,7 @@ pub struct Views {
     pub storage: Storage,
     /// The quota of the storage.
     pub quota: Quota,
-    /// Metrics.
+    /// The same as [`Views::metrics`], for programs that were written against an earlier release.
     pub figures: Arc<Metrics>,
     shared: Arc<Shared>,
 }
@@ -119,6 +119,11 @@ impl Views {
         self.shared.quotas.load_full()
     }
 
+    /// The metrics of applied commands and of reads.
+    pub fn metrics(&self) -> &Metrics {
+        &self.figures
+    }
+
     /// The memory budget of this member. No command depends on it.
     pub fn budget(&self) -> &Budget {
         self.hub.budget()
@@ -178,19 +183,10 @@ impl Views {
     /// Fails like [`Views::range`].
     pub fn stored_range(&self, request: &RangeRequest) -> Result<RangeResult, Error> {
         self.mvcc.metrics().ranges.increment();
-        self.read_with_retries(request, Mvcc::range)
+        self.read_with_retries(request, |mvcc, query| mvcc.reader().range(query))
     }
 
-    /// Like [`Views::stored_range`], for results that may be large. See [`Mvcc::long_range`].
-    ///
-    /// # Errors
-    /// Fails like [`Views::range`].
-    pub fn long_range(&self, request: &RangeRequest) -> Result<RangeResult<KeyValues>, Error> {
-        self.mvcc.metrics().ranges.increment();
-        self.read_with_retries(request, Mvcc::long_range)
-    }
-
-    /// Like [`Views::long_range`], but returns `None` if the key-values have more than `limit` bytes.
+    /// Like [`Views::stored_range`], but returns `None` if the key-values have more than `limit` bytes.
     /// The metrics do not count it then. See [`Mvcc::range_within`].
     ///
     /// # Errors

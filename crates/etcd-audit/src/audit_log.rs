@@ -10,7 +10,7 @@ use etcd_metrics::Counter;
 use crate::output::Output;
 use crate::policy::Policy;
 use crate::queue::Queue;
-use crate::writer::Writer;
+use crate::writer::AuditWriter;
 use crate::{Error, Record, line};
 
 /// How long a stop waits for a stalled file.
@@ -34,7 +34,7 @@ impl AuditLog {
             return if policy.has_prefixes() { Err(Error::NoFile) } else { Ok(None) };
         };
         let failed = |error| Error::Open(path.clone(), error);
-        let writer = Writer::new(Output::open(path, flags).map_err(failed)?);
+        let writer = AuditWriter::new(Output::open(path, flags).map_err(failed)?);
         let queue = Arc::default();
         let (thread, lines) = (std::thread::Builder::new(), Arc::downgrade(&queue));
         thread.name("audit".to_owned()).spawn(move || writer.run(&lines)).map_err(failed)?;

@@ -13,7 +13,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// A write ends with the first line beyond this. The file is rotated only between writes.
 const WRITE_BYTES: usize = 64 << 10;
 
-pub(crate) struct Writer {
+pub(crate) struct AuditWriter {
     output: Output,
     /// How many of the dropped lines the log has reported.
     reported: u64,
@@ -22,9 +22,9 @@ pub(crate) struct Writer {
     is_torn: bool,
 }
 
-impl Writer {
-    pub(crate) fn new(output: Output) -> Writer {
-        Writer { output, reported: 0, has_failed: false, is_torn: false }
+impl AuditWriter {
+    pub(crate) fn new(output: Output) -> AuditWriter {
+        AuditWriter { output, reported: 0, has_failed: false, is_torn: false }
     }
 
     /// Writes until the queue is dropped.

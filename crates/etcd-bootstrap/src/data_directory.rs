@@ -63,6 +63,18 @@ pub(crate) struct DataLocation {
     pub(crate) sync: bool,
 }
 
+impl DataLocation {
+    pub(crate) fn of(
+        member: &etcd_config::Member,
+        flags: &etcd_config::UnsafeFlags,
+        storage: StorageOptions,
+    ) -> DataLocation {
+        let paths =
+            DataPaths { data_dir: member.data_dir.clone(), wal_dir: member.wal_dir.clone() };
+        DataLocation { storage, paths, sync: !flags.unsafe_no_fsync }
+    }
+}
+
 impl DataDirectory {
     /// Opens or creates the directory. The state is opened only for reads: the caller makes it writable once all
     /// of it was read without an error. Blocks on the disk.

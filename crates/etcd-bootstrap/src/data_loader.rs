@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use etcd_apply::{Applier, Views};
-use etcd_config::{Clustering, Config, Discovery, Member};
+use etcd_budget::Budget;
+use etcd_config::{Clustering, Config, Discovery, Member, ServerConfig};
 use etcd_membership::Member as Peer;
 use etcd_migration::DataPaths;
 use etcd_raft::{Identity, Membership};
@@ -29,6 +30,7 @@ pub struct DataLoader<'c> {
     bootstrap_dialer: &'c Dialer,
     max_learners: usize,
     force_new_cluster: bool,
+    budget: Budget,
 }
 
 /// The data of a member.
@@ -53,6 +55,29 @@ pub struct LoadedData {
 impl<'c> DataLoader<'c> {
     /// `dialer` reaches the members that the data name, and `bootstrap_dialer` those that only the
     /// configuration names.
+    pub fn for_member(
+        config: &'c ServerConfig,
+        storage: StorageOptions,
+        budget: Budget,
+        dialer: &'c Dialer,
+        bootstrap_dialer: &'c Dialer,
+    ) -> DataLoader<'c> {
+        let ServerConfig { member, clustering, discovery, tuning, unsafe_flags, .. } = config;
+        DataLoader {
+            location: DataLocation::of(member, unsafe_flags, storage),
+            member,
+            clustering,
+            discovery,
+            dialer,
+            bootstrap_dialer,
+            max_learners: tuning.max_learners,
+            force_new_cluster: unsafe_flags.force_new_cluster,
+            budget,
+        }
+    }
+
+    /// Like [`DataLoader::for_member`], with a budget of its own.
+    #[deprecated(note = "use `DataLoader::for_member`")]
     pub fn new(
         config: &'c Config,
         storage: StorageOptions,
@@ -60,10 +85,8 @@ impl<'c> DataLoader<'c> {
         bootstrap_dialer: &'c Dialer,
     ) -> DataLoader<'c> {
         let Config { member, clustering, discovery, tuning, hazards, .. } = config;
-        let paths =
-            DataPaths { data_dir: member.data_dir.clone(), wal_dir: member.wal_dir.clone() };
         DataLoader {
-            location: DataLocation { paths, sync: !hazards.unsafe_no_fsync, storage },
+            location: DataLocation::of(member, hazards, storage),
             member,
             clustering,
             discovery,
@@ -71,6 +94,7 @@ impl<'c> DataLoader<'c> {
             bootstrap_dialer,
             max_learners: tuning.max_learners,
             force_new_cluster: hazards.force_new_cluster,
+            budget: Budget::default(),
         }
     }
 
@@ -103,10 +127,11 @@ impl<'c> DataLoader<'c> {
         }
         let DataDirectory { log, storage, .. } = data;
         let (is_forced, paths) = (self.force_new_cluster, self.location.paths.clone());
+        let budget = self.budget.clone();
         let open = move || {
             let members = etcd_raft::Applied::load(&storage)?.membership.members;
             storage.set_only_copy(is_forced || members.len() == 1);
-            let opened = Applier::open(storage.clone())?;
+            let opened = Applier::with_budget(storage.clone(), budget)?;
             // Everything was read without an error, and nothing was changed yet.
             storage.begin_to_write()?;
             // A full disk must not keep the member from starting.

@@ -13,6 +13,9 @@ use tokio::task::JoinSet;
 
 use crate::Error;
 
+/// How long another member may take to say what it runs, a new connection included. With a shorter time a cluster on
+/// a slow network would never get its version, compression or quotas.
+pub const VERSION_TIMEOUT: Duration = Duration::from_secs(15);
 /// The path of etcd's peer probes. This server does not serve it, so a success identifies an etcd.
 const ETCD_PROBE_PATH: &str = "/raft/probing";
 const ETCD_PROBE_TIMEOUT: Duration = Duration::from_secs(1);

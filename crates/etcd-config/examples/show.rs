@@ -4,23 +4,23 @@
 
 use std::process::ExitCode;
 
-use etcd_config::{Config, Loaded};
+use etcd_config::{Action, ServerConfig};
 
 fn main() -> ExitCode {
     let args = std::env::args_os().skip(1);
-    match Config::load(args, std::env::vars_os(), || None) {
-        Ok(Loaded::Run { config, warnings }) => {
+    match ServerConfig::load(args, std::env::vars_os(), || None) {
+        Ok(Action::Run { config, warnings }) => {
             for warning in warnings {
                 eprintln!("{:?}: {} {:?}", warning.level, warning.message, warning.fields);
             }
             println!("{}", serde_json::Value::Object(config.fields()));
             ExitCode::SUCCESS
         }
-        Ok(Loaded::Help(text)) => {
+        Ok(Action::Help(text)) => {
             println!("{text}");
             ExitCode::SUCCESS
         }
-        Ok(Loaded::Version) => {
+        Ok(_) => {
             println!("etcd-config {}", env!("CARGO_PKG_VERSION"));
             ExitCode::SUCCESS
         }

@@ -3,12 +3,16 @@
 use serde::Serialize;
 
 use crate::diagnostic::Diagnostic;
+use crate::sections::audit::Audit;
 use crate::sections::auth::Auth;
+use crate::sections::backup::Backup;
 use crate::sections::clustering::Clustering;
 use crate::sections::discovery::Discovery;
+use crate::sections::limits::Limits;
 use crate::sections::logging::Logging;
 use crate::sections::member::Member;
 use crate::sections::monitoring::Monitoring;
+use crate::sections::role::Role;
 use crate::sections::security::Security;
 use crate::sections::tracing::Tracing;
 use crate::sections::tuning::Tuning;
@@ -17,10 +21,11 @@ use crate::settings::Settings;
 
 /// The validated configuration of a member. The server passes each section to its component.
 ///
-/// It serializes as one flat mapping from flag names to values, the TLS settings nested as in a
-/// YAML file; passwords are left out.
+/// It serializes as one flat mapping from the names of etcd's flags to their values, the TLS settings
+/// nested as in a YAML file; passwords are left out.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Config {
+#[non_exhaustive]
+pub struct ServerConfig {
     /// The member's name, directories, listeners and limits.
     #[serde(flatten)]
     pub member: Member,
@@ -50,10 +55,22 @@ pub struct Config {
     pub tuning: Tuning,
     /// Flags that can cause data loss.
     #[serde(flatten)]
-    pub hazards: UnsafeFlags,
+    pub unsafe_flags: UnsafeFlags,
+    /// Authors and the audit log.
+    #[serde(skip)]
+    pub audit: Audit,
+    /// The continuous backup.
+    #[serde(skip)]
+    pub backup: Backup,
+    /// The part that the member takes in its cluster.
+    #[serde(skip)]
+    pub role: Role,
+    /// What clients may take of the member.
+    #[serde(skip)]
+    pub limits: Limits,
 }
 
-impl Config {
+impl ServerConfig {
     /// The configuration as fields for a log line: flag names and values.
     pub fn fields(&self) -> serde_json::Map<String, serde_json::Value> {
         match serde_json::to_value(self) {
@@ -63,8 +80,8 @@ impl Config {
     }
 
     /// Reads all sections.
-    pub(crate) fn extract(settings: &Settings) -> Result<Config, Diagnostic> {
-        Ok(Config {
+    pub(crate) fn extract(settings: &Settings) -> Result<ServerConfig, Diagnostic> {
+        Ok(ServerConfig {
             member: settings.section()?,
             clustering: settings.section()?,
             discovery: settings.section()?,
@@ -74,7 +91,11 @@ impl Config {
             logging: settings.section()?,
             tracing: settings.section()?,
             tuning: settings.section()?,
-            hazards: settings.section()?,
+            unsafe_flags: settings.section()?,
+            audit: settings.section()?,
+            backup: settings.section()?,
+            role: settings.section()?,
+            limits: settings.section()?,
         })
     }
 }

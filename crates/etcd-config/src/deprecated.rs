@@ -1,4 +1,6 @@
-//! Earlier names of public items.
+//! What exists only for programs that were written against an earlier release.
+
+pub(crate) mod config;
 
 use crate::{Diagnostic, Error};
 

@@ -2,8 +2,8 @@
 
 use crate::flag::Flag;
 use crate::sections::{
-    audit, auth, backup, clustering, discovery, logging, member, monitoring, process,
-    resource_limits, role, security, tracing, tuning, unsafe_flags,
+    audit, auth, backup, clustering, discovery, limits, logging, member, monitoring, process, role,
+    security, tracing, tuning, unsafe_flags,
 };
 
 /// The maximum edit distance between a misspelt name and the suggested flag.
@@ -29,7 +29,7 @@ pub(crate) const SECTIONS: &[Section] = &[
     Section { title: "Backup", flags: backup::FLAGS },
     Section { title: "Features", flags: tuning::FLAGS },
     Section { title: "Role", flags: role::FLAGS },
-    Section { title: "Resource limits", flags: resource_limits::FLAGS },
+    Section { title: "Resource limits", flags: limits::FLAGS },
     Section { title: "Unsafe feature", flags: unsafe_flags::FLAGS },
     Section { title: "Process", flags: process::FLAGS },
     Section { title: "Accepted without effect", flags: process::IGNORED },
@@ -93,7 +93,7 @@ mod tests {
                     - ignored
                     - audit::FLAGS.len()
                     - role::FLAGS.len()
-                    - resource_limits::FLAGS.len()
+                    - limits::FLAGS.len()
                     - backup::FLAGS.len(),
                 ignored
             ),

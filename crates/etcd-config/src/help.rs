@@ -4,6 +4,7 @@ use crate::error::USAGE;
 use crate::flag::Flag;
 use crate::flag::kind::Kind;
 use crate::flag_table::SECTIONS;
+use crate::without_effect::{self, WITHOUT_EFFECT};
 
 /// The effective defaults that etcd's help shows instead of an empty or zero value.
 const DISPLAYED_DEFAULTS: &[(&str, &str)] = &[
@@ -30,7 +31,11 @@ pub(crate) fn text() -> String {
                 Kind::Ignored => String::new(),
                 _ => format!(" '{}'", displayed_default(flag)),
             };
-            text.push_str(&format!("  --{}{default}\n    {}\n", flag.name, flag.help));
+            let help = match without_effect::find(WITHOUT_EFFECT, flag.name) {
+                Some((_, reason)) => format!("Without effect: {reason}."),
+                None => flag.help.to_owned(),
+            };
+            text.push_str(&format!("  --{}{default}\n    {help}\n", flag.name));
         }
     }
     text

@@ -1,7 +1,7 @@
-//! Loads flags, `ETCD_*` variables and configuration files into one validated [`Config`].
+//! Loads flags, `ETCD_*` variables and configuration files into one validated [`ServerConfig`].
 //!
-//! [`Config::load`] takes the command line arguments and the environment, reads the configuration
-//! file if they name one, and returns a [`Loaded`]: a [`Config`] with its [`Warning`]s, the help
+//! [`ServerConfig::load`] takes the command line arguments and the environment, reads the configuration
+//! file if they name one, and returns an [`Action`]: a [`ServerConfig`] with its [`Warning`]s, the help
 //! text, or a request for the version. An [`Error`] has a [`Diagnostic`] for every problem found,
 //! each with its [`Location`] and advice. One flag table drives all sources, the error locations,
 //! the help and the warnings.
@@ -26,6 +26,7 @@ mod feature_gates;
 mod flag;
 mod sections;
 mod flag_table;
+mod without_effect;
 mod origin;
 mod file;
 mod limits_file;
@@ -37,13 +38,14 @@ mod sources;
 mod load;
 mod deprecated;
 
-pub use crate::config::Config;
+pub use crate::config::ServerConfig;
+pub use crate::deprecated::config::{Config, Loaded, ResourceLimits};
 pub use crate::deprecated::{Fault, Hazards, Place};
 pub use crate::diagnostic::{Diagnostic, Location, Position};
 pub use crate::error::Error;
 pub use crate::feature_gates::FeatureGates;
 pub use crate::limits_file::{LimitsFile, PrefixLimits, UserLimits};
-pub use crate::load::Loaded;
+pub use crate::load::Action;
 pub use crate::sections::audit::Audit;
 pub use crate::sections::auth::{Auth, AuthToken, JwtOptions};
 pub use crate::sections::backup::Backup;
@@ -51,10 +53,10 @@ pub use crate::sections::clustering::{
     AutoCompaction, AutoCompactionMode, Clustering, InitialClusterState, V2Deprecation,
 };
 pub use crate::sections::discovery::{Discovery, DiscoveryFallback, Secret};
+pub use crate::sections::limits::Limits;
 pub use crate::sections::logging::{LogFormat, LogLevel, LogOutput, Logging};
 pub use crate::sections::member::Member;
 pub use crate::sections::monitoring::Monitoring;
-pub use crate::sections::resource_limits::ResourceLimits;
 pub use crate::sections::role::Role;
 pub use crate::sections::rotation::LogRotation;
 pub use crate::sections::security::{Security, TlsVersion};

@@ -1,6 +1,5 @@
 //! Loads and validates the configuration from arguments, variables and a file.
 
-mod without_effect;
 mod derived_values;
 mod warning_checks;
 
@@ -9,12 +8,11 @@ use std::ffi::OsString;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use crate::config::Config;
+use crate::config::ServerConfig;
 use crate::diagnostic::Diagnostic;
 use crate::error::Error;
 use crate::file::config_file::ConfigFile;
 use crate::sections::process::CONFIG_FILE;
-use crate::sections::resource_limits::ResourceLimits;
 use crate::settings::{Assignment, Rules, Settings};
 use crate::sources::command_line::{self, CommandLine};
 use crate::sources::variables::Variables;
@@ -27,11 +25,12 @@ const CONFIG_FILE_VARIABLE: &str = "ETCD_CONFIG_FILE";
 
 /// The action that the command line, the environment and the file request.
 #[derive(Debug)]
-pub enum Loaded {
+#[non_exhaustive]
+pub enum Action {
     /// Start a member.
     Run {
         /// The member's configuration.
-        config: Box<Config>,
+        config: Box<ServerConfig>,
         /// The warnings to log once logging is set up.
         warnings: Vec<Warning>,
     },
@@ -47,7 +46,7 @@ struct Parsed {
     warnings: Vec<Warning>,
 }
 
-impl Config {
+impl ServerConfig {
     /// Reads the command line (without the program's name), the environment and, where one of them
     /// names it, the configuration file.
     ///
@@ -66,25 +65,10 @@ impl Config {
         args: impl IntoIterator<Item = OsString>,
         environment: impl IntoIterator<Item = (OsString, OsString)>,
         default_route: impl FnOnce() -> Option<IpAddr>,
-    ) -> Result<Loaded, Error> {
-        Ok(Config::load_with_limits(args, environment, default_route)?.0)
-    }
-
-    /// Like [`Config::load`], and also returns the flags that etcd does not have.
-    ///
-    /// # Errors
-    ///
-    /// As [`Config::load`].
-    pub fn load_with_limits(
-        args: impl IntoIterator<Item = OsString>,
-        environment: impl IntoIterator<Item = (OsString, OsString)>,
-        default_route: impl FnOnce() -> Option<IpAddr>,
-    ) -> Result<(Loaded, ResourceLimits), Error> {
+    ) -> Result<Action, Error> {
         let arguments = match CommandLine::read(args)? {
-            CommandLine::Help => {
-                return Ok((Loaded::Help(help::text()), ResourceLimits::default()));
-            }
-            CommandLine::Version => return Ok((Loaded::Version, ResourceLimits::default())),
+            CommandLine::Help => return Ok(Action::Help(help::text())),
+            CommandLine::Version => return Ok(Action::Version),
             CommandLine::Start(arguments) => arguments,
         };
         let variables = Variables::from_process(environment);
@@ -98,26 +82,33 @@ impl Config {
         if !diagnostics.is_empty() {
             return Err(Error::Invalid(diagnostics));
         }
-        let mut config =
-            Config::extract(&settings).map_err(|diagnostic| Error::Invalid(vec![diagnostic]))?;
+        let mut config = ServerConfig::extract(&settings)
+            .map_err(|diagnostic| Error::Invalid(vec![diagnostic]))?;
         warnings.extend(derived_values::derive(&mut config, default_route));
         warnings.extend(warning_checks::collect(&settings, &config));
-        let limits = settings.section().map_err(|diagnostic| Error::Invalid(vec![diagnostic]))?;
-        Ok((Loaded::Run { config: Box::new(config), warnings }, limits))
+        Ok(Action::Run { config: Box::new(config), warnings })
+    }
+
+    /// Reads only these flags, for a program that embeds a member. Warnings are dropped.
+    ///
+    /// # Errors
+    ///
+    /// As [`ServerConfig::load`]; `--help` and `--version` are errors too.
+    pub fn from_flags(
+        flags: impl IntoIterator<Item = impl Into<OsString>>,
+    ) -> Result<ServerConfig, Error> {
+        match ServerConfig::load(flags.into_iter().map(Into::into), [], || None)? {
+            Action::Run { config, .. } => Ok(*config),
+            _ => Err(Error::invalid("--help and --version configure no member".to_owned())),
+        }
     }
 }
 
-impl Default for ResourceLimits {
-    fn default() -> ResourceLimits {
-        Settings::new(Vec::new(), None, Rules::Flags).section().expect("the defaults are valid")
-    }
-}
-
-impl Default for Config {
+impl Default for ServerConfig {
     /// The configuration without any flags, variables or file.
-    fn default() -> Config {
+    fn default() -> ServerConfig {
         let settings = Settings::new(Vec::new(), None, Rules::Flags);
-        let mut config = Config::extract(&settings).expect("the defaults are valid");
+        let mut config = ServerConfig::extract(&settings).expect("the defaults are valid");
         derived_values::derive(&mut config, || None);
         config
     }
@@ -218,16 +209,16 @@ mod tests {
     }
 
     fn fields(settings: &Settings, flag: &Flag) -> serde_json::Map<String, serde_json::Value> {
-        let limits: ResourceLimits = settings.section().expect("valid limits");
+        let limits: crate::ResourceLimits = settings.section().expect("valid limits");
         let limits = serde_json::to_value(limits).expect("plain values");
         let limits = limits.as_object().expect("a mapping").clone();
-        match Config::extract(settings) {
+        match ServerConfig::extract(settings) {
             Ok(config) => config.fields().into_iter().chain(limits).collect(),
             Err(diagnostic) => panic!("{}: {diagnostic}", flag.name),
         }
     }
 
-    /// The flags that set a `Config` field with more than one possible value.
+    /// The flags that set a `ServerConfig` field with more than one possible value.
     fn flags() -> impl Iterator<Item = &'static Flag> {
         let fixed = ["config-file", "version", "v2-deprecation", "discovery-fallback"];
         flag_table::flags()

@@ -14,6 +14,6 @@ pub(crate) mod logging;
 pub(crate) mod tracing;
 pub(crate) mod tuning;
 pub(crate) mod role;
-pub(crate) mod resource_limits;
+pub(crate) mod limits;
 pub(crate) mod unsafe_flags;
 pub(crate) mod process;

@@ -33,6 +33,35 @@ pub struct AppState {
     pub server_version: &'static str,
 }
 
+impl AppState {
+    /// A state with a new registry, and without debug pages.
+    pub fn new(
+        cluster: ClusterId,
+        raft: Raft<Reply>,
+        views: Views,
+        request_timeout: Duration,
+        server_version: &'static str,
+    ) -> AppState {
+        let registry = Registry::new();
+        let (looks, recent, profiling) = (ProbeMetrics::new(&registry), None, Profiling::Off);
+        AppState {
+            cluster,
+            raft,
+            views,
+            request_timeout,
+            registry,
+            looks,
+            recent,
+            profiling,
+            server_version,
+        }
+    }
+
+    pub(crate) fn probe_metrics(&self) -> &ProbeMetrics {
+        &self.looks
+    }
+}
+
 /// Whether `/debug/pprof` is served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Profiling {

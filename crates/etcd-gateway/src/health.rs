@@ -43,7 +43,7 @@ impl HealthQuery {
 
 pub(crate) async fn health(State(state): State<AppState>, RawQuery(query): RawQuery) -> Response {
     let checked = check(&state, &HealthQuery::parse(query.as_deref())).await;
-    state.looks.count_health(&checked);
+    state.probe_metrics().count_health(&checked);
     match checked {
         Ok(()) => {
             let body = encode(&Health { health: "true", reason: String::new() });

@@ -20,8 +20,7 @@ const BOUND: &str = "le=\"";
 const EXPONENT_FROM: f64 = 1e6;
 
 pub(crate) async fn metrics(State(state): State<AppState>, headers: HeaderMap) -> Response {
-    let AppState { registry, looks, .. } = state;
-    let scrape = looks.begin_scrape();
+    let (registry, scrape) = (state.registry.clone(), state.probe_metrics().begin_scrape());
     // Gathering blocks: it reads the storage and briefly holds locks.
     let response = tokio::task::spawn_blocking(move || gather(&registry, &headers)).await;
     let (code, response) = match response.unwrap_or_else(|error| Err(error.into())) {

@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use etcd_lease::{Clock, Leadership, Lessor, Renewal, Writer};
+use etcd_lease::{Clock, Leadership, LeaseWriter, Lessor, Renewal};
 use etcd_storage::{Batch, Storage, StorageOptions};
 
 /// The number of leases that are granted in one batch.
@@ -74,7 +74,7 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-fn grant(storage: &Storage, writer: &mut Writer, leases: u64) -> Result<()> {
+fn grant(storage: &Storage, writer: &mut LeaseWriter, leases: u64) -> Result<()> {
     let mut batch = Batch::new();
     for (number, id) in (1..).zip(ids(leases)) {
         writer.grant(id, TTL_SECONDS, &mut batch)?;

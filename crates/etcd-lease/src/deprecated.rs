@@ -10,6 +10,10 @@ pub use crate::Metrics as Figures;
 #[deprecated(note = "renamed to `PendingRevocation`")]
 pub use crate::PendingRevocation as Ending;
 
+/// The earlier name of [`LeaseWriter`](crate::LeaseWriter).
+#[deprecated(note = "renamed to `LeaseWriter`")]
+pub use crate::LeaseWriter as Writer;
+
 impl Clock {
     /// The earlier name of [`Clock::manual`].
     #[deprecated(note = "renamed to `manual`")]

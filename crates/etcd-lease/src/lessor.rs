@@ -13,7 +13,7 @@ use crate::clock::{Clock, Timestamp};
 use crate::shared::Shared;
 use crate::spread::{SPREAD_MIN, spread};
 use crate::state::{LeaderState, State};
-use crate::{Error, Metrics, Writer};
+use crate::{Error, LeaseWriter, Metrics};
 
 /// How many leases or keys are visited while the state is locked: some hundred microseconds.
 const STEP: usize = 1024;
@@ -92,10 +92,10 @@ impl Lessor {
         storage: &Storage,
         leased: impl IntoIterator<Item = (Bytes, i64)>,
         clock: Clock,
-    ) -> Result<(Lessor, Writer), Error> {
+    ) -> Result<(Lessor, LeaseWriter), Error> {
         let metrics = Metrics::default();
         let shared = Arc::new(Shared { state: Mutex::default(), clock, metrics });
-        let mut writer = Writer::new(Arc::clone(&shared));
+        let mut writer = LeaseWriter::new(Arc::clone(&shared));
         writer.reload(storage, leased)?;
         Ok((Lessor { shared }, writer))
     }

@@ -12,7 +12,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use tempfile::TempDir;
 
-use crate::{Clock, Due, Error, Leadership, Lessor, MAX_TTL_SECONDS, Renewal, Writer};
+use crate::{Clock, Due, Error, Leadership, LeaseWriter, Lessor, MAX_TTL_SECONDS, Renewal};
 
 const RETRY: Duration = Duration::from_secs(7);
 const EXTENSION: Duration = Duration::from_secs(1);
@@ -21,7 +21,7 @@ struct Harness {
     storage: Storage,
     clock: Clock,
     lessor: Lessor,
-    writer: Writer,
+    writer: LeaseWriter,
     /// Declared last, so that the storage is closed before its files are removed. Otherwise closing
     /// it takes seconds.
     _directory: TempDir,
@@ -56,7 +56,7 @@ impl Harness {
         self.lessor.promote(Leadership { term, extension: EXTENSION, checkpoint_interval: None });
     }
 
-    fn change<T>(&mut self, change: impl FnOnce(&mut Writer, &mut Batch) -> T) -> T {
+    fn change<T>(&mut self, change: impl FnOnce(&mut LeaseWriter, &mut Batch) -> T) -> T {
         let mut batch = Batch::new();
         let result = change(&mut self.writer, &mut batch);
         self.storage.commit(batch).expect("the storage works");

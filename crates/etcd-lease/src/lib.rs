@@ -1,6 +1,6 @@
 //! Leases: keys that are deleted unless their client keeps renewing them.
 //!
-//! - [`Writer`] is the handle for the applier. It grants and revokes leases, and attaches keys to
+//! - [`LeaseWriter`] is the handle for the applier. It grants and revokes leases, and attaches keys to
 //!   them. All of this is replicated, and stored as etcd stores it.
 //! - [`Lessor`] is the handle for everybody else. On the leader it renews leases, and returns those
 //!   that have expired. Other members do not know when leases expire.
@@ -37,11 +37,11 @@ mod deprecated;
 mod lessor_tests;
 
 pub use clock::Clock;
-pub use deprecated::{Ending, Figures};
+pub use deprecated::{Ending, Figures, Writer};
 pub use error::Error;
 pub use lessor::{Due, Leadership, Lessor, PendingRevocation, Renewal, TimeToLive};
 pub use metrics::Metrics;
-pub use writer::Writer;
+pub use writer::LeaseWriter;
 
 /// The longest time to live, 285 years, as in etcd.
 pub const MAX_TTL_SECONDS: i64 = 9_000_000_000;

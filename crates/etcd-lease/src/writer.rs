@@ -14,13 +14,13 @@ use crate::{Error, MAX_TTL_SECONDS, row};
 /// Its changes are replicated, so they depend only on earlier changes, and not on the clock. They
 /// are visible at once, and their rows are added to a [`Batch`] of the caller.
 #[derive(Debug)]
-pub struct Writer {
+pub struct LeaseWriter {
     shared: Arc<Shared>,
 }
 
-impl Writer {
-    pub(crate) fn new(shared: Arc<Shared>) -> Writer {
-        Writer { shared }
+impl LeaseWriter {
+    pub(crate) fn new(shared: Arc<Shared>) -> LeaseWriter {
+        LeaseWriter { shared }
     }
 
     /// Whether a lease exists.

@@ -108,7 +108,12 @@ impl VersionMonitor {
         let mut versions = vec![Version::parse(ETCD_VERSION)];
         let cluster = self.views.cluster();
         for member in cluster.members.iter().filter(|member| member.id != own) {
-            let version = peer_client::version(&self.dialer, member, crate::PEER_TIMEOUT).await;
+            let version = peer_client::version(
+                &self.dialer,
+                member,
+                etcd_bootstrap::peer_client::VERSION_TIMEOUT,
+            )
+            .await;
             versions.push(version.as_deref().and_then(Version::parse));
         }
         versions

@@ -6,12 +6,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use etcd_api::Api;
-use etcd_apply::{PrefixQuota, PrefixQuotas};
+use etcd_apply::{PrefixQuota, PrefixQuotas, Reply, Views};
 use etcd_bootstrap::{Error, blocking};
 use etcd_budget::{Rate, RateLimits};
-use etcd_config::{LimitsFile, ResourceLimits};
+use etcd_config::{Config, Limits, LimitsFile, ResourceLimits, ServerConfig};
 use etcd_gateway::PREFIX_QUOTAS_HEADER;
 use etcd_membership::Member;
+use etcd_raft::Raft;
+use etcd_transport::Dialer;
 use tokio::time::{Instant, sleep};
 
 /// How often the file is read.
@@ -20,8 +22,16 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// The limits of users and prefixes, as they were last read.
 pub struct TenantLimits {
-    flags: ResourceLimits,
+    flags: Limits,
     file: LimitsFile,
+}
+
+/// What the limits are applied to.
+struct Target {
+    raft: Raft<Reply>,
+    views: Views,
+    dialer: Dialer,
+    request_timeout: Duration,
 }
 
 impl TenantLimits {
@@ -29,19 +39,41 @@ impl TenantLimits {
     ///
     /// # Errors
     /// `Configuration` if the file cannot be read or is invalid.
-    pub fn load(flags: ResourceLimits) -> Result<TenantLimits, Error> {
+    pub fn read(flags: Limits) -> Result<TenantLimits, Error> {
         let file =
             flags.limits_file.as_deref().map(read).transpose().map_err(Error::Configuration)?;
         Ok(TenantLimits { flags, file: file.unwrap_or_default() })
     }
 
     /// Puts the rates into force. The future follows the file until it is dropped.
-    pub fn enforce(self, api: Api) -> impl Future<Output = ()> {
-        self.apply(&api);
-        self.follow(api)
+    pub fn start(
+        self,
+        raft: Raft<Reply>,
+        views: Views,
+        dialer: Dialer,
+        request_timeout: Duration,
+    ) -> impl Future<Output = ()> {
+        let target = Target { raft, views, dialer, request_timeout };
+        self.apply(&target);
+        self.follow(target)
     }
 
-    async fn follow(mut self, api: Api) {
+    /// The earlier form of [`TenantLimits::read`].
+    ///
+    /// # Errors
+    /// As [`TenantLimits::read`].
+    #[deprecated(note = "use `TenantLimits::read`")]
+    pub fn load(flags: ResourceLimits) -> Result<TenantLimits, Error> {
+        TenantLimits::read(ServerConfig::from((Config::default(), flags)).limits)
+    }
+
+    /// The earlier form of [`TenantLimits::start`].
+    #[deprecated(note = "use `TenantLimits::start`")]
+    pub fn enforce(self, api: Api) -> impl Future<Output = ()> {
+        self.start(api.raft, api.views, api.reconfiguration.dialer, api.limits.request_timeout)
+    }
+
+    async fn follow(mut self, target: Target) {
         let Some(path) = self.flags.limits_file.clone() else { return };
         let mut logged = None;
         loop {
@@ -50,11 +82,11 @@ impl TenantLimits {
             let reloaded = blocking(move || read(&path)).await.map(|file| {
                 if file != self.file {
                     self.file = file;
-                    self.apply(&api);
+                    self.apply(&target);
                     tracing::info!("reloaded the limits file");
                 }
             });
-            let failure = reloaded.and(replicate(&api, self.quotas()).await).err();
+            let failure = reloaded.and(replicate(&target, self.quotas()).await).err();
             if failure != logged
                 && let Some(error) = &failure
             {
@@ -64,8 +96,8 @@ impl TenantLimits {
         }
     }
 
-    fn apply(&self, api: &Api) {
-        api.views.budget().set_rates(self.rates());
+    fn apply(&self, target: &Target) {
+        target.views.budget().set_rates(self.rates());
         let names = self.file.prefixes.keys().chain(self.file.users.keys());
         let names: Vec<_> = names.filter(|name| name.contains('*')).collect();
         if !names.is_empty() {
@@ -123,33 +155,36 @@ fn read(path: &Path) -> Result<LimitsFile, String> {
 
 /// Proposes the quotas if this member leads and others are in force. The first ones need every
 /// member to know quotas. Later changes do not ask again, so they work while a member is down.
-async fn replicate(api: &Api, wanted: PrefixQuotas) -> Result<(), String> {
-    let current = api.views.prefix_quotas();
-    if !api.raft.status().is_leader() || current.iter().map(|usage| &usage.quota).eq(&wanted.quotas)
+async fn replicate(target: &Target, wanted: PrefixQuotas) -> Result<(), String> {
+    let current = target.views.prefix_quotas();
+    if !target.raft.status().is_leader()
+        || current.iter().map(|usage| &usage.quota).eq(&wanted.quotas)
     {
         return Ok(());
     }
-    let deadline = || Instant::now() + api.limits.request_timeout;
+    let deadline = || Instant::now() + target.request_timeout;
     // A new leader may not have applied the latest members and quotas yet.
-    api.raft.wait_for_read_index(deadline()).await.map_err(|error| error.to_string())?;
-    if api.views.prefix_quotas().is_empty() {
-        let cluster = api.views.cluster();
-        for member in cluster.members.iter().filter(|member| member.id != api.member_id) {
-            if !knows_quotas(api, member).await {
+    target.raft.wait_for_read_index(deadline()).await.map_err(|error| error.to_string())?;
+    if target.views.prefix_quotas().is_empty() {
+        let cluster = target.views.cluster();
+        for member in
+            cluster.members.iter().filter(|member| member.id != target.raft.status().member)
+        {
+            if !knows_quotas(target, member).await {
                 return Err(format!("quotas wait for member {}: it is down or too old", member.id));
             }
         }
     }
-    let reply = api.raft.propose(wanted.command(), deadline()).await;
+    let reply = target.raft.propose(wanted.command(), deadline()).await;
     reply.map_err(|error| error.to_string())?.map_err(|refusal| refusal.to_string())?;
     tracing::info!(prefixes = wanted.quotas.len(), "updated the quotas of prefixes");
     Ok(())
 }
 
-async fn knows_quotas(api: &Api, member: &Member) -> bool {
+async fn knows_quotas(target: &Target, member: &Member) -> bool {
     for url in &member.peer_urls {
         if let Ok(response) =
-            api.reconfiguration.dialer.get(url, "/version", crate::PEER_TIMEOUT).await
+            target.dialer.get(url, "/version", etcd_bootstrap::peer_client::VERSION_TIMEOUT).await
         {
             return response.headers().contains_key(PREFIX_QUOTAS_HEADER);
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use etcd_apply::Views;
 use etcd_budget::Options;
-use etcd_config::ResourceLimits;
+use etcd_config::{Config, Limits, ResourceLimits, ServerConfig};
 use etcd_storage::StorageOptions;
 
 use self::system::CgroupLimit;
@@ -20,7 +20,7 @@ const FIXED_BYTES: usize = 40 << 20;
 const KEY_BYTES: usize = 100;
 
 /// The budget for these limits. Without `--memory-limit` it is 90 % of what the process may use.
-pub fn options(limits: &ResourceLimits) -> Options {
+pub fn budget_options(limits: &Limits) -> Options {
     let given = |limit: u64| (limit > 0).then(|| usize::try_from(limit).unwrap_or(usize::MAX));
     // The rest is for the kernel: a cgroup also counts sockets and cached files.
     let detected = || system::allowed_bytes().map(|bytes| bytes / 10 * 9);
@@ -35,6 +35,12 @@ pub fn options(limits: &ResourceLimits) -> Options {
         max_watchers: given(limits.max_watchers).unwrap_or(usize::MAX),
         stall_timeout: limits.stalled_client_timeout,
     }
+}
+
+/// The earlier form of [`budget_options`].
+#[deprecated(note = "use `budget_options`")]
+pub fn options(limits: &ResourceLimits) -> Options {
+    budget_options(&ServerConfig::from((Config::default(), limits.clone())).limits)
 }
 
 /// Below a limit of 1 GiB the caches shrink with it.
@@ -60,8 +66,7 @@ pub async fn monitor(views: Views) {
             views.storage.clear_cache();
         }
         let counted = budget.total_used();
-        let expected = FIXED_BYTES + KEY_BYTES * views.mvcc.indexed_keys();
-        budget.update(expected.max(used.saturating_sub(counted)));
+        budget.update(expected_bytes(&views).max(used.saturating_sub(counted)));
         if resident > limit && !has_warned {
             tracing::warn!(resident, limit, counted, "resident memory exceeds the memory limit");
         }
@@ -69,4 +74,17 @@ pub async fn monitor(views: Views) {
         let is_busy = counted > limit / 64 || used > limit / 4 * 3;
         tokio::time::sleep(if is_busy { BUSY_INTERVAL } else { INTERVAL }).await;
     }
+}
+
+/// Like [`monitor`], for a member whose process has other work. Its memory can then only be estimated.
+pub async fn estimate(views: Views) {
+    loop {
+        views.budget().update(expected_bytes(&views));
+        let is_busy = views.budget().total_used() > views.budget().options().memory_bytes / 64;
+        tokio::time::sleep(if is_busy { BUSY_INTERVAL } else { INTERVAL }).await;
+    }
+}
+
+fn expected_bytes(views: &Views) -> usize {
+    FIXED_BYTES + KEY_BYTES * views.mvcc.indexed_keys()
 }

@@ -3,24 +3,26 @@
 use std::time::Duration;
 
 use etcd_api::Api;
-use etcd_config::{ResourceLimits, Role};
+use etcd_apply::{Reply, Views};
+use etcd_config::{Role, ServerConfig};
+use etcd_raft::Raft;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Puts the flags into force. The future watches the releases of the members until it is dropped.
-pub fn enforce(role: Role, api: Api) -> impl Future<Output = ()> {
-    api.raft.set_leader_priority(role.leader_priority);
+pub fn apply(role: Role, raft: Raft<Reply>, views: &Views) -> impl Future<Output = ()> + use<> {
+    raft.set_leader_priority(role.leader_priority);
     if role.read_replica {
-        api.views.serve_as_read_replica();
+        views.serve_as_read_replica();
     }
     async move {
-        if role.leader_priority == ResourceLimits::default().role.leader_priority {
+        if role.leader_priority == ServerConfig::default().role.leader_priority {
             return;
         }
         let mut logged = None;
         loop {
             tokio::time::sleep(INTERVAL).await;
-            let earlier = api.raft.member_of_earlier_release();
+            let earlier = raft.member_of_earlier_release();
             if let Some(id) = earlier.filter(|_| earlier != logged) {
                 tracing::warn!(
                     remote_member_id = %id,
@@ -30,4 +32,10 @@ pub fn enforce(role: Role, api: Api) -> impl Future<Output = ()> {
             logged = earlier;
         }
     }
+}
+
+/// The earlier form of [`apply`].
+#[deprecated(note = "use `apply`")]
+pub fn enforce(role: Role, api: Api) -> impl Future<Output = ()> {
+    apply(role, api.raft, &api.views)
 }

@@ -14,6 +14,7 @@ mod gateway_flags;
 mod tls_flags;
 mod grpc_proxy_flags;
 mod command;
+#[cfg(feature = "clap")]
 mod deprecated;
 
 pub use addresses::{Addresses, Endpoint, resolve_listen_address};

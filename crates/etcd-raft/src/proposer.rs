@@ -27,9 +27,9 @@ use tokio::time::Instant;
 
 use crate::disk_space::{DiskSpace, DiskSpaces};
 use crate::leadership::leader::{Leader, LeaderWatch};
-use crate::network::{Peers, Purpose};
 use crate::openraft_types::{Commands, Term};
-use crate::peer::call::CallError;
+use crate::outbound::{Peers, Purpose};
+use crate::peer_stream::call::CallError;
 use crate::proposer::batch_window::BatchWindow;
 use crate::proposer::forwarding::{ForwardResult, ForwardedBatch};
 use crate::proposer::queue::ProposalQueue;
@@ -62,16 +62,17 @@ pub(crate) enum Submission {
     FromState(StateProposal),
 }
 
-/// The queue of a member's [`Proposer`].
+/// The queue of a member's [`ProposalBatcher`].
 pub(crate) type Submissions = mpsc::Sender<Submission>;
 
 /// Batches the commands that wait, and proposes them.
-pub(crate) struct Proposer<M: StateMachine> {
+pub(crate) struct ProposalBatcher<M: StateMachine> {
     raft: OpenRaft<M>,
     peers: Peers,
     waiters: Arc<Waiters<M::Reply>>,
     leader: LeaderWatch,
     applied: watch::Receiver<Position>,
+    clock: fn() -> i64,
     /// The earliest term to which a batch with an unknown outcome is bound.
     unresolved_term: Option<u64>,
     disk_spaces: DiskSpaces,
@@ -123,24 +124,26 @@ struct Finished {
     result: Option<ForwardResult>,
 }
 
-impl<M: StateMachine> Proposer<M> {
+impl<M: StateMachine> ProposalBatcher<M> {
     pub(crate) fn start(
         raft: OpenRaft<M>,
         peers: Peers,
         waiters: Arc<Waiters<M::Reply>>,
         leader: LeaderWatch,
         applied: watch::Receiver<Position>,
+        clock: fn() -> i64,
         tasks: &Tasks,
     ) -> Submissions {
         let (sender, submissions) = mpsc::channel(QUEUE);
         let disk_spaces = peers.disk_spaces().clone();
-        let proposer = Proposer {
+        let proposer = ProposalBatcher {
             raft,
             peers,
             disk_spaces,
             waiters,
             leader,
             applied,
+            clock,
             unresolved_term: None,
             submissions,
             local: ProposalQueue::default(),
@@ -256,7 +259,7 @@ impl<M: StateMachine> Proposer<M> {
         if batch.proposals.is_empty() {
             return;
         }
-        let commands = encode(batch.proposals, M::now_micros());
+        let commands = encode(batch.proposals, (self.clock)());
         let raft = self.raft.clone();
         self.window.send();
         self.in_flight.push(Box::pin(async move {
@@ -276,7 +279,7 @@ impl<M: StateMachine> Proposer<M> {
         };
         let count = commands.len();
         let commands = commands.into_iter().map(|command| Proposal { id: NO_CALLER, command });
-        let (raft, commands) = (self.raft.clone(), encode(commands.collect(), M::now_micros()));
+        let (raft, commands) = (self.raft.clone(), encode(commands.collect(), (self.clock)()));
         self.is_state_proposal_in_flight = true;
         self.window.send();
         self.in_flight.push(Box::pin(async move {

@@ -27,29 +27,29 @@ use crate::channels::Channels;
 use crate::comparison::rounds::Comparisons;
 use crate::first_error::FirstError;
 use crate::gate::Gate;
+use crate::inbound::PeerService;
 use crate::leadership::leader::LeaderWatch;
 use crate::leadership::leader_loss::LeaderLoss;
 use crate::leadership::transfer::{Fallback, transfer_leader};
 use crate::log::status_record::{StatusRecord, load_addresses};
 use crate::log::store::LogView;
 use crate::member_change::reconfiguration::Context;
-use crate::network::{NetworkFactory, Peers};
 use crate::openraft_metrics::ServerMetrics;
 use crate::openraft_types::TypeConfig;
-use crate::peer::message_stream::{ConnectFramed, Connector, connect_framed};
-use crate::peer::route::Connect;
-use crate::peer_service::PeerService;
+use crate::outbound::{NetworkFactory, Peers};
+use crate::peer_stream::message_stream::{ConnectFramed, Connector, connect_framed};
+use crate::peer_stream::route::Connect;
 use crate::proposer::Submission;
 use crate::proposer::state_proposal::StateProposal;
 use crate::read_index::leader_confirmation::confirm_leader;
 use crate::retention::purge_log;
-use crate::state_machine::adapter::{Applier, OpenRaft, PublishedState, StateMachineAdapter};
+use crate::state_machine::adapter::{MachineRunner, OpenRaft, PublishedState, StateMachineAdapter};
 use crate::state_machine::waiters::Waiters;
 use crate::tasks::{BlockingExecutor, Failure, Tasks, Thread};
 use crate::timing::Timing;
 use crate::{
-    Applied, DiskSpace, Error, LogStats, Membership, Metrics, Position, ProposeError, ReadError,
-    StateMachine, Status, TransferError,
+    Applied, DiskSpace, Error, Hooks, LogStats, Membership, Metrics, Position, ProposeError,
+    ReadError, StateMachine, Status, TransferError,
 };
 
 pub use members::Progress;
@@ -190,7 +190,7 @@ impl<R: Send + 'static> Raft<R> {
         options: Options,
         machine: M,
     ) -> Result<Raft<R>, Error> {
-        Raft::start_with(options, machine, None, None).await
+        Raft::start_with(options, machine, None, None, Hooks::default()).await
     }
 
     /// As [`Raft::start`], but sends messages in the framed protocol where it can, which costs less than gRPC.
@@ -202,7 +202,20 @@ impl<R: Send + 'static> Raft<R> {
         machine: M,
         dialer: Dialer,
     ) -> Result<Raft<R>, Error> {
-        Raft::start_with(options, machine, Some(connect_framed(dialer)), None).await
+        Raft::start_with_hooks(options, machine, dialer, Hooks::default()).await
+    }
+
+    /// As [`Raft::start_with_dialer`], with a clock and an observer.
+    ///
+    /// # Errors
+    /// As [`Raft::start`].
+    pub async fn start_with_hooks<M: StateMachine<Reply = R>>(
+        options: Options,
+        machine: M,
+        dialer: Dialer,
+        hooks: Hooks,
+    ) -> Result<Raft<R>, Error> {
+        Raft::start_with(options, machine, Some(connect_framed(dialer)), None, hooks).await
     }
 
     /// As [`Raft::start`] for a deterministic simulation. The member starts no thread: its tasks run on the current
@@ -216,7 +229,7 @@ impl<R: Send + 'static> Raft<R> {
         framed: Option<ConnectFramed>,
         executor: BlockingExecutor,
     ) -> Result<Raft<R>, Error> {
-        Raft::start_with(options, machine, framed, Some(executor)).await
+        Raft::start_with(options, machine, framed, Some(executor), Hooks::default()).await
     }
 
     async fn start_with<M: StateMachine<Reply = R>>(
@@ -224,6 +237,7 @@ impl<R: Send + 'static> Raft<R> {
         machine: M,
         framed: Option<ConnectFramed>,
         executor: Option<BlockingExecutor>,
+        hooks: Hooks,
     ) -> Result<Raft<R>, Error> {
         let (tasks, thread) = runtime(executor)?;
         let (config, timing) = (config(&options)?.into(), timing(&options));
@@ -243,7 +257,7 @@ impl<R: Send + 'static> Raft<R> {
             Peers::new(own, version, connector, timing, metrics.clone(), tasks.clone(), budget);
         let (storage, checksum) = (machine.storage().clone(), machine.checksum());
         let network = NetworkFactory { peers: peers.clone(), storage: storage.clone() };
-        let applier = Applier {
+        let runner = MachineRunner {
             machine,
             applied,
             waiters: waiters.clone(),
@@ -251,9 +265,10 @@ impl<R: Send + 'static> Raft<R> {
             retention_pins: log.retention_pins().clone(),
             first_error: first_error.clone(),
             metrics: metrics.clone(),
+            on_applied: hooks.on_applied,
             guard: tasks.guard(),
         };
-        let machine = StateMachineAdapter::new(applier, tasks.clone());
+        let machine = StateMachineAdapter::new(runner, tasks.clone());
         let starting = openraft::Raft::new(options.member.0, config, network, log.clone(), machine);
         let raft: OpenRaft<M> = start_on(tasks.consensus(), starting).await?;
         let context = Context {
@@ -265,6 +280,7 @@ impl<R: Send + 'static> Raft<R> {
             members,
             checksum,
             max_learners: options.max_learners,
+            clock: hooks.clock.unwrap_or(M::now_micros),
             timing,
         };
         tasks.spawn(purge_log(raft, log.clone(), peers, options.catch_up_entries));

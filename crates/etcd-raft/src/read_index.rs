@@ -11,7 +11,7 @@ use futures_util::stream::FuturesUnordered;
 use tokio::sync::{mpsc, watch};
 
 use crate::leadership::leader::{Leader, LeaderWatch};
-use crate::network::{Peers, Purpose};
+use crate::outbound::{Peers, Purpose};
 use crate::read_index::leader_confirmation::confirm_leader;
 use crate::state_machine::adapter::OpenRaft;
 use crate::state_machine::pending_reads::{ReadRequest, respond};

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use crate::StateMachine;
 use crate::log::store::LogStore;
-use crate::network::Peers;
 use crate::openraft_metrics::OpenRaftMetrics;
+use crate::outbound::Peers;
 use crate::retention::lagging_followers::LaggingFollowers;
 use crate::state_machine::adapter::OpenRaft;
 

@@ -20,8 +20,8 @@ use tonic::{Code, Request, Status, Streaming};
 
 use crate::log::retention_pins::RetentionPin;
 use crate::openraft_types::{TypeConfig, Vote};
-use crate::peer::codec;
-use crate::peer::route::{Connect, Route, client, with_metadata};
+use crate::peer_stream::codec;
+use crate::peer_stream::route::{Connect, Route, client, with_metadata};
 use crate::tasks::Tasks;
 use crate::{Applied, Metrics};
 
@@ -260,7 +260,7 @@ async fn write_files(
     metrics: Arc<Metrics>,
     tasks: Tasks,
 ) -> std::io::Result<ScratchDirectory> {
-    let mut writer = tasks.run_blocking(move || Writer::create(directory, metrics)).await??;
+    let mut writer = tasks.run_blocking(move || PartWriter::create(directory, metrics)).await??;
     while let Some(part) = parts.recv().await {
         writer = tasks.run_blocking(move || writer.write(part).map(|()| writer)).await??;
     }
@@ -268,7 +268,7 @@ async fn write_files(
 }
 
 /// Writes the parts of a snapshot to files, and checks that they are complete and unchanged.
-struct Writer {
+struct PartWriter {
     /// Declared before `directory`: the file is closed before it is removed.
     file: Option<(std::fs::File, u64)>,
     directory: ScratchDirectory,
@@ -278,11 +278,11 @@ struct Writer {
     complete: bool,
 }
 
-impl Writer {
-    fn create(directory: PathBuf, metrics: Arc<Metrics>) -> std::io::Result<Writer> {
+impl PartWriter {
+    fn create(directory: PathBuf, metrics: Arc<Metrics>) -> std::io::Result<PartWriter> {
         let directory = ScratchDirectory(directory);
         std::fs::create_dir_all(&directory.0)?;
-        Ok(Writer { directory, metrics, file: None, bytes: 0, checksum: 0, complete: false })
+        Ok(PartWriter { directory, metrics, file: None, bytes: 0, checksum: 0, complete: false })
     }
 
     fn write(&mut self, part: Part) -> std::io::Result<()> {

@@ -1,5 +1,6 @@
 //! The interface of the replicated state.
 
+pub(crate) mod hooks;
 pub(crate) mod checksum;
 pub(crate) mod pending_reads;
 pub(crate) mod waiters;

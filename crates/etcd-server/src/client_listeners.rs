@@ -1,5 +1,6 @@
 //! The listeners for clients. gRPC and HTTP share one, or have one each. Metrics can have another one.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use axum::Router;
@@ -48,6 +49,11 @@ impl ClientListeners {
         let metrics = (!metrics.is_empty())
             .then(|| ClientListener::bind_checking_names(options(metrics, max.metrics)));
         Ok(ClientListeners { main, http, metrics: metrics.transpose()? })
+    }
+
+    /// The addresses of `--listen-client-urls`, with the ports that the system has chosen.
+    pub(crate) fn local_addresses(&self) -> Vec<SocketAddr> {
+        self.main.local_addresses()
     }
 
     /// Serves metrics and health on their own listener, if they have one. They are available even without a

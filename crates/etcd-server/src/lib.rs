@@ -1,7 +1,7 @@
 //! Composes the other crates into one member.
 //!
-//! [`Server::start`] gives each component its part of the configuration and starts them in order.
-//! [`Server::stop`] stops them in order. [`run`] is the whole process: it loads the configuration, sets
+//! [`Server::embed`] and [`Server::embed_cluster`] start members inside another program, and
+//! [`Server::stop`] stops one. [`run`] is the whole process: it loads the configuration, sets
 //! up logging, handles signals, and returns the exit status. [`run_proxy`] does the same for the gateway and
 //! the gRPC proxy.
 //!
@@ -20,14 +20,15 @@ mod authentication;
 mod settings;
 mod memory_lock;
 mod spans;
-mod traced_applier;
 mod client_listeners;
 mod publish;
 #[cfg_attr(not(feature = "backup"), path = "without_backup.rs")]
 mod backup;
 mod server;
+mod embedded;
 mod process;
 mod proxies;
+mod deprecated;
 
 pub use etcd_bootstrap::{CLUSTER_VERSION, ETCD_VERSION, Error, MIN_CLUSTER_VERSION};
 pub use process::run;

@@ -3,12 +3,14 @@
 use std::process::ExitCode;
 
 /// The allocator that RocksDB uses too: one heap for the whole process.
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// jemalloc's settings, as a C string; `MALLOC_CONF` overrides them. A range of a million keys can
 /// run on any thread. With one arena per thread and ten seconds before freed memory is returned, a
 /// few such ranges would hold gigabytes.
+#[cfg(feature = "jemalloc")]
 #[allow(unsafe_code, reason = "jemalloc reads a pointer of this name before `main` runs")]
 #[unsafe(export_name = "malloc_conf")]
 #[used]

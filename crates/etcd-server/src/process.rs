@@ -6,14 +6,16 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use etcd_budget::{keep_a_blocking_thread, max_blocking_threads};
-use etcd_config::{Config, Loaded, LogOutput, ResourceLimits, Warning, WarningLevel};
+use etcd_config::{Action, LogOutput, ServerConfig, Warning, WarningLevel};
 use rustix::process::getpid;
 use signal_hook::consts::{SIGALRM, SIGINT, SIGTERM, SIGUSR1, SIGUSR2};
 use signal_hook::low_level::emulate_default_handler;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::logging::{self, FATAL};
-use crate::{Error, Server, limits, version};
+use crate::server::background::Process;
+use crate::server::start::bind;
+use crate::{Error, limits, systemd, version};
 
 /// Why the process exits.
 enum Exit {
@@ -29,10 +31,10 @@ enum Exit {
 pub fn run() -> ExitCode {
     ignore_unused_signals();
     let arguments = std::env::args_os().skip(1);
-    match Config::load_with_limits(arguments, std::env::vars_os(), default_route) {
-        Ok((Loaded::Help(text), _)) => print(&text),
-        Ok((Loaded::Version, _)) => print(&version::text()),
-        Ok((Loaded::Run { config, warnings }, limits)) => start(*config, limits, warnings),
+    match ServerConfig::load(arguments, std::env::vars_os(), default_route) {
+        Ok(Action::Run { config, warnings }) => start(*config, warnings),
+        Ok(Action::Help(text)) => print(&text),
+        Ok(_) => print(&version::text()),
         Err(error @ etcd_config::Error::Usage(_)) => {
             // Standard error may be closed.
             let _ = write!(std::io::stderr(), "{error}");
@@ -55,7 +57,7 @@ pub(crate) fn ignore_unused_signals() {
     }
 }
 
-fn start(config: Config, resources: ResourceLimits, warnings: Vec<Warning>) -> ExitCode {
+fn start(config: ServerConfig, warnings: Vec<Warning>) -> ExitCode {
     if let Err(error) = logging::init(&config.logging) {
         log_to_stderr();
         tracing::error!(target: FATAL, %error, "cannot open a log output");
@@ -83,7 +85,7 @@ fn start(config: Config, resources: ResourceLimits, warnings: Vec<Warning>) -> E
     let exit = match runtime {
         Ok(runtime) => {
             runtime.spawn(keep_a_blocking_thread());
-            let exit = runtime.block_on(serve(config, resources));
+            let exit = runtime.block_on(serve(config));
             runtime.shutdown_background();
             exit
         }
@@ -97,7 +99,7 @@ fn start(config: Config, resources: ResourceLimits, warnings: Vec<Warning>) -> E
 }
 
 /// Runs the member until a signal, a fatal error, or its removal.
-async fn serve(config: Config, resources: ResourceLimits) -> Exit {
+async fn serve(config: ServerConfig) -> Exit {
     let signals = (signal(SignalKind::terminate()), signal(SignalKind::interrupt()));
     let (Ok(mut terminate), Ok(mut interrupt)) = signals else {
         return fail(&Error::Configuration("cannot listen for signals".to_owned()));
@@ -111,13 +113,15 @@ async fn serve(config: Config, resources: ResourceLimits) -> Exit {
         tracing::info!(signal = name, "received signal; shutting down");
         signal
     };
+    let starting = async { bind(config).await?.start(Process::Own).await };
     let server = tokio::select! {
-        started = Server::start_with_limits(config, resources) => match started {
+        started = starting => match started {
             Ok(server) => server,
             Err(error) => return fail(&error),
         },
         signal = received() => return Exit::Signal(signal),
     };
+    systemd::notify_ready();
     tokio::select! {
         signal = received() => {
             server.stop().await;

@@ -5,18 +5,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_api::{
-    Defragmenting, Detail, Feature, LeaseOptions, Overload, Reconfiguration, Retention, Strictness,
+    ApiOptions, Authentication, Defragmenting, Detail, Feature, LeaseOptions, Leases, Limits,
+    Metrics, Overload, Reconfiguration, Retention, Strictness,
 };
+use etcd_apply::Views;
 use etcd_bootstrap::ETCD_VERSION;
 use etcd_config::{
-    Address, AutoCompaction, Clustering, Config, LogLevel, Logging, Member, Monitoring, Url,
+    Address, AutoCompaction, Clustering, LogLevel, Logging, Member, Monitoring, ServerConfig, Url,
 };
 use etcd_gateway::Profiling;
 use etcd_raft::{Connect, Identity, Membership, Options};
 use etcd_transport::{ClientTls, DialOptions, Dialer, ListenOptions, Proxies, ServerTls};
 
-use crate::Error;
+use crate::{Error, authentication};
 
+/// The request timeout is this plus two election timeouts (etcd: 5 s).
+pub(crate) const BASE_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout of the TCP handshake with a peer is this plus the election timeout (etcd: 1 s). TCP repeats its first
 /// packet meanwhile, so the longer time does not delay the end of a partition.
 const BASE_DIAL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -69,13 +73,13 @@ fn local_address(advertised: &[Url]) -> Option<IpAddr> {
 }
 
 pub(crate) fn raft_options(
-    config: &Config,
+    config: &ServerConfig,
     identity: Identity,
     initial_members: Option<Membership>,
     log: etcd_storage::Log,
     dialer: &Dialer,
 ) -> Options {
-    let Config { member, clustering, tuning, .. } = config;
+    let ServerConfig { member, clustering, tuning, .. } = config;
     Options {
         member: identity.member,
         cluster: identity.cluster,
@@ -90,6 +94,48 @@ pub(crate) fn raft_options(
         pre_vote: clustering.pre_vote,
         max_learners: tuning.max_learners,
     }
+}
+
+/// Gives the state the settings that may differ between members, before the first command is applied.
+pub(crate) fn configure_state(config: &ServerConfig, views: &Views) {
+    views.metrics().set_slow_threshold(config.tuning.warning_apply_duration);
+    views.auth.tokens().set_ttl(authentication::token_ttl(&config.auth));
+    views.auth.tokens().fall_behind();
+    views.quota.limit_to(config.member.quota_backend_bytes);
+    if config.member.feature_gates.watch_progress_push {
+        views.hub.enable_progress_push();
+    }
+}
+
+pub(crate) fn api_options(
+    config: &ServerConfig,
+    identity: Identity,
+    dialer: &Dialer,
+    authentication: Authentication,
+    metrics: Metrics,
+) -> ApiOptions {
+    let leases = Leases::new(identity.member, leases(&config.member, dialer));
+    let reconfiguration = reconfiguration(&config.clustering, dialer);
+    let mut options =
+        ApiOptions::new(ETCD_VERSION, authentication, leases, reconfiguration, metrics);
+    options.limits = request_limits(config);
+    options.health = health(&config.member);
+    options
+}
+
+pub(crate) fn request_limits(config: &ServerConfig) -> Limits {
+    Limits {
+        max_txn_ops: to_usize(config.member.max_txn_ops),
+        max_request_bytes: to_usize(config.member.max_request_bytes),
+        request_timeout: request_timeout(&config.member),
+        watch_progress_interval: config.tuning.watch_progress_notify_interval,
+        slow_request: config.logging.warning_unary_request_duration,
+        overload: overload(&config.member),
+    }
+}
+
+pub(crate) fn request_timeout(member: &Member) -> Duration {
+    BASE_REQUEST_TIMEOUT + member.election_timeout * 2
 }
 
 /// As in etcd, any value but `extensive` means basic metrics.
@@ -108,11 +154,11 @@ fn connect(dialer: Dialer) -> Connect {
 }
 
 /// Converts a limit to `usize`, saturating at `usize::MAX`.
-pub(crate) fn to_usize(limit: u64) -> usize {
+fn to_usize(limit: u64) -> usize {
     usize::try_from(limit).unwrap_or(usize::MAX)
 }
 
-pub(crate) fn reconfiguration(clustering: &Clustering, dialer: &Dialer) -> Reconfiguration {
+fn reconfiguration(clustering: &Clustering, dialer: &Dialer) -> Reconfiguration {
     let strictness = match clustering.strict_reconfig_check {
         true => Strictness::Strict,
         false => Strictness::Lax,
@@ -120,7 +166,7 @@ pub(crate) fn reconfiguration(clustering: &Clustering, dialer: &Dialer) -> Recon
     Reconfiguration { dialer: dialer.clone(), strictness }
 }
 
-pub(crate) fn leases(member: &Member, dialer: &Dialer) -> LeaseOptions {
+fn leases(member: &Member, dialer: &Dialer) -> LeaseOptions {
     LeaseOptions {
         connect: connect(dialer.clone()),
         heartbeat_interval: member.heartbeat_interval,
@@ -130,7 +176,7 @@ pub(crate) fn leases(member: &Member, dialer: &Dialer) -> LeaseOptions {
     }
 }
 
-pub(crate) fn overload(member: &Member) -> Overload {
+fn overload(member: &Member) -> Overload {
     match member.feature_gates.priority_request {
         true => Overload::RevokesFirst,
         false => Overload::ForAll,
@@ -144,7 +190,7 @@ fn defragmenting(member: &Member) -> Defragmenting {
     }
 }
 
-pub(crate) fn health(member: &Member) -> etcd_api::Health {
+fn health(member: &Member) -> etcd_api::Health {
     let health = etcd_api::Health::new(defragmenting(member));
     match member.feature_gates.extended_response_headers {
         true => health,

@@ -1,9 +1,11 @@
 //! Starts request tracing: the span export to a collector, and the recent requests for the debug
 //! pages.
 
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use etcd_config::{LogLevel, Logging, Tracing};
+use etcd_raft::{OnApplied, Payload};
 use etcd_spans::{ExportOptions, Recent, Spans};
 
 /// How long a stopping member tries to export pending spans.
@@ -29,6 +31,19 @@ pub(crate) fn start(options: &Tracing, logging: &Logging) -> Tracers {
         Spans::start(None, recent.clone()).unwrap_or_default()
     });
     Tracers { spans, recent }
+}
+
+/// Tells the traces when the commands of this member's callers were applied.
+pub(crate) fn record_applies(spans: &Spans) -> OnApplied {
+    let applies = spans.applies().clone();
+    Arc::new(move |entries, started| {
+        let proposals = entries.iter().flat_map(|entry| match &entry.payload {
+            Payload::Commands(proposals) => &proposals[..],
+            Payload::Blank | Payload::Membership(_) => &[],
+        });
+        let ids = proposals.filter(|proposal| proposal.awaited).map(|proposal| proposal.id);
+        applies.note(ids, started, SystemTime::now());
+    })
 }
 
 /// Exports pending spans, and stops.

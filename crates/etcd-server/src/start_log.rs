@@ -1,9 +1,20 @@
 //! Logs the steps of a start with etcd's messages, which scripts wait for.
 
-use etcd_apply::{Version, Views};
-use etcd_bootstrap::ETCD_VERSION;
-use etcd_config::{Member, Monitoring, Url};
+use etcd_apply::Version;
+use etcd_bootstrap::{ETCD_VERSION, LoadedData};
+use etcd_config::{Member, Monitoring, ServerConfig, Url};
 use etcd_raft::Identity;
+use etcd_spans::Recent;
+
+/// Logs the whole configuration in one line.
+pub(crate) fn configuration(config: &ServerConfig) {
+    let fields = serde_json::Value::Object(config.fields()).to_string();
+    tracing::info!(
+        configuration = fields.as_str(),
+        etcd_version = ETCD_VERSION,
+        "starting an etcd server"
+    );
+}
 
 pub(crate) fn binding(member: &Member) {
     let (peers, clients) = (texts(&member.listen_peer_urls), texts(&member.listen_client_urls));
@@ -12,7 +23,8 @@ pub(crate) fn binding(member: &Member) {
 }
 
 /// Logs the state that a member starts with.
-pub(crate) fn loaded(identity: Identity, member: &Member, views: &Views, is_restart: bool) {
+pub(crate) fn loaded(config: &ServerConfig, data: &LoadedData) {
+    let (member, &LoadedData { identity, ref views, is_restart, .. }) = (&config.member, data);
     let (id, data_dir, sizes) = (identity.member, member.data_dir.display(), views.storage.sizes());
     tracing::info!(path = %data_dir, "opened backend db");
     if is_restart {
@@ -38,6 +50,15 @@ pub(crate) fn loaded(identity: Identity, member: &Member, views: &Views, is_rest
         local_member_id = %id, local_server_version = ETCD_VERSION,
         cluster_version = version.as_deref().unwrap_or("to_be_decided"), "starting etcd server"
     );
+    // The storage frees space by itself, so no threshold causes a defragmentation at the start.
+    if let megabytes @ 1.. = config.tuning.bootstrap_defrag_threshold_megabytes {
+        tracing::info!(
+            current_db_size_bytes = sizes.total,
+            current_db_size_in_use_bytes = sizes.in_use,
+            bootstrap_defrag_threshold_bytes = megabytes.saturating_mul(1 << 20),
+            "Skipping defragmentation"
+        );
+    }
 }
 
 /// As in etcd, this comes before there is a quorum. Clients wait until there is one.
@@ -55,6 +76,14 @@ pub(crate) fn listening(identity: Identity, member: &Member, monitoring: &Monito
         listen_client_urls = ?texts(&member.listen_client_urls), listen_metrics_urls = ?metrics,
         "now serving peer/client/metrics"
     );
+}
+
+pub(crate) fn ready(recent: Option<&Recent>) {
+    tracing::info!(service = "", status = "SERVING", "grpc service status changed");
+    tracing::info!("ready to serve client requests");
+    if let Some(recent) = recent {
+        recent.journal.note("ready to serve client requests");
+    }
 }
 
 fn texts(urls: &[Url]) -> Vec<&str> {

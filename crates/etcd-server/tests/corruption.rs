@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use etcd_config::{Config, Loaded};
+use etcd_config::ServerConfig;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::kv_client::KvClient;
 use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -49,7 +49,7 @@ impl Cluster {
         self.directory.path().join(number.to_string())
     }
 
-    fn config(&self, number: usize, flags: &[&str]) -> Config {
+    fn config(&self, number: usize, flags: &[&str]) -> ServerConfig {
         let (client, peer) = self.addresses[number];
         let entry = |(number, (_, peer)): (usize, &(SocketAddr, SocketAddr))| {
             format!("m{number}=http://{peer}")
@@ -65,15 +65,12 @@ impl Cluster {
             format!("--initial-cluster={}", cluster.join(",")),
         ];
         args.extend(self.flags.iter().chain(flags).map(|flag| (*flag).to_owned()));
-        match Config::load(args.into_iter().map(Into::into), [], || None) {
-            Ok(Loaded::Run { config, .. }) => *config,
-            other => panic!("{other:?}"),
-        }
+        ServerConfig::from_flags(args).expect("valid flags")
     }
 
     async fn start(&self) -> Vec<Server> {
         let [first, second, third] =
-            [0, 1, 2].map(|number| Server::start(self.config(number, &[])));
+            [0, 1, 2].map(|number| Server::embed(self.config(number, &[])));
         let started = tokio::try_join!(first, second, third);
         let (first, second, third) = started.expect("the cluster starts");
         vec![first, second, third]
@@ -167,7 +164,7 @@ async fn a_member_with_different_keys_does_not_start() {
     let mut servers = cluster.start().await;
     cluster.corrupt_last_member(&mut servers).await;
     let config = cluster.config(2, &["--feature-gates=InitialCorruptCheck=true"]);
-    let error = Server::start(config).await.err().expect("it must not start").to_string();
+    let error = Server::embed(config).await.err().expect("it must not start").to_string();
     assert!(error.contains("found data inconsistency with peers"), "{error}");
     stop(servers).await;
 }
@@ -177,7 +174,7 @@ async fn a_member_with_the_same_keys_starts() {
     let cluster = Cluster::new(&["--feature-gates=InitialCorruptCheck=true"]);
     let mut servers = cluster.start().await;
     servers.pop().expect("there are three").stop().await;
-    servers.push(Server::start(cluster.config(2, &[])).await.expect("the initial check passes"));
+    servers.push(Server::embed(cluster.config(2, &[])).await.expect("the initial check passes"));
     stop(servers).await;
 }
 
@@ -186,7 +183,7 @@ async fn periodic_checks_find_a_member_with_different_keys() {
     let cluster = Cluster::new(&["--corrupt-check-time=200ms"]);
     let mut servers = cluster.start().await;
     cluster.corrupt_last_member(&mut servers).await;
-    servers.push(Server::start(cluster.config(2, &[])).await.expect("the initial check is off"));
+    servers.push(Server::embed(cluster.config(2, &[])).await.expect("the initial check is off"));
     let last = cluster.last_id().await;
     assert_eq!(cluster.wait_for_alarm().await, last);
     stop(servers).await;
@@ -198,7 +195,7 @@ async fn compaction_checks_find_a_member_with_different_keys() {
         Cluster::new(&["--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=200ms"]);
     let mut servers = cluster.start().await;
     cluster.corrupt_last_member(&mut servers).await;
-    servers.push(Server::start(cluster.config(2, &[])).await.expect("the initial check is off"));
+    servers.push(Server::embed(cluster.config(2, &[])).await.expect("the initial check is off"));
     let last = cluster.last_id().await;
     let mut client = KvClient::new(cluster.channel(0));
     let compaction = CompactionRequest { revision: 2, physical: true };

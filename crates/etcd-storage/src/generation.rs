@@ -2,6 +2,7 @@
 //! compactions.
 
 mod indexing;
+pub(crate) mod reclamation;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,14 +16,14 @@ use rocksdb::{
 };
 
 use crate::batch::Change;
-use crate::column_families::{self, Family};
 use crate::conversion_pause::Pauses;
-use crate::free_space::{self, FREE_BYTES_MIN, Reserve};
 use crate::revisions::{
     Appender, Contents, IndexedFile, ReclaimPolicy, Replacement, Revisions, RowLocation,
 };
 use crate::sizes::{InUse, compaction_bytes};
-use crate::spill::Spill;
+use crate::space::free_space::{self, FREE_BYTES_MIN, Reserve};
+use crate::space::spill::Spill;
+use crate::tables::column_families::{self, Family};
 use crate::{Batch, Error, Sizes, StateMetrics, StorageOptions, descriptors};
 
 /// A flush is due when the memtable holds `write_buffer_bytes`. At this multiple of that size,

@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use crate::free_space::{self, Reserve};
 use crate::generation::Generation;
 use crate::revisions::{IndexedFile, Replacement};
+use crate::space::free_space::{self, Reserve};
 use crate::{Error, Storage};
 
 /// This much of the newest closed files stays plain: watchers read it, and much is compacted soon.

@@ -6,8 +6,8 @@ mod tables;
 use std::path::{Path, PathBuf};
 
 use self::tables::Tables;
-use crate::generations::Generations;
-use crate::salvaged::Salvaged;
+use crate::salvage_findings::Salvaged;
+use crate::state::directories::Generations;
 use crate::{Error, Table, log, revisions};
 
 /// Reads the state in the directory `state` and the log in `log`, and goes on after damage.

@@ -8,7 +8,7 @@ use rocksdb::properties::{
 use rocksdb::{DB, ReadOptions};
 
 use crate::TableId;
-use crate::column_families::Family;
+use crate::tables::column_families::Family;
 
 /// What RocksDB appends to each key.
 const KEY_SUFFIX_BYTES: usize = 8;

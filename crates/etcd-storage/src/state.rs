@@ -1,5 +1,12 @@
 //! The replicated state: reads, atomic writes, flushes, checkpoints, and the install of snapshots.
 
+pub(crate) mod directories;
+pub(crate) mod view;
+pub(crate) mod summaries;
+pub(crate) mod frozen_revisions;
+mod damage;
+mod space;
+
 use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,16 +17,17 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use rocksdb::ReadOptions;
 
-use crate::column_families::{self, Family};
-use crate::free_space::{self, FREE_BYTES_MIN, Reserve};
-use crate::frozen_revisions::FrozenRevisions;
 use crate::generation::{Generation, Maintenance};
-use crate::generations::Generations;
 use crate::revisions::{self, Replacement, Revisions, Summarizer};
-use crate::summaries::Summaries;
+use crate::space::free_space::{self, FREE_BYTES_MIN, Reserve};
+use crate::state::directories::Generations;
+use crate::state::frozen_revisions::FrozenRevisions;
+use crate::state::summaries::Summaries;
+use crate::tables::column_families::{self, Family};
+use crate::tables::scan;
 use crate::{
     Batch, ConversionPause, EngineStats, Error, FrozenView, Seek, Sizes, StateMetrics,
-    StorageOptions, TableId, View, scan,
+    StorageOptions, TableId, View,
 };
 
 /// The number of the first generation.

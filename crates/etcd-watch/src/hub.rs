@@ -86,8 +86,13 @@ impl EventBatch {
 }
 
 impl Hub {
-    /// A hub for the changes of a store from now on.
+    /// A hub for the changes of a store from now on, with a budget of its own.
     pub fn new(mvcc: Mvcc) -> Hub {
+        Hub::with_budget(mvcc, Budget::default())
+    }
+
+    /// Like [`Hub::new`]. Queued changes and history count against `budget`.
+    pub fn with_budget(mvcc: Mvcc, budget: Budget) -> Hub {
         let state = State {
             revision: mvcc.revision(),
             index: Index::default(),
@@ -97,7 +102,7 @@ impl Hub {
         };
         let shared = Shared {
             mvcc,
-            budget: Budget::default(),
+            budget,
             state: Mutex::new(state),
             streams: AtomicUsize::new(0),
             reloads: AtomicU64::new(0),

@@ -56,7 +56,7 @@ struct State {
 struct Leaving {
     watcher: Unsynced,
     /// The watcher may read history once this many items have been popped.
-    fence: u64,
+    after_popped: u64,
 }
 
 /// The result of [`StreamQueue::pop`].
@@ -73,9 +73,9 @@ impl State {
     }
 
     fn unsync(&mut self, watcher: &Arc<Watcher>, next: i64) {
-        let fence = self.popped + self.items.len() as u64;
+        let after_popped = self.popped + self.items.len() as u64;
         let watcher = Unsynced { watcher: Arc::clone(watcher), next };
-        self.leaving.push_back(Leaving { watcher, fence });
+        self.leaving.push_back(Leaving { watcher, after_popped });
     }
 }
 
@@ -140,7 +140,7 @@ impl StreamQueue {
         }
         let popped = state.popped;
         let mut unsynced = Vec::new();
-        while state.leaving.front().is_some_and(|first| first.fence <= popped) {
+        while state.leaving.front().is_some_and(|first| first.after_popped <= popped) {
             unsynced.extend(state.leaving.pop_front().map(|leaving| leaving.watcher));
         }
         Popped { item, unsynced }

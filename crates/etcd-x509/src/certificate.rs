@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use crate::Error::{self, Malformed};
-use crate::der::{INTEGER, Reader, SEQUENCE, SET, constructed, primitive};
+use crate::der::{DerReader, INTEGER, SEQUENCE, SET, constructed, primitive};
 use crate::extensions::Extensions;
 use crate::names::Name;
 use crate::signature::{Algorithm, PublicKey};
@@ -37,7 +37,7 @@ pub(crate) struct DistinguishedName {
 /// The three fields of a certificate.
 struct Signed<'d> {
     body: &'d [u8],
-    algorithm: Reader<'d>,
+    algorithm: DerReader<'d>,
     signature: &'d [u8],
 }
 
@@ -48,7 +48,8 @@ impl Certificate {
     /// [`Error::Malformed`] names the part that cannot be parsed.
     pub fn parse(der: &[u8]) -> Result<Certificate, Error> {
         let signed = Signed::parse(der).ok_or(Malformed("certificate"))?;
-        let mut fields = Reader(signed.body).read(SEQUENCE).ok_or(Malformed("tbs certificate"))?;
+        let mut fields =
+            DerReader(signed.body).read(SEQUENCE).ok_or(Malformed("tbs certificate"))?;
         let version = version(&mut fields).ok_or(Malformed("version"))?;
         let serial_number = fields.big_integer(INTEGER).ok_or(Malformed("serial number"))?;
         if serial_number[0] >= 0x80 {
@@ -142,7 +143,7 @@ impl Certificate {
 
 impl Signed<'_> {
     fn parse(der: &[u8]) -> Option<Signed<'_>> {
-        let mut input = Reader(der);
+        let mut input = DerReader(der);
         let mut fields = input.read(SEQUENCE)?;
         let (body, algorithm) = (fields.element()?, fields.read(SEQUENCE)?);
         let (unused, bytes) = fields.bits()?;
@@ -153,10 +154,10 @@ impl Signed<'_> {
 }
 
 impl DistinguishedName {
-    fn parse(fields: &mut Reader<'_>) -> Option<DistinguishedName> {
+    fn parse(fields: &mut DerReader<'_>) -> Option<DistinguishedName> {
         let der = fields.element()?;
         let mut common_name = None;
-        for set in Reader(der).read(SEQUENCE)?.list(|sets| sets.read(SET))? {
+        for set in DerReader(der).read(SEQUENCE)?.list(|sets| sets.read(SET))? {
             for mut attribute in set.list(|set| set.read(SEQUENCE))? {
                 if let (COMMON_NAME, value) = (attribute.oid()?, attribute.string()?) {
                     common_name = Some(value);
@@ -174,7 +175,7 @@ impl fmt::Display for DistinguishedName {
 }
 
 /// The version, from 1 to 3.
-fn version(fields: &mut Reader<'_>) -> Option<i64> {
+fn version(fields: &mut DerReader<'_>) -> Option<i64> {
     if !fields.next_is(constructed(0)) {
         return Some(1);
     }

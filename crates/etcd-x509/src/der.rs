@@ -30,9 +30,9 @@ pub(crate) const fn constructed(number: u8) -> u8 {
 
 /// The bytes that are not read yet.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Reader<'d>(pub(crate) &'d [u8]);
+pub(crate) struct DerReader<'d>(pub(crate) &'d [u8]);
 
-impl<'d> Reader<'d> {
+impl<'d> DerReader<'d> {
     /// The tag and the contents of the next element.
     pub(crate) fn any(&mut self) -> Option<(u8, &'d [u8])> {
         let (&[tag, first], rest) = self.0.split_first_chunk()?;
@@ -54,9 +54,9 @@ impl<'d> Reader<'d> {
     }
 
     /// The contents of the next element, which must have this tag.
-    pub(crate) fn read(&mut self, tag: u8) -> Option<Reader<'d>> {
+    pub(crate) fn read(&mut self, tag: u8) -> Option<DerReader<'d>> {
         let (found, contents) = self.any()?;
-        (found == tag).then_some(Reader(contents))
+        (found == tag).then_some(DerReader(contents))
     }
 
     /// The next element with its header.
@@ -70,9 +70,9 @@ impl<'d> Reader<'d> {
         self.0.first() == Some(&tag)
     }
 
-    /// Like [`Reader::read`], but an absent element counts as empty.
-    pub(crate) fn optional(&mut self, tag: u8) -> Option<Reader<'d>> {
-        if self.next_is(tag) { self.read(tag) } else { Some(Reader::default()) }
+    /// Like [`DerReader::read`], but an absent element counts as empty.
+    pub(crate) fn optional(&mut self, tag: u8) -> Option<DerReader<'d>> {
+        if self.next_is(tag) { self.read(tag) } else { Some(DerReader::default()) }
     }
 
     /// Reads all remaining elements with `read`, which must consume at least one.

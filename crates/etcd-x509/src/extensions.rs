@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::Error;
-use crate::der::{INTEGER, OCTET_STRING, OID, Reader, SEQUENCE, constructed, ensure, primitive};
+use crate::der::{DerReader, INTEGER, OCTET_STRING, OID, SEQUENCE, constructed, ensure, primitive};
 use crate::name_constraints::NameConstraints;
 use crate::names::{self, Name, URI};
 
@@ -31,7 +31,7 @@ pub(crate) struct Extensions {
 struct Extension<'d> {
     oid: &'d [u8],
     is_critical: bool,
-    value: Reader<'d>,
+    value: DerReader<'d>,
 }
 
 type Parser = fn(&mut Extensions, Extension<'_>) -> Option<()>;
@@ -55,7 +55,7 @@ const KNOWN: &[(&[u8], &str, Parser)] = &[
 
 impl Extensions {
     /// Parses the field `extensions` of a `TBSCertificate`, if it is next.
-    pub(crate) fn parse(fields: Reader<'_>) -> Result<Extensions, Error> {
+    pub(crate) fn parse(fields: DerReader<'_>) -> Result<Extensions, Error> {
         let (mut all, mut seen) = (Extensions::default(), BTreeSet::new());
         for extension in split(fields).ok_or(Error::Malformed("extensions"))? {
             if !seen.insert(extension.oid) {
@@ -72,7 +72,7 @@ impl Extensions {
     }
 }
 
-fn split(mut fields: Reader<'_>) -> Option<Vec<Extension<'_>>> {
+fn split(mut fields: DerReader<'_>) -> Option<Vec<Extension<'_>>> {
     if !fields.next_is(constructed(3)) {
         return Some(Vec::new());
     }
@@ -84,7 +84,7 @@ fn split(mut fields: Reader<'_>) -> Option<Vec<Extension<'_>>> {
 }
 
 /// The items of a `SEQUENCE OF SEQUENCE`.
-fn sequences(mut value: Reader<'_>) -> Option<Vec<Reader<'_>>> {
+fn sequences(mut value: DerReader<'_>) -> Option<Vec<DerReader<'_>>> {
     value.read(SEQUENCE)?.list(|list| list.read(SEQUENCE))
 }
 

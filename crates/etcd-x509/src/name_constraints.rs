@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::der::{Reader, SEQUENCE, constructed, ensure};
+use crate::der::{DerReader, SEQUENCE, constructed, ensure};
 use crate::names::{self, DNS, EMAIL, IP, Name, URI};
 use crate::uri;
 
@@ -35,7 +35,7 @@ struct Parts {
 }
 
 impl NameConstraints {
-    pub(crate) fn parse(mut value: Reader<'_>) -> Option<NameConstraints> {
+    pub(crate) fn parse(mut value: DerReader<'_>) -> Option<NameConstraints> {
         let mut lists = value.read(SEQUENCE)?;
         let permitted = lists.optional(constructed(0))?.list(Subtree::parse)?;
         let excluded = lists.optional(constructed(1))?.list(Subtree::parse)?;
@@ -76,7 +76,7 @@ impl NameConstraints {
 }
 
 impl Subtree {
-    fn parse(list: &mut Reader<'_>) -> Option<(u8, Subtree)> {
+    fn parse(list: &mut DerReader<'_>) -> Option<(u8, Subtree)> {
         let (tag, bytes) = list.read(SEQUENCE)?.any()?;
         let subtree = match tag {
             IP => {

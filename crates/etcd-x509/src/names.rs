@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::der::{Reader, SEQUENCE, ensure, primitive};
+use crate::der::{DerReader, SEQUENCE, ensure, primitive};
 use crate::uri;
 
 pub(crate) const EMAIL: u8 = primitive(1);
@@ -20,9 +20,9 @@ pub(crate) enum Name {
 }
 
 /// Parses the extension, and leaves out names of other kinds.
-pub(crate) fn parse(mut value: Reader<'_>) -> Option<Vec<Name>> {
+pub(crate) fn parse(mut value: DerReader<'_>) -> Option<Vec<Name>> {
     let mut names = Vec::new();
-    for (tag, bytes) in value.read(SEQUENCE)?.list(Reader::any)? {
+    for (tag, bytes) in value.read(SEQUENCE)?.list(DerReader::any)? {
         names.push(match tag {
             DNS => Name::Dns(ascii(bytes)?),
             IP => Name::Ip(ip_address(bytes)?),

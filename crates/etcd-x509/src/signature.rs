@@ -2,7 +2,7 @@
 
 use aws_lc_rs::signature::{self as lc, ParsedPublicKey, UnparsedPublicKey, VerificationAlgorithm};
 
-use crate::der::{INTEGER, Reader, SEQUENCE, constructed, ensure};
+use crate::der::{DerReader, INTEGER, SEQUENCE, constructed, ensure};
 
 /// The prefix of the object identifiers for RSA (RFC 8017).
 const PKCS1: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x01";
@@ -48,16 +48,16 @@ pub(crate) enum Algorithm {
 impl PublicKey {
     /// Parses a `SubjectPublicKeyInfo`.
     pub(crate) fn parse(der: &[u8]) -> Option<PublicKey> {
-        let mut info = Reader(der).read(SEQUENCE)?;
+        let mut info = DerReader(der).read(SEQUENCE)?;
         let (oid, parameters) = identifier(info.read(SEQUENCE)?)?;
         let (0, bytes) = info.bits()? else { return None };
         let kind = if oid.strip_prefix(PKCS1) == Some(&[1]) {
-            let mut key = Reader(bytes).read(SEQUENCE)?;
+            let mut key = DerReader(bytes).read(SEQUENCE)?;
             let is_positive = !matches!(key.big_integer(INTEGER)?, [0] | [0x80..=0xff, ..]);
             ensure(parameters == NULL && is_positive && key.integer(INTEGER)? > 0)?;
             KeyKind::Rsa
         } else if oid.strip_prefix(X9_62) == Some(&[2, 1]) {
-            curve(Reader(parameters).oid()?, bytes)?
+            curve(DerReader(parameters).oid()?, bytes)?
         } else if oid == ED25519 {
             ensure(parameters.is_empty() && bytes.len() == 32)?;
             KeyKind::Ed25519
@@ -104,7 +104,7 @@ impl PublicKey {
 
 impl Algorithm {
     /// Parses the contents of an `AlgorithmIdentifier`.
-    pub(crate) fn parse(contents: Reader<'_>) -> Option<Algorithm> {
+    pub(crate) fn parse(contents: DerReader<'_>) -> Option<Algorithm> {
         let (oid, parameters) = identifier(contents)?;
         Some(match (oid.strip_prefix(PKCS1), oid.strip_prefix(X9_62)) {
             (Some([4]), _) => Algorithm::Insecure("MD5-RSA"),
@@ -126,7 +126,7 @@ impl Algorithm {
 }
 
 /// The object identifier and the parameters in an `AlgorithmIdentifier`.
-fn identifier(mut contents: Reader<'_>) -> Option<(&[u8], &[u8])> {
+fn identifier(mut contents: DerReader<'_>) -> Option<(&[u8], &[u8])> {
     Some((contents.oid()?, if contents.0.is_empty() { &[] } else { contents.element()? }))
 }
 
@@ -144,16 +144,16 @@ fn curve(oid: &[u8], point: &[u8]) -> Option<KeyKind> {
 
 /// The digest in `RSASSA-PSS-params`. MGF1 must use it too, and the salt must have its size.
 fn pss_digest(parameters: &[u8]) -> Option<u16> {
-    let mut fields = Reader(parameters).read(SEQUENCE)?;
+    let mut fields = DerReader(parameters).read(SEQUENCE)?;
     let bits = digest(fields.read(constructed(0))?)?;
     let (mask, mask_digest) = identifier(fields.read(constructed(1))?.read(SEQUENCE)?)?;
-    ensure(mask.strip_prefix(PKCS1)? == [8] && digest(Reader(mask_digest))? == bits)?;
+    ensure(mask.strip_prefix(PKCS1)? == [8] && digest(DerReader(mask_digest))? == bits)?;
     ensure(fields.read(constructed(2))?.integer(INTEGER)? == i64::from(bits / 8))?;
     ensure(fields.0.is_empty() || fields.read(constructed(3))?.integer(INTEGER)? == 1)?;
     Some(bits)
 }
 
-fn digest(mut reader: Reader<'_>) -> Option<u16> {
+fn digest(mut reader: DerReader<'_>) -> Option<u16> {
     let (oid, [] | NULL) = identifier(reader.read(SEQUENCE)?)? else { return None };
     match oid.strip_prefix(SHA2)? {
         [1] => Some(256),

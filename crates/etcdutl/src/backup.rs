@@ -101,7 +101,7 @@ pub(crate) fn run(parsed: &ParsedArgs) -> Result<String, Failure> {
     let mut schedule = Schedule::new(interval, retention);
     schedule.replaced_retention = flags.replaced_retention().map_err(Failure::bad_arguments)?;
     let (source, archive) = (follow::source(parsed)?, open(parsed)?);
-    etcd_logging::init(&etcd_config::Config::default().logging).map_err(Failure::error)?;
+    etcd_logging::init(&etcd_config::ServerConfig::default().logging).map_err(Failure::error)?;
     let directory = parsed.text("data-dir");
     block_on(etcd_follow::back_up(&source, directory.as_ref(), &archive, schedule))?;
     Ok(String::new())

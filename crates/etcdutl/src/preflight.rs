@@ -7,7 +7,7 @@ use std::time::Instant;
 use chrono::{DateTime, Utc};
 use etcd_auth::{Jwt, JwtOptions};
 use etcd_cli::{Failure, ParsedArgs, size};
-use etcd_config::{AuthToken, Config, Loaded, TlsSettings, Url, WarningLevel};
+use etcd_config::{Action, AuthToken, ServerConfig, TlsSettings, Url, WarningLevel};
 use etcd_migration::{DataPaths, Inspection};
 use etcd_transport::Tls;
 
@@ -34,7 +34,7 @@ pub(crate) fn preflight(parsed: &ParsedArgs) -> Result<String, Failure> {
     let mut checks = Checks::default();
     checks.add("processor", processor());
     if let Some(config) = checks.flags(invocation(parsed)?) {
-        let Config { member, security, .. } = &config;
+        let ServerConfig { member, security, .. } = &config;
         checks.add(
             "client certificates",
             certificates(&config, &security.client, &member.listen_client_urls),
@@ -82,30 +82,28 @@ impl Checks {
         self.lines += &format!("note  {text}\n");
     }
 
-    fn flags(&mut self, Invocation { arguments, environment }: Invocation) -> Option<Config> {
+    fn flags(&mut self, Invocation { arguments, environment }: Invocation) -> Option<ServerConfig> {
         let environment = environment.into_iter().map(|(name, value)| (name.into(), value.into()));
-        let reason = match Config::load_with_limits(
-            arguments.into_iter().map(Into::into),
-            environment,
-            || None,
-        ) {
-            Ok((Loaded::Run { config, warnings }, _)) => {
-                self.add("flags", Ok("accepted".to_owned()));
-                for warning in warnings.iter().filter(|it| it.level == WarningLevel::Warn) {
-                    let fields = warning.fields.iter().map(|(name, it)| format!(" {name}={it}"));
-                    self.note(&format!("{}{}", warning.message, fields.collect::<String>()));
+        let reason =
+            match ServerConfig::load(arguments.into_iter().map(Into::into), environment, || None) {
+                Ok(Action::Run { config, warnings }) => {
+                    self.add("flags", Ok("accepted".to_owned()));
+                    for warning in warnings.iter().filter(|it| it.level == WarningLevel::Warn) {
+                        let fields =
+                            warning.fields.iter().map(|(name, it)| format!(" {name}={it}"));
+                        self.note(&format!("{}{}", warning.message, fields.collect::<String>()));
+                    }
+                    return Some(*config);
                 }
-                return Some(*config);
-            }
-            Ok(_) => "they start no server".to_owned(),
-            Err(error) => error.to_string(),
-        };
+                Ok(_) => "they start no server".to_owned(),
+                Err(error) => error.to_string(),
+            };
         let reason = reason.split("Usage:").next().unwrap_or_default().trim_end();
         self.add("flags", Err(format!("{reason} (this server has the flags of etcd 3.7)")));
         None
     }
 
-    fn data(&mut self, Config { member, tuning, .. }: &Config) {
+    fn data(&mut self, ServerConfig { member, tuning, .. }: &ServerConfig) {
         let paths =
             DataPaths { data_dir: member.data_dir.clone(), wal_dir: member.wal_dir.clone() };
         let started = Instant::now();
@@ -149,7 +147,11 @@ fn processor() -> Result<String, String> {
     }
 }
 
-fn certificates(config: &Config, given: &TlsSettings, urls: &[Url]) -> Result<String, String> {
+fn certificates(
+    config: &ServerConfig,
+    given: &TlsSettings,
+    urls: &[Url],
+) -> Result<String, String> {
     if given.cert_file.is_none() && given.key_file.is_none() {
         return match urls.iter().find(|url| url.scheme().is_tls() && !given.auto_tls) {
             Some(url) => Err(format!("{} needs a certificate and a key", url.as_str())),
@@ -188,7 +190,7 @@ fn certificates(config: &Config, given: &TlsSettings, urls: &[Url]) -> Result<St
     }
 }
 
-fn tokens(config: &Config) -> Result<String, String> {
+fn tokens(config: &ServerConfig) -> Result<String, String> {
     let AuthToken::Jwt(options) = config.auth.token()? else {
         return Ok("no keys are needed".to_owned());
     };

@@ -79,7 +79,7 @@ fn declared() -> BTreeSet<String> {
         let paths = routes.map(|route| route.split('"').nth(1).expect("a path"));
         declared.extend(paths.map(str::to_owned));
     }
-    let framing = include_str!("../../../crates/etcd-raft/src/peer/framing.rs");
+    let framing = include_str!("../../../crates/etcd-raft/src/peer_stream/framing.rs");
     let upgrades = framing.split("Upgrade { path:").skip(1);
     declared.extend(upgrades.filter_map(|rest| rest.split('"').nth(1)).map(str::to_owned));
     declared

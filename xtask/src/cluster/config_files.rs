@@ -5,7 +5,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail};
-use etcd_config::{Address, Config, Loaded, Scheme, TlsSettings, Url};
+use etcd_config::{Action, Address, Scheme, ServerConfig, TlsSettings, Url};
 
 use super::member::{Identity, Member};
 use super::state_file::Cluster;
@@ -25,9 +25,9 @@ pub(crate) fn plan(directory: &Path, files: &[PathBuf]) -> Result<Cluster> {
 
 fn member(directory: &Path, file: &Path) -> Result<Member> {
     let flag = OsString::from("--config-file");
-    let config = match Config::load([flag, file.into()], [], || None) {
-        Ok(Loaded::Run { config, .. }) => config,
-        Ok(Loaded::Help(_) | Loaded::Version) => bail!("the file starts no member"),
+    let config = match ServerConfig::load([flag, file.into()], [], || None) {
+        Ok(Action::Run { config, .. }) => config,
+        Ok(_) => bail!("the file starts no member"),
         Err(error) => return Err(anyhow!(error)),
     };
     let client = &config.security.client;

@@ -136,7 +136,7 @@ mod tests {
         let advice = "compare FLAGS and INCLUDES with the build script of librocksdb-sys";
         let version = "name = \"librocksdb-sys\"\nversion = \"0.19.0+11.8.1\"";
         assert!(include_str!("../../../Cargo.lock").contains(version), "{advice}");
-        let features = r#"["bindgen-runtime", "lz4", "zstd", "jemalloc"]"#;
+        let features = r#"["bindgen-runtime", "lz4", "zstd"]"#;
         assert!(include_str!("../../../Cargo.toml").contains(features), "{advice}");
     }
 }

@@ -9,7 +9,13 @@ const MANUAL: &str = "deploy/manual/";
 pub(crate) fn check(tree: &Tree) -> Vec<String> {
     let mut problems = Vec::new();
     for (path, text) in tree.iter() {
-        let targets = if path.ends_with(".md") { links(text) } else { manual_pages(text) };
+        let mut targets = if path.ends_with(".md") { links(text) } else { manual_pages(text) };
+        if is_shown_by_rustdoc(tree, path) {
+            let files = targets.iter().filter(|target| !target.starts_with('#'));
+            problems
+                .extend(files.map(|it| format!("{path}: {it}: dead on docs.rs; name it instead")));
+            targets.extend(manual_pages(text));
+        }
         for target in targets {
             if let Err(problem) = follow(tree, path, &target) {
                 problems.push(format!("{path}: {target}: {problem}"));
@@ -17,6 +23,11 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
         }
     }
     problems
+}
+
+fn is_shown_by_rustdoc(tree: &Tree, page: &str) -> bool {
+    let root = page.strip_suffix("README.md").and_then(|it| tree.get(&format!("{it}src/lib.rs")));
+    root.is_some_and(|text| text.contains("include_str!(\"../README.md\")"))
 }
 
 /// The targets of a page's links and images, except those on other sites.
@@ -122,6 +133,13 @@ mod tests {
                 deploy/a.md: ../..: leaves the repository
                 deploy/a.md: #gone: no such heading"]],
         );
+    }
+
+    #[test]
+    fn a_readme_in_rustdoc_links_to_no_file() {
+        let root = ("a/src/lib.rs", "#![doc = include_str!(\"../README.md\")]");
+        let tree = Tree::of(&[root, ("a/README.md", "# Top\n[a](#top) [b](src)")]);
+        assert_eq!(check(&tree), ["a/README.md: src: dead on docs.rs; name it instead"]);
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! Connects calls to the budget: who the client is, its rates, and what its requests cost.
 
 use std::ops::RangeInclusive;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_apply::Views;
@@ -11,7 +10,7 @@ use etcd_grpc::response_body::Held;
 use etcd_proto::etcdserverpb::LeaseTimeToLiveRequest;
 
 use crate::call::caller::Caller;
-use crate::{Api, Authentication, Error, Limits};
+use crate::{Authentication, Error, Limits};
 
 /// A message up to this size needs no reservation: its stream is counted.
 pub(crate) const SMALL_BYTES: usize = 32 << 10;
@@ -43,20 +42,12 @@ fn sample(bytes: usize) -> Option<Cost> {
 
 /// Counts calls against the budget.
 pub(crate) struct Admission {
-    views: Views,
-    pub(super) limits: Limits,
-    authentication: Authentication,
+    pub(crate) views: Views,
+    pub(crate) limits: Limits,
+    pub(crate) authentication: Authentication,
 }
 
 impl Admission {
-    pub(crate) fn new(api: &Api) -> Arc<Admission> {
-        Arc::new(Admission {
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            authentication: api.authentication.clone(),
-        })
-    }
-
     pub(crate) fn budget(&self) -> &Budget {
         self.views.budget()
     }

@@ -18,30 +18,19 @@ use crate::call::caller::Caller;
 use crate::call::read_index::make_linearizable;
 use crate::call::response_header::ResponseHeaders;
 use crate::proposal::proposer::Proposer;
-use crate::{Api, Authentication, Error, Limits};
+use crate::{Authentication, Error, Limits};
 
 /// Serves Authenticate.
 pub(crate) struct Login {
-    raft: Raft<Reply>,
-    views: Views,
-    limits: Limits,
-    authentication: Authentication,
-    headers: Arc<ResponseHeaders>,
-    proposer: Arc<Proposer>,
+    pub(super) raft: Raft<Reply>,
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) authentication: Authentication,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) proposer: Arc<Proposer>,
 }
 
 impl Login {
-    pub(crate) fn new(api: &Api) -> Arc<Login> {
-        Arc::new(Login {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            authentication: api.authentication.clone(),
-            headers: ResponseHeaders::new(api),
-            proposer: Proposer::new(api),
-        })
-    }
-
     /// Checks a password and returns a token. Only the result goes through the log, not the
     /// password.
     pub(crate) async fn log_in(

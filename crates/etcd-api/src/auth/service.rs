@@ -16,9 +16,9 @@ use crate::auth::login::Login;
 use crate::authorization::auth_log;
 use crate::call::caller::Caller;
 use crate::call::response_header::ResponseHeaders;
+use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
-use crate::proposal::writer::Writer;
-use crate::{Api, Authentication, Error, Limits};
+use crate::{Authentication, Error, Limits};
 
 /// The maximum number of attempts to replace an earlier permission.
 const MAX_REPLACEMENTS: usize = 4;
@@ -33,28 +33,16 @@ macro_rules! command {
 /// Proposes every request, reads included. So a response has all changes committed before it, and
 /// the caller's rights are checked when the command is applied.
 pub(crate) struct AuthService {
-    views: Views,
-    limits: Limits,
-    authentication: Authentication,
-    headers: Arc<ResponseHeaders>,
-    admission: Arc<Admission>,
-    writer: Arc<Writer>,
-    login: Arc<Login>,
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) authentication: Authentication,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) writer: Arc<ClientWrites>,
+    pub(super) login: Arc<Login>,
 }
 
 impl AuthService {
-    pub(crate) fn new(api: &Api) -> Arc<AuthService> {
-        Arc::new(AuthService {
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            authentication: api.authentication.clone(),
-            headers: ResponseHeaders::new(api),
-            admission: Admission::new(api),
-            writer: Writer::new(api),
-            login: Login::new(api),
-        })
-    }
-
     /// Proposes a command as the caller's user.
     async fn propose(
         &self,

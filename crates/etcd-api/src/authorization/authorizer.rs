@@ -1,7 +1,5 @@
 //! Authorization: identifies the user of a request, and checks its permissions.
 
-use std::sync::Arc;
-
 use etcd_apply::{Refusal, Reply, Views};
 use etcd_auth::{Identity, SimpleTokens, TokenKind};
 use etcd_grpc::deadline::Deadline;
@@ -10,24 +8,16 @@ use etcd_raft::{Raft, ReadError};
 use crate::authorization::auth_log;
 use crate::call::caller::Caller;
 use crate::call::read_index::make_linearizable;
-use crate::{Api, Authentication, Error};
+use crate::{Authentication, Error};
 
 /// Identifies callers, and checks their permissions.
 pub(crate) struct Authorizer {
-    raft: Raft<Reply>,
-    views: Views,
-    authentication: Authentication,
+    pub(crate) raft: Raft<Reply>,
+    pub(crate) views: Views,
+    pub(crate) authentication: Authentication,
 }
 
 impl Authorizer {
-    pub(crate) fn new(api: &Api) -> Arc<Authorizer> {
-        Arc::new(Authorizer {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            authentication: api.authentication.clone(),
-        })
-    }
-
     /// The user that a caller has authenticated as. It is nobody without a token or certificate,
     /// and while authentication is disabled.
     ///

@@ -8,11 +8,9 @@ use std::sync::Arc;
 use etcd_apply::{Reply, Views};
 use etcd_membership::{ClusterId, MemberId};
 use etcd_proto::etcdserverpb::ResponseHeader;
-use etcd_raft::Raft;
+use etcd_raft::{Identity, Raft};
 use prost::Message as _;
 use prost::encoding::uint64;
-
-use crate::{Api, Health};
 
 const LEADER_ID: u32 = 5;
 /// The key of the header, which is field 1 of every response.
@@ -22,7 +20,7 @@ const HEADER_KEY: u8 = 0x0a;
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct Header {
     pub(crate) fields: ResponseHeader,
-    pub(crate) leader: Option<u64>,
+    leader: Option<u64>,
 }
 
 /// Makes the headers of responses.
@@ -31,17 +29,24 @@ pub(crate) struct ResponseHeaders {
     views: Views,
     cluster_id: ClusterId,
     member_id: MemberId,
-    health: Health,
+    /// Whether all responses have a header, and headers name the leader.
+    is_extended: bool,
 }
 
 impl ResponseHeaders {
-    pub(crate) fn new(api: &Api) -> Arc<ResponseHeaders> {
+    pub(crate) fn new(
+        identity: Identity,
+        raft: &Raft<Reply>,
+        views: &Views,
+        is_extended: bool,
+    ) -> Arc<ResponseHeaders> {
+        let Identity { cluster: cluster_id, member: member_id } = identity;
         Arc::new(ResponseHeaders {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            cluster_id: api.cluster_id,
-            member_id: api.member_id,
-            health: api.health.clone(),
+            raft: raft.clone(),
+            views: views.clone(),
+            cluster_id,
+            member_id,
+            is_extended,
         })
     }
 
@@ -49,17 +54,13 @@ impl ResponseHeaders {
     pub(crate) fn with_leader(&self, fields: ResponseHeader) -> Header {
         Header {
             fields,
-            leader: self
-                .raft
-                .leader()
-                .filter(|_| self.health.extends_headers)
-                .map(|leader| leader.0),
+            leader: self.raft.leader().filter(|_| self.is_extended).map(|leader| leader.0),
         }
     }
 
     /// The header of a response that has none in etcd 3.7.
     pub(crate) fn added_header(&self) -> Option<ResponseHeader> {
-        self.complete_header(None).filter(|_| self.health.extends_headers)
+        self.complete_header(None).filter(|_| self.is_extended)
     }
 
     /// The header of a response at `revision`. Its term is that of the last applied entry, not

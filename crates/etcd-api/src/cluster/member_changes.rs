@@ -1,6 +1,5 @@
 //! Membership changes, and the checks that protect the quorum.
 
-use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use etcd_apply::{Reply, Views};
@@ -9,7 +8,7 @@ use etcd_membership::{Change, Member, MemberId, Members, PeerUrls, member_id};
 use etcd_raft::{ChangeError, Raft};
 use tokio::time::Instant;
 
-use crate::{Api, Error, Reconfiguration, Strictness};
+use crate::{Error, Reconfiguration, Strictness};
 
 /// How long a member must have been connected to count as healthy (etcd: 5 s).
 const HEALTH_INTERVAL: Duration = Duration::from_secs(5);
@@ -25,22 +24,13 @@ pub(crate) fn new_member(urls: &[String], is_learner: bool) -> Result<Member, Er
 
 /// Checks and makes membership changes.
 pub(crate) struct MemberChanges {
-    raft: Raft<Reply>,
-    views: Views,
-    member_id: MemberId,
-    reconfiguration: Reconfiguration,
+    pub(super) raft: Raft<Reply>,
+    pub(super) views: Views,
+    pub(super) member_id: MemberId,
+    pub(super) reconfiguration: Reconfiguration,
 }
 
 impl MemberChanges {
-    pub(crate) fn new(api: &Api) -> Arc<MemberChanges> {
-        Arc::new(MemberChanges {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            member_id: api.member_id,
-            reconfiguration: api.reconfiguration.clone(),
-        })
-    }
-
     /// Changes the members, and waits until this member has applied the change.
     pub(crate) async fn change_members(
         &self,

@@ -10,25 +10,16 @@ use etcd_proto::membershippb::promotion_server::Promotion;
 use etcd_proto::membershippb::{PromoteRequest, PromoteResponse};
 use tonic::{Request, Response, Status};
 
+use crate::Error;
 use crate::call::caller::{AUTHORIZATION, Caller};
+use crate::call::limits::NO_LIMIT;
 use crate::cluster::promotion::Promoter;
 use crate::leader_link::LeaderLink;
-use crate::state::limits::NO_LIMIT;
-use crate::{Api, Error};
 
 /// Serves the promotions that followers forward.
 pub(crate) struct PromotionService {
-    leader_link: Arc<LeaderLink>,
-    promoter: Arc<Promoter>,
-}
-
-impl PromotionService {
-    pub(crate) fn new(api: &Api) -> Arc<PromotionService> {
-        Arc::new(PromotionService {
-            leader_link: LeaderLink::new(api),
-            promoter: Promoter::new(api),
-        })
-    }
+    pub(super) leader_link: Arc<LeaderLink>,
+    pub(super) promoter: Arc<Promoter>,
 }
 
 #[tonic::async_trait]

@@ -14,12 +14,12 @@ use tonic::Status;
 
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
+use crate::call::limits::NO_LIMIT;
 use crate::call::read_index::wait_until_applied;
 use crate::cluster::member_changes::MemberChanges;
 use crate::cluster::promotion_client::{PromotionForwarder, failure_reason};
 use crate::leader_link::{Leader, LeaderLink};
-use crate::state::limits::NO_LIMIT;
-use crate::{Api, Error, Limits, Metrics, Reconfiguration, Strictness};
+use crate::{Error, Limits, Metrics, Reconfiguration, Strictness};
 
 /// The percentage of the leader's log that a learner must have (etcd: 90).
 const READY_PERCENT: u64 = 90;
@@ -28,10 +28,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The handler of `/members/promote/ID` on the peer listener, which members without the Promotion
 /// service use. It promotes a learner as the user of the token.
-pub fn promoter(
-    api: Api,
+pub(crate) fn http_handler(
+    promoter: Arc<Promoter>,
 ) -> impl Fn(MemberId, Option<HeaderValue>) -> BoxFuture<'static, Result<(), Status>> {
-    let promoter = Promoter::new(&api);
     move |id, token| {
         let promoter = promoter.clone();
         Box::pin(async move {
@@ -45,32 +44,18 @@ pub fn promoter(
 
 /// Promotes learners.
 pub(crate) struct Promoter {
-    raft: Raft<Reply>,
-    views: Views,
-    limits: Limits,
-    reconfiguration: Reconfiguration,
-    metrics: Metrics,
-    authorizer: Arc<Authorizer>,
-    leader_link: Arc<LeaderLink>,
-    changes: Arc<MemberChanges>,
-    forwarder: Arc<PromotionForwarder>,
+    pub(super) raft: Raft<Reply>,
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) reconfiguration: Reconfiguration,
+    pub(super) metrics: Metrics,
+    pub(super) authorizer: Arc<Authorizer>,
+    pub(super) leader_link: Arc<LeaderLink>,
+    pub(super) changes: Arc<MemberChanges>,
+    pub(super) forwarder: Arc<PromotionForwarder>,
 }
 
 impl Promoter {
-    pub(crate) fn new(api: &Api) -> Arc<Promoter> {
-        Arc::new(Promoter {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            reconfiguration: api.reconfiguration.clone(),
-            metrics: api.metrics.clone(),
-            authorizer: Authorizer::new(api),
-            leader_link: LeaderLink::new(api),
-            changes: MemberChanges::new(api),
-            forwarder: PromotionForwarder::new(api),
-        })
-    }
-
     /// Promotes a learner on the leader, and waits until this member has applied the change.
     pub(crate) async fn promote(
         &self,

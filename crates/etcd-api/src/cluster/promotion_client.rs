@@ -12,7 +12,7 @@ use tonic::{Code, Status};
 
 use crate::call::caller::{AUTHORIZATION, Caller};
 use crate::leader_link::LeaderLink;
-use crate::{Api, Error, Leases, Reconfiguration};
+use crate::{Error, Reconfiguration};
 
 /// The path on the peer listener of members without the Promotion service. The id of the learner
 /// follows in decimal.
@@ -20,20 +20,11 @@ const PATH: &str = "/members/promote/";
 
 /// Forwards promotions to the leader.
 pub(crate) struct PromotionForwarder {
-    leases: Leases,
-    reconfiguration: Reconfiguration,
-    leader_link: Arc<LeaderLink>,
+    pub(super) reconfiguration: Reconfiguration,
+    pub(super) leader_link: Arc<LeaderLink>,
 }
 
 impl PromotionForwarder {
-    pub(crate) fn new(api: &Api) -> Arc<PromotionForwarder> {
-        Arc::new(PromotionForwarder {
-            leases: api.leases.clone(),
-            reconfiguration: api.reconfiguration.clone(),
-            leader_link: LeaderLink::new(api),
-        })
-    }
-
     /// Asks the leader to promote a learner, as the user of the caller's token. Returns `None` if
     /// the request should be repeated.
     pub(crate) async fn request_promotion(
@@ -66,7 +57,7 @@ impl PromotionForwarder {
         id: MemberId,
         until: Instant,
     ) -> Result<Outcome, Status> {
-        let channel = self.leases.connect(&leader.peer_urls).map_err(Status::unavailable)?;
+        let channel = self.leader_link.connect(&leader.peer_urls).map_err(Status::unavailable)?;
         let mut request = self.leader_link.peer_request(PromoteRequest { member_id: id.0 });
         if let Some(token) = caller.token().and_then(|token| token.parse().ok()) {
             request.metadata_mut().insert(AUTHORIZATION, token);

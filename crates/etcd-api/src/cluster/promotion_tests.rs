@@ -15,9 +15,8 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use crate::call::caller::Caller;
-use crate::cluster::promotion_client::PromotionForwarder;
 use crate::harness::{Harness, MEMBER, leases};
-use crate::{Api, Error, LeaseOptions, Leases, add_peer_routes};
+use crate::{Api, Error, LeaseOptions, Leases};
 
 /// A leader whose peer listener has these services.
 fn leader(grpc: Routes, http: Router) -> Member {
@@ -45,7 +44,15 @@ async fn promote(
 ) -> Option<Result<(), Error>> {
     let caller = Caller::forwarded(token.map(|token| token.parse().expect("ASCII")));
     let until = Instant::now() + Duration::from_secs(20);
-    PromotionForwarder::new(follower).request_promotion(leader, &caller, MemberId(id), until).await
+    follower
+        .clone()
+        .services()
+        .cluster
+        .promoter
+        .forwarder
+        .clone()
+        .request_promotion(leader, &caller, MemberId(id), until)
+        .await
 }
 
 #[tokio::test]
@@ -55,7 +62,8 @@ async fn the_leaders_decision_is_returned() {
     let request = MemberAddRequest { peer_urls: vec!["http://b:1".to_owned()], is_learner: true };
     let added = harness.cluster().member_add(request).await.expect("a learner").into_inner();
     let learner = added.member.expect("the learner").id;
-    let leader = leader(add_peer_routes(harness.api.clone(), Routes::default()), Router::new());
+    let leader =
+        leader(harness.api.clone().services().add_peer_routes(Routes::default()), Router::new());
     let follower = follower(&harness);
     for (id, error) in [
         (1, Error::MemberNotFound),
@@ -76,7 +84,8 @@ async fn the_leader_checks_the_callers_token() {
     let (name, password) = ("root".to_owned(), "secret".to_owned());
     let login = harness.auth().authenticate(AuthenticateRequest { name, password }).await;
     let token = login.expect("the right password").into_inner().token;
-    let leader = leader(add_peer_routes(harness.api.clone(), Routes::default()), Router::new());
+    let leader =
+        leader(harness.api.clone().services().add_peer_routes(Routes::default()), Router::new());
     let follower = follower(&harness);
     assert_eq!(promote(&follower, &leader, None, 1).await, None);
     assert_eq!(promote(&follower, &leader, Some("wrong"), 1).await, None);

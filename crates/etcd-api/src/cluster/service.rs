@@ -17,40 +17,28 @@ use tonic::{Request, Response, Status};
 
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
+use crate::call::limits::NO_LIMIT;
 use crate::call::read_index::make_linearizable;
 use crate::call::response_header::ResponseHeaders;
 use crate::cluster::member_changes::{MemberChanges, new_member};
 use crate::cluster::promotion::Promoter;
-use crate::state::limits::NO_LIMIT;
-use crate::{Api, Error, Limits};
+use crate::{Error, Limits};
 
 /// The revision in the headers of this service, as in etcd.
 const NO_REVISION: i64 = 0;
 
 /// Serves Cluster.
 pub(crate) struct ClusterService {
-    raft: Raft<Reply>,
-    views: Views,
-    limits: Limits,
-    headers: Arc<ResponseHeaders>,
-    authorizer: Arc<Authorizer>,
-    changes: Arc<MemberChanges>,
-    promoter: Arc<Promoter>,
+    pub(super) raft: Raft<Reply>,
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) authorizer: Arc<Authorizer>,
+    pub(super) changes: Arc<MemberChanges>,
+    pub(super) promoter: Arc<Promoter>,
 }
 
 impl ClusterService {
-    pub(crate) fn new(api: &Api) -> Arc<ClusterService> {
-        Arc::new(ClusterService {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            headers: ResponseHeaders::new(api),
-            authorizer: Authorizer::new(api),
-            changes: MemberChanges::new(api),
-            promoter: Promoter::new(api),
-        })
-    }
-
     /// The header of a response, and all members by ascending id.
     fn header_and_members(&self) -> (Option<ResponseHeader>, Vec<Member>) {
         let cluster = self.views.cluster();

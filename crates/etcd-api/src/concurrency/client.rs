@@ -31,7 +31,7 @@ use crate::kv::response_stream::ReadResponse;
 use crate::kv::txn::TxnHandler;
 use crate::lease::service::LeaseService;
 use crate::proposal::proposer::Proposer;
-use crate::{Api, Error, Limits, Stopping};
+use crate::{Error, Limits, Stopping};
 
 /// The time to live of a lease that is granted for a caller without one, in seconds (etcd: a
 /// minute).
@@ -39,47 +39,24 @@ const SESSION_TTL_SECONDS: i64 = 60;
 
 /// How long a member waits for the result of a write after its caller has gone. Later the lease of
 /// the key has expired, unless the client still renews it and wants the key.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The services that locks and elections are built on.
 pub(crate) struct LocalServices {
-    views: Views,
+    pub(super) views: Views,
     pub(super) limits: Limits,
     pub(super) stopping: Stopping,
     pub(super) headers: Arc<ResponseHeaders>,
     pub(super) authorizer: Arc<Authorizer>,
     pub(super) proposer: Arc<Proposer>,
-    deletes: Arc<DeleteHandler>,
-    ranges: Arc<RangeHandler>,
-    txns: Arc<TxnHandler>,
-    lease_service: Arc<LeaseService>,
+    pub(super) deletes: Arc<DeleteHandler>,
+    pub(super) ranges: Arc<RangeHandler>,
+    pub(super) txns: Arc<TxnHandler>,
+    pub(super) lease_service: Arc<LeaseService>,
     pub(super) waiting_keys: Arc<WaitingKeysService>,
     pub(super) key_cleaner: Arc<KeyCleaner>,
     /// Has [`WRITE_TIMEOUT`] as its time limit.
-    patient_txns: Arc<TxnHandler>,
-}
-
-impl LocalServices {
-    pub(crate) fn new(api: &Api) -> Arc<LocalServices> {
-        Arc::new(LocalServices {
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            stopping: api.stopping.clone(),
-            headers: ResponseHeaders::new(api),
-            authorizer: Authorizer::new(api),
-            proposer: Proposer::new(api),
-            deletes: DeleteHandler::new(api),
-            ranges: RangeHandler::new(api),
-            txns: TxnHandler::new(api),
-            lease_service: LeaseService::new(api),
-            waiting_keys: WaitingKeysService::new(api),
-            key_cleaner: KeyCleaner::new(api),
-            patient_txns: TxnHandler::new(&Api {
-                limits: Limits { request_timeout: WRITE_TIMEOUT, ..api.limits.clone() },
-                ..api.clone()
-            }),
-        })
-    }
+    pub(super) patient_txns: Arc<TxnHandler>,
 }
 
 /// Makes requests with the credentials of a caller.

@@ -14,7 +14,6 @@ use futures_util::stream;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
-use crate::Api;
 use crate::concurrency::client::{Client, LocalServices};
 use crate::concurrency::election_observer::ElectionObserver;
 use crate::concurrency::queue::{Contender, WaitOutcome};
@@ -29,13 +28,7 @@ pub(crate) type Leaders = Pin<Box<dyn Stream<Item = Result<LeaderResponse, Statu
 
 /// Serves Election.
 pub(crate) struct ElectionService {
-    services: Arc<LocalServices>,
-}
-
-impl ElectionService {
-    pub(crate) fn new(api: &Api) -> Arc<ElectionService> {
-        Arc::new(ElectionService { services: LocalServices::new(api) })
-    }
+    pub(super) services: Arc<LocalServices>,
 }
 
 /// The leadership that a client has won earlier, like the result of etcd's `ResumeElection`. The

@@ -10,8 +10,9 @@ use etcd_proto::etcdserverpb::InternalRaftRequest;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::requests::{delete, if_mod_revision};
+use crate::concurrency::waiting_keys::WaitingKeys;
 use crate::proposal::proposer::Proposer;
-use crate::{Api, Error, Leases, Limits, Stopping};
+use crate::{Error, Leases, Limits, Stopping};
 
 /// The pause before the first retry of a delete. It doubles with each retry, up to
 /// `MAX_RETRY_PAUSE`.
@@ -36,7 +37,7 @@ impl KeyGuard {
         key: &Bytes,
         lease: i64,
     ) -> Result<KeyGuard, Error> {
-        let registered = key_cleaner.leases.waiting_keys().add_call(key);
+        let registered = key_cleaner.waiting_keys.add_call(key);
         let limit = key_cleaner.limits.request_timeout;
         tokio::time::timeout(limit, registered).await.map_err(|_| Error::Timeout)?;
         let hold = Some(key_cleaner.stopping.hold());
@@ -45,19 +46,19 @@ impl KeyGuard {
 
     /// Allows the guard to delete the key as long as the key has this mod revision.
     pub(crate) fn set_mod_revision(&self, revision: i64) {
-        self.key_cleaner.leases.waiting_keys().set_mod_revision(&self.key, revision);
+        self.key_cleaner.waiting_keys.set_mod_revision(&self.key, revision);
     }
 
     /// Keeps the key: the caller has acquired the lock or won the election, and deletes the key
     /// itself.
     pub(crate) fn keep(self) {
-        self.key_cleaner.leases.waiting_keys().keep(&self.key);
+        self.key_cleaner.waiting_keys.keep(&self.key);
     }
 }
 
 impl Drop for KeyGuard {
     fn drop(&mut self) {
-        let Some(revision) = self.key_cleaner.leases.waiting_keys().remove_call(&self.key) else {
+        let Some(revision) = self.key_cleaner.waiting_keys.remove_call(&self.key) else {
             return;
         };
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
@@ -65,7 +66,7 @@ impl Drop for KeyGuard {
         let hold = self.hold.take();
         runtime.spawn(async move {
             key_cleaner.delete_abandoned(&key, revision, lease).await;
-            key_cleaner.leases.waiting_keys().deleted(&key);
+            key_cleaner.waiting_keys.deleted(&key);
             drop(hold);
         });
     }
@@ -73,24 +74,15 @@ impl Drop for KeyGuard {
 
 /// Deletes the keys of callers that have gone.
 pub(crate) struct KeyCleaner {
-    views: Views,
-    limits: Limits,
-    leases: Leases,
-    stopping: Stopping,
-    proposer: Arc<Proposer>,
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) leases: Leases,
+    pub(super) waiting_keys: Arc<WaitingKeys>,
+    pub(super) stopping: Stopping,
+    pub(super) proposer: Arc<Proposer>,
 }
 
 impl KeyCleaner {
-    pub(crate) fn new(api: &Api) -> Arc<KeyCleaner> {
-        Arc::new(KeyCleaner {
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            leases: api.leases.clone(),
-            stopping: api.stopping.clone(),
-            proposer: Proposer::new(api),
-        })
-    }
-
     /// Deletes a key if it has this mod revision. Retries until the key or its lease is gone. The
     /// member does this as root, since the token of the caller that has gone may have expired.
     ///

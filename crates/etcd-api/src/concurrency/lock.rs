@@ -6,7 +6,6 @@ use etcd_proto::v3lockpb::lock_server::Lock;
 use etcd_proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 use tonic::{Request, Response, Status};
 
-use crate::Api;
 use crate::concurrency::client::{Client, LocalServices};
 use crate::concurrency::queue::{Contender, WaitOutcome};
 
@@ -15,13 +14,7 @@ const SESSION_EXPIRED: &str = "mutex: session is expired";
 
 /// Serves Lock.
 pub(crate) struct LockService {
-    services: Arc<LocalServices>,
-}
-
-impl LockService {
-    pub(crate) fn new(api: &Api) -> Arc<LockService> {
-        Arc::new(LockService { services: LocalServices::new(api) })
-    }
+    pub(super) services: Arc<LocalServices>,
 }
 
 #[tonic::async_trait]

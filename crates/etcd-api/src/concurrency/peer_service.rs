@@ -13,8 +13,9 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tonic::{Request, Response, Status};
 
+use crate::Leases;
+use crate::concurrency::waiting_keys;
 use crate::leader_link::LeaderLink;
-use crate::{Api, Leases};
 
 #[tonic::async_trait]
 impl WaitingKeys for WaitingKeysService {
@@ -23,29 +24,21 @@ impl WaitingKeys for WaitingKeysService {
         request: Request<MayDeleteRequest>,
     ) -> Result<Response<MayDeleteResponse>, Status> {
         self.leader_link.check_cluster(&request)?;
-        let may_delete = self.leases.waiting_keys().may_delete(&request.into_inner().key);
+        let may_delete = self.waiting_keys.may_delete(&request.into_inner().key);
         Ok(Response::new(MayDeleteResponse { may_delete }))
     }
 }
 
 /// Asks other members about their waiting keys, and answers them.
 pub(crate) struct WaitingKeysService {
-    views: Views,
-    member_id: MemberId,
-    leases: Leases,
-    leader_link: Arc<LeaderLink>,
+    pub(super) views: Views,
+    pub(super) member_id: MemberId,
+    pub(super) leases: Leases,
+    pub(super) waiting_keys: Arc<waiting_keys::WaitingKeys>,
+    pub(super) leader_link: Arc<LeaderLink>,
 }
 
 impl WaitingKeysService {
-    pub(crate) fn new(api: &Api) -> Arc<WaitingKeysService> {
-        Arc::new(WaitingKeysService {
-            views: api.views.clone(),
-            member_id: api.member_id,
-            leases: api.leases.clone(),
-            leader_link: LeaderLink::new(api),
-        })
-    }
-
     /// Whether another member may delete an existing key when its callers have gone. A member that
     /// does not respond counts as one that may. A member that responds with `false` will not delete
     /// the key later either: its next callers with this key find that it exists.
@@ -66,7 +59,7 @@ impl WaitingKeysService {
     }
 
     async fn may_be_deleted_by(&self, member: &Member, key: &Bytes) -> bool {
-        let Ok(channel) = self.leases.connect(&member.peer_urls) else { return true };
+        let Ok(channel) = self.leader_link.connect(&member.peer_urls) else { return true };
         let request = self.leader_link.peer_request(MayDeleteRequest { key: key.clone() });
         let response = WaitingKeysClient::new(channel).may_delete(request).await;
         response.map_or(true, |response| response.into_inner().may_delete)

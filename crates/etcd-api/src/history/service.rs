@@ -23,8 +23,8 @@ use crate::call::response_header::ResponseHeaders;
 use crate::history::archive::{Archive, ArchiveRead};
 use crate::history::stored::{self, EMPTY_REVISION};
 use crate::history::turns::Turns;
-use crate::kv::reader::Reader;
-use crate::{Api, Error, Limits};
+use crate::kv::reader::RangeReader;
+use crate::{Error, Limits};
 
 /// A page ends with the event that reaches this size.
 const PAGE_BYTES: usize = 1 << 20;
@@ -37,32 +37,18 @@ const UNREADABLE: &str = "the archive cannot be read; the member's log says why"
 
 /// Serves `historypb.History`.
 pub(crate) struct HistoryService {
-    raft: Raft<Reply>,
-    views: Views,
-    limits: Limits,
-    headers: Arc<ResponseHeaders>,
-    authorizer: Arc<Authorizer>,
-    admission: Arc<Admission>,
-    reader: Arc<Reader>,
-    archive: Option<Arc<dyn Archive>>,
-    turns: Turns,
+    pub(super) raft: Raft<Reply>,
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) authorizer: Arc<Authorizer>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) reader: Arc<RangeReader>,
+    pub(super) archive: Option<Arc<dyn Archive>>,
+    pub(super) turns: Turns,
 }
 
 impl HistoryService {
-    pub(crate) fn new(api: &Api, archive: Option<Arc<dyn Archive>>) -> HistoryService {
-        HistoryService {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            headers: ResponseHeaders::new(api),
-            authorizer: Authorizer::new(api),
-            admission: Admission::new(api),
-            reader: Reader::new(api),
-            archive,
-            turns: Turns::new(),
-        }
-    }
-
     pub(crate) async fn changes(
         &self,
         request: Request<ChangesRequest>,

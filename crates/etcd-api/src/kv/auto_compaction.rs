@@ -1,13 +1,14 @@
 //! Auto compaction: the leader compacts revisions that are older than the configured retention.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_proto::etcdserverpb::{CompactionRequest, InternalRaftRequest};
 use tokio::time::{Instant, sleep_until};
 
-use crate::proposal::proposer::Proposer;
-use crate::{Api, Error};
+use crate::Error;
+use crate::components::Components;
 
 /// The interval of compactions that retain a number of revisions (etcd: 5 min).
 const REVISION_INTERVAL: Duration = Duration::from_secs(300);
@@ -32,24 +33,23 @@ pub enum Retention {
 /// retain a period, it samples the current revision ten times per period, or ten times an hour for
 /// longer ones. The first compaction comes one period after the start, the next ones every period,
 /// or every hour for longer ones. Each compacts up to the oldest sample.
-pub async fn auto_compact(api: Api, retention: Retention) {
+pub(crate) async fn auto_compact(member: Arc<Components>, retention: Retention) {
     let mut schedule = Schedule::new(retention, Instant::now());
-    let proposer = Proposer::new(&api);
     let mut next = Instant::now();
     let mode = if matches!(retention, Retention::Time(_)) { "periodic" } else { "revision" };
     loop {
-        schedule.sample(api.views.mvcc.revision());
+        schedule.sample(member.views.mvcc.revision());
         next += schedule.interval();
         sleep_until(next).await;
-        if !api.raft.status().is_leader() {
+        if !member.raft.status().is_leader() {
             continue;
         }
-        let current = api.views.mvcc.revision();
+        let current = member.views.mvcc.revision();
         let Some(revision) = schedule.due(current, Instant::now()) else { continue };
         tracing::info!(revision, ?retention, "starting auto {mode} compaction");
         let compaction = Some(CompactionRequest { revision, physical: false });
         let command = InternalRaftRequest { compaction, ..Default::default() };
-        match proposer.propose(&command, api.limits.own_deadline()).await {
+        match member.proposer.propose(&command, member.limits.own_deadline()).await {
             // A client may have compacted up to here already.
             Ok(_) | Err(Error::Compacted) => {
                 schedule.done(revision, Instant::now());

@@ -11,30 +11,20 @@ use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
+use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
-use crate::proposal::writer::Writer;
-use crate::{Api, Error, Limits};
+use crate::{Error, Limits};
 
 /// Serves Compact.
 pub(crate) struct CompactHandler {
-    views: Views,
-    limits: Limits,
-    headers: Arc<ResponseHeaders>,
-    authorizer: Arc<Authorizer>,
-    writer: Arc<Writer>,
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) authorizer: Arc<Authorizer>,
+    pub(super) writer: Arc<ClientWrites>,
 }
 
 impl CompactHandler {
-    pub(crate) fn new(api: &Api) -> Arc<CompactHandler> {
-        Arc::new(CompactHandler {
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            headers: ResponseHeaders::new(api),
-            authorizer: Authorizer::new(api),
-            writer: Writer::new(api),
-        })
-    }
-
     pub(crate) async fn compact(
         &self,
         request: Request<CompactionRequest>,

@@ -14,39 +14,27 @@ use crate::call::request_stats::{RequestStats, RequestSummary, ResponseSize};
 use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
 use crate::kv::estimates::returned_keys;
-use crate::kv::reader::Reader;
+use crate::kv::reader::RangeReader;
 use crate::kv::request_checks::check_delete_range;
 use crate::kv::response_layout;
 use crate::kv::response_stream::ReadResponse;
 use crate::kv::write_paging::{WritePaging, previous};
+use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
-use crate::proposal::writer::Writer;
-use crate::{Api, Error, Limits};
+use crate::{Error, Limits};
 
 /// Serves DeleteRange.
 pub(crate) struct DeleteHandler {
-    views: Views,
-    limits: Limits,
-    headers: Arc<ResponseHeaders>,
-    admission: Arc<Admission>,
-    writer: Arc<Writer>,
-    reader: Arc<Reader>,
-    write_paging: Arc<WritePaging>,
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) writer: Arc<ClientWrites>,
+    pub(super) reader: Arc<RangeReader>,
+    pub(super) write_paging: Arc<WritePaging>,
 }
 
 impl DeleteHandler {
-    pub(crate) fn new(api: &Api) -> Arc<DeleteHandler> {
-        Arc::new(DeleteHandler {
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            headers: ResponseHeaders::new(api),
-            admission: Admission::new(api),
-            writer: Writer::new(api),
-            reader: Reader::new(api),
-            write_paging: WritePaging::new(api),
-        })
-    }
-
     /// Executes a delete.
     pub(crate) async fn execute_delete(
         &self,

@@ -15,21 +15,17 @@ use etcd_proto::etcdserverpb::TxnRequest;
 use etcd_proto::etcdserverpb::compare::CompareTarget;
 use etcd_proto::etcdserverpb::request_op::Request;
 
+use crate::Error;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
-use crate::{Api, Error};
 
 /// Reads the values that a write depends on.
 pub(crate) struct ValueCheck {
-    views: Views,
-    authorizer: Arc<Authorizer>,
+    pub(super) views: Views,
+    pub(super) authorizer: Arc<Authorizer>,
 }
 
 impl ValueCheck {
-    pub(crate) fn new(api: &Api) -> Arc<ValueCheck> {
-        Arc::new(ValueCheck { views: api.views.clone(), authorizer: Authorizer::new(api) })
-    }
-
     pub(crate) async fn check_needed_values(
         &self,
         caller: &Caller,

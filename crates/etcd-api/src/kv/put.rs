@@ -18,35 +18,23 @@ use crate::kv::needed_values;
 use crate::kv::needed_values::ValueCheck;
 use crate::kv::request_checks::check_put;
 use crate::proposal::cancellation::CountedWrite;
+use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
 use crate::proposal::quota::QuotaAlarm;
-use crate::proposal::writer::Writer;
-use crate::{Api, Error, Limits};
+use crate::{Error, Limits};
 
 /// Serves Put.
 pub(crate) struct PutHandler {
-    views: Views,
-    limits: Limits,
-    headers: Arc<ResponseHeaders>,
-    admission: Arc<Admission>,
-    quota: Arc<QuotaAlarm>,
-    writer: Arc<Writer>,
-    value_check: Arc<ValueCheck>,
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) quota: Arc<QuotaAlarm>,
+    pub(super) writer: Arc<ClientWrites>,
+    pub(super) value_check: Arc<ValueCheck>,
 }
 
 impl PutHandler {
-    pub(crate) fn new(api: &Api) -> Arc<PutHandler> {
-        Arc::new(PutHandler {
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            headers: ResponseHeaders::new(api),
-            admission: Admission::new(api),
-            quota: QuotaAlarm::new(api),
-            writer: Writer::new(api),
-            value_check: ValueCheck::new(api),
-        })
-    }
-
     /// Executes a put.
     pub(crate) async fn execute_put(
         &self,

@@ -15,43 +15,30 @@ use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::read_index::make_linearizable;
+use crate::call::request_metrics::RequestType;
 use crate::call::request_stats::{RequestStats, RequestSummary, ResponseSize};
 use crate::call::span_attributes;
 use crate::call::span_attributes::READ_INDEX;
 use crate::kv::range_encoder::EncodedRangeResponse;
-use crate::kv::reader::{RangeSummary, Reader};
+use crate::kv::reader::{RangeReader, RangeSummary};
 use crate::kv::request_checks::check_range;
 use crate::kv::response_stream::ReadResponse;
 use crate::kv::slow_read_log::SlowRead;
-use crate::state::request_metrics::RequestType;
-use crate::{Api, Error, Limits, Metrics};
+use crate::{Error, Limits, Metrics};
 
 /// Serves Range.
 pub(crate) struct RangeHandler {
-    raft: Raft<Reply>,
-    views: Views,
-    member_id: MemberId,
-    limits: Limits,
-    metrics: Metrics,
-    authorizer: Arc<Authorizer>,
-    admission: Arc<Admission>,
-    reader: Arc<Reader>,
+    pub(super) raft: Raft<Reply>,
+    pub(super) views: Views,
+    pub(super) member_id: MemberId,
+    pub(super) limits: Limits,
+    pub(super) metrics: Metrics,
+    pub(super) authorizer: Arc<Authorizer>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) reader: Arc<RangeReader>,
 }
 
 impl RangeHandler {
-    pub(crate) fn new(api: &Api) -> Arc<RangeHandler> {
-        Arc::new(RangeHandler {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            member_id: api.member_id,
-            limits: api.limits.clone(),
-            metrics: api.metrics.clone(),
-            authorizer: Authorizer::new(api),
-            admission: Admission::new(api),
-            reader: Reader::new(api),
-        })
-    }
-
     /// Executes a range. The key-values of the response stay encoded.
     pub(crate) async fn execute_range(
         &self,
@@ -109,8 +96,8 @@ impl RangeHandler {
                 if let Some(slow) = SlowRead::detect(&views, took + paging, &caller, &identity) {
                     slow.log_range(&request, keys, bytes);
                     // A read whose first part was slow is counted already.
-                    if took <= views.figures.slow_threshold() {
-                        views.figures.record_if_slow(took + paging);
+                    if took <= views.metrics().slow_threshold() {
+                        views.metrics().record_if_slow(took + paging);
                     }
                 }
             });

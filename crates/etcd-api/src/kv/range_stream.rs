@@ -24,11 +24,11 @@ use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
 use crate::call::span_attributes::READ_INDEX;
 use crate::kv::range_encoder::EncodedRangeResponse;
-use crate::kv::reader::{CLIENT_PAGE_BYTES, FIRST_BYTES, Reader};
+use crate::kv::reader::{CLIENT_PAGE_BYTES, FIRST_BYTES, RangeReader};
 use crate::kv::request_checks::check_range;
 use crate::kv::response_stream::{Contents, LongResponse};
 use crate::kv::slow_read_log::SlowRead;
-use crate::{Api, Error, Limits};
+use crate::{Error, Limits};
 
 /// Key-values in the first message (etcd: 10).
 const FIRST_KEYS: usize = 10;
@@ -43,28 +43,16 @@ type Part = Result<Box<LongResponse>, Status>;
 
 /// Serves RangeStream.
 pub(crate) struct RangeStreamHandler {
-    raft: Raft<Reply>,
-    views: Views,
-    limits: Limits,
-    headers: Arc<ResponseHeaders>,
-    authorizer: Arc<Authorizer>,
-    admission: Arc<Admission>,
-    reader: Arc<Reader>,
+    pub(super) raft: Raft<Reply>,
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) authorizer: Arc<Authorizer>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) reader: Arc<RangeReader>,
 }
 
 impl RangeStreamHandler {
-    pub(crate) fn new(api: &Api) -> Arc<RangeStreamHandler> {
-        Arc::new(RangeStreamHandler {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            headers: ResponseHeaders::new(api),
-            authorizer: Authorizer::new(api),
-            admission: Admission::new(api),
-            reader: Reader::new(api),
-        })
-    }
-
     /// Executes a range whose response is a stream.
     pub(crate) async fn execute_range_stream(
         self: &Arc<Self>,

@@ -21,7 +21,7 @@ use crate::kv::estimates::{
 use crate::kv::pager::RANGE_BYTES;
 use crate::kv::range_encoder::EncodedRangeResponse;
 use crate::kv::response_stream::{Contents, LongResponse, ReadResponse};
-use crate::{Api, Error, Limits};
+use crate::{Error, Limits};
 
 /// What a read reserves before it knows its size. That is enough for the pages of most responses, so they queue only once.
 pub(crate) const FIRST_BYTES: usize = 768 << 10;
@@ -52,7 +52,7 @@ pub(crate) struct RangeSummary {
 /// Where a range is about to be read.
 enum Place<'p> {
     /// The task of its request, which serves other clients too.
-    Task(&'p Reader),
+    Task(&'p RangeReader),
     /// A blocking thread, with the memory to find the keys.
     Thread(&'p mut Reservation),
 }
@@ -72,23 +72,14 @@ enum Read {
 }
 
 /// Reads ranges and read-only txns from this member's state.
-pub(crate) struct Reader {
-    views: Views,
-    limits: Limits,
-    headers: Arc<ResponseHeaders>,
-    admission: Arc<Admission>,
+pub(crate) struct RangeReader {
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) admission: Arc<Admission>,
 }
 
-impl Reader {
-    pub(crate) fn new(api: &Api) -> Arc<Reader> {
-        Arc::new(Reader {
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            headers: ResponseHeaders::new(api),
-            admission: Admission::new(api),
-        })
-    }
-
+impl RangeReader {
     /// Reads a range from this member's state. Also returns the time at which the read ended.
     pub(crate) async fn read_range(
         &self,
@@ -295,6 +286,6 @@ fn timed<T>(
 ) -> Result<(T, Instant), etcd_apply::Error> {
     let outcome = if result.is_ok() { Outcome::Done } else { Outcome::Refused };
     let ended = Instant::now();
-    views.figures.record_range(outcome, ended.saturating_duration_since(started));
+    views.metrics().record_range(outcome, ended.saturating_duration_since(started));
     Ok((result?, ended))
 }

@@ -31,7 +31,7 @@ impl<'r> SlowRead<'r> {
         caller: &'r Caller,
         identity: &'r Identity,
     ) -> Option<SlowRead<'r>> {
-        let limit = views.figures.slow_threshold();
+        let limit = views.metrics().slow_threshold();
         (took > limit).then_some(SlowRead { took, limit, caller, identity })
     }
 

@@ -22,13 +22,14 @@ use crate::admission::txn_request::ReceivedTxn;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::read_index::make_linearizable;
+use crate::call::request_metrics::RequestType;
 use crate::call::request_stats::{RequestStats, RequestSummary, ResponseSize};
 use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
 use crate::call::span_attributes::READ_INDEX;
 use crate::call::txn_kinds::{is_guarded_delete, is_read_only, is_serializable};
 use crate::kv::needed_values::ValueCheck;
-use crate::kv::reader::Reader;
+use crate::kv::reader::RangeReader;
 use crate::kv::request_checks::check_txn;
 use crate::kv::response_layout;
 use crate::kv::response_stream::{LongResponse, ReadResponse};
@@ -36,11 +37,10 @@ use crate::kv::slow_read_log::SlowRead;
 use crate::kv::txn_duplicate_keys::check_overlaps;
 use crate::kv::write_paging::WritePaging;
 use crate::proposal::cancellation::{CountedWrite, finish};
+use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
 use crate::proposal::quota::QuotaAlarm;
-use crate::proposal::writer::Writer;
-use crate::state::request_metrics::RequestType;
-use crate::{Api, Error, Limits, Metrics};
+use crate::{Error, Limits, Metrics};
 
 /// The response to a txn. A short one has its memory with it, unless it is small.
 pub(crate) type TxnResult = ReadResponse<Response<Deep<TxnResponse>>>;
@@ -53,37 +53,26 @@ struct ExecutedTxn {
 }
 
 /// Serves Txn.
+#[derive(Clone)]
 pub(crate) struct TxnHandler {
-    raft: Raft<Reply>,
-    views: Views,
-    limits: Limits,
-    metrics: Metrics,
-    headers: Arc<ResponseHeaders>,
-    authorizer: Arc<Authorizer>,
-    admission: Arc<Admission>,
-    quota: Arc<QuotaAlarm>,
-    writer: Arc<Writer>,
-    reader: Arc<Reader>,
-    write_paging: Arc<WritePaging>,
-    value_check: Arc<ValueCheck>,
+    pub(super) raft: Raft<Reply>,
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) metrics: Metrics,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) authorizer: Arc<Authorizer>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) quota: Arc<QuotaAlarm>,
+    pub(super) writer: Arc<ClientWrites>,
+    pub(super) reader: Arc<RangeReader>,
+    pub(super) write_paging: Arc<WritePaging>,
+    pub(super) value_check: Arc<ValueCheck>,
 }
 
 impl TxnHandler {
-    pub(crate) fn new(api: &Api) -> Arc<TxnHandler> {
-        Arc::new(TxnHandler {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            metrics: api.metrics.clone(),
-            headers: ResponseHeaders::new(api),
-            authorizer: Authorizer::new(api),
-            admission: Admission::new(api),
-            quota: QuotaAlarm::new(api),
-            writer: Writer::new(api),
-            reader: Reader::new(api),
-            write_paging: WritePaging::new(api),
-            value_check: ValueCheck::new(api),
-        })
+    /// A handler whose txns may take so long.
+    pub(crate) fn with_timeout(&self, request_timeout: std::time::Duration) -> TxnHandler {
+        TxnHandler { limits: Limits { request_timeout, ..self.limits.clone() }, ..self.clone() }
     }
 
     /// Executes a txn of this member.
@@ -244,7 +233,7 @@ impl TxnHandler {
             None => Box::pin(self.read_long(caller, &request)).await?,
         };
         let ended = Instant::now();
-        self.views.figures.record_if_slow(ended - deadline.started);
+        self.views.metrics().record_if_slow(ended - deadline.started);
         if let Some(slow) =
             SlowRead::detect(&self.views, ended - deadline.started, caller, &identity)
         {

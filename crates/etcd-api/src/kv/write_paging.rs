@@ -13,37 +13,28 @@ use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{RangeRequest, TxnRequest};
 use tokio::time::Instant;
 
+use crate::Error;
 use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::txn_kinds::operations;
 use crate::kv::estimates::{are_short, returned_keys};
-use crate::kv::reader::{FIRST_BYTES, Reader};
+use crate::kv::reader::{FIRST_BYTES, RangeReader};
 use crate::kv::response_layout::OperationResult;
 use crate::kv::response_stream::{Contents, LongResponse};
-use crate::{Api, Error};
 
 /// Each range of a txn may return the txn's own puts. It is paged if they could add up to this.
 const OWN_PUTS_BYTES: usize = 4 << 20;
 
 /// Decides whether the response to a write is paged, and makes it.
 pub(crate) struct WritePaging {
-    views: Views,
-    authorizer: Arc<Authorizer>,
-    admission: Arc<Admission>,
-    reader: Arc<Reader>,
+    pub(super) views: Views,
+    pub(super) authorizer: Arc<Authorizer>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) reader: Arc<RangeReader>,
 }
 
 impl WritePaging {
-    pub(crate) fn new(api: &Api) -> Arc<WritePaging> {
-        Arc::new(WritePaging {
-            views: api.views.clone(),
-            authorizer: Authorizer::new(api),
-            admission: Admission::new(api),
-            reader: Reader::new(api),
-        })
-    }
-
     /// Waits for the memory to page the previous key-values of a delete; `None` if they are short.
     pub(crate) async fn reserve_deleted(
         &self,

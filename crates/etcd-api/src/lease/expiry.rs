@@ -15,11 +15,11 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep_until};
 
+use crate::call::request_metrics::RequestType;
 use crate::lease::leadership::LeaseLeader;
 use crate::proposal::command::EncodedCommand;
 use crate::proposal::proposer::Proposer;
-use crate::state::request_metrics::RequestType;
-use crate::{Api, Error, Leases, Limits, Metrics};
+use crate::{Error, Leases, Limits, Metrics};
 
 /// How often a leader revokes expired leases (etcd: 500 ms).
 const REVOKE_INTERVAL: Duration = Duration::from_millis(500);
@@ -34,8 +34,7 @@ const CHECKPOINT_BATCH: usize = 1000;
 const CHECKPOINT_BATCHES_IN_ROUND: usize = 500;
 
 /// Revokes leases when they expire, whenever this member leads. Runs until it is dropped.
-pub async fn expire_leases(api: Api) {
-    let expiry = Expiry::new(&api);
+pub(crate) async fn expire_leases(expiry: Arc<Expiry>) {
     // The lessor must hear of the quorum several times in each election timeout.
     let polls_in_round = (REVOKE_INTERVAL * 4).div_duration_f64(expiry.leases.election_timeout());
     let steady_interval = REVOKE_INTERVAL.div_f64(polls_in_round.ceil().clamp(1.0, 10.0));
@@ -68,30 +67,17 @@ pub async fn expire_leases(api: Api) {
 
 /// Revokes expired leases, and makes checkpoints.
 pub(crate) struct Expiry {
-    raft: Raft<Reply>,
-    views: Views,
-    member_id: MemberId,
-    limits: Limits,
-    leases: Leases,
-    metrics: Metrics,
-    proposer: Arc<Proposer>,
-    lease_leader: Arc<LeaseLeader>,
+    pub(super) raft: Raft<Reply>,
+    pub(super) views: Views,
+    pub(super) member_id: MemberId,
+    pub(super) limits: Limits,
+    pub(super) leases: Leases,
+    pub(super) metrics: Metrics,
+    pub(super) proposer: Arc<Proposer>,
+    pub(crate) lease_leader: Arc<LeaseLeader>,
 }
 
 impl Expiry {
-    pub(crate) fn new(api: &Api) -> Arc<Expiry> {
-        Arc::new(Expiry {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            member_id: api.member_id,
-            limits: api.limits.clone(),
-            leases: api.leases.clone(),
-            metrics: api.metrics.clone(),
-            proposer: Proposer::new(api),
-            lease_leader: LeaseLeader::new(api),
-        })
-    }
-
     /// Revokes all expired leases, and makes the checkpoints that are due.
     pub(crate) async fn lease_round(&self) {
         futures_util::join!(self.revoke_all_expired(), self.checkpoint_due_leases());

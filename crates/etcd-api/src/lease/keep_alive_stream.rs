@@ -17,13 +17,13 @@ use tonic::{Status, Streaming};
 use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
+use crate::call::request_metrics::ClientStream;
 use crate::call::require_leader::Cancellation;
 use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
 use crate::lease::renewal::Renewer;
 use crate::lease::renewal_queue::OrderedRenewals;
-use crate::state::request_metrics::ClientStream;
-use crate::{Api, Error, Limits, Metrics};
+use crate::{Error, Limits, Metrics};
 
 /// The most renewals of a stream in progress. Each waits for the leader and its quorum, and a client may have
 /// a hundred thousand leases.
@@ -43,27 +43,13 @@ pub(crate) type Responses =
 
 /// What all calls of LeaseKeepAlive share.
 pub(crate) struct KeepAliveHandler {
-    views: Views,
-    limits: Limits,
-    metrics: Metrics,
-    headers: Arc<ResponseHeaders>,
-    authorizer: Arc<Authorizer>,
-    admission: Arc<Admission>,
-    renewer: Arc<Renewer>,
-}
-
-impl KeepAliveHandler {
-    pub(crate) fn new(api: &Api) -> Arc<KeepAliveHandler> {
-        Arc::new(KeepAliveHandler {
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            metrics: api.metrics.clone(),
-            headers: ResponseHeaders::new(api),
-            authorizer: Authorizer::new(api),
-            admission: Admission::new(api),
-            renewer: Renewer::new(api),
-        })
-    }
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) metrics: Metrics,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) authorizer: Arc<Authorizer>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) renewer: Arc<Renewer>,
 }
 
 /// What the renewals of a stream share. They do not clone the service, whose reference count all threads write to.

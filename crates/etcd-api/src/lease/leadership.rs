@@ -20,29 +20,22 @@ use etcd_raft::{Position, Raft};
 use tokio::time::{Instant, sleep};
 
 use crate::call::read_index::{APPLY_TIMEOUT, not_applied};
-use crate::{Api, Error, Leases};
+use crate::lease::confirmations::Confirmations;
+use crate::{Error, Leases};
 
 /// How often in an election timeout a renewal looks for responses to earlier heartbeats.
 const SAMPLES_PER_TIMEOUT: u32 = 10;
 
 /// Runs the clocks of leases while this member leads.
 pub(crate) struct LeaseLeader {
-    raft: Raft<Reply>,
-    views: Views,
-    member_id: MemberId,
-    leases: Leases,
+    pub(super) raft: Raft<Reply>,
+    pub(super) views: Views,
+    pub(super) member_id: MemberId,
+    pub(super) leases: Leases,
+    pub(super) confirmations: Confirmations,
 }
 
 impl LeaseLeader {
-    pub(crate) fn new(api: &Api) -> Arc<LeaseLeader> {
-        Arc::new(LeaseLeader {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            member_id: api.member_id,
-            leases: api.leases.clone(),
-        })
-    }
-
     /// Whether this member is the leader as far as it knows.
     pub(crate) fn leads(&self) -> bool {
         self.raft.leader() == Some(self.member_id)
@@ -113,7 +106,7 @@ impl LeaseLeader {
     }
 
     async fn confirm_leader(self: &Arc<Self>) -> Option<Position> {
-        let (confirmation, must_start) = self.leases.confirmations().push();
+        let (confirmation, must_start) = self.confirmations.push();
         if must_start {
             // This needs its own task, because other callers wait for it and may outlive this
             // caller.
@@ -136,7 +129,7 @@ async fn earlier_round(confirmed: impl Fn() -> Option<Instant>, extension: Durat
 /// Asks a quorum for confirmations until no caller waits for one.
 async fn request_confirmations(lease_leader: Arc<LeaseLeader>) {
     loop {
-        let waiters = lease_leader.leases.confirmations().take();
+        let waiters = lease_leader.confirmations.take();
         if waiters.is_empty() {
             return;
         }

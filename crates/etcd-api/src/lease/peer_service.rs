@@ -10,33 +10,21 @@ use etcd_proto::leasepb::{
 use tokio::sync::Mutex;
 use tonic::{Request, Response, Status};
 
+use crate::Error;
 use crate::admission::accounting::{Admission, holding};
 use crate::call::caller::Caller;
 use crate::leader_link::LeaderLink;
 use crate::lease::renewal::Renewer;
 use crate::lease::time_to_live::{LeaseReply, TtlReader};
-use crate::{Api, Error};
 
 /// Answers the questions of followers about leases.
 pub(crate) struct LeaderService {
-    admission: Arc<Admission>,
-    leader_link: Arc<LeaderLink>,
-    ttl_reader: Arc<TtlReader>,
-    renewer: Arc<Renewer>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) leader_link: Arc<LeaderLink>,
+    pub(super) ttl_reader: Arc<TtlReader>,
+    pub(super) renewer: Arc<Renewer>,
     /// Lets one large response be encoded at a time.
-    encoding: Mutex<()>,
-}
-
-impl LeaderService {
-    pub(crate) fn new(api: &Api) -> Arc<LeaderService> {
-        Arc::new(LeaderService {
-            admission: Admission::new(api),
-            leader_link: LeaderLink::new(api),
-            ttl_reader: TtlReader::new(api),
-            renewer: Renewer::new(api),
-            encoding: Mutex::default(),
-        })
-    }
+    pub(super) encoding: Mutex<()>,
 }
 
 #[tonic::async_trait]

@@ -11,35 +11,25 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::leader_link::{Leader, LeaderLink};
 use crate::lease::expiry::Expiry;
+use crate::lease::keep_alive_batcher::KeepAliveBatcher;
+use crate::lease::keep_alive_batcher::{BatchedRenewal, SenderTask};
 use crate::lease::leadership::LeaseLeader;
 use crate::lease::time_to_live::LeaseReply;
-use crate::state::keep_alive_batcher::{BatchedRenewal, SenderTask};
-use crate::{Api, Error, Leases, Limits, Stopping};
+use crate::{Error, Leases, Limits, Stopping};
 
 /// Renews leases.
 pub(crate) struct Renewer {
-    views: Views,
-    limits: Limits,
-    leases: Leases,
-    stopping: Stopping,
-    leader_link: Arc<LeaderLink>,
-    lease_leader: Arc<LeaseLeader>,
-    expiry: Arc<Expiry>,
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) leases: Leases,
+    pub(super) batcher: KeepAliveBatcher,
+    pub(super) stopping: Stopping,
+    pub(super) leader_link: Arc<LeaderLink>,
+    pub(super) lease_leader: Arc<LeaseLeader>,
+    pub(super) expiry: Arc<Expiry>,
 }
 
 impl Renewer {
-    pub(crate) fn new(api: &Api) -> Arc<Renewer> {
-        Arc::new(Renewer {
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            leases: api.leases.clone(),
-            stopping: api.stopping.clone(),
-            leader_link: LeaderLink::new(api),
-            lease_leader: LeaseLeader::new(api),
-            expiry: Expiry::new(api),
-        })
-    }
-
     /// Renews a lease on the leader. Returns its time to live in seconds, or zero if there is no such
     /// lease.
     pub(crate) async fn renew_lease(self: &Arc<Self>, id: i64) -> Result<i64, Error> {
@@ -161,7 +151,7 @@ impl Renewer {
 
     /// Renews a lease in a batch with other renewals. The batch has one timer for all of them.
     async fn renew_lease_batched(self: &Arc<Self>, id: i64, deadline: Instant) -> BatchedRenewal {
-        let (response, task) = self.leases.keep_alive_batcher().push(id, deadline);
+        let (response, task) = self.batcher.push(id, deadline);
         if task == SenderTask::Start {
             // A task of its own: its batches have renewals of other callers, which may outlast this one.
             tokio::spawn(send_batches(self.clone()));
@@ -195,7 +185,7 @@ async fn send_batches(renewer: Arc<Renewer>) {
     loop {
         // Streams that are ready to run add their renewals to this batch.
         tokio::task::yield_now().await;
-        let batch = renewer.leases.keep_alive_batcher().take();
+        let batch = renewer.batcher.take();
         let Some(deadline) = batch.iter().map(|renewal| renewal.deadline).min() else { return };
         let ids = batch.iter().map(|renewal| renewal.id).collect();
         let ttls = tokio::select! {

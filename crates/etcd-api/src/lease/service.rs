@@ -22,10 +22,10 @@ use crate::call::span_attributes;
 use crate::lease::keep_alive_stream;
 use crate::lease::keep_alive_stream::{KeepAliveHandler, Responses};
 use crate::lease::time_to_live::TtlReader;
+use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
 use crate::proposal::quota::QuotaAlarm;
-use crate::proposal::writer::Writer;
-use crate::{Api, Error, Leases, Limits, Stopping};
+use crate::{Error, Leases, Limits, Stopping};
 
 /// The time to live in the response for a lease that does not exist.
 const NO_TTL: i64 = -1;
@@ -34,38 +34,21 @@ const LISTED_LEASE_BYTES: usize = 40;
 
 /// Serves Lease.
 pub(crate) struct LeaseService {
-    raft: Raft<Reply>,
-    views: Views,
-    limits: Limits,
-    leases: Leases,
-    stopping: Stopping,
-    headers: Arc<ResponseHeaders>,
-    authorizer: Arc<Authorizer>,
-    admission: Arc<Admission>,
-    quota: Arc<QuotaAlarm>,
-    writer: Arc<Writer>,
-    ttl_reader: Arc<TtlReader>,
-    keep_alives: Arc<KeepAliveHandler>,
+    pub(super) raft: Raft<Reply>,
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) leases: Leases,
+    pub(super) stopping: Stopping,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) authorizer: Arc<Authorizer>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) quota: Arc<QuotaAlarm>,
+    pub(super) writer: Arc<ClientWrites>,
+    pub(super) ttl_reader: Arc<TtlReader>,
+    pub(super) keep_alives: Arc<KeepAliveHandler>,
 }
 
 impl LeaseService {
-    pub(crate) fn new(api: &Api) -> Arc<LeaseService> {
-        Arc::new(LeaseService {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            leases: api.leases.clone(),
-            stopping: api.stopping.clone(),
-            headers: ResponseHeaders::new(api),
-            authorizer: Authorizer::new(api),
-            admission: Admission::new(api),
-            quota: QuotaAlarm::new(api),
-            writer: Writer::new(api),
-            ttl_reader: TtlReader::new(api),
-            keep_alives: KeepAliveHandler::new(api),
-        })
-    }
-
     /// Grants a lease. Chooses an id if the request has none, and raises a time to live below the minimum.
     pub(crate) async fn grant_lease(
         &self,

@@ -8,9 +8,9 @@ use etcd_proto::etcdserverpb::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse};
 use etcd_proto::leasepb::LeaseInternalRequest;
 use tokio::time::Instant;
 
+use crate::Error;
 use crate::leader_link::{Leader, LeaderLink};
 use crate::lease::leadership::LeaseLeader;
-use crate::{Api, Error};
 
 /// The reply of a member to a question about a lease.
 pub(crate) enum LeaseReply<T> {
@@ -33,20 +33,12 @@ impl<T> From<Result<T, etcd_lease::Error>> for LeaseReply<T> {
 
 /// Reads the time to live of leases.
 pub(crate) struct TtlReader {
-    views: Views,
-    leader_link: Arc<LeaderLink>,
-    lease_leader: Arc<LeaseLeader>,
+    pub(super) views: Views,
+    pub(super) leader_link: Arc<LeaderLink>,
+    pub(super) lease_leader: Arc<LeaseLeader>,
 }
 
 impl TtlReader {
-    pub(crate) fn new(api: &Api) -> Arc<TtlReader> {
-        Arc::new(TtlReader {
-            views: api.views.clone(),
-            leader_link: LeaderLink::new(api),
-            lease_leader: LeaseLeader::new(api),
-        })
-    }
-
     /// The time to live of a lease, and its keys, from the leader. `None` if there is no such lease.
     pub(crate) async fn time_to_live_from_leader(
         &self,

@@ -9,31 +9,22 @@ use etcd_proto::etcdserverpb::{DowngradeRequest, DowngradeResponse, InternalRaft
 use etcd_proto::membershippb::DowngradeInfoSetRequest;
 use etcd_raft::Raft;
 
+use crate::Error;
 use crate::call::caller::Caller;
 use crate::call::read_index::make_linearizable;
 use crate::call::response_header::ResponseHeaders;
+use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
-use crate::proposal::writer::Writer;
-use crate::{Api, Error};
 
 /// Serves Downgrade.
 pub(crate) struct Downgrader {
-    raft: Raft<Reply>,
-    views: Views,
-    headers: Arc<ResponseHeaders>,
-    writer: Arc<Writer>,
+    pub(super) raft: Raft<Reply>,
+    pub(super) views: Views,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) writer: Arc<ClientWrites>,
 }
 
 impl Downgrader {
-    pub(crate) fn new(api: &Api) -> Arc<Downgrader> {
-        Arc::new(Downgrader {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            headers: ResponseHeaders::new(api),
-            writer: Writer::new(api),
-        })
-    }
-
     /// Validates, enables or cancels a downgrade. The checks have etcd's order.
     pub(crate) async fn execute_downgrade(
         &self,

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::future::pending;
 use std::pin::Pin;
-use std::sync::Arc;
 
 use etcd_proto::healthpb::health_check_response::ServingStatus;
 use etcd_proto::healthpb::health_server::Health;
@@ -14,21 +13,15 @@ use futures_util::{Stream, stream};
 use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
-use crate::{Api, Error, Stopping};
+use crate::{Error, Stopping};
 
 /// The name of the only service that has a status: the server as a whole.
 const SERVER: &str = "";
 
 /// Serves Health.
 pub(crate) struct HealthService {
-    health: crate::Health,
-    stopping: Stopping,
-}
-
-impl HealthService {
-    pub(crate) fn new(api: &Api) -> Arc<HealthService> {
-        Arc::new(HealthService { health: api.health.clone(), stopping: api.stopping.clone() })
-    }
+    pub(super) health: crate::Health,
+    pub(super) stopping: Stopping,
 }
 
 #[tonic::async_trait]

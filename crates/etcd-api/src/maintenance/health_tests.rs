@@ -68,7 +68,7 @@ async fn without_the_feature_gate_a_member_serves_during_a_defragmentation() {
     let harness = Harness::alone().await;
     let mut api = harness.api.clone();
     api.health = health.clone();
-    let mut client = HealthClient::new(crate::routes(api));
+    let mut client = HealthClient::new(api.services().client_routes());
     let _defragmentation = health.begin_defragmentation();
     let checked = client.check(request_for("")).await.expect("a status").into_inner();
     assert_eq!(checked.status(), ServingStatus::Serving);

@@ -7,28 +7,16 @@ use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::{AlarmMember, AlarmType, DowngradeInfo, StatusResponse};
 use etcd_raft::Raft;
 
+use crate::Error;
 use crate::call::response_header::ResponseHeaders;
-use crate::{Api, Error, Versions};
 
 /// What the status is read from.
 pub(crate) struct StatusReporter {
-    raft: Raft<Reply>,
-    views: Views,
-    member_id: MemberId,
-    versions: Versions,
-    headers: Arc<ResponseHeaders>,
-}
-
-impl StatusReporter {
-    pub(crate) fn new(api: &Api) -> Arc<StatusReporter> {
-        Arc::new(StatusReporter {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            member_id: api.member_id,
-            versions: api.versions.clone(),
-            headers: ResponseHeaders::new(api),
-        })
-    }
+    pub(super) raft: Raft<Reply>,
+    pub(super) views: Views,
+    pub(super) member_id: MemberId,
+    pub(super) server_version: &'static str,
+    pub(super) headers: Arc<ResponseHeaders>,
 }
 
 /// The current status of this member, from its local state only.
@@ -42,7 +30,7 @@ pub(crate) fn status(status_reporter: &StatusReporter) -> StatusResponse {
     let errors = no_leader.into_iter().chain(cluster.alarms.iter().map(|alarm| alarm_text(&alarm)));
     StatusResponse {
         header: Some(status_reporter.headers.header(status_reporter.views.mvcc.revision())),
-        version: status_reporter.versions.server.to_owned(),
+        version: status_reporter.server_version.to_owned(),
         db_size: bytes(sizes.total),
         leader: raft.leader.map_or(0, |leader| leader.0),
         raft_index: raft.committed.max(applied.index),

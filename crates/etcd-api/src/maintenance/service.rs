@@ -21,51 +21,34 @@ use tonic::{Request, Response, Status};
 use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
+use crate::call::limits::NO_LIMIT;
 use crate::call::response_header::ResponseHeaders;
 use crate::maintenance::downgrade::Downgrader;
 use crate::maintenance::member_status::{StatusReporter, status};
 use crate::maintenance::snapshot;
 use crate::maintenance::snapshot::SnapshotSender;
+use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
-use crate::proposal::writer::Writer;
-use crate::state::limits::NO_LIMIT;
-use crate::{Api, Error, Health, Limits};
+use crate::{Error, Health, Limits};
 
 /// Serves Maintenance.
 pub(crate) struct MaintenanceService {
-    raft: Raft<Reply>,
-    views: Views,
-    limits: Limits,
-    health: Health,
+    pub(super) raft: Raft<Reply>,
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) health: Health,
     /// Further calls wait here, and not on a thread each.
-    defragmenting: Arc<tokio::sync::Mutex<()>>,
-    headers: Arc<ResponseHeaders>,
-    authorizer: Arc<Authorizer>,
-    admission: Arc<Admission>,
-    writer: Arc<Writer>,
-    status_reporter: Arc<StatusReporter>,
-    snapshots: Arc<SnapshotSender>,
-    downgrader: Arc<Downgrader>,
+    pub(super) defragmenting: Arc<tokio::sync::Mutex<()>>,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) authorizer: Arc<Authorizer>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) writer: Arc<ClientWrites>,
+    pub(super) status_reporter: Arc<StatusReporter>,
+    pub(super) snapshots: Arc<SnapshotSender>,
+    pub(super) downgrader: Arc<Downgrader>,
 }
 
 impl MaintenanceService {
-    pub(crate) fn new(api: &Api) -> Arc<MaintenanceService> {
-        Arc::new(MaintenanceService {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            health: api.health.clone(),
-            defragmenting: Arc::default(),
-            headers: ResponseHeaders::new(api),
-            authorizer: Authorizer::new(api),
-            admission: Admission::new(api),
-            writer: Writer::new(api),
-            status_reporter: StatusReporter::new(api),
-            snapshots: SnapshotSender::new(api),
-            downgrader: Downgrader::new(api),
-        })
-    }
-
     /// Checks that the caller is an administrator, and returns the message.
     async fn require_admin<T>(&self, request: Request<T>) -> Result<T, Error> {
         Ok(self.admin_client(request).await?.1)
@@ -182,7 +165,7 @@ impl Maintenance for MaintenanceService {
             let _memory = memory;
             let started = Stopwatch::start();
             let hash = views.buckets(|buckets| buckets.hash());
-            views.figures.hashes.record_duration(started.elapsed());
+            views.metrics().hashes.record_duration(started.elapsed());
             hash
         };
         // The hash reads the whole state.

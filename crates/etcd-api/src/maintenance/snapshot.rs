@@ -15,9 +15,9 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
+use crate::Error;
 use crate::admission::accounting::Admission;
 use crate::call::response_header::ResponseHeaders;
-use crate::{Api, Error};
 
 /// The maximum number of bytes of the file in a message (etcd: 32 KiB).
 const CHUNK_BYTES: usize = 32 << 10;
@@ -48,19 +48,9 @@ const RECORD_COPIES: usize = 4;
 
 /// What all calls of Snapshot share.
 pub(crate) struct SnapshotSender {
-    views: Views,
-    headers: Arc<ResponseHeaders>,
-    admission: Arc<Admission>,
-}
-
-impl SnapshotSender {
-    pub(crate) fn new(api: &Api) -> Arc<SnapshotSender> {
-        Arc::new(SnapshotSender {
-            views: api.views.clone(),
-            headers: ResponseHeaders::new(api),
-            admission: Admission::new(api),
-        })
-    }
+    pub(super) views: Views,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) admission: Arc<Admission>,
 }
 
 /// Sends the current state as fast as the client takes it. It writes nothing to disk and blocks no
@@ -78,7 +68,7 @@ pub(crate) fn start(snapshots: Arc<SnapshotSender>, client: Client) -> Messages 
             Ok(Some(bytes)) => {
                 let cost = Cost { requests: 1, bytes };
                 snapshots.admission.budget().usage().record(&client, "Snapshot", b"", cost);
-                snapshots.views.figures.copies.record_duration(started.elapsed());
+                snapshots.views.metrics().copies.record_duration(started.elapsed());
                 tracing::info!(
                     total_bytes = bytes,
                     "successfully sent database snapshot to client"

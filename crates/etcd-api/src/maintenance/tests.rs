@@ -15,7 +15,6 @@ use tokio::time::Instant;
 use tonic::{Code, Status, Streaming};
 
 use crate::Limits;
-use crate::call::response_header::ResponseHeaders;
 use crate::harness::{Harness, MEMBER, Start};
 
 const CHUNK: usize = 32 << 10;
@@ -147,7 +146,7 @@ async fn compaction_frees_and_defragmentation_shrinks() {
     let response = harness.maintenance().defragment(DefragmentRequest {}).await;
     assert_eq!(
         response.expect("it succeeds").into_inner().header,
-        ResponseHeaders::new(&harness.api).complete_header(None)
+        harness.api.clone().services().components.headers.complete_header(None)
     );
     let shrunk = status(&harness).await;
     assert!(shrunk.db_size < PUT / 10 && shrunk.db_size_in_use >= 10_000, "{shrunk:?}");
@@ -160,7 +159,10 @@ async fn only_the_leader_transfers_leadership_and_only_to_a_voter() {
     let mut maintenance = harness.maintenance();
     let mut to = async |target_id| maintenance.move_leader(MoveLeaderRequest { target_id }).await;
     let response = to(MEMBER.0).await.expect("it leads already").into_inner();
-    assert_eq!(response.header, ResponseHeaders::new(&harness.api).complete_header(None));
+    assert_eq!(
+        response.header,
+        harness.api.clone().services().components.headers.complete_header(None)
+    );
     let text = "etcdserver: bad leader transferee";
     check(to(MEMBER.0 + 1).await, Code::FailedPrecondition, text);
 

@@ -4,10 +4,10 @@ use etcd_apply::PrefixUsage;
 use etcd_budget::{Budget, Pool};
 use etcd_grpc::families::Families;
 
-use crate::Api;
+use crate::components::Components;
 
-pub(super) fn collect(api: &Api, families: &mut Families) {
-    let budget = api.views.budget();
+pub(super) fn collect(member: &Components, families: &mut Families) {
+    let budget = member.views.budget();
     families.int_gauge(
         "etcd_budget_limit_bytes",
         "The memory limit.",
@@ -29,7 +29,7 @@ pub(super) fn collect(api: &Api, families: &mut Families) {
     let reached =
         budget.limits_reached().into_iter().map(|(limit, count)| (vec![("limit", limit)], count));
     families.counters("etcd_budget_limit_reached_total", "Delays and refusals.", reached);
-    let quotas = api.views.prefix_quotas();
+    let quotas = member.views.prefix_quotas();
     let mut by_prefix = |name, help, read: fn(&PrefixUsage) -> i64| {
         let values = quotas.iter().filter_map(|usage| {
             Some((vec![("prefix", str::from_utf8(&usage.quota.prefix).ok()?)], read(usage) as f64))

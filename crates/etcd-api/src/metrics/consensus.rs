@@ -7,23 +7,23 @@ use etcd_membership::MemberId;
 use etcd_metrics::{Counter, Distribution};
 use etcd_raft::{PeerMetrics, Transfers};
 
-use crate::Api;
+use crate::components::Components;
 
-pub(super) fn collect(api: &Api, families: &mut Families) {
-    collect_leader(api, families);
-    collect_proposals(api, families);
-    collect_reads(api, families);
-    collect_queues(api, families);
-    let metrics = api.raft.metrics();
+pub(super) fn collect(member: &Components, families: &mut Families) {
+    collect_leader(member, families);
+    collect_proposals(member, families);
+    collect_reads(member, families);
+    collect_queues(member, families);
+    let metrics = member.raft.metrics();
     let peers: Vec<Peer> = metrics.peers().into_iter().map(Peer::new).collect();
-    collect_members(api, &peers, families);
+    collect_members(member, &peers, families);
     collect_traffic(&peers, families);
     collect_round_trips(&peers, families);
     collect_snapshots(&peers, families);
 }
 
-fn collect_leader(api: &Api, families: &mut Families) {
-    let status = api.raft.status();
+fn collect_leader(member: &Components, families: &mut Families) {
+    let status = member.raft.status();
     let flag = |is: bool| u64::from(is);
     let gauges = [
         ("has_leader", "Whether a leader is known.", flag(status.leader.is_some())),
@@ -36,28 +36,28 @@ fn collect_leader(api: &Api, families: &mut Families) {
     families.counters(
         "etcd_server_leader_changes_seen_total",
         "Leader changes that this member has seen.",
-        [(Labels::new(), api.raft.leader_changes())],
+        [(Labels::new(), member.raft.leader_changes())],
     );
     families.int_gauge("etcd_raft_term", "The current term.", status.term);
     let late = "Heartbeats that this member sent late as the leader.";
-    let late_heartbeats = &api.raft.metrics().late_heartbeats;
+    let late_heartbeats = &member.raft.metrics().late_heartbeats;
     families.counter("etcd_server_heartbeat_send_failures_total", late, late_heartbeats);
     families.int_gauge(
         "etcd_server_snapshot_apply_in_progress_total",
         "Whether a received snapshot is being installed.",
-        api.raft.metrics().installing.get(),
+        member.raft.metrics().installing.get(),
     );
 }
 
-fn collect_proposals(api: &Api, families: &mut Families) {
-    let status = api.raft.status();
+fn collect_proposals(member: &Components, families: &mut Families) {
+    let status = member.raft.status();
     let gauges = [
         ("applied_total", "Index of the last applied entry.", status.applied.index),
         ("committed_total", "Index of the last committed entry.", status.committed),
         (
             "pending",
             "Proposals of this member that are not applied yet.",
-            api.raft.proposals_pending() as u64,
+            member.raft.proposals_pending() as u64,
         ),
     ];
     for (name, help, value) in gauges {
@@ -66,12 +66,12 @@ fn collect_proposals(api: &Api, families: &mut Families) {
     families.counter(
         "etcd_server_proposals_failed_total",
         "Proposals of this member that failed, or whose outcome is unknown.",
-        &api.raft.metrics().proposals_failed,
+        &member.raft.metrics().proposals_failed,
     );
 }
 
-fn collect_reads(api: &Api, families: &mut Families) {
-    let metrics = api.raft.metrics();
+fn collect_reads(member: &Components, families: &mut Families) {
+    let metrics = member.raft.metrics();
     families.counter(
         "etcd_server_read_indexes_failed_total",
         "Read index requests that failed because the leader changed.",
@@ -84,14 +84,14 @@ fn collect_reads(api: &Api, families: &mut Families) {
     );
 }
 
-fn collect_queues(api: &Api, families: &mut Families) {
-    let (proposals, reads) = api.raft.queues();
+fn collect_queues(member: &Components, families: &mut Families) {
+    let (proposals, reads) = member.raft.queues();
     let mut gauges = vec![
         ("queue_proposals", "Proposals in the queue for the log.", proposals as u64),
         ("queue_reads", "Reads in the queue for a read index.", reads as u64),
-        ("backlog_entries", "Committed entries that are not applied yet.", api.raft.backlog()),
+        ("backlog_entries", "Committed entries that are not applied yet.", member.raft.backlog()),
     ];
-    if let Some(log) = api.raft.log_stats() {
+    if let Some(log) = member.raft.log_stats() {
         gauges.extend([
             ("log_queue", "Operations in the queue of the log's writer.", log.queue),
             ("log_first_index", "Index of the first entry of the log.", log.first),
@@ -117,10 +117,10 @@ impl Peer {
     }
 }
 
-fn collect_members(api: &Api, peers: &[Peer], families: &mut Families) {
-    let local = api.member_id.to_string();
+fn collect_members(member: &Components, peers: &[Peer], families: &mut Families) {
+    let local = member.member_id.to_string();
     let pair = |remote| vec![("Local", &*local), ("Remote", remote)];
-    let cluster = api.views.cluster();
+    let cluster = member.views.cluster();
     let members = cluster.members.iter().map(|member| (member.id.to_string(), 1.0));
     let removed = cluster.members.removed().map(|id| (id.to_string(), 0.0));
     let known: Vec<(String, f64)> = members.chain(removed).collect();

@@ -3,17 +3,17 @@
 use etcd_grpc::families::{Families, Labels};
 use etcd_storage::EngineStats;
 
-use crate::Api;
+use crate::components::Components;
 
-pub(super) fn collect(api: &Api, families: &mut Families) {
-    collect_log(api, families);
-    collect_state(api, families);
-    collect_snapshots(api, families);
-    collect_engine(api, families);
+pub(super) fn collect(member: &Components, families: &mut Families) {
+    collect_log(member, families);
+    collect_state(member, families);
+    collect_snapshots(member, families);
+    collect_engine(member, families);
 }
 
-fn collect_log(api: &Api, families: &mut Families) {
-    let Some(log) = api.raft.log_stats() else { return };
+fn collect_log(member: &Components, families: &mut Families) {
+    let Some(log) = member.raft.log_stats() else { return };
     let written = log.written_bytes;
     families.int_gauge("etcd_disk_wal_write_bytes_total", "Bytes written to the log.", written);
     families.histograms(
@@ -29,8 +29,8 @@ fn collect_log(api: &Api, families: &mut Families) {
     families.int_gauge("etcd_raft_log_segments", "Files of the log.", log.segments);
 }
 
-fn collect_state(api: &Api, families: &mut Families) {
-    let (metrics, applied) = (api.views.storage.metrics(), &api.views.figures);
+fn collect_state(member: &Components, families: &mut Families) {
+    let (metrics, applied) = (member.views.storage.metrics(), member.views.metrics());
     let commits = "Duration of a commit of applied entries.";
     families.histogram("etcd_disk_backend_commit_duration_seconds", commits, &metrics.commits);
     let name = "etcd_debugging_disk_backend_commit_write_duration_seconds";
@@ -54,12 +54,12 @@ fn collect_state(api: &Api, families: &mut Families) {
         "Duration of sending a snapshot to a client.",
         &applied.copies,
     );
-    let files = api.views.storage.revision_files() as u64;
+    let files = member.views.storage.revision_files() as u64;
     families.int_gauge("etcd_state_revision_files", "Files that hold the keys' revisions.", files);
 }
 
-fn collect_snapshots(api: &Api, families: &mut Families) {
-    let (flushes, raft) = (&api.views.storage.metrics().flushes, api.raft.metrics());
+fn collect_snapshots(member: &Components, families: &mut Families) {
+    let (flushes, raft) = (&member.views.storage.metrics().flushes, member.raft.metrics());
     let help = "Duration of a flush of the memtables to synced files.";
     families.histogram("etcd_snap_fsync_duration_seconds", help, flushes);
     families.histogram("etcd_debugging_snap_save_total_duration_seconds", help, flushes);
@@ -75,8 +75,8 @@ fn collect_snapshots(api: &Api, families: &mut Families) {
     );
 }
 
-fn collect_engine(api: &Api, families: &mut Families) {
-    let engine = api.views.storage.engine_stats();
+fn collect_engine(member: &Components, families: &mut Families) {
+    let engine = member.views.storage.engine_stats();
     type Property = fn(&EngineStats) -> u64;
     let gauges: [(&str, &str, Property); 13] = [
         ("file_bytes", "Bytes of SST files.", |engine| engine.file_bytes),

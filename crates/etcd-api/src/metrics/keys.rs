@@ -28,7 +28,7 @@ fn collect_operations(views: &Views, families: &mut Families) {
         metrics.put_bytes.get(),
     );
     let hashes = "Duration of hashing the whole state.";
-    families.histogram("etcd_mvcc_hash_duration_seconds", hashes, &views.figures.hashes);
+    families.histogram("etcd_mvcc_hash_duration_seconds", hashes, &views.metrics().hashes);
     let hashes = "Duration of hashing the keys up to a revision.";
     families.histogram("etcd_mvcc_hash_rev_duration_seconds", hashes, &metrics.hashes);
 }
@@ -122,7 +122,7 @@ fn collect_leases(views: &Views, families: &mut Families) {
 }
 
 fn collect_commands(views: &Views, families: &mut Families) {
-    let metrics = &views.figures;
+    let metrics = &views.metrics();
     let commands = metrics.commands().map(|(kind, outcome, times)| {
         let labels = vec![("op", kind.name()), ("success", success(outcome)), ("version", "v3")];
         (labels, times)
@@ -147,7 +147,8 @@ fn success(outcome: Outcome) -> &'static str {
 fn collect_cluster(views: &Views, families: &mut Families) {
     let cluster = views.cluster();
     let current = cluster.version_number();
-    let earlier = views.figures.versions().into_iter().filter(|earlier| Some(*earlier) != current);
+    let earlier =
+        views.metrics().versions().into_iter().filter(|earlier| Some(*earlier) != current);
     let versions = earlier.map(|earlier| (earlier.short(), 0.0));
     let versions: Vec<_> = versions.chain(current.map(|current| (current.short(), 1.0))).collect();
     families.gauges(

@@ -2,12 +2,18 @@
 
 use etcd_grpc::families::Families;
 
-use crate::{Api, Feature};
+use crate::Feature;
+use crate::components::Components;
 
-pub(super) fn collect(api: &Api, features: &[Feature], families: &mut Families) {
-    let id = api.member_id.to_string();
+pub(super) fn collect(
+    member: &Components,
+    server_version: &str,
+    features: &[Feature],
+    families: &mut Families,
+) {
+    let id = member.member_id.to_string();
     families.gauges("etcd_server_id", "The id of this member.", [(vec![("server_id", &*id)], 1.0)]);
-    let version = [(vec![("server_version", api.versions.server)], 1.0)];
+    let version = [(vec![("server_version", server_version)], 1.0)];
     families.gauges(
         "etcd_server_version",
         "The version of etcd that this server is compatible with.",

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 use crate::Error;
 use crate::call::caller::Caller;
+use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
-use crate::proposal::writer::Writer;
 
 type Answer = Result<(CommandResponse, Instant), Error>;
 
@@ -29,7 +29,7 @@ impl CountedWrite {
     /// the deadline, and charges the rates. Otherwise the caller charges them.
     pub(crate) fn propose(
         self,
-        writer: &Arc<Writer>,
+        writer: &Arc<ClientWrites>,
         caller: &Caller,
         command: EncodedCommand,
         deadline: Deadline,

@@ -14,10 +14,10 @@ use etcd_spans::Request;
 use tokio::time::Instant;
 
 use crate::admission::accounting::Admission;
+use crate::call::request_metrics::RequestType;
 use crate::call::span_attributes::{APPLY, COMMIT};
 use crate::proposal::command::EncodedCommand;
-use crate::state::request_metrics::RequestType;
-use crate::{Api, Error, Limits, Metrics};
+use crate::{Error, Limits, Metrics};
 
 /// The trace event of a proposal that is sent, as in etcd.
 const PROPOSED: &str = "Send raft proposal";
@@ -26,26 +26,15 @@ const REPLIED: &str = "Receive raft result";
 
 /// Sends commands to Raft, and converts its errors to etcd's.
 pub(crate) struct Proposer {
-    raft: Raft<Reply>,
-    views: Views,
-    member_id: MemberId,
-    limits: Limits,
-    metrics: Metrics,
-    admission: Arc<Admission>,
+    pub(crate) raft: Raft<Reply>,
+    pub(crate) views: Views,
+    pub(crate) member_id: MemberId,
+    pub(crate) limits: Limits,
+    pub(crate) metrics: Metrics,
+    pub(crate) admission: Arc<Admission>,
 }
 
 impl Proposer {
-    pub(crate) fn new(api: &Api) -> Arc<Proposer> {
-        Arc::new(Proposer {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            member_id: api.member_id,
-            limits: api.limits.clone(),
-            metrics: api.metrics.clone(),
-            admission: Admission::new(api),
-        })
-    }
-
     /// Proposes a command of this member, without a user.
     pub(crate) async fn propose(
         &self,
@@ -224,7 +213,14 @@ mod tests {
         let harness = crate::harness::Harness::alone().await;
         let mut deadline = Deadline::own(Duration::from_secs(3600));
         deadline.set_by = SetBy::Client;
-        let error = Proposer::new(&harness.api).propose_error(ProposeError::Unknown, &deadline);
+        let error = harness
+            .api
+            .clone()
+            .services()
+            .components
+            .proposer
+            .clone()
+            .propose_error(ProposeError::Unknown, &deadline);
         assert_eq!(error.code(), tonic::Code::Unavailable);
     }
 

@@ -8,17 +8,17 @@ use etcd_grpc::deadline::Deadline;
 use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest};
+use tokio::sync::Mutex;
 use tokio::time::timeout_at;
 
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::proposal::proposer::Proposer;
-use crate::{AlarmLock, Api, Error, Limits};
+use crate::{Error, Limits};
 
 /// Raises an alarm whenever this member has applied a command that its quota has no space for. The
 /// command may come from any member. Runs until it is dropped.
-pub async fn raise_alarms(api: Api) {
-    let quota = QuotaAlarm::new(&api);
+pub(crate) async fn raise_alarms(quota: Arc<QuotaAlarm>) {
     loop {
         quota.views.quota.overrun().await;
         quota.report_overrun(quota.limits.own_deadline()).await;
@@ -27,26 +27,16 @@ pub async fn raise_alarms(api: Api) {
 
 /// Checks the storage quota, and raises the NOSPACE alarm.
 pub(crate) struct QuotaAlarm {
-    views: Views,
-    member_id: MemberId,
-    limits: Limits,
-    alarming: AlarmLock,
-    authorizer: Arc<Authorizer>,
-    proposer: Arc<Proposer>,
+    pub(crate) views: Views,
+    pub(crate) member_id: MemberId,
+    pub(crate) limits: Limits,
+    /// Held while an alarm is proposed, so that this member does not propose it twice.
+    pub(crate) raising: Arc<Mutex<()>>,
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) proposer: Arc<Proposer>,
 }
 
 impl QuotaAlarm {
-    pub(crate) fn new(api: &Api) -> Arc<QuotaAlarm> {
-        Arc::new(QuotaAlarm {
-            views: api.views.clone(),
-            member_id: api.member_id,
-            limits: api.limits.clone(),
-            alarming: api.alarming.clone(),
-            authorizer: Authorizer::new(api),
-            proposer: Proposer::new(api),
-        })
-    }
-
     /// Checks that the quota has space for `cost` more bytes; a cost of zero always passes. If
     /// there is no space, raises an alarm, unless the caller's token is invalid.
     ///
@@ -83,7 +73,7 @@ impl QuotaAlarm {
         if is_active(&self.views.cluster().alarms) {
             return;
         }
-        let Ok(_guard) = timeout_at(deadline.at, self.alarming.lock()).await else { return };
+        let Ok(_guard) = timeout_at(deadline.at, self.raising.lock()).await else { return };
         if is_active(&self.views.cluster().alarms) {
             return;
         }

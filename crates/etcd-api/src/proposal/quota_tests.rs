@@ -12,7 +12,6 @@ use crate::Error;
 use crate::call::caller::Caller;
 use crate::harness::{Harness, MEMBER, get, put};
 use crate::proposal::command::EncodedCommand;
-use crate::proposal::writer::Writer;
 
 const NO_SPACE: AlarmMember = AlarmMember { member_id: MEMBER.0, alarm: AlarmType::Nospace as i32 };
 
@@ -44,7 +43,13 @@ async fn a_put_that_exceeds_the_quota_when_applied_returns_after_the_alarm() {
     let (caller, ()) = Caller::split(Request::new(()));
     // This skips the check before the proposal.
     let command = EncodedCommand::put(&put("a", "1"));
-    let answer = Writer::new(&harness.api)
+    let answer = harness
+        .api
+        .clone()
+        .services()
+        .components
+        .writer
+        .clone()
         .propose_for(&caller, command, &harness.api.limits.own_deadline())
         .await;
     assert_eq!(answer, Err(Error::NoSpace));

@@ -9,10 +9,12 @@ use std::task::{Context, Poll, ready};
 use axum::body::HttpBody;
 use axum::http::{Request, Response};
 use bytes::Bytes;
+use etcd_apply::Reply;
 use etcd_audit::AuditLog;
 use etcd_grpc::method_metrics::{Call, MethodMetrics};
 use etcd_grpc::response_body::{ResponseBody, count_response};
 use etcd_grpc::status_compat;
+use etcd_raft::Raft;
 use etcd_spans::{Incoming, Spans};
 use etcd_transport::Connection;
 use futures_util::future::BoxFuture;
@@ -20,27 +22,36 @@ use tonic::Status;
 use tower_service::Service;
 
 use crate::call::require_leader::requires_leader;
+use crate::components::Components;
 use crate::routes::audit_guard::AuditGuard;
 use crate::routes::handlers::{Handled, Handlers};
-use crate::routes::interceptor;
-use crate::routes::options::ServiceOptions;
+use crate::routes::interceptor::Interceptor;
 use crate::routes::trace_guard::TraceGuard;
-use crate::{Api, Error};
+use crate::{Error, Metrics};
 
-/// The gRPC services of a member. A call of any other method is answered with `Unimplemented`.
-pub fn routes(api: Api) -> Services {
-    routes_with(api, ServiceOptions::default())
-}
-
-/// Like [`routes`], with optional parts.
-pub fn routes_with(api: Api, options: ServiceOptions) -> Services {
-    let handlers = Handlers::new(&api, options.archive);
-    Services(Arc::new(Router { handlers, audit: options.audit, api }))
-}
-
-/// All services as one, made by [`routes`]. It is always ready, and cheap to clone.
+/// All services for clients as one. It is always ready, and cheap to clone.
 #[derive(Clone)]
 pub struct Services(Arc<Router>);
+
+impl Services {
+    pub(crate) fn new(
+        member: &Components,
+        handlers: Handlers,
+        spans: Option<Spans>,
+        audit: Option<Arc<AuditLog>>,
+    ) -> Services {
+        let (raft, metrics) = (member.raft.clone(), member.metrics.clone());
+        let interceptor = Interceptor {
+            raft: raft.clone(),
+            views: member.views.clone(),
+            member_id: member.member_id,
+            stopping: member.stopping.clone(),
+            metrics: metrics.clone(),
+        };
+        let handlers = Arc::new(handlers);
+        Services(Arc::new(Router { raft, metrics, spans, interceptor, handlers, audit }))
+    }
+}
 
 impl<B> Service<Request<B>> for Services
 where
@@ -57,10 +68,10 @@ where
 
     fn call(&mut self, mut request: Request<B>) -> ResponseFuture {
         let guard = self.0.audit.as_ref().and_then(|log| {
-            let method = self.0.api.metrics.calls.method(request.uri().path())?;
+            let method = self.0.metrics.calls.method(request.uri().path())?;
             Some(AuditGuard::begin(log, &self.0.handlers.admission, method, &mut request))
         });
-        let response = match &self.0.api.spans {
+        let response = match &self.0.spans {
             None => self.0.respond(request),
             Some(spans) => self.0.respond_traced(spans, request),
         };
@@ -72,7 +83,10 @@ where
 }
 
 struct Router {
-    api: Api,
+    raft: Raft<Reply>,
+    metrics: Metrics,
+    spans: Option<Spans>,
+    interceptor: Interceptor,
     handlers: Arc<Handlers>,
     audit: Option<Arc<AuditLog>>,
 }
@@ -86,7 +100,7 @@ impl Router {
         B::Error: Into<axum::BoxError> + Send + Unpin,
     {
         // Unknown methods are not traced, as in etcd.
-        if self.api.metrics.calls.method(request.uri().path()).is_none() {
+        if self.metrics.calls.method(request.uri().path()).is_none() {
             return self.respond(request);
         }
         let connection = request.extensions().get::<Connection>();
@@ -111,12 +125,12 @@ impl Router {
         B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
         B::Error: Into<axum::BoxError> + Send + Unpin,
     {
-        let method = self.api.metrics.calls.method(request.uri().path());
+        let method = self.metrics.calls.method(request.uri().path());
         let rpc_type = method.map(|method| method.rpc_type);
-        if let Err(refusal) = interceptor::check(&self.api, &request, rpc_type) {
+        if let Err(refusal) = self.interceptor.check(&request, rpc_type) {
             return ResponseFuture(State::Refused(refusal));
         }
-        if requires_leader(request.headers()) && self.api.raft.leader().is_none() {
+        if requires_leader(request.headers()) && self.raft.leader().is_none() {
             return self.clone().respond_after_election(method.cloned(), request);
         }
         self.call_handler(method, request)
@@ -135,7 +149,7 @@ impl Router {
         B::Error: Into<axum::BoxError> + Send + Unpin,
     {
         ResponseFuture(State::Electing(Box::pin(async move {
-            match self.api.raft.leader_after_election().await {
+            match self.raft.leader_after_election().await {
                 Some(_) => self.call_handler(method.as_ref(), request).0,
                 None => State::Refused(Error::NoLeader.into()),
             }

@@ -24,7 +24,6 @@ use etcd_transport::Connection;
 use futures_util::future::BoxFuture;
 use tonic::body::Body;
 
-use crate::Api;
 use crate::admission::accounting::Admission;
 use crate::admission::txn_request::ReceivedTxn;
 use crate::admission::{request_stream, unary_request};
@@ -35,7 +34,6 @@ use crate::call::response_header::ResponseHeaders;
 use crate::cluster::service::ClusterService;
 use crate::concurrency::election::ElectionService;
 use crate::concurrency::lock::LockService;
-use crate::history::archive::Archive;
 use crate::history::service::HistoryService;
 use crate::kv::compact::CompactHandler;
 use crate::kv::delete::DeleteHandler;
@@ -74,52 +72,28 @@ macro_rules! serve {
 }
 
 pub(crate) struct Handlers {
-    max_message_bytes: usize,
-    slow_request: Duration,
-    pub(super) admission: Arc<Admission>,
-    headers: Arc<ResponseHeaders>,
-    puts: Arc<PutHandler>,
-    ranges: Arc<RangeHandler>,
-    txns: Arc<TxnHandler>,
-    deletes: Arc<DeleteHandler>,
-    range_streams: Arc<RangeStreamHandler>,
-    compactions: Arc<CompactHandler>,
-    history: HistoryService,
-    watch: Arc<WatchService>,
-    cluster: Arc<ClusterService>,
-    lease: Arc<LeaseService>,
-    maintenance: Arc<MaintenanceService>,
-    auth: Arc<AuthService>,
-    health: Arc<HealthService>,
-    lock: Arc<LockService>,
-    election: Arc<ElectionService>,
+    pub(crate) max_message_bytes: usize,
+    pub(crate) slow_request: Duration,
+    pub(crate) admission: Arc<Admission>,
+    pub(crate) headers: Arc<ResponseHeaders>,
+    pub(crate) puts: Arc<PutHandler>,
+    pub(crate) ranges: Arc<RangeHandler>,
+    pub(crate) txns: Arc<TxnHandler>,
+    pub(crate) deletes: Arc<DeleteHandler>,
+    pub(crate) range_streams: Arc<RangeStreamHandler>,
+    pub(crate) compactions: Arc<CompactHandler>,
+    pub(crate) history: Arc<HistoryService>,
+    pub(crate) watch: Arc<WatchService>,
+    pub(crate) cluster: Arc<ClusterService>,
+    pub(crate) lease: Arc<LeaseService>,
+    pub(crate) maintenance: Arc<MaintenanceService>,
+    pub(crate) auth: Arc<AuthService>,
+    pub(crate) health: Arc<HealthService>,
+    pub(crate) lock: Arc<LockService>,
+    pub(crate) election: Arc<ElectionService>,
 }
 
 impl Handlers {
-    pub(crate) fn new(api: &Api, archive: Option<Arc<dyn Archive>>) -> Arc<Handlers> {
-        Arc::new(Handlers {
-            max_message_bytes: api.limits.max_message_bytes(),
-            slow_request: api.limits.slow_request,
-            admission: Admission::new(api),
-            headers: ResponseHeaders::new(api),
-            puts: PutHandler::new(api),
-            ranges: RangeHandler::new(api),
-            txns: TxnHandler::new(api),
-            deletes: DeleteHandler::new(api),
-            range_streams: RangeStreamHandler::new(api),
-            compactions: CompactHandler::new(api),
-            history: HistoryService::new(api, archive),
-            watch: WatchService::new(api),
-            cluster: ClusterService::new(api),
-            lease: LeaseService::new(api),
-            maintenance: MaintenanceService::new(api),
-            auth: AuthService::new(api),
-            health: HealthService::new(api),
-            lock: LockService::new(api),
-            election: ElectionService::new(api),
-        })
-    }
-
     /// Starts a call. The four methods that nearly all calls use log their own statistics.
     pub(crate) fn call<B>(
         self: Arc<Self>,

@@ -10,22 +10,26 @@ use etcd_proto::leasepb::waiting_keys_server::WaitingKeysServer;
 use etcd_proto::membershippb::promotion_server::PromotionServer;
 use tonic::service::Routes;
 
-use crate::Api;
-use crate::cluster::peer_service::PromotionService;
-use crate::concurrency::peer_service::WaitingKeysService;
-use crate::lease::peer_service::LeaderService;
+use crate::cluster::ClusterServices;
+use crate::concurrency::ConcurrencyServices;
+use crate::lease::LeaseServices;
 
 /// These requests never queue, so they must be small. The largest has a batch of lease ids.
 const MAX_REQUEST_BYTES: usize = 128 << 10;
 
 /// Adds these services to those of the peer listener.
-pub fn add_peer_routes(api: Api, routes: Routes) -> Routes {
-    let leader = LeaderServer::from_arc(LeaderService::new(&api))
+pub(crate) fn add(
+    routes: Routes,
+    lease: &LeaseServices,
+    cluster: &ClusterServices,
+    concurrency: &ConcurrencyServices,
+) -> Routes {
+    let leader = LeaderServer::from_arc(lease.peer_service.clone())
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_SENT_BYTES);
-    let promotion = PromotionServer::from_arc(PromotionService::new(&api))
+    let promotion = PromotionServer::from_arc(cluster.peer_service.clone())
         .max_decoding_message_size(MAX_REQUEST_BYTES);
-    let waiting_keys = WaitingKeysServer::from_arc(WaitingKeysService::new(&api))
+    let waiting_keys = WaitingKeysServer::from_arc(concurrency.peer_service.clone())
         .max_decoding_message_size(MAX_REQUEST_BYTES);
     let routes = routes.add_service(leader).add_service(promotion).add_service(waiting_keys);
     routes.into_axum_router().layer(map_response(hold_memory)).into()

@@ -227,7 +227,7 @@ mod tests {
         for (id, revision) in [(0, 5), (1, 5), (i64::MAX, 6), (-1, 0)] {
             let header = ResponseHeader {
                 revision,
-                ..crate::call::response_header::ResponseHeaders::new(&harness.api).header(0)
+                ..harness.api.clone().services().components.headers.header(0)
             };
             let changed = changes(&harness, id).await;
             let response = WatchResponse {

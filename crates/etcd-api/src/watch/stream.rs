@@ -27,16 +27,16 @@ use tonic::{Status, Streaming};
 use crate::admission::accounting::{Admission, SMALL_BYTES};
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
+use crate::call::request_metrics::ClientStream;
 use crate::call::require_leader::Cancellation;
 use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
-use crate::state::request_metrics::ClientStream;
 use crate::watch::encoder::EncodedWatchResponse;
 use crate::watch::events::events_within;
 use crate::watch::frames::WatchFrames;
 use crate::watch::paged_events::{ReservedEvents, Wanted};
 use crate::watch::permit::{WatchPermit, status_for_revocation};
-use crate::{Api, Error, Limits, Metrics, Stopping};
+use crate::{Error, Limits, Metrics, Stopping};
 
 /// The watch id in responses that reject a watcher or concern the whole stream.
 const NO_WATCHER: i64 = -1;
@@ -63,30 +63,17 @@ const RECORDED_BYTES: usize = 1 << 20;
 
 /// What all calls of Watch share.
 pub(crate) struct WatchService {
-    raft: Raft<Reply>,
-    views: Views,
-    limits: Limits,
-    metrics: Metrics,
-    stopping: Stopping,
-    headers: Arc<ResponseHeaders>,
-    authorizer: Arc<Authorizer>,
-    admission: Arc<Admission>,
+    pub(super) raft: Raft<Reply>,
+    pub(super) views: Views,
+    pub(super) limits: Limits,
+    pub(super) metrics: Metrics,
+    pub(super) stopping: Stopping,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) authorizer: Arc<Authorizer>,
+    pub(super) admission: Arc<Admission>,
 }
 
 impl WatchService {
-    pub(crate) fn new(api: &Api) -> Arc<WatchService> {
-        Arc::new(WatchService {
-            raft: api.raft.clone(),
-            views: api.views.clone(),
-            limits: api.limits.clone(),
-            metrics: api.metrics.clone(),
-            stopping: api.stopping.clone(),
-            headers: ResponseHeaders::new(api),
-            authorizer: Authorizer::new(api),
-            admission: Admission::new(api),
-        })
-    }
-
     /// Starts a call. It has no task of its own: it runs as the client reads responses, and is dropped with them.
     pub(crate) fn start_watch(
         self: &Arc<Self>,

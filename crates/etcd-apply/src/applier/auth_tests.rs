@@ -10,7 +10,7 @@ use etcd_proto::etcdserverpb::*;
 use prost::Message as _;
 
 use crate::harness::{
-    Harness, Proposer, compare, delete, nested, operation, put, put_request, range,
+    Harness, ProposedBy, compare, delete, nested, operation, put, put_request, range,
 };
 use crate::{AuthResponse, CommandResponse, Refusal, Reply};
 
@@ -374,9 +374,9 @@ fn the_state_does_not_depend_on_whether_a_caller_waits() {
         command!(auth_user_list: AuthUserListRequest {}),
         add_user("root"),
     ];
-    let rows = [Proposer::Here, Proposer::Elsewhere].map(|proposer| {
+    let rows = [ProposedBy::Here, ProposedBy::Elsewhere].map(|proposer| {
         let mut harness = Harness::new();
-        let commands: Vec<(Bytes, Proposer)> =
+        let commands: Vec<(Bytes, ProposedBy)> =
             commands.iter().map(|command| (command.encode_to_vec().into(), proposer)).collect();
         harness.apply_bytes(&commands);
         harness.rows()

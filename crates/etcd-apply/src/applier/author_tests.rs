@@ -5,7 +5,7 @@ use etcd_proto::etcdserverpb::{CompactionRequest, InternalRaftRequest};
 use etcd_proto::historypb::Author;
 use prost::Message as _;
 
-use crate::harness::{Harness, Proposer, put_request};
+use crate::harness::{Harness, ProposedBy, put_request};
 use crate::{Authors, append_author};
 
 const SECOND: i64 = 1_000_000;
@@ -14,11 +14,11 @@ fn author(revision: i64) -> Author {
     Author { user: format!("user-{}", revision % 13), ..Author::default() }
 }
 
-fn put_by(author: Option<Author>) -> (Bytes, Proposer) {
+fn put_by(author: Option<Author>) -> (Bytes, ProposedBy) {
     let put = Some(put_request("k", "v"));
     let mut command = InternalRaftRequest { put, ..Default::default() }.encode_to_vec();
     author.inspect(|author| append_author(author, &mut command));
-    (command.into(), Proposer::Here)
+    (command.into(), ProposedBy::Here)
 }
 
 #[test]

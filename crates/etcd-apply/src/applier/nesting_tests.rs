@@ -4,7 +4,7 @@
 use etcd_nesting::{Deep, MAX_DEPTH};
 use etcd_proto::etcdserverpb::{InternalRaftRequest, TxnRequest};
 
-use crate::harness::{Harness, Proposer, delete, nested, put, value_is};
+use crate::harness::{Harness, ProposedBy, delete, nested, put, value_is};
 use crate::{CommandResponse, Refusal, Reply};
 
 /// The maximum nesting depth of txns in a request.
@@ -24,7 +24,11 @@ fn innermost() -> TxnRequest {
 }
 
 /// Applies a txn on a thread whose stack is much smaller than the txn needs.
-fn apply_on_small_stack(harness: &mut Harness, txn: Deep<TxnRequest>, proposer: Proposer) -> Reply {
+fn apply_on_small_stack(
+    harness: &mut Harness,
+    txn: Deep<TxnRequest>,
+    proposer: ProposedBy,
+) -> Reply {
     let txn = Some(txn.into_inner());
     let command = Deep::new(InternalRaftRequest { txn, ..InternalRaftRequest::default() });
     let bytes = etcd_nesting::encode(&*command);
@@ -40,7 +44,7 @@ fn the_deepest_txn_is_executed_on_a_small_stack() {
     let mut harness = Harness::new();
     harness.put("a", "1");
     let txn = deep(DEEPEST, innermost());
-    match apply_on_small_stack(&mut harness, txn, Proposer::Here) {
+    match apply_on_small_stack(&mut harness, txn, ProposedBy::Here) {
         Ok(CommandResponse::Txn(response)) => {
             assert!(response.succeeded);
             assert_eq!(response.levels(), DEEPEST);
@@ -52,7 +56,7 @@ fn the_deepest_txn_is_executed_on_a_small_stack() {
 
 #[test]
 fn nested_txns_are_refused_in_the_same_way_without_a_waiting_caller() {
-    for proposer in [Proposer::Here, Proposer::Elsewhere] {
+    for proposer in [ProposedBy::Here, ProposedBy::Elsewhere] {
         let mut harness = Harness::new();
         harness.put("a", "1");
         let refused = TxnRequest { success: vec![crate::harness::range("a", 99)], ..innermost() };

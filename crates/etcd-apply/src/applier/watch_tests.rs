@@ -7,7 +7,7 @@ use etcd_watch::{Filter, Interest, Notification, WatchStream};
 use futures_util::FutureExt as _;
 use prost::Message as _;
 
-use crate::harness::{Harness, Proposer, delete, put, put_request, value_is};
+use crate::harness::{Harness, ProposedBy, delete, put, put_request, value_is};
 
 /// A stream with one watcher of all keys. The start revision zero means the next revision.
 fn watch_all(harness: &Harness, start_revision: i64) -> WatchStream {
@@ -40,7 +40,7 @@ fn watchers_have_the_event_before_the_caller_has_the_reply() {
     let commands = ["b", "c"].map(|key| {
         let put = Some(put_request(key, "1"));
         let request = InternalRaftRequest { put, ..InternalRaftRequest::default() };
-        (request.encode_to_vec().into(), Proposer::Elsewhere)
+        (request.encode_to_vec().into(), ProposedBy::Elsewhere)
     });
     harness.apply_bytes(&commands);
     assert_eq!(ready_events(&mut stream), ["3: b", "4: c"]);

@@ -12,14 +12,14 @@ use crate::kv::prefix_quotas::QuotaTracker;
 #[derive(Debug)]
 pub(crate) struct LeasedTxn<'a> {
     keys: WriteTxn<'a>,
-    leases: &'a mut etcd_lease::Writer,
+    leases: &'a mut etcd_lease::LeaseWriter,
     pub(crate) quotas: &'a mut QuotaTracker,
 }
 
 impl<'a> LeasedTxn<'a> {
     pub(crate) fn new(
         keys: WriteTxn<'a>,
-        leases: &'a mut etcd_lease::Writer,
+        leases: &'a mut etcd_lease::LeaseWriter,
         quotas: &'a mut QuotaTracker,
     ) -> LeasedTxn<'a> {
         LeasedTxn { keys, leases, quotas }

@@ -34,7 +34,7 @@ pub(crate) struct BadLine {
 
 /// Parses all lines, continuing after invalid ones.
 pub(crate) fn parse(text: &str) -> (Vec<Line>, Vec<BadLine>) {
-    let mut reader = Reader { rest: text.chars().peekable(), line: 1, column: 1 };
+    let mut reader = Scanner { rest: text.chars().peekable(), line: 1, column: 1 };
     let (mut lines, mut bad_lines) = (Vec::new(), Vec::new());
     while let Some(next) = reader.peek() {
         match next {
@@ -58,13 +58,13 @@ pub(crate) fn without_export(text: &str) -> &str {
     rest.map_or(text, str::trim_start)
 }
 
-struct Reader<'t> {
+struct Scanner<'t> {
     rest: Peekable<Chars<'t>>,
     line: usize,
     column: usize,
 }
 
-impl Reader<'_> {
+impl Scanner<'_> {
     fn peek(&mut self) -> Option<char> {
         self.rest.peek().copied()
     }

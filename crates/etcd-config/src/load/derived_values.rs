@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::config::Config;
+use crate::config::ServerConfig;
 use crate::sections::auth::{BCRYPT_COSTS, DEFAULT_BCRYPT_COST};
 use crate::sections::clustering::{
     DEFAULT_CLIENT_URL, DEFAULT_INITIAL_CLUSTER, DEFAULT_PEER_URL, V2Deprecation,
@@ -58,7 +58,7 @@ pub(crate) fn clear_replaced_defaults(settings: &mut Settings) {
 
 /// Fills in the values that are derived from the validated ones.
 pub(crate) fn derive(
-    config: &mut Config,
+    config: &mut ServerConfig,
     default_route: impl FnOnce() -> Option<IpAddr>,
 ) -> Vec<Warning> {
     let mut warnings = advertise(config, default_route);
@@ -84,9 +84,12 @@ pub(crate) fn derive(
 
 /// Advertises a listener on 0.0.0.0 at the source address of the default route, and rebuilds the
 /// default initial cluster for a member with a custom name.
-fn advertise(config: &mut Config, default_route: impl FnOnce() -> Option<IpAddr>) -> Vec<Warning> {
+fn advertise(
+    config: &mut ServerConfig,
+    default_route: impl FnOnce() -> Option<IpAddr>,
+) -> Vec<Warning> {
     let mut warnings = Vec::new();
-    let Config { member, clustering, .. } = config;
+    let ServerConfig { member, clustering, .. } = config;
     let peer = wildcard_port(
         &member.listen_peer_urls,
         &clustering.initial_advertise_peer_urls,

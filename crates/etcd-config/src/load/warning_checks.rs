@@ -1,13 +1,13 @@
 //! Collects warnings about settings that are valid but may be unintended.
 
-use crate::config::Config;
+use crate::config::ServerConfig;
 use crate::flag::kind::Kind;
 use crate::flag_table;
-use crate::load::without_effect::{GATES_WITHOUT_EFFECT, NoEffect, WITHOUT_EFFECT, find};
 use crate::sections::tls::TlsSettings;
 use crate::settings::Settings;
 use crate::url::{Scheme, Url};
 use crate::warning::Warning;
+use crate::without_effect::{GATES_WITHOUT_EFFECT, NoEffect, WITHOUT_EFFECT, find};
 
 /// A larger `--max-request-bytes` causes a warning.
 const LARGE_REQUEST_BYTES: u64 = 10 * 1024 * 1024;
@@ -25,7 +25,7 @@ const DEPRECATED: [(&str, &str); 2] = [
 ];
 
 /// All warnings about a configuration.
-pub(crate) fn collect(settings: &Settings, config: &Config) -> Vec<Warning> {
+pub(crate) fn collect(settings: &Settings, config: &ServerConfig) -> Vec<Warning> {
     let mut warnings = Vec::new();
     flags(settings, &mut warnings);
     member(config, &mut warnings);
@@ -70,7 +70,7 @@ fn warn_without_effect(message: &str, without_effect: &[&NoEffect], warnings: &m
     }
 }
 
-fn member(config: &Config, warnings: &mut Vec<Warning>) {
+fn member(config: &ServerConfig, warnings: &mut Vec<Warning>) {
     let member = &config.member;
     if member.name == "default" {
         let message = "the member is named \"default\"; give each member a name of its own";
@@ -92,8 +92,8 @@ fn member(config: &Config, warnings: &mut Vec<Warning>) {
     }
 }
 
-fn schemes(config: &Config, warnings: &mut Vec<Warning>) {
-    let Config { member, security, .. } = config;
+fn schemes(config: &ServerConfig, warnings: &mut Vec<Warning>) {
+    let ServerConfig { member, security, .. } = config;
     let sides = [
         ("peer", &member.listen_peer_urls, &security.peer),
         ("client", &member.listen_client_urls, &security.client),
@@ -128,7 +128,7 @@ fn is_plain(url: &Url) -> bool {
     matches!(url.scheme(), Scheme::Http | Scheme::Unix)
 }
 
-fn features(config: &Config, warnings: &mut Vec<Warning>) {
+fn features(config: &ServerConfig, warnings: &mut Vec<Warning>) {
     let gates = &config.member.feature_gates;
     let changed = gates.changed();
     let without_effect: Vec<&NoEffect> =

@@ -222,7 +222,7 @@ fn an_argument_that_is_not_utf8_is_reported() {
     use std::os::unix::ffi::OsStringExt;
 
     let args = ["--name".into(), OsString::from_vec(vec![b'a', 0xff])];
-    let loaded = etcd_config::Config::load(args, [], || None);
+    let loaded = etcd_config::ServerConfig::load(args, [], || None);
     expect![[r#"
         exit 2
         argument 2 is not UTF-8: "a\xFF"; write every argument as UTF-8 text

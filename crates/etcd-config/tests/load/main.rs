@@ -1,11 +1,11 @@
-//! Tests of `Config::load`, and helpers that format its result.
+//! Tests of `ServerConfig::load`, and helpers that format its result.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr};
 
-use etcd_config::{Config, Error, Loaded};
+use etcd_config::{Action, Error, ServerConfig};
 use serde_json::Value;
 
 mod yaml_document;
@@ -20,8 +20,8 @@ mod command_line;
 /// The source address of the default route in these tests.
 const DEFAULT_ROUTE: Ipv4Addr = Ipv4Addr::new(10, 0, 52, 13);
 
-fn load(args: &[&str], environment: &[(&str, &str)]) -> Result<Loaded, Error> {
-    Config::load(
+fn load(args: &[&str], environment: &[(&str, &str)]) -> Result<Action, Error> {
+    ServerConfig::load(
         args.iter().map(OsString::from),
         environment.iter().map(|(name, value)| (OsString::from(name), OsString::from(value))),
         || Some(IpAddr::V4(DEFAULT_ROUTE)),
@@ -29,15 +29,15 @@ fn load(args: &[&str], environment: &[(&str, &str)]) -> Result<Loaded, Error> {
 }
 
 /// Formats the exit status and the diagnostics, or the fields that differ from the defaults.
-fn outcome(loaded: Result<Loaded, Error>) -> String {
+fn outcome(loaded: Result<Action, Error>) -> String {
     match loaded {
         Err(error) => {
             let diagnostics: Vec<String> =
                 error.diagnostics().iter().map(ToString::to_string).collect();
             format!("exit {}\n{}\n", error.exit_status(), diagnostics.join("\n"))
         }
-        Ok(Loaded::Run { config, .. }) => {
-            let defaults = flat(&Config::default());
+        Ok(Action::Run { config, .. }) => {
+            let defaults = flat(&ServerConfig::default());
             let mut output = String::new();
             for (name, value) in flat(&config) {
                 if defaults.get(&name) != Some(&value) {
@@ -46,13 +46,13 @@ fn outcome(loaded: Result<Loaded, Error>) -> String {
             }
             output
         }
-        Ok(Loaded::Help(_)) => "help\n".to_owned(),
-        Ok(Loaded::Version) => "version\n".to_owned(),
+        Ok(Action::Help(_)) => "help\n".to_owned(),
+        Ok(_) => "version\n".to_owned(),
     }
 }
 
 /// Flattens nested fields to dotted names.
-fn flat(config: &Config) -> BTreeMap<String, Value> {
+fn flat(config: &ServerConfig) -> BTreeMap<String, Value> {
     let mut fields = BTreeMap::new();
     for (name, value) in config.fields() {
         match value {
@@ -66,8 +66,8 @@ fn flat(config: &Config) -> BTreeMap<String, Value> {
     fields
 }
 
-fn warnings(loaded: Result<Loaded, Error>) -> String {
-    let Ok(Loaded::Run { warnings, .. }) = loaded else {
+fn warnings(loaded: Result<Action, Error>) -> String {
+    let Ok(Action::Run { warnings, .. }) = loaded else {
         panic!("expected a configuration to run: {loaded:?}");
     };
     let mut output = String::new();
@@ -82,7 +82,7 @@ fn warnings(loaded: Result<Loaded, Error>) -> String {
 /// Loads a configuration file with this content. Its path is replaced by `FILE` in the output.
 fn with_file(
     text: &str,
-    show: impl FnOnce(Result<Loaded, Error>) -> String,
+    show: impl FnOnce(Result<Action, Error>) -> String,
     args: &[&str],
     environment: &[(&str, &str)],
 ) -> String {

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::io::Write;
 
-use etcd_config::Config;
+use etcd_config::ServerConfig;
 use proptest::prelude::*;
 
 /// Generates real flags with plausible values, mixed with arbitrary arguments.
@@ -88,7 +88,7 @@ proptest! {
         environment in prop::collection::vec(variable(), 0..6),
     ) {
         // A generated argument may name a configuration file, which does not exist.
-        let output = match Config::load(args, environment, || None) {
+        let output = match ServerConfig::load(args, environment, || None) {
             Ok(loaded) => format!("{loaded:?}"),
             Err(error) => error.to_string(),
         };
@@ -100,7 +100,7 @@ proptest! {
         let mut file = tempfile::NamedTempFile::new().expect("a temporary file");
         file.write_all(&bytes).expect("the file is written");
         let args = [OsString::from("--config-file"), file.path().into()];
-        let output = match Config::load(args, [], || None) {
+        let output = match ServerConfig::load(args, [], || None) {
             Ok(loaded) => format!("{loaded:?}"),
             Err(error) => error.to_string(),
         };

@@ -233,7 +233,7 @@ fn listeners_on_all_addresses_are_advertised_at_the_default_route() {
 #[test]
 fn the_default_route_is_looked_up_only_when_needed() {
     let args = ["--listen-peer-urls=http://127.0.0.1:4380".into()];
-    let loaded = etcd_config::Config::load(args, [], || panic!("nothing needs the route"));
+    let loaded = etcd_config::ServerConfig::load(args, [], || panic!("nothing needs the route"));
     assert!(loaded.is_ok());
 }
 

@@ -125,5 +125,5 @@ fn the_detected_host_is_reported() {
         Warn: 'data-dir' was empty; using default data-dir=default.etcd
         Warn: the member is named "default"; give each member a name of its own
         Warn: gRPC and HTTP share the client listeners
-    "#]].assert_eq(&warnings(etcd_config::Config::load(args, [], || None)));
+    "#]].assert_eq(&warnings(etcd_config::ServerConfig::load(args, [], || None)));
 }

@@ -148,7 +148,7 @@ async fn run_checks(probe: &Probe, checks: &[Check], state: &AppState, verbose: 
     for check in checks {
         let name = check.name();
         let result = check.run(state, checks.len() == 1).await;
-        state.looks.count_check(probe.name, name, &result);
+        state.probe_metrics().count_check(probe.name, name, &result);
         match result {
             Ok(()) => lines.push_str(&format!("[+]{name} ok\n")),
             Err(reason) => {

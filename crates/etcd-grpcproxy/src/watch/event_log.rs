@@ -48,7 +48,7 @@ pub(crate) struct EventLog {
     /// `next` when the watch last lost its member. New readers get nothing older: the cluster may
     /// have been restored from a snapshot, and use those revisions again.
     resumed_at: i64,
-    readers: HashMap<u64, Reader>,
+    readers: HashMap<u64, ReaderState>,
     readers_added: u64,
     pub(crate) phase: Phase,
     /// The header of the newest progress notification.
@@ -65,7 +65,7 @@ struct Batch {
     bytes: usize,
 }
 
-struct Reader {
+struct ReaderState {
     /// The first revision that it has not read.
     next: i64,
     waker: Waker,
@@ -104,7 +104,7 @@ impl EventLog {
 
     pub(crate) fn add_reader(&mut self, next: i64, waker: Waker) -> u64 {
         self.readers_added += 1;
-        self.readers.insert(self.readers_added, Reader { next, waker });
+        self.readers.insert(self.readers_added, ReaderState { next, waker });
         self.readers_added
     }
 

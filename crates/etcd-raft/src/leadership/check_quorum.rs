@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::leadership::leader::LeaderWatch;
 use crate::leadership::leader_liveness::LeaderLiveness;
-use crate::network::Peers;
 use crate::openraft_types::{TypeConfig, Vote};
+use crate::outbound::Peers;
 use crate::state_machine::adapter::OpenRaft;
 use crate::{Position, StateMachine};
 

@@ -9,7 +9,7 @@ use openraft::ServerState;
 use tokio::time::{Instant, sleep};
 
 use crate::leadership::leader::LeaderWatch;
-use crate::network::Peers;
+use crate::outbound::Peers;
 use crate::timing::Timing;
 
 /// The lack of a leader is logged again after this time.

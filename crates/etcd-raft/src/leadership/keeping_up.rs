@@ -7,8 +7,8 @@ use openraft::Instant as _;
 use tokio::time::{Instant, sleep};
 
 use crate::leadership::leader::{Leader, LeaderWatch};
-use crate::network::Peers;
 use crate::openraft_types::LogId;
+use crate::outbound::Peers;
 
 /// Samples are counted, not timed, so a pause of this process proves nothing about another member.
 const SAMPLES_PER_TIMEOUT: u32 = 2;

@@ -11,9 +11,9 @@ use tokio::time::Instant;
 
 use crate::StateMachine;
 use crate::leadership::leader_liveness::LeaderLiveness;
-use crate::network::confirmations::Confirmations;
 use crate::openraft_metrics::{Ended, OpenRaftMetrics, ServerMetrics};
 use crate::openraft_types::TypeConfig;
+use crate::outbound::confirmations::Confirmations;
 use crate::state_machine::adapter::OpenRaft;
 use crate::tasks::Tasks;
 

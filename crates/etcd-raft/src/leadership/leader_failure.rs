@@ -15,11 +15,11 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use crate::StateMachine;
 use crate::leadership::leader::{Leader, LeaderWatch};
 use crate::leadership::leader_liveness::LeaderLiveness;
-use crate::network::{Peers, Purpose};
 use crate::openraft_types::{TypeConfig, Vote, vote_and_last_log_id};
-use crate::peer::call::CallError;
-use crate::peer::codec;
-use crate::peer::connection::PeerConnection;
+use crate::outbound::{Peers, Purpose};
+use crate::peer_stream::call::CallError;
+use crate::peer_stream::codec;
+use crate::peer_stream::connection::PeerConnection;
 use crate::state_machine::adapter::OpenRaft;
 use crate::timing::Timing;
 

@@ -10,7 +10,7 @@ use crate::StateMachine;
 use crate::leadership::keeping_up::KeepingUp;
 use crate::leadership::leader::LeaderWatch;
 use crate::leadership::transfer::{Fallback, transfer_leader};
-use crate::network::Peers;
+use crate::outbound::Peers;
 use crate::state_machine::adapter::OpenRaft;
 use crate::tasks::Tasks;
 use crate::timing::Timing;

@@ -13,10 +13,10 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, tim
 
 use crate::StateMachine;
 use crate::leadership::leader_liveness::LeaderLiveness;
-use crate::network::Peers;
 use crate::openraft_metrics::{Ended, ServerMetrics};
 use crate::openraft_types::{TypeConfig, Vote, addresses};
-use crate::peer::backoff::MIN_PAUSE;
+use crate::outbound::Peers;
+use crate::peer_stream::backoff::MIN_PAUSE;
 use crate::recovery::member_status::MemberStatus;
 use crate::state_machine::adapter::OpenRaft;
 use crate::tasks::Tasks;

@@ -10,8 +10,8 @@ use crate::leadership::keeping_up::KeepingUp;
 use crate::leadership::leader::LeaderWatch;
 use crate::member_change::encoding::{ChangeRequest, ChangeResult};
 use crate::member_change::reconfiguration::{MemberChanges, PendingChange};
-use crate::network::Peers;
 use crate::openraft_types::StoredMembership;
+use crate::outbound::Peers;
 
 /// So many election timeouts a learner must have kept up with one leader.
 const STABLE_TIMEOUTS: u32 = 5;

@@ -16,7 +16,7 @@ pub(crate) enum ChangeRequest {
     Rejoin(MemberId),
     /// Commits an entry without a member that has lost data. A leader of release 0.1.1 reads it as `Rejoin`, which
     /// does that, too.
-    Fence(MemberId),
+    RejoinPoint(MemberId),
 }
 
 /// The leader's response.
@@ -58,7 +58,7 @@ pub(crate) fn request_to_wire(request: &ChangeRequest) -> Bytes {
             (ADD_AUTO_PROMOTED, change_record(&Change::Add(member.clone())).1)
         }
         ChangeRequest::Rejoin(id) => (REJOIN, MemberRecord { id: id.0, ..MemberRecord::default() }),
-        ChangeRequest::Fence(id) => {
+        ChangeRequest::RejoinPoint(id) => {
             (REJOIN, MemberRecord { id: id.0, awaits_vote: true, ..MemberRecord::default() })
         }
     };
@@ -94,7 +94,7 @@ pub(crate) fn request_from_wire(context: &[u8]) -> Option<ChangeRequest> {
     }
     if kind == REJOIN {
         return Some(if awaits_vote {
-            ChangeRequest::Fence(id)
+            ChangeRequest::RejoinPoint(id)
         } else {
             ChangeRequest::Rejoin(id)
         });
@@ -155,7 +155,7 @@ mod tests {
         ];
         for request in changes.map(ChangeRequest::Change).into_iter().chain([
             ChangeRequest::Rejoin(id),
-            ChangeRequest::Fence(id),
+            ChangeRequest::RejoinPoint(id),
             ChangeRequest::AddAutoPromoted(member),
         ]) {
             assert_eq!(request_from_wire(&request_to_wire(&request)), Some(request));

@@ -18,9 +18,9 @@ use crate::leadership::transfer::{Fallback, transfer_leader};
 use crate::member_change::encoding::{
     ChangeRequest, ChangeResult, request_from_wire, result_to_wire,
 };
-use crate::network::Peers;
 use crate::openraft_metrics::ServerMetrics;
 use crate::openraft_types::{LogId, Membership, Node, StoredMembership, TypeConfig, addresses};
+use crate::outbound::Peers;
 use crate::state_machine::adapter::OpenRaft;
 use crate::state_machine::checksum::RunningChecksum;
 use crate::tasks::Tasks;
@@ -72,6 +72,7 @@ pub(crate) struct Context<M: StateMachine> {
     pub(crate) members: watch::Receiver<Arc<Members>>,
     pub(crate) checksum: Option<RunningChecksum>,
     pub(crate) max_learners: usize,
+    pub(crate) clock: fn() -> i64,
     pub(crate) timing: Timing,
 }
 
@@ -86,6 +87,7 @@ impl<M: StateMachine> Clone for Context<M> {
             applied: self.applied.clone(),
             members: self.members.clone(),
             max_learners: self.max_learners,
+            clock: self.clock,
             timing: self.timing,
         }
     }
@@ -152,7 +154,7 @@ impl<M: StateMachine> Reconfiguration<M> {
                     self.change(&Change::Add(member.clone()), Promotion::Automatic).await
                 }
                 ChangeRequest::Rejoin(id) => self.rejoin(*id).await,
-                ChangeRequest::Fence(id) => self.fence(*id).await,
+                ChangeRequest::RejoinPoint(id) => self.rejoin_point(*id).await,
             }
         };
         let changed = tokio::select! {
@@ -205,7 +207,7 @@ impl<M: StateMachine> Reconfiguration<M> {
 
     /// Commits an entry that a member which has lost data cannot have acknowledged. Then none of its forgotten votes
     /// can elect a leader.
-    async fn fence(&mut self, id: MemberId) -> Option<ChangeResult> {
+    async fn rejoin_point(&mut self, id: MemberId) -> Option<ChangeResult> {
         let current = self.leader.metrics.with(|metrics| metrics.membership_config.clone());
         if self.leader.current() != Leader::This {
             return Some(ChangeResult::NotLeader);

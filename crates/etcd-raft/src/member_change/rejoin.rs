@@ -18,10 +18,10 @@ use crate::member_change::encoding::{
 use crate::member_change::reconfiguration::Context;
 use crate::member_change::report::{self, ReportResponse};
 use crate::openraft_metrics::OpenRaftMetrics;
-use crate::peer::connection::PeerConnection;
+use crate::peer_stream::connection::PeerConnection;
 use crate::recovery::history::{History, Origin};
 use crate::recovery::member_status::{Event, MemberStatus};
-use crate::recovery::survey::{self, Fence, Undecided};
+use crate::recovery::survey::{self, RejoinPoint, Undecided};
 
 /// So many election timeouts pass before a member logs why it cannot rejoin. The others may be electing a leader.
 const QUIET_TIMEOUTS: u32 = 3;
@@ -46,7 +46,7 @@ impl<M: StateMachine> Rejoin<M> {
         loop {
             gate.wait_for(|status| !status.may_campaign()).await;
             let step = match gate.status() {
-                MemberStatus::Rejoining { .. } => self.fence().await,
+                MemberStatus::Rejoining { .. } => self.rejoin_point().await,
                 MemberStatus::CatchingUp { .. } => self.catch_up().await,
                 _ => None,
             };
@@ -57,7 +57,7 @@ impl<M: StateMachine> Rejoin<M> {
     }
 
     /// Asks the other members until they bound what this one has forgotten.
-    async fn fence(&self) -> Option<()> {
+    async fn rejoin_point(&self) -> Option<()> {
         let Context { member, raft, peers, timing, .. } = &self.context;
         tracing::warn!(
             local_member_id = %member,
@@ -65,7 +65,7 @@ impl<M: StateMachine> Rejoin<M> {
         );
         let mut log_at = Instant::now() + timing.election_timeout * QUIET_TIMEOUTS;
         let (mut connections, mut failures) = (Connections::new(), 0);
-        let (Fence { term, floor }, history) = loop {
+        let (RejoinPoint { term, floor }, history) = loop {
             match self.attempt(&mut connections, timing.report_timeout(failures)).await {
                 Ok(found) => break found,
                 Err(_) if peers.gate().is_closed() => return None,
@@ -81,7 +81,7 @@ impl<M: StateMachine> Rejoin<M> {
         abstain(raft, term).await.ok()?;
         peers.gate().update(|own| {
             own.history = own.history.following(history);
-            own.status = own.status.after(Event::Fenced { floor });
+            own.status = own.status.after(Event::GotRejoinPoint { floor });
         });
         tracing::info!(term, %floor, "rejoined the cluster; catching up");
         Some(())
@@ -103,12 +103,12 @@ impl<M: StateMachine> Rejoin<M> {
         Some(())
     }
 
-    /// Gets a fence from the leader, or else from all members. The error tells an operator what to do.
+    /// Gets a rejoin point from the leader, or else from all members. The error tells an operator what to do.
     async fn attempt(
         &self,
         connections: &mut Connections,
         limit: Duration,
-    ) -> Result<(Fence, History), String> {
+    ) -> Result<(RejoinPoint, History), String> {
         let (peers, mut earlier) = (&self.context.peers, std::mem::take(connections));
         for contact in peers.gate().contacts() {
             let open = || peers.temporary_connection(contact.0, &contact.1);
@@ -139,10 +139,10 @@ impl<M: StateMachine> Rejoin<M> {
         &self,
         leader: &PeerConnection,
         limit: Duration,
-    ) -> Result<Option<(Fence, History)>, String> {
+    ) -> Result<Option<(RejoinPoint, History)>, String> {
         let response = leader.call(Message {
             r#type: MessageType::MsgMemberChange.into(),
-            context: request_to_wire(&ChangeRequest::Fence(self.context.member)),
+            context: request_to_wire(&ChangeRequest::RejoinPoint(self.context.member)),
             ..Message::default()
         });
         let response = timeout(self.context.timing.disk_timeout() + limit, response).await;
@@ -157,11 +157,11 @@ impl<M: StateMachine> Rejoin<M> {
         let response = ask(leader, limit).await.filter(|response| response.last.index >= index);
         Ok(response.map(|ReportResponse { vote, last, details }| {
             let history = details.map_or(History::of(Origin::Unknown), |details| details.history);
-            (Fence { term: vote.leader_id.term, floor: last }, history)
+            (RejoinPoint { term: vote.leader_id.term, floor: last }, history)
         }))
     }
 
-    async fn survey(&self, responses: Responses) -> Result<(Fence, History), String> {
+    async fn survey(&self, responses: Responses) -> Result<(RejoinPoint, History), String> {
         let Context { member, raft, peers, .. } = &self.context;
         let own = ReportResponse::own(raft, peers.gate()).await.ok_or("raft has stopped")?;
         // Old data name old members. A member without data was given the current ones.
@@ -187,8 +187,8 @@ impl<M: StateMachine> Rejoin<M> {
             }
             reports.insert(id, details.report);
         }
-        match survey::fence(&reports, &expected) {
-            Ok(fence) => Ok((fence, history)),
+        match survey::rejoin_point(&reports, &expected) {
+            Ok(rejoin_point) => Ok((rejoin_point, history)),
             Err(undecided) => Err(self.advice(&undecided)),
         }
     }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::gate::Gate;
 use crate::log::status_record::{Addresses, StatusRecord, encode};
 use crate::openraft_types::{RaftState, Vote, addresses};
-use crate::peer::codec;
+use crate::peer_stream::codec;
 use crate::recovery::history::History;
 use crate::recovery::survey::Report;
 use crate::state_machine::adapter::OpenRaft;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use etcd_proto::raftpb::{Entry, Message, MessageType, Proposal};
 use tokio::sync::oneshot;
 
-use crate::peer::call::{DEFERRABLE, MSG_BOUND_PROP};
+use crate::peer_stream::call::{DEFERRABLE, MSG_BOUND_PROP};
 
 /// The leader may defer its response to a batch of up to so many commands: the sender sees them in its log. Larger
 /// batches are a sign of full load, where the log is applied later.

@@ -15,9 +15,9 @@ use crate::member_change::encoding::{
     ChangeRequest, ChangeResult, request_to_wire, result_from_wire,
 };
 use crate::member_change::reconfiguration::PendingChange;
-use crate::network::Purpose;
 use crate::openraft_types::TypeConfig;
-use crate::peer::call::CallError;
+use crate::outbound::Purpose;
+use crate::peer_stream::call::CallError;
 use crate::recovery::member_status::MemberStatus;
 use crate::{ChangeError, Position, Raft, ReadError};
 

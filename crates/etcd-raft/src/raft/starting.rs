@@ -13,6 +13,8 @@ use tokio::sync::Semaphore;
 use crate::channels::Channels;
 use crate::comparison::rounds::Comparisons;
 use crate::first_error::FirstError;
+use crate::inbound::message_handler::MessageHandler;
+use crate::inbound::{MAX_INCOMING_SNAPSHOTS, PeerService, Shared};
 use crate::leadership::check_quorum;
 use crate::leadership::election_log::ElectionLog;
 use crate::leadership::leader::LeaderWatch;
@@ -31,9 +33,7 @@ use crate::member_change::reconfiguration::{Context, MemberChanges, Reconfigurat
 use crate::member_change::rejoin::Rejoin;
 use crate::member_change::status_monitor;
 use crate::openraft_types::TypeConfig;
-use crate::peer_service::message_handler::MessageHandler;
-use crate::peer_service::{MAX_INCOMING_SNAPSHOTS, PeerService, Shared};
-use crate::proposer::Proposer;
+use crate::proposer::ProposalBatcher;
 use crate::read_index::ReadIndexLoop;
 use crate::snapshot::transfer::SnapshotReceiver;
 use crate::state_machine::adapter::OpenRaft;
@@ -94,12 +94,13 @@ pub(super) fn start_tasks<M: StateMachine>(
     };
     tasks.spawn(leader_failure.run());
     let leader_loss = LeaderLoss::start(leader.clone(), context.timing.election_timeout, tasks);
-    let submissions = Proposer::start(
+    let submissions = ProposalBatcher::start(
         context.raft.clone(),
         context.peers.clone(),
         waiters.clone(),
         leader.clone(),
         context.applied.clone(),
+        context.clock,
         tasks,
     );
     let expiring = waiters.clone();

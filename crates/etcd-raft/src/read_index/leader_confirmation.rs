@@ -9,9 +9,9 @@ use futures_util::stream::FuturesUnordered;
 use openraft::ReadPolicy;
 use openraft::raft::linearizable_read::LinearizerOption;
 
-use crate::network::{Peers, Purpose};
 use crate::openraft_types::{AppendEntriesRequest, RaftState};
-use crate::peer::codec;
+use crate::outbound::{Peers, Purpose};
+use crate::peer_stream::codec;
 use crate::state_machine::adapter::OpenRaft;
 use crate::{Position, StateMachine};
 

@@ -35,7 +35,7 @@ pub(crate) enum Event {
     /// The member's log lacks an entry that it has acknowledged to this leader.
     LostEntry { leader: u64, entry: Position },
     /// The other members have supplied a floor, and this member has moved to their term.
-    Fenced { floor: Position },
+    GotRejoinPoint { floor: Position },
     /// The member's log ends here.
     LogReached(Position),
     /// The member has applied its removal, or another member reports it.
@@ -56,7 +56,7 @@ impl MemberStatus {
             (Joining | CatchingUp { .. } | Active, Event::LostEntry { leader, .. }) => {
                 Rejoining { witness: Some(leader) }
             }
-            (Rejoining { .. }, Event::Fenced { floor }) => CatchingUp { floor },
+            (Rejoining { .. }, Event::GotRejoinPoint { floor }) => CatchingUp { floor },
             (CatchingUp { floor }, Event::LogReached(last)) if last >= floor => Active,
             _ => self,
         }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use stateright::{Model, Property};
 
 use super::member_status::{Event, MemberStatus};
-use super::survey::{self, Fence, Report};
+use super::survey::{self, RejoinPoint, Report};
 use crate::Position;
 
 /// A set of members, one bit each.
@@ -60,7 +60,7 @@ enum Role {
     /// By member: the length of its log as acknowledged, and the index of the entry for its rejoin, or 0.
     Leader {
         matched: [u8; 5],
-        fences: [u8; 5],
+        rejoin_points: [u8; 5],
     },
 }
 
@@ -142,9 +142,9 @@ impl Node {
         Report { status, term, last: self.last(), voters, members, is_last_leader }
     }
 
-    fn rejoin(&mut self, fence: Fence) {
-        self.enter(fence.term as u8);
-        self.observe(Event::Fenced { floor: fence.floor });
+    fn rejoin(&mut self, rejoin_point: RejoinPoint) {
+        self.enter(rejoin_point.term as u8);
+        self.observe(Event::GotRejoinPoint { floor: rejoin_point.floor });
     }
 }
 
@@ -176,7 +176,7 @@ impl State {
         if !is_quorum(*votes, latest.voters) {
             return Some(());
         }
-        node.role = Role::Leader { matched: [0; 5], fences: [0; 5] };
+        node.role = Role::Leader { matched: [0; 5], rejoin_points: [0; 5] };
         self.is_violated |= self.terms_with_leader & 1 << node.term != 0;
         self.terms_with_leader |= 1 << node.term;
         self.append(id, latest)
@@ -249,8 +249,8 @@ impl State {
         self.losses = self.losses.checked_sub(1)?;
         for node in &mut self.nodes {
             // The response to an earlier request went to the process that has ended.
-            if let Role::Leader { fences, .. } = &mut node.role {
-                fences[id] = 0;
+            if let Role::Leader { rejoin_points, .. } = &mut node.role {
+                rejoin_points[id] = 0;
             }
         }
         let node = &mut self.nodes[id];
@@ -273,20 +273,21 @@ impl State {
         Some(())
     }
 
-    fn begin_fence(&mut self, id: usize, other: usize) -> Option<()> {
+    fn begin_rejoin_point(&mut self, id: usize, other: usize) -> Option<()> {
         let leader = &mut self.nodes[id];
-        let Role::Leader { fences, .. } = &mut leader.role else { return None };
-        (std::mem::replace(&mut fences[other], leader.log.len() as u8 + 1) == 0).then_some(())?;
+        let Role::Leader { rejoin_points, .. } = &mut leader.role else { return None };
+        (std::mem::replace(&mut rejoin_points[other], leader.log.len() as u8 + 1) == 0)
+            .then_some(())?;
         self.append(id, self.nodes[id].latest())
     }
 
-    fn end_fence(&mut self, id: usize, other: usize, defect: Option<Defect>) -> Option<()> {
+    fn end_rejoin_point(&mut self, id: usize, other: usize, defect: Option<Defect>) -> Option<()> {
         let leader = &mut self.nodes[id];
-        let Role::Leader { fences, .. } = &mut leader.role else { return None };
-        let index = usize::from(std::mem::take(&mut fences[other]));
+        let Role::Leader { rejoin_points, .. } = &mut leader.role else { return None };
+        let index = usize::from(std::mem::take(&mut rejoin_points[other]));
         let is_done = index <= leader.commit || defect == Some(Defect::RejoinsBeforeTheCommit);
-        let fence = Fence { term: leader.term.into(), floor: leader.last() };
-        (index > 0 && is_done).then(|| self.nodes[other].rejoin(fence))
+        let rejoin_point = RejoinPoint { term: leader.term.into(), floor: leader.last() };
+        (index > 0 && is_done).then(|| self.nodes[other].rejoin(rejoin_point))
     }
 
     /// All members but `silent` report. `silent` may be the member itself, which then hears all.
@@ -302,7 +303,7 @@ impl State {
         // The operator has listed the current members, and has not wiped the only voter.
         let (current, _) = self.committed.last()?;
         (current.voters != 1 << id).then_some(())?;
-        self.nodes[id].rejoin(survey::fence(&reports, &ids(current.members)).ok()?);
+        self.nodes[id].rejoin(survey::rejoin_point(&reports, &ids(current.members)).ok()?);
         Some(())
     }
 
@@ -356,7 +357,7 @@ impl Model for Protocol {
             });
             *matched = commit as u8;
         }
-        nodes[0].role = Role::Leader { matched, fences: [0; 5] };
+        nodes[0].role = Role::Leader { matched, rejoin_points: [0; 5] };
         let committed = log.into_iter().map(|entry| (entry, 1)).collect();
         let Protocol { campaigns, losses, proposals, .. } = *self;
         vec![State {
@@ -408,8 +409,8 @@ impl Model for Protocol {
             Step::Replicate => next.replicate(id, other)?,
             Step::Change => next.change(id, other)?,
             Step::FindOldCopy => next.find_old_copy(id, other)?,
-            Step::BeginFence => next.begin_fence(id, other)?,
-            Step::EndFence => next.end_fence(id, other, self.defect)?,
+            Step::BeginFence => next.begin_rejoin_point(id, other)?,
+            Step::EndFence => next.end_rejoin_point(id, other, self.defect)?,
         }
         Some(next)
     }

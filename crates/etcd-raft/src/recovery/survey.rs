@@ -25,14 +25,14 @@ pub(crate) struct Report {
 
 /// Upper bounds of what a member has forgotten.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Fence {
+pub(crate) struct RejoinPoint {
     /// None of its votes in a later term can elect a leader.
     pub(crate) term: u64,
     /// See [`MemberStatus::CatchingUp`].
     pub(crate) floor: Position,
 }
 
-/// Why the reports give no fence.
+/// Why the reports give no rejoin point.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Undecided {
     /// No member that has its data has reported.
@@ -43,12 +43,12 @@ pub(crate) enum Undecided {
     QuorumLost { best: u64 },
 }
 
-/// The fence of a member. `reports` include its own, and all were made after it lost its data. `expected` are members
+/// The rejoin point of a member. `reports` include its own, and all were made after it lost its data. `expected` are members
 /// that it knows of itself.
-pub(crate) fn fence(
+pub(crate) fn rejoin_point(
     reports: &BTreeMap<u64, Report>,
     expected: &BTreeSet<u64>,
-) -> Result<Fence, Undecided> {
+) -> Result<RejoinPoint, Undecided> {
     let intact = reports.iter().filter(|(_, report)| report.status == MemberStatus::Active);
     let (&best, latest) = intact.clone().max_by_key(|(_, it)| it.last).ok_or(Undecided::NoData)?;
     let silent = latest.members.union(expected).filter(|id| !reports.contains_key(id));
@@ -68,7 +68,7 @@ pub(crate) fn fence(
     match voters.map(|(_, report)| report.last).max() {
         Some(floor) if has_last_leader || !latest.voters.iter().any(has_lost_quorum) => {
             let term = reports.values().map(|report| report.term).fold(0, u64::max);
-            Ok(Fence { term, floor })
+            Ok(RejoinPoint { term, floor })
         }
         _ => Err(Undecided::QuorumLost { best }),
     }

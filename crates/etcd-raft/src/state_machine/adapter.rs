@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use etcd_membership::Members;
 use futures_util::{Stream, StreamExt};
@@ -18,7 +19,9 @@ use crate::snapshot::{ScratchDirectory, Snapshot, SnapshotFiles};
 use crate::state_machine::timed_batch::TimedBatch;
 use crate::state_machine::waiters::{ReplySender, Waiters};
 use crate::tasks::{TaskGuard, Tasks};
-use crate::{Applied, Entry, Membership, Metrics, Payload, Position, Proposal, StateMachine};
+use crate::{
+    Applied, Entry, Membership, Metrics, OnApplied, Payload, Position, Proposal, StateMachine,
+};
 
 /// The most entries of a batch.
 const APPLY_ENTRIES: usize = 64;
@@ -34,14 +37,14 @@ pub(crate) type OpenRaft<M> = openraft::Raft<TypeConfig, StateMachineAdapter<M>>
 pub(crate) struct StateMachineAdapter<M: StateMachine> {
     /// Invariant: `None` only while a batch is applied or a snapshot installed on another thread, or if that
     /// panicked.
-    applier: Option<Box<Applier<M>>>,
+    runner: Option<Box<MachineRunner<M>>>,
     tasks: Tasks,
     /// Whether openraft has asked for the current snapshot before.
     was_snapshot_requested: bool,
 }
 
 /// The state machine with what it takes to apply entries. It moves to other threads as a whole.
-pub(crate) struct Applier<M: StateMachine> {
+pub(crate) struct MachineRunner<M: StateMachine> {
     pub(crate) machine: M,
     pub(crate) applied: Applied,
     pub(crate) waiters: Arc<Waiters<M::Reply>>,
@@ -49,6 +52,7 @@ pub(crate) struct Applier<M: StateMachine> {
     pub(crate) retention_pins: RetentionPins,
     pub(crate) first_error: FirstError,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) on_applied: Option<OnApplied>,
     pub(crate) guard: TaskGuard,
 }
 
@@ -72,16 +76,12 @@ impl PublishedState {
 }
 
 impl<M: StateMachine> StateMachineAdapter<M> {
-    pub(crate) fn new(applier: Applier<M>, tasks: Tasks) -> StateMachineAdapter<M> {
-        StateMachineAdapter {
-            applier: Some(Box::new(applier)),
-            tasks,
-            was_snapshot_requested: false,
-        }
+    pub(crate) fn new(runner: MachineRunner<M>, tasks: Tasks) -> StateMachineAdapter<M> {
+        StateMachineAdapter { runner: Some(Box::new(runner)), tasks, was_snapshot_requested: false }
     }
 
-    fn applier(&mut self) -> &mut Applier<M> {
-        self.applier
+    fn runner(&mut self) -> &mut MachineRunner<M> {
+        self.runner
             .as_mut()
             .expect("openraft makes one call after the other, and none after an error")
     }
@@ -90,43 +90,43 @@ impl<M: StateMachine> StateMachineAdapter<M> {
     /// that they wake. What may take long or wait for the disk runs on a thread of its own, so no request waits for
     /// it.
     async fn apply_batch(&mut self, entries: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
-        let applier = self.applier();
-        let batch = ApplyBatch::new(entries).map_err(|error| applier.first_error.record(error))?;
-        let is_brief = batch.is_brief(&applier.machine) && !applier.machine.storage().is_flushing();
+        let runner = self.runner();
+        let batch = ApplyBatch::new(entries).map_err(|error| runner.first_error.record(error))?;
+        let is_brief = batch.is_brief(&runner.machine) && !runner.machine.storage().is_flushing();
         if is_brief && batch.is_small() {
-            return applier.apply(batch).map_err(|error| applier.first_error.record(error));
+            return runner.apply(batch).map_err(|error| runner.first_error.record(error));
         }
-        let mut applier = self.take_applier();
+        let mut runner = self.take_runner();
         let work = move || {
-            let result = applier.apply(batch);
+            let result = runner.apply(batch);
             if !is_brief {
-                applier.publish_started_members();
+                runner.publish_started_members();
             }
-            (applier, result)
+            (runner, result)
         };
-        let (applier, result) = match is_brief {
+        let (runner, result) = match is_brief {
             true => self.tasks.run_on_callers(work).await?,
             false => self.tasks.run_blocking(work).await?,
         };
-        self.put_applier_back(applier, result)
+        self.put_runner_back(runner, result)
     }
 
-    fn take_applier(&mut self) -> Box<Applier<M>> {
-        self.applier.take().expect("openraft makes one call after the other")
+    fn take_runner(&mut self) -> Box<MachineRunner<M>> {
+        self.runner.take().expect("openraft makes one call after the other")
     }
 
-    /// Takes the applier back from another thread, with the result of its work there.
-    fn put_applier_back(
+    /// Takes the runner back from another thread, with the result of its work there.
+    fn put_runner_back(
         &mut self,
-        applier: Box<Applier<M>>,
+        runner: Box<MachineRunner<M>>,
         result: io::Result<()>,
     ) -> io::Result<()> {
-        let applier = self.applier.insert(applier);
-        result.map_err(|error| applier.first_error.record(error))
+        let runner = self.runner.insert(runner);
+        result.map_err(|error| runner.first_error.record(error))
     }
 }
 
-impl<M: StateMachine> Applier<M> {
+impl<M: StateMachine> MachineRunner<M> {
     fn meta(&self) -> SnapshotMeta {
         SnapshotMeta {
             last_log_id: self.applied.position.log_id(),
@@ -158,7 +158,11 @@ impl<M: StateMachine> Applier<M> {
         self.applied.advance(&entries);
         let callers = self.waiters.take(proposals(&entries).map(|proposal| proposal.id));
         mark_awaited(&mut entries, &callers);
+        let observer = self.on_applied.as_ref().map(|observer| (observer, SystemTime::now()));
         let replies = self.machine.apply_timed(&entries, &times_micros, &self.applied);
+        if let Some((observer, started)) = observer {
+            observer(&entries, started);
+        }
         let replies = replies.map_err(io::Error::other)?;
         let expected = callers.len();
         if replies.len() != expected {
@@ -288,7 +292,7 @@ impl<M: StateMachine> RaftStateMachine<TypeConfig> for StateMachineAdapter<M> {
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
-        let applied = &self.applier().applied;
+        let applied = &self.runner().applied;
         Ok((applied.position.log_id(), applied.membership.to_stored()))
     }
 
@@ -305,13 +309,13 @@ impl<M: StateMachine> RaftStateMachine<TypeConfig> for StateMachineAdapter<M> {
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        let applier = self.applier();
+        let runner = self.runner();
         Builder {
-            storage: applier.machine.storage().clone(),
-            meta: applier.meta(),
-            retention_pins: applier.retention_pins.clone(),
-            first_error: applier.first_error.clone(),
-            _guard: applier.guard.clone(),
+            storage: runner.machine.storage().clone(),
+            meta: runner.meta(),
+            retention_pins: runner.retention_pins.clone(),
+            first_error: runner.first_error.clone(),
+            _guard: runner.guard.clone(),
             tasks: self.tasks.clone(),
         }
     }
@@ -323,22 +327,22 @@ impl<M: StateMachine> RaftStateMachine<TypeConfig> for StateMachineAdapter<M> {
     ) -> Result<(), io::Error> {
         // At the start openraft installs this member's own snapshot: its state is in place already.
         let SnapshotFiles::Received(directory) = snapshot else { return Ok(()) };
-        let mut applier = self.take_applier();
+        let mut runner = self.take_runner();
         let meta = meta.clone();
         // Loading a large state takes seconds. Meanwhile this member must respond to heartbeats.
         let working = self.tasks.run_blocking(move || {
-            let result = applier.install(&meta, &directory);
-            (applier, result)
+            let result = runner.install(&meta, &directory);
+            (runner, result)
         });
-        let (applier, result) = working.await?;
-        self.put_applier_back(applier, result)
+        let (runner, result) = working.await?;
+        self.put_runner_back(runner, result)
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
         // At a start openraft first looks for a snapshot that is newer than the state. There is none,
         // and a flush would delay the start by several syncs.
         let is_first = !std::mem::replace(&mut self.was_snapshot_requested, true);
-        if is_first || self.applier().applied.position.index == 0 {
+        if is_first || self.runner().applied.position.index == 0 {
             return Ok(None);
         }
         // Openraft may purge the log up to this snapshot, so the state must be flushed first: after a start it has

@@ -1,20 +1,17 @@
 //! The background tasks of a member, and what it does once before it serves clients.
 
-use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
-use etcd_api::Api;
 use etcd_bootstrap::{peer_client, peers_file};
-use etcd_config::{Clustering, Member, Tuning};
-use etcd_membership::MemberId;
+use etcd_config::ServerConfig;
+use etcd_housekeeping::{file_maintenance, flush};
 use etcd_monitors::cluster_version::VersionMonitor;
 use etcd_monitors::corruption::CorruptionChecker;
+use etcd_monitors::limits_file::TenantLimits;
 use etcd_monitors::{
-    checksum_alarm, clock_drift, disk_space, file_maintenance, flush, slow_disk, stalled_disk,
+    checksum_alarm, clock_drift, disk_space, memory, role, slow_disk, stalled_disk,
 };
 use etcd_raft::Agreement;
-use etcd_transport::Dialer;
-use futures_util::FutureExt;
 
 use super::Server;
 use crate::{Error, publish, settings};
@@ -22,23 +19,29 @@ use crate::{Error, publish, settings};
 /// How often a member without a quorum checks whether another member runs etcd.
 const ETCD_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
+/// Whether the member has its process to itself, so that all resident memory is its own.
+#[derive(Clone, Copy)]
+pub(crate) enum Process {
+    Own,
+    Shared,
+}
+
 impl Server {
     /// Publishes the name and client URLs of this member, and waits until it is a voter and has compared its data.
     ///
     /// # Errors
     /// `Removed` if the member was removed, `Configuration` if another member runs etcd, or any fatal error.
-    pub(super) async fn publish(
-        self,
-        id: MemberId,
-        member: &Member,
-        clustering: &Clustering,
-        dialer: &Dialer,
-        timeout: Duration,
-    ) -> Result<Server, Error> {
-        let urls = clustering.advertise_client_urls.iter().map(|url| url.as_str().to_owned());
-        let urls = urls.collect();
+    pub(super) async fn publish(self) -> Result<Server, Error> {
+        let (id, name) = (self.identity.member, self.config.member.name.clone());
         let publishing = async {
-            publish::attributes(&self.raft, id, member.name.clone(), urls, timeout).await;
+            publish::attributes(
+                &self.raft,
+                id,
+                name,
+                self.client_urls(),
+                self.http.request_timeout,
+            )
+            .await;
             publish::wait_until_voter(&self.raft).await;
             if self.raft.compare_checksums().await == Agreement::Outvoted {
                 // `failed` has the error.
@@ -49,11 +52,11 @@ impl Server {
             () = publishing => {}
             error = self.failed() => {
                 // `stop` would flush the state to a disk that may have failed.
-                self.clients.cancel();
-                self.peers.cancel();
+                self.tasks.listeners.shutdown.cancel();
+                self.tasks.stop_peers.cancel();
                 return Err(error);
             }
-            error = self.wait_for_etcd(id, dialer) => {
+            error = self.wait_for_etcd() => {
                 self.stop().await;
                 return Err(error);
             }
@@ -68,22 +71,17 @@ impl Server {
         if has_peers && self.authentication.issues_simple_tokens(&self.views.auth) {
             tracing::info!("waiting for the newest auth tokens");
             // etcd's Go client logs in just before it opens a stream, and gives up if that token is unknown here.
-            tokio::time::sleep(member.election_timeout / 2).await;
+            tokio::time::sleep(self.config.member.election_timeout / 2).await;
         }
         Ok(self)
     }
 
     /// Compares the keys of a restarted member with those of the others, if that is enabled. The member must
     /// have applied all entries that were committed when it was started.
-    pub(super) async fn check_corruption_once(
-        self,
-        is_restart: bool,
-        checker: &CorruptionChecker,
-        member: &Member,
-    ) -> Result<Server, Error> {
+    pub(super) async fn check_corruption_once(self, is_restart: bool) -> Result<Server, Error> {
         if is_restart
-            && member.feature_gates.initial_corrupt_check
-            && let Err(error) = checker.initial_check().await
+            && self.config.member.feature_gates.initial_corrupt_check
+            && let Err(error) = self.corruption_checker().initial_check().await
         {
             self.stop().await;
             return Err(error);
@@ -92,7 +90,8 @@ impl Server {
     }
 
     /// Completes if another member runs etcd.
-    async fn wait_for_etcd(&self, own: MemberId, dialer: &Dialer) -> Error {
+    async fn wait_for_etcd(&self) -> Error {
+        let (own, dialer) = (self.identity.member, &self.dialer);
         loop {
             let cluster = self.views.cluster();
             let others = cluster.members.iter().filter(|member| member.id != own);
@@ -105,90 +104,82 @@ impl Server {
         }
     }
 
-    /// Starts the tasks that run as long as clients are served.
+    /// Starts the tasks that need no quorum.
     pub(super) fn start_background_tasks(
         &self,
-        api: &Api,
-        clustering: &Clustering,
-        dialer: &Dialer,
+        tenant_limits: TenantLimits,
+        process: Process,
     ) -> Result<(), Error> {
-        let directories = vec![self.paths.member(), self.paths.log()];
-        self.spawn_until_stop(disk_space::monitor(
-            self.raft.clone(),
-            self.views.storage.clone(),
-            directories,
-        ));
-        self.spawn_until_stop(clock_drift::monitor(
-            api.member_id,
-            self.views.clone(),
-            dialer.clone(),
-        ));
-        let (views, tasks) = (self.views.clone(), self.client_tasks.clone());
-        self.spawn_until_stop(file_maintenance::run(api.member_id, views, dialer.clone(), tasks));
-        self.spawn_until_stop(peers_file::update(self.raft.clone(), self.paths.member()));
-        self.spawn_until_stop(flush::run(self.views.storage.clone()));
-        self.spawn_until_stop(slow_disk::monitor(self.raft.clone()));
-        self.spawn_until_stop(stalled_disk::monitor(self.raft.clone()));
-        self.spawn_until_stop(etcd_api::expire_leases(api.clone()));
-        self.spawn_until_stop(etcd_api::raise_alarms(api.clone()));
-        self.spawn_until_stop(etcd_api::reap_tokens(self.views.auth.clone()));
-        let fresh = etcd_api::keep_tokens_fresh(self.views.auth.clone(), self.raft.clone());
-        self.spawn_until_stop(fresh);
-        if let Some(retention) = settings::retention(clustering)? {
-            self.spawn_until_stop(etcd_api::auto_compact(api.clone(), retention));
+        let Server { config, raft, views, dialer, services, tasks, paths, .. } = self;
+        let (id, timeout) = (self.identity.member, self.http.request_timeout);
+        if let Some(retention) = settings::retention(&config.clustering)? {
+            tasks.spawn(services.auto_compact(retention));
         }
+        tasks.spawn(services.expire_leases());
+        tasks.spawn(services.raise_alarms());
+        tasks.spawn(etcd_api::reap_tokens(views.auth.clone()));
+        tasks.spawn(etcd_api::keep_tokens_fresh(views.auth.clone(), raft.clone()));
+
+        tasks.spawn(file_maintenance::run(
+            id,
+            views.clone(),
+            dialer.clone(),
+            tasks.background.clone(),
+        ));
+        tasks.spawn(flush::run(views.storage.clone()));
+        tasks.spawn(peers_file::update(raft.clone(), paths.member()));
+
+        tasks.spawn(role::apply(config.role, raft.clone(), views));
+        tasks.spawn(tenant_limits.start(raft.clone(), views.clone(), dialer.clone(), timeout));
+        let directories = vec![paths.member(), paths.log()];
+        tasks.spawn(disk_space::monitor(raft.clone(), views.storage.clone(), directories));
+        tasks.spawn(slow_disk::monitor(raft.clone()));
+        tasks.spawn(stalled_disk::monitor(raft.clone()));
+        tasks.spawn(clock_drift::monitor(id, views.clone(), dialer.clone()));
+        match process {
+            Process::Own => tasks.spawn(memory::monitor(views.clone())),
+            Process::Shared => tasks.spawn(memory::estimate(views.clone())),
+        }
+        self.start_corruption_checks();
         Ok(())
     }
 
-    /// The backup outlasts the clients, for the sake of their last writes.
-    pub(super) fn start_backup(&self) {
-        let backup = self.backup.clone().run();
-        self.peer_tasks.spawn(self.peers.clone().run_until_cancelled_owned(backup));
-    }
-
     /// Starts the alarm for checksums, and the periodic corruption checks that are enabled.
-    pub(super) fn start_corruption_checks(
-        &self,
-        checker: CorruptionChecker,
-        member: &Member,
-        tuning: &Tuning,
-        timeout: Duration,
-    ) {
-        let (raft, views) = (self.raft.clone(), self.views.clone());
-        self.spawn_until_stop(checksum_alarm::monitor(raft, views, timeout));
+    fn start_corruption_checks(&self) {
+        let Server { config: ServerConfig { member, tuning, .. }, raft, tasks, .. } = self;
+        let (checker, timeout) = (self.corruption_checker(), self.http.request_timeout);
+        tasks.spawn(checksum_alarm::monitor(raft.clone(), self.views.clone(), timeout));
         let period = tuning.corrupt_check_time;
         if !period.is_zero() {
-            let checker = checker.clone();
-            self.spawn_until_stop(checker.check_periodically(self.raft.clone(), period, timeout));
+            tasks.spawn(checker.clone().check_periodically(raft.clone(), period, timeout));
         }
         if member.feature_gates.compact_hash_check {
-            let period = tuning.compact_hash_check_time;
-            self.spawn_until_stop(checker.check_compactions(self.raft.clone(), period, timeout));
+            tasks.spawn(checker.check_compactions(
+                raft.clone(),
+                tuning.compact_hash_check_time,
+                timeout,
+            ));
         }
     }
 
-    /// Spawns a task that runs until clients are no longer served.
-    pub(super) fn spawn_until_stop(&self, work: impl Future<Output = ()> + Send + 'static) {
-        let (stop, task_panicked) = (self.clients.clone(), self.task_panicked.clone());
-        self.client_tasks.spawn(async move {
-            let work = AssertUnwindSafe(work).catch_unwind();
-            if let Some(Err(_)) = stop.run_until_cancelled(work).await {
-                // Without this task leases may never expire, or alarms never be raised.
-                task_panicked.cancel();
-            }
-        });
+    fn corruption_checker(&self) -> CorruptionChecker {
+        CorruptionChecker::new(self.identity, self.views.clone(), self.dialer.clone())
     }
 
-    /// Starts to update the cluster version while this member is the leader.
-    pub(super) fn start_version_updates(
-        &self,
-        dialer: Dialer,
-        timeout: Duration,
-        downgrade_check: Duration,
-    ) {
-        let (raft, views) = (self.raft.clone(), self.views.clone());
-        let versions = VersionMonitor::new(raft, views, dialer, timeout);
-        self.spawn_until_stop(versions.clone().update());
-        self.spawn_until_stop(versions.end_downgrade(downgrade_check));
+    /// Starts the updates of the cluster version, and the backup.
+    pub(super) fn start_tasks_with_quorum(&self) {
+        let Server { raft, views, dialer, tasks, .. } = self;
+        let versions = VersionMonitor::new(
+            raft.clone(),
+            views.clone(),
+            dialer.clone(),
+            self.http.request_timeout,
+        );
+        tasks.spawn(versions.clone().update());
+        tasks.spawn(versions.end_downgrade(self.config.tuning.downgrade_check_time));
+        // The backup outlasts the clients, for the sake of their last writes.
+        tasks
+            .peers
+            .spawn(tasks.stop_peers.clone().run_until_cancelled_owned(self.backup.clone().run()));
     }
 }

@@ -5,7 +5,8 @@ use std::time::Duration;
 use etcd_bootstrap::blocking;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{BASE_REQUEST_TIMEOUT, Server};
+use super::Server;
+use crate::settings::BASE_REQUEST_TIMEOUT;
 use crate::spans;
 
 /// How long a stopping member waits for the keys of its lock waiters to be deleted. Orphaned keys
@@ -22,7 +23,7 @@ impl Server {
     /// entries again.
     pub async fn stop(self) {
         tracing::info!("closing etcd server");
-        // Only a leader expires leases, and that ends with `clients`.
+        // Only a leader expires leases, and that ends with the background tasks.
         self.transfer_leadership().await;
         self.drain().await;
         self.stopping.stop();
@@ -30,10 +31,10 @@ impl Server {
         self.backup.flush().await;
         self.raft.shutdown().await;
         tracing::info!("stopping serving peer traffic");
-        self.peers.cancel();
-        let _ = timeout(FLUSH_TIMEOUT, self.listeners.tasks.wait()).await;
-        self.listeners.disconnect.cancel();
-        for tasks in [&self.listeners.tasks, &self.client_tasks, &self.peer_tasks] {
+        self.tasks.stop_peers.cancel();
+        let _ = timeout(FLUSH_TIMEOUT, self.tasks.listeners.tasks.wait()).await;
+        self.tasks.listeners.disconnect.cancel();
+        for tasks in [&self.tasks.listeners.tasks, &self.tasks.background, &self.tasks.peers] {
             tasks.close();
             tasks.wait().await;
         }
@@ -72,16 +73,16 @@ impl Server {
 
     /// Sends GOAWAY, ends the streams, and serves all requests that clients have sent before they knew.
     async fn drain(&self) {
-        self.clients.cancel();
+        self.tasks.listeners.shutdown.cancel();
         self.stopping.drain();
-        self.listeners.tasks.close();
+        self.tasks.listeners.tasks.close();
         let settled = async {
             // A client that reads nothing never leaves.
             sleep(self.raft.election_timeout()).await;
             timeout(BASE_REQUEST_TIMEOUT, self.raft.settled()).await
         };
         tokio::select! {
-            () = self.listeners.tasks.wait() => {}
+            () = self.tasks.listeners.tasks.wait() => {}
             None = self.raft.leader_after_election() => {}
             _ = settled => {}
         }

@@ -1,8 +1,9 @@
 //! Keeps the index files up with the revision files.
 
+use crate::Error;
 use crate::generation::Generation;
 use crate::revisions::{IndexPart, IndexedFile};
-use crate::{Error, free_space};
+use crate::space::free_space;
 
 impl Generation {
     /// Completes the index file of a file, if there is a summarizer.

@@ -13,8 +13,8 @@ use rustix::io::{Errno, retry_on_intr};
 use super::index::Segment;
 use super::newest_frame::{self, FrameId, NewestFrame, PRIVATE};
 use crate::descriptors::{retry_open, sync_directory};
-use crate::free_space::SHORT_BYTES;
-use crate::reserve_file::ReserveFile;
+use crate::space::free_space::SHORT_BYTES;
+use crate::space::reserve_file::ReserveFile;
 use crate::{Disk, Error};
 
 /// Length of a segment, unless a single group is longer. It is preallocated, so that a sync writes

@@ -25,7 +25,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 
 use crate::failing_reads::read_twice;
-use crate::reserve_file::ReserveFile;
+use crate::space::reserve_file::ReserveFile;
 use crate::{Error, LogMetrics, Storage};
 use directory::Directory;
 pub(crate) use directory::lock_to_read;
@@ -34,7 +34,7 @@ pub use queue::{LogOperation, OnWritten};
 use queue::{LogQueue, Submission};
 pub(crate) use salvage::salvage;
 pub use simulated::SimulatedLogWriter;
-use writer::Writer;
+use writer::LogWriter;
 
 /// Options of the log.
 #[derive(Debug, Clone)]
@@ -81,7 +81,7 @@ impl Log {
         let files = Directory::open(directory, options.sync)?;
         let reserve = files.reserve.clone();
         let (queue, metrics) = (Arc::new(LogQueue::default()), Arc::new(LogMetrics::default()));
-        let (writer, log_index) = Writer::open(files, options.sync, metrics.clone())?;
+        let (writer, log_index) = LogWriter::open(files, options.sync, metrics.clone())?;
         let submissions = queue.clone();
         let writer = std::thread::Builder::new()
             .name("raft-log".to_owned())

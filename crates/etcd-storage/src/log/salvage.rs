@@ -8,7 +8,7 @@ use super::frame::{ALIGNMENT, Change, Frame};
 use super::newest_frame::NewestFrame;
 use crate::Error;
 use crate::failing_reads::read_around_errors;
-use crate::salvaged::Salvaged;
+use crate::salvage_findings::Salvaged;
 
 /// Passes the damage to `visit`, and then the entries, which may have gaps.
 pub(crate) fn salvage(directory: &Path, visit: &mut dyn FnMut(Salvaged<'_>)) {

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use super::Log;
 use super::directory::Directory;
 use super::queue::{LogOperation, OnWritten};
-use super::writer::Writer;
+use super::writer::LogWriter;
 use crate::{Error, LogMetrics};
 
 /// Writes the files of a log from [`Log::open_simulated`].
-pub struct SimulatedLogWriter(Writer);
+pub struct SimulatedLogWriter(LogWriter);
 
 impl SimulatedLogWriter {
     /// Writes operations atomically, on this thread and without a sync.
@@ -34,7 +34,7 @@ impl Log {
     ) -> Result<(Log, SimulatedLogWriter), Error> {
         let (sync, metrics) = (false, Arc::new(LogMetrics::default()));
         let files = Directory::open(directory, sync)?;
-        let (writer, log_index) = Writer::open(files, sync, metrics.clone())?;
+        let (writer, log_index) = LogWriter::open(files, sync, metrics.clone())?;
         let log = Log {
             path: directory.to_owned(),
             log_index,

@@ -21,7 +21,7 @@ const GROUP_BYTES: usize = 4 << 20;
 /// How many purged segments are removed between two groups. After a large snapshot there are hundreds.
 const REMOVED_SEGMENTS_MAX: usize = 2;
 
-pub(super) struct Writer {
+pub(super) struct LogWriter {
     directory: Directory,
     index: Arc<RwLock<LogIndex>>,
     /// Whether writes are synced.
@@ -38,13 +38,13 @@ pub(super) struct Writer {
     metrics: Arc<LogMetrics>,
 }
 
-impl Writer {
+impl LogWriter {
     /// Recovers the log, and returns a writer that continues it.
     pub(super) fn open(
         mut directory: Directory,
         sync: bool,
         metrics: Arc<LogMetrics>,
-    ) -> Result<(Writer, Arc<RwLock<LogIndex>>), Error> {
+    ) -> Result<(LogWriter, Arc<RwLock<LogIndex>>), Error> {
         let recovered = recover(&directory)?;
         directory.set_newest(recovered.end.segment_number, recovered.end.frame);
         let index = Arc::new(RwLock::new(recovered.index));
@@ -54,7 +54,7 @@ impl Writer {
         if end.frame == 0 {
             end.frame = FrameHeader::random_number();
         }
-        let writer = Writer {
+        let writer = LogWriter {
             directory,
             index: index.clone(),
             sync,
@@ -99,7 +99,7 @@ impl Writer {
             // The next submission returns the error to its callback.
             if purges
                 && result.is_ok()
-                && let Err(error) = self.unless_failed(Writer::mark_obsolete_segments)
+                && let Err(error) = self.unless_failed(LogWriter::mark_obsolete_segments)
             {
                 tracing::warn!(%error, "could not mark purged segments of the raft log");
             }
@@ -109,7 +109,7 @@ impl Writer {
     /// Waits for a submission, and removes obsolete segments meanwhile.
     fn next_submission(&mut self, queue: &LogQueue) -> Option<Submission> {
         while !self.obsolete.is_empty() {
-            let removed = self.unless_failed(|Writer { obsolete, directory, .. }| {
+            let removed = self.unless_failed(|LogWriter { obsolete, directory, .. }| {
                 let mut oldest = obsolete.drain(..obsolete.len().min(REMOVED_SEGMENTS_MAX));
                 oldest.try_for_each(|segment| directory.recycle(segment))
             });
@@ -134,7 +134,7 @@ impl Writer {
 
     fn unless_failed(
         &mut self,
-        work: impl FnOnce(&mut Writer) -> Result<(), Error>,
+        work: impl FnOnce(&mut LogWriter) -> Result<(), Error>,
     ) -> Result<(), Error> {
         if let Some(error) = &self.failure {
             return Err(error.clone());

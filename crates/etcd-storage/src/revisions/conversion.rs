@@ -14,7 +14,7 @@ use super::file_names::{self, FileKind};
 use super::indexed_file::IndexedFile;
 use super::row_file::RowFile;
 use crate::Error;
-use crate::free_space::{self, Reserve};
+use crate::space::free_space::{self, Reserve};
 
 /// The length of a dictionary. It stays in memory once its file was read.
 const DICTIONARY_BYTES: usize = 48 << 10;

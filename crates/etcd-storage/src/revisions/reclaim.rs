@@ -11,7 +11,7 @@ use super::indexed_file::IndexedFile;
 use super::row_file::RowFile;
 use super::store::Revisions;
 use crate::Error;
-use crate::free_space::Reserve;
+use crate::space::free_space::Reserve;
 
 /// Finished blocks are written once their total size reaches this.
 const WRITE_BYTES: usize = 1 << 20;

@@ -16,7 +16,7 @@ use super::file_names::{self, FileKind};
 use crate::Error;
 use crate::descriptors::retry_open;
 use crate::failing_reads::{read_pages, read_twice};
-use crate::reserve_file::ReserveFile;
+use crate::space::reserve_file::ReserveFile;
 
 /// An open file. Its number is unique within one state. Offsets and lengths are those of the plain
 /// form, also if the file is compressed.

@@ -13,9 +13,9 @@ use super::indexed_file::IndexedFile;
 use super::manifest::{FileEntry, Manifest};
 use super::row_file::RowFile;
 use super::row_key::RowKey;
-use crate::column_families::Family;
 use crate::failing_reads::read_around_errors;
-use crate::salvaged::Salvaged;
+use crate::salvage_findings::Salvaged;
+use crate::tables::column_families::Family;
 use crate::{Error, Table};
 
 /// Passes all live rows to `visit` in key order, and the damage between them.

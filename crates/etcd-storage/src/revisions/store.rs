@@ -18,7 +18,7 @@ use super::recovery::{self, Recovered};
 use super::row_key::RowKey;
 use super::scan;
 use super::summary::Summarizer;
-use crate::column_families::Family;
+use crate::tables::column_families::Family;
 use crate::{Error, Seek};
 
 /// The table of revisions. It allows one writer and any number of concurrent readers.

@@ -7,8 +7,8 @@ use rocksdb::{DB, ReadOptions};
 use tempfile::TempDir;
 
 use super::sst_block;
-use crate::column_families::{self, Family};
-use crate::salvaged::Salvaged;
+use crate::salvage_findings::Salvaged;
+use crate::tables::column_families::{self, Family};
 use crate::{Error, Table, TableId};
 
 /// The most blocks that are corrected.

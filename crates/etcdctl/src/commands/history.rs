@@ -14,7 +14,7 @@ use super::{Command, KEY_VALUE};
 use crate::Result;
 use crate::arguments::conflict;
 use crate::past::keys::Keys;
-use crate::past::reader::{Reader, Values, detach};
+use crate::past::reader::{PastReader, Values, detach};
 
 /// How many bytes of values `--diff` keeps for the next page. The archive is slow to give them again.
 const KEPT_BYTES: usize = 64 << 20;
@@ -43,7 +43,7 @@ async fn history(args: &ParsedArgs) -> Result {
         return Err(conflict("rev", "since"));
     }
     let since = args.is_set("since").then(|| time::of_flag(args, "since")).transpose()?;
-    let (reader, printer) = Reader::connect(args, keys.clone()).await?;
+    let (reader, printer) = PastReader::connect(args, keys.clone()).await?;
     let mut listing = Listing::new(printer, has_diff)?;
     let mut request = ChangesRequest {
         key: keys.key,
@@ -78,7 +78,7 @@ async fn history(args: &ParsedArgs) -> Result {
 /// Reads a page of whole revisions, and moves the request past it. `unfinished` keeps the start of a
 /// revision that goes on in the next page.
 async fn next_page(
-    reader: &Reader,
+    reader: &PastReader,
     request: &mut ChangesRequest,
     unfinished: &mut Option<Change>,
 ) -> Result<ChangesResponse> {
@@ -98,7 +98,7 @@ async fn next_page(
 
 /// Sets `prev_kv` in the events of a page, where that is still known. `values` has some keys as the page finds them.
 async fn add_previous_values(
-    reader: &Reader,
+    reader: &PastReader,
     changes: &mut [Change],
     values: &mut Values,
 ) -> Result {

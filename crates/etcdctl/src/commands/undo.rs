@@ -19,7 +19,7 @@ use super::{Command, KEY_VALUE};
 use crate::Result;
 use crate::key_range::NUL;
 use crate::past::keys::Keys;
-use crate::past::reader::Reader;
+use crate::past::reader::PastReader;
 use crate::past::snapshot_file;
 use crate::terminal::read_line;
 
@@ -79,7 +79,11 @@ impl Source {
     }
 
     /// Says how the command is understood, and returns the steps, with a reason to doubt them.
-    async fn plan(self, args: &ParsedArgs, reader: &Reader) -> Result<(Vec<Step>, Option<String>)> {
+    async fn plan(
+        self,
+        args: &ParsedArgs,
+        reader: &PastReader,
+    ) -> Result<(Vec<Step>, Option<String>)> {
         let keys = &reader.keys;
         let (values, snapshot_revision, is_before_all) = match self {
             Source::Time(time) => {
@@ -124,7 +128,7 @@ impl Source {
 }
 
 /// Applies `--only-deleted` and `--with-leases`. To name a single key is to ask for it.
-async fn select(args: &ParsedArgs, reader: &Reader, mut steps: Vec<Step>) -> Result<Vec<Step>> {
+async fn select(args: &ParsedArgs, reader: &PastReader, mut steps: Vec<Step>) -> Result<Vec<Step>> {
     if args.is_true("only-deleted") {
         steps.retain(|step| step.mod_revision == 0);
     }
@@ -147,7 +151,7 @@ async fn undo(args: &ParsedArgs) -> Result {
         _ => Keys::of(args)?,
     };
     check(slips::stray_word(args))?;
-    let (reader, printer) = Reader::connect(args, keys).await?;
+    let (reader, printer) = PastReader::connect(args, keys).await?;
     let (mut steps, doubt) = source.plan(args, &reader).await?;
     let report = Report::of_plan(printer, &steps)?;
     check(doubt)?;
@@ -183,7 +187,7 @@ async fn undo(args: &ParsedArgs) -> Result {
     }
 }
 
-async fn revision_at(reader: &Reader, time_micros: i64) -> Result<i64> {
+async fn revision_at(reader: &PastReader, time_micros: i64) -> Result<i64> {
     let found = reader.call(RevisionAtRequest { time_micros }).await?;
     if !found.exact {
         return Err(Failure::error(format!(

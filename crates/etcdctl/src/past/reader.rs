@@ -30,7 +30,7 @@ const PAGE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Live keys at one revision.
 pub(crate) type Values = BTreeMap<Bytes, KeyValue>;
 
-pub(crate) struct Reader {
+pub(crate) struct PastReader {
     pub(crate) client: Client,
     pub(crate) keys: Keys,
     /// The cluster's revision when the command began.
@@ -38,8 +38,8 @@ pub(crate) struct Reader {
     timeout: Duration,
 }
 
-impl Reader {
-    pub(crate) async fn connect(args: &ParsedArgs, keys: Keys) -> Result<(Reader, Printer)> {
+impl PastReader {
+    pub(crate) async fn connect(args: &ParsedArgs, keys: Keys) -> Result<(PastReader, Printer)> {
         let Settings { args, config, printer } = Settings::read(args).await?;
         let timeout =
             if args.is_set("command-timeout") { config.command_timeout } else { PAGE_TIMEOUT };
@@ -52,7 +52,7 @@ impl Reader {
             }
             response => response?.header.unwrap_or_default().revision,
         };
-        Ok((Reader { client, keys, current, timeout }, printer))
+        Ok((PastReader { client, keys, current, timeout }, printer))
     }
 
     /// Calls the history service.

@@ -16,8 +16,8 @@ use super::duplex::{self, Duplex, IDLE_TIMEOUT, out_of_order, silent};
 use super::offer::{self, Missing};
 use crate::Applied;
 use crate::openraft_types::Vote;
-use crate::peer::codec;
-use crate::peer::route::{Connect, MAX_MESSAGE_BYTES, Route, with_metadata};
+use crate::peer_stream::codec;
+use crate::peer_stream::route::{Connect, MAX_MESSAGE_BYTES, Route, with_metadata};
 use crate::snapshot::{self, ScratchDirectory, SendError, invalid, scratch_directory};
 use crate::tasks::Tasks;
 

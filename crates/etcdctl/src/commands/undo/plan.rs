@@ -14,7 +14,7 @@ use super::revisions::Revisions;
 use super::step::{Status, Step, mod_revision};
 use crate::Result;
 use crate::client::Client;
-use crate::past::reader::{Reader, Values};
+use crate::past::reader::{PastReader, Values};
 
 /// A key that the revisions to take back have changed.
 struct Touched {
@@ -27,12 +27,15 @@ struct Touched {
 }
 
 /// The keys as they were at a revision.
-pub(super) async fn values_at(reader: &Reader, revision: i64) -> Result<Values> {
+pub(super) async fn values_at(reader: &PastReader, revision: i64) -> Result<Values> {
     reader.all_values(revision).await?.ok_or_else(|| compacted(revision))
 }
 
 /// The steps that make the keys equal to `values`. Also returns whether a key has lived on since then.
-pub(super) async fn to_values(reader: &Reader, mut values: Values) -> Result<(Vec<Step>, bool)> {
+pub(super) async fn to_values(
+    reader: &PastReader,
+    mut values: Values,
+) -> Result<(Vec<Step>, bool)> {
     let (mut steps, mut shares_keys) = (Vec::new(), false);
     let compare = |now: KeyValue| {
         let then = values.remove(&now.key);
@@ -48,7 +51,7 @@ pub(super) async fn to_values(reader: &Reader, mut values: Values) -> Result<(Ve
 }
 
 /// The steps that take back some revisions, and no others.
-pub(super) async fn before(reader: &Reader, revisions: &Revisions) -> Result<Vec<Step>> {
+pub(super) async fn before(reader: &PastReader, revisions: &Revisions) -> Result<Vec<Step>> {
     let mut touched = BTreeMap::new();
     for range in &revisions.0 {
         add_revisions(reader, range, &mut touched).await?;
@@ -65,7 +68,7 @@ pub(super) async fn before(reader: &Reader, revisions: &Revisions) -> Result<Vec
 
 /// Reads the earlier values once for all pages, since the archive scans a base for them.
 async fn add_revisions(
-    reader: &Reader,
+    reader: &PastReader,
     revisions: &RangeInclusive<i64>,
     all: &mut BTreeMap<Bytes, Touched>,
 ) -> Result {

@@ -1,0 +1,193 @@
+//! Builds all services of a member, each part once.
+
+use std::sync::Arc;
+
+use axum::http::HeaderValue;
+use etcd_apply::{Reply, Views};
+use etcd_audit::AuditLog;
+use etcd_membership::MemberId;
+use etcd_raft::{Identity, Raft};
+use futures_util::future::BoxFuture;
+use prometheus::Registry;
+use tonic::Status;
+use tonic::service::Routes;
+
+use crate::admission::accounting::Admission;
+use crate::authorization::authorizer::Authorizer;
+use crate::call::response_header::ResponseHeaders;
+use crate::cluster::{ClusterServices, promotion};
+use crate::components::Components;
+use crate::concurrency::ConcurrencyServices;
+use crate::kv::{KvReads, KvWrites, auto_compaction};
+use crate::leader_link::LeaderLink;
+use crate::lease::{LeaseServices, expiry};
+use crate::maintenance::MaintenanceServices;
+use crate::proposal::client_writes::ClientWrites;
+use crate::proposal::proposer::Proposer;
+use crate::proposal::quota;
+use crate::proposal::quota::QuotaAlarm;
+use crate::routes::handlers::Handlers;
+use crate::routes::peers;
+use crate::{ApiOptions, Feature, Retention, Services, auth, history, metrics, watch};
+
+/// The services of one member, for its clients and its peers, and their background tasks.
+pub struct MemberServices {
+    pub(crate) components: Arc<Components>,
+    pub(crate) lease: LeaseServices,
+    pub(crate) cluster: ClusterServices,
+    concurrency: ConcurrencyServices,
+    clients: Services,
+    server_version: &'static str,
+    audit: Option<Arc<AuditLog>>,
+}
+
+impl MemberServices {
+    /// Builds the services. It starts no task.
+    pub fn new(
+        identity: Identity,
+        raft: Raft<Reply>,
+        views: Views,
+        options: ApiOptions,
+    ) -> MemberServices {
+        let components = Arc::new(components(identity, raft, views, &options));
+        let ApiOptions { server_version, leases, reconfiguration, health, waiting_keys, .. } =
+            &options;
+        let member = &*components;
+        let reads = KvReads::new(member);
+        let writes = KvWrites::new(member, &reads);
+        let lease = LeaseServices::new(member, leases);
+        let concurrency =
+            ConcurrencyServices::new(member, (&reads, &writes), &lease, leases, waiting_keys);
+        let cluster = ClusterServices::new(member, reconfiguration);
+        let maintenance = MaintenanceServices::new(member, health, server_version);
+        let handlers = Handlers {
+            max_message_bytes: member.limits.max_message_bytes(),
+            slow_request: member.limits.slow_request,
+            admission: member.admission.clone(),
+            headers: member.headers.clone(),
+            history: history::service(member, &reads, options.archive),
+            puts: writes.puts,
+            txns: writes.txns,
+            deletes: writes.deletes,
+            compactions: writes.compactions,
+            ranges: reads.ranges,
+            range_streams: reads.range_streams,
+            watch: watch::service(member),
+            cluster: cluster.service.clone(),
+            lease: lease.service.clone(),
+            maintenance: maintenance.service,
+            health: maintenance.health_service,
+            auth: auth::service(member),
+            lock: concurrency.lock.clone(),
+            election: concurrency.election.clone(),
+        };
+        let (server_version, audit) = (options.server_version, options.audit);
+        let clients = Services::new(member, handlers, options.spans, audit.clone());
+        MemberServices { components, lease, cluster, concurrency, clients, server_version, audit }
+    }
+
+    /// The gRPC services for clients. A call of any other method is answered with `Unimplemented`.
+    pub fn client_routes(&self) -> Services {
+        self.clients.clone()
+    }
+
+    /// Adds the gRPC services that other members call.
+    pub fn add_peer_routes(&self, routes: Routes) -> Routes {
+        peers::add(routes, &self.lease, &self.cluster, &self.concurrency)
+    }
+
+    /// The handler with which earlier releases promote learners over plain HTTP. It takes the caller's token.
+    pub fn promoter(
+        &self,
+    ) -> impl Fn(MemberId, Option<HeaderValue>) -> BoxFuture<'static, Result<(), Status>> + use<>
+    {
+        promotion::http_handler(self.cluster.promoter.clone())
+    }
+
+    /// Revokes expired leases while this member leads. Runs until it is dropped.
+    pub fn expire_leases(&self) -> impl Future<Output = ()> + use<> {
+        expiry::expire_leases(self.lease.expiry.clone())
+    }
+
+    /// Raises the alarm `NOSPACE` when a command exceeds this member's quota. Runs until it is dropped.
+    pub fn raise_alarms(&self) -> impl Future<Output = ()> + use<> {
+        quota::raise_alarms(self.components.quota.clone())
+    }
+
+    /// Compacts the history while this member leads. Runs until it is dropped.
+    pub fn auto_compact(&self, retention: Retention) -> impl Future<Output = ()> + use<> {
+        auto_compaction::auto_compact(self.components.clone(), retention)
+    }
+
+    /// Registers all metrics of the member.
+    ///
+    /// # Panics
+    /// If the registry has the metrics of a member.
+    pub fn register_metrics(&self, registry: &Registry, features: Vec<Feature>) {
+        metrics::register(registry, &self.components, self.server_version, features);
+        self.audit.iter().for_each(|log| metrics::register_audit(registry, log.clone()));
+    }
+}
+
+fn components(
+    identity: Identity,
+    raft: Raft<Reply>,
+    views: Views,
+    options: &ApiOptions,
+) -> Components {
+    let headers = ResponseHeaders::new(identity, &raft, &views, options.health.extends_headers);
+    let leader_link =
+        LeaderLink::new(identity, &raft, &views, options.leases.connect(), &options.stopping);
+    let member_id = identity.member;
+    let authorizer = Arc::new(Authorizer {
+        raft: raft.clone(),
+        views: views.clone(),
+        authentication: options.authentication.clone(),
+    });
+    let admission = Arc::new(Admission {
+        views: views.clone(),
+        limits: options.limits.clone(),
+        authentication: options.authentication.clone(),
+    });
+    let proposer = Arc::new(Proposer {
+        raft: raft.clone(),
+        views: views.clone(),
+        member_id,
+        limits: options.limits.clone(),
+        metrics: options.metrics.clone(),
+        admission: admission.clone(),
+    });
+    let quota = Arc::new(QuotaAlarm {
+        views: views.clone(),
+        member_id,
+        limits: options.limits.clone(),
+        raising: options.alarm_lock.clone(),
+        authorizer: authorizer.clone(),
+        proposer: proposer.clone(),
+    });
+    let writer = Arc::new(ClientWrites {
+        raft: raft.clone(),
+        authorizer: authorizer.clone(),
+        admission: admission.clone(),
+        proposer: proposer.clone(),
+        quota: quota.clone(),
+        records_authors: options.authentication.records_authors,
+    });
+    let ApiOptions { limits, metrics, stopping, authentication, .. } = options;
+    Components {
+        raft,
+        views,
+        member_id,
+        limits: limits.clone(),
+        metrics: metrics.clone(),
+        stopping: stopping.clone(),
+        authentication: authentication.clone(),
+        headers,
+        authorizer,
+        admission,
+        proposer,
+        quota,
+        writer,
+        leader_link,
+    }
+}

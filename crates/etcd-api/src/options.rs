@@ -1,0 +1,70 @@
+//! What a member tells its services.
+
+use std::sync::Arc;
+
+use etcd_audit::AuditLog;
+use etcd_spans::Spans;
+use tokio::sync::Mutex;
+
+use crate::concurrency::waiting_keys::WaitingKeys;
+use crate::{
+    Archive, Authentication, Defragmenting, Health, Leases, Limits, Metrics, Reconfiguration,
+    Stopping,
+};
+
+/// The options of [`MemberServices`](crate::MemberServices).
+#[non_exhaustive]
+pub struct ApiOptions {
+    /// The version of etcd that clients see, like "3.7.5".
+    pub server_version: &'static str,
+    /// Authenticates clients.
+    pub authentication: Authentication,
+    /// The options of leases.
+    pub leases: Leases,
+    /// The options of membership changes.
+    pub reconfiguration: Reconfiguration,
+    /// Counts calls.
+    pub metrics: Metrics,
+    /// The limits of requests; by default etcd's.
+    pub limits: Limits,
+    /// The status of the health service.
+    pub health: Health,
+    /// Signals that the member stops.
+    pub stopping: Stopping,
+    /// Traces requests.
+    pub spans: Option<Spans>,
+    /// Logs calls.
+    pub audit: Option<Arc<AuditLog>>,
+    /// Has the history that was compacted.
+    pub archive: Option<Arc<dyn Archive>>,
+    /// These two are options only because the released functions build the services several times.
+    pub(crate) alarm_lock: Arc<Mutex<()>>,
+    pub(crate) waiting_keys: Arc<WaitingKeys>,
+}
+
+impl ApiOptions {
+    /// Takes the options that have no default.
+    pub fn new(
+        server_version: &'static str,
+        authentication: Authentication,
+        leases: Leases,
+        reconfiguration: Reconfiguration,
+        metrics: Metrics,
+    ) -> ApiOptions {
+        ApiOptions {
+            server_version,
+            authentication,
+            leases,
+            reconfiguration,
+            metrics,
+            limits: Limits::default(),
+            health: Health::new(Defragmenting::Serving),
+            stopping: Stopping::default(),
+            spans: None,
+            audit: None,
+            archive: None,
+            alarm_lock: Arc::default(),
+            waiting_keys: Arc::default(),
+        }
+    }
+}

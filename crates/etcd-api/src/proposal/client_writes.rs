@@ -1,0 +1,70 @@
+//! Proposes the commands of clients.
+
+use std::sync::Arc;
+
+use etcd_apply::{CommandResponse, Kind, Reply};
+use etcd_grpc::deadline::Deadline;
+use etcd_proto::etcdserverpb::RequestHeader;
+use etcd_raft::Raft;
+use tokio::time::Instant;
+
+use crate::Error;
+use crate::admission::accounting::Admission;
+use crate::authorization::authorizer::Authorizer;
+use crate::call::caller::Caller;
+use crate::proposal::command::EncodedCommand;
+use crate::proposal::proposer::{Proposer, note_failure};
+use crate::proposal::quota::QuotaAlarm;
+
+/// Adds the caller's user to a command, and reports the quotas that the command exceeds.
+pub(crate) struct ClientWrites {
+    pub(crate) raft: Raft<Reply>,
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) admission: Arc<Admission>,
+    pub(crate) proposer: Arc<Proposer>,
+    pub(crate) quota: Arc<QuotaAlarm>,
+    pub(crate) records_authors: bool,
+}
+
+impl ClientWrites {
+    /// Proposes a command as the caller's user, and waits until this member has applied it.
+    /// Returns the reply and its time.
+    pub(crate) async fn propose_for(
+        &self,
+        caller: &Caller,
+        mut command: EncodedCommand,
+        deadline: &Deadline,
+    ) -> Result<(CommandResponse, Instant), Error> {
+        let traced = caller.traced();
+        let admitted = self.proposer.check_backlog(command.kind());
+        admitted.map_err(|error| note_failure(traced, error))?;
+        let identity = self.authorizer.identify(caller, *deadline).await;
+        let identity = identity.map_err(|error| note_failure(traced, error))?;
+        let changes_keys =
+            matches!(command.kind(), Kind::Put | Kind::DeleteRange | Kind::Txn | Kind::LeaseRevoke);
+        let author = (changes_keys && self.records_authors).then(|| caller.author(&identity.user));
+        if !identity.is_anonymous() {
+            let (username, auth_revision) = (identity.user, identity.revision);
+            command.append_header(&RequestHeader { username, auth_revision, id: 0 });
+        } else if self.authorizer.auth().is_enabled()
+            && matches!(command.kind(), Kind::Put | Kind::DeleteRange | Kind::Txn)
+            && !self.proposer.is_too_large(&command)
+        {
+            let refused = Box::pin(self.authorizer.refuse_anonymous_write(*deadline)).await;
+            refused.map_err(|error| note_failure(traced, error))?;
+        }
+        if let Some(author) = author {
+            command.append_author(&author);
+        }
+        let reply = self.proposer.propose_encoded(command, deadline, traced).await;
+        if matches!(reply, Ok((Err(etcd_apply::Refusal::PREFIX_QUOTA), _))) {
+            self.admission.budget().report("prefix-quota", &self.admission.client(caller));
+        }
+        let answer = reply.and_then(|(reply, ended)| Ok((reply?, ended)));
+        // A full disk stops this member alone. It needs no alarm, which would stop writes in the cluster.
+        if matches!(answer, Err(Error::NoSpace)) && !self.raft.lacks_disk_space() {
+            self.quota.report_overrun(*deadline).await;
+        }
+        answer.inspect(|(response, _)| caller.audit(|call| call.note_response(response)))
+    }
+}

@@ -1,0 +1,322 @@
+//! What this member receives from the others: the service for their messages.
+
+pub(crate) mod message_handler;
+mod incoming_stream;
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use etcd_membership::{ClusterId, MemberId};
+use etcd_proto::raftpb::peer_server::{Peer, PeerServer};
+use etcd_proto::raftpb::snapshots_server::{Snapshots, SnapshotsServer};
+use etcd_proto::raftpb::{Message, MessageBatch, SnapshotChunk, TransferMessage};
+use etcd_storage::Storage;
+use futures_util::Stream;
+use futures_util::future::FutureExt as _;
+use openraft::storage::Snapshot;
+use parking_lot::RwLock;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tonic::metadata::MetadataMap;
+use tonic::service::Routes;
+use tonic::{Code, Extensions, Request, Response, Status, Streaming};
+
+use crate::gate::Remote;
+use crate::gate::handshake::Handshake;
+use crate::inbound::incoming_stream::IncomingStream;
+use crate::inbound::message_handler::MessageHandler;
+use crate::openraft_types::SnapshotMeta;
+use crate::peer_stream::codec;
+use crate::peer_stream::connection_driver::RequestHandler;
+use crate::peer_stream::framing::UPGRADE;
+use crate::peer_stream::message_stream::MessageStream;
+use crate::peer_stream::reverse_calls::ReverseCalls;
+use crate::peer_stream::route::{MAX_MESSAGE_BYTES, header};
+use crate::snapshot::transfer::{self, Duplex, SnapshotReceiver};
+use crate::snapshot::{self, SnapshotFiles};
+use crate::{Applied, DiskSpace, Metrics, Position, StateMachine};
+
+/// The limit of a message of a snapshot transfer. The largest lists the files, with about 100 bytes for each.
+const MAX_OFFER_BYTES: usize = 16 << 20;
+/// The most snapshots that are received at once. Only the leader's is wanted, but earlier attempts may not have ended.
+pub(crate) const MAX_INCOMING_SNAPSHOTS: usize = 4;
+
+/// The service. Cheap to clone.
+pub(crate) struct PeerService<M: StateMachine> {
+    /// `None` when the member has stopped. Connections may outlive it.
+    shared: Arc<RwLock<Option<Arc<Shared<M>>>>>,
+}
+
+/// The state that all streams share.
+pub(crate) struct Shared<M: StateMachine> {
+    pub(crate) cluster: ClusterId,
+    pub(crate) handler: Arc<MessageHandler<M>>,
+    pub(crate) storage: Storage,
+    pub(crate) snapshots: SnapshotReceiver,
+    pub(crate) snapshot_permits: Arc<Semaphore>,
+    pub(crate) applied: watch::Receiver<Position>,
+    pub(crate) reverse: ReverseCalls,
+    pub(crate) keep_alive_interval: Duration,
+    pub(crate) metrics: Arc<Metrics>,
+}
+
+impl<M: StateMachine> PeerService<M> {
+    pub(crate) fn new(shared: Shared<M>) -> PeerService<M> {
+        PeerService { shared: Arc::new(RwLock::new(Some(Arc::new(shared)))) }
+    }
+
+    /// The service with the limits of messages between members.
+    pub(crate) fn routes(&self) -> Routes {
+        let server = PeerServer::new(self.clone())
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES);
+        let snapshots =
+            SnapshotsServer::new(self.clone()).max_decoding_message_size(MAX_OFFER_BYTES);
+        Routes::new(server).add_service(snapshots)
+    }
+
+    /// The route of the framed protocol.
+    pub(crate) fn upgrade_route(&self) -> Router {
+        let service = self.clone();
+        UPGRADE.route(move |headers, connection| {
+            let shared = service.shared().ok()?;
+            let request =
+                Request::from_parts(MetadataMap::from_headers(headers), Extensions::new(), ());
+            // A refused member tries gRPC next, where the reason is logged and returned.
+            let (from, accepts_requests) = (shared.accept(&request)?, accepts_requests(&request));
+            let serving = shared.clone();
+            shared.handler.tasks.spawn_connection(async move {
+                if let Some(connection) = connection.await {
+                    serving.serve(from, accepts_requests, MessageStream::framed(connection)).await;
+                }
+            });
+            Some(shared.stream_metadata(from.id).into_headers())
+        })
+    }
+
+    /// Handles requests that other members send on streams of this one.
+    pub(crate) fn request_handler(&self) -> RequestHandler {
+        let service = self.clone();
+        Arc::new(move |request| {
+            let shared = service.shared();
+            async move {
+                let handler = &shared.ok()?.handler;
+                let from = Remote { id: MemberId(request.from), record: None };
+                handler.peers.gate().check_incoming(&from).ok()?;
+                // The leader sends the entries again when its call has timed out.
+                if handler.lacks_space_for(std::slice::from_ref(&request)) {
+                    return None;
+                }
+                handler.respond(request).await.ok()
+            }
+            .boxed()
+        })
+    }
+
+    /// Refuses streams from now on.
+    pub(crate) fn close(&self) {
+        self.shared.write().take();
+    }
+
+    fn shared(&self) -> Result<Arc<Shared<M>>, Status> {
+        let shared = self.shared.read().clone();
+        shared.ok_or_else(|| Status::unavailable("the member is stopping"))
+    }
+}
+
+impl<M: StateMachine> Clone for PeerService<M> {
+    fn clone(&self) -> PeerService<M> {
+        PeerService { shared: self.shared.clone() }
+    }
+}
+
+impl<M: StateMachine> Shared<M> {
+    /// Handles the messages of a stream until it ends.
+    fn serve(
+        &self,
+        from: Remote,
+        accepts_requests: bool,
+        stream: MessageStream,
+    ) -> impl Future<Output = ()> + Send + use<M> {
+        let reverse = accepts_requests.then(|| self.reverse.register(from.id.0));
+        IncomingStream::new(self.handler.clone(), from, self.metrics.peer(from.id), stream, reverse)
+            .run(self.keep_alive_interval)
+    }
+
+    /// The metadata with which a stream is accepted.
+    fn stream_metadata(&self, peer: MemberId) -> MetadataMap {
+        let mut metadata = MetadataMap::new();
+        metadata.insert(header::KEEP_ALIVE, (self.keep_alive_interval.as_millis() as u64).into());
+        self.handler.peers.gate().handshake(peer).write(&mut metadata);
+        metadata
+    }
+
+    /// As [`Shared::check_metadata`], without a reason or a log line.
+    fn accept<T>(&self, request: &Request<T>) -> Option<Remote> {
+        let has = |name, value: String| request.metadata().get(name).is_some_and(|it| *it == value);
+        let is_addressed = has(header::CLUSTER, self.cluster.to_string())
+            && has(header::TO, self.handler.member.to_string());
+        is_addressed.then(|| self.pass_gate(request).ok())?
+    }
+
+    fn pass_gate<T>(&self, request: &Request<T>) -> Result<Remote, Status> {
+        let (gate, id) = (self.handler.peers.gate(), sender(request));
+        let handshake = Handshake::read(request.metadata());
+        gate.check_removed(&Remote { id, record: handshake.as_ref().map(|it| it.record) })?;
+        let remote = gate.accept_handshake(id, handshake)?;
+        gate.check_incoming(&remote).map(|()| remote)
+    }
+
+    /// Refuses streams of other clusters, and those for other members.
+    fn check_metadata<T>(&self, request: &Request<T>) -> Result<Remote, Status> {
+        let text = |name| {
+            let value = request.metadata().get(name).and_then(|value| value.to_str().ok());
+            value.unwrap_or_default().to_owned()
+        };
+        let (from, version) = (text(header::FROM), text(header::VERSION));
+        let cluster = text(header::CLUSTER);
+        if cluster != self.cluster.to_string() {
+            tracing::warn!(
+                remote_peer_id = %from,
+                remote_peer_cluster_id = %cluster,
+                local_member_cluster_id = %self.cluster,
+                remote_peer_server_version = %version,
+                "request cluster ID mismatch"
+            );
+            return Err(Status::failed_precondition("cluster ID mismatch"));
+        }
+        let to = text(header::TO);
+        if to != self.handler.member.to_string() {
+            tracing::warn!(
+                remote_peer_id = %from, wanted = %to, local_member_id = %self.handler.member,
+                "request meant for another member"
+            );
+            let message = format!("member ID mismatch: this is {}, not {to}", self.handler.member);
+            return Err(Status::failed_precondition(message));
+        }
+        self.pass_gate(request).inspect_err(|status| {
+            if status.code() == Code::FailedPrecondition {
+                tracing::warn!(remote_peer_id = %from, "{}", status.message());
+            } else if status.code() == Code::PermissionDenied {
+                tracing::warn!(
+                    local_member_id = %self.handler.member, removed_member_id = %from,
+                    "rejected Raft message from removed member"
+                );
+            }
+        })
+    }
+
+    /// Refuses a snapshot while the disk is full or hangs, or too many arrive. That spares its sender the checkpoint.
+    fn admit_snapshot(&self) -> Result<OwnedSemaphorePermit, Status> {
+        let MessageHandler { peers, log, .. } = &*self.handler;
+        if peers.disk_spaces().own() == DiskSpace::Full {
+            return Err(Status::resource_exhausted("the member's disk is full"));
+        }
+        if log.writing_for() > peers.timing().disk_timeout() {
+            return Err(Status::resource_exhausted("the member's disk hangs"));
+        }
+        let permit = self.snapshot_permits.clone().try_acquire_owned();
+        permit.map_err(|_| Status::resource_exhausted("the member receives too many snapshots"))
+    }
+
+    /// Receives a snapshot and installs it. Returns the response for its sender.
+    async fn install_snapshot(
+        &self,
+        from: Remote,
+        receiving: impl Future<Output = Result<(Message, Applied, SnapshotFiles), Status>>,
+    ) -> Result<Message, Status> {
+        let sender = from.id;
+        tracing::info!(
+            local_member_id = %self.handler.member, remote_snapshot_sender_id = %sender,
+            "receiving database snapshot"
+        );
+        let peer = self.metrics.peer(sender);
+        let received = peer.snapshots_received.count(receiving).await;
+        let (header, applied, files) = received.inspect_err(|status| {
+            let error = status.message();
+            tracing::warn!(peer = %sender, error, "failed to receive database snapshot");
+        })?;
+        tracing::info!(
+            local_member_id = %self.handler.member, remote_snapshot_sender_id = %sender,
+            incoming_snapshot_index = applied.position.index, "received and saved database snapshot"
+        );
+        let meta = SnapshotMeta {
+            last_log_id: applied.position.log_id(),
+            last_membership: applied.membership.to_stored(),
+        };
+        let snapshot = Snapshot { meta, snapshot: files };
+        let vote = codec::vote(&header);
+        self.handler.peers.gate().follow(from.record.map(|record| record.history))?;
+        Ok(codec::snapshot_response_to_wire(&self.handler.install(vote, snapshot).await?))
+    }
+}
+
+/// The member that opened a stream.
+fn sender<T>(request: &Request<T>) -> MemberId {
+    let from = request.metadata().get(header::FROM).and_then(|from| from.to_str().ok());
+    MemberId(from.and_then(|from| u64::from_str_radix(from, 16).ok()).unwrap_or_default())
+}
+
+/// Whether the member that opened a stream accepts requests on it.
+fn accepts_requests<T>(request: &Request<T>) -> bool {
+    request.metadata().contains_key(header::REVERSE)
+}
+
+#[tonic::async_trait]
+impl<M: StateMachine> Peer for PeerService<M> {
+    type MessagesStream = Pin<Box<dyn Stream<Item = Result<MessageBatch, Status>> + Send>>;
+
+    async fn messages(
+        &self,
+        request: Request<Streaming<MessageBatch>>,
+    ) -> Result<Response<Self::MessagesStream>, Status> {
+        let shared = self.shared()?;
+        let (from, accepts_requests) =
+            (shared.check_metadata(&request)?, accepts_requests(&request));
+        let (stream, body) = MessageStream::accept(request.into_inner());
+        shared.handler.tasks.spawn_connection(shared.serve(from, accepts_requests, stream));
+        Ok(Response::from_parts(shared.stream_metadata(from.id), Box::pin(body), Extensions::new()))
+    }
+
+    async fn snapshot(
+        &self,
+        request: Request<Streaming<SnapshotChunk>>,
+    ) -> Result<Response<Message>, Status> {
+        let shared = self.shared()?;
+        let sender = shared.check_metadata(&request)?;
+        let _permit = shared.admit_snapshot()?;
+        let (chunks, tasks) = (request.into_inner(), &shared.handler.tasks);
+        let receiving = snapshot::receive(&shared.storage, &shared.metrics, chunks, tasks);
+        shared.install_snapshot(sender, receiving).await.map(Response::new)
+    }
+}
+
+#[tonic::async_trait]
+impl<M: StateMachine> Snapshots for PeerService<M> {
+    type TransferStream = Pin<Box<dyn Stream<Item = Result<TransferMessage, Status>> + Send>>;
+
+    async fn transfer(
+        &self,
+        request: Request<Streaming<TransferMessage>>,
+    ) -> Result<Response<Self::TransferStream>, Status> {
+        let shared = self.shared()?;
+        let sender = shared.check_metadata(&request)?;
+        let permit = shared.admit_snapshot()?;
+        let (sent, responses) = transfer::outgoing();
+        let duplex = Duplex::new(sent, request.into_inner());
+        // A complete snapshot is installed even if the connection breaks.
+        shared.handler.tasks.clone().spawn_connection(async move {
+            let mut attempt = shared.snapshots.attempt(duplex);
+            let response = shared.install_snapshot(sender, attempt.receive()).await;
+            drop(permit);
+            let mut applied = shared.applied.clone();
+            let applied = |index| async move {
+                // An error means that the member has stopped.
+                let _ = applied.wait_for(|applied| applied.index >= index).await;
+            };
+            attempt.finish(response, applied).await;
+        });
+        Ok(Response::new(Box::pin(responses)))
+    }
+}

@@ -1,0 +1,354 @@
+//! What this member sends to the others: entries, heartbeats, votes and snapshots.
+
+mod acknowledged_log;
+pub(crate) mod confirmations;
+pub(crate) mod priorities;
+mod thrifty;
+mod append_stream;
+mod heartbeats;
+mod client;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use etcd_budget::Budget;
+use etcd_membership::{ClusterId, MemberId};
+use futures_util::future::join_all;
+use futures_util::stream::AbortHandle;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::Metrics;
+use crate::disk_space::DiskSpaces;
+use crate::gate::Gate;
+use crate::outbound::acknowledged_log::AcknowledgedLog;
+use crate::outbound::confirmations::Confirmations;
+use crate::outbound::priorities::Priorities;
+use crate::peer_stream::connection::PeerConnection;
+use crate::peer_stream::connection_driver::{ConnectionOptions, RequestHandler};
+use crate::peer_stream::message_stream::Connector;
+use crate::peer_stream::reverse_calls::ReverseCalls;
+use crate::peer_stream::route::{PeerUrls, Route};
+use crate::tasks::Tasks;
+use crate::timing::Timing;
+
+pub(crate) use client::NetworkFactory;
+
+/// What a connection is for. Each purpose has its own, so a large append never delays a heartbeat.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Purpose {
+    /// Entries.
+    Append,
+    /// Heartbeats, votes and read indexes: small and urgent.
+    Control,
+    /// Proposals on their way to the leader.
+    Propose,
+    /// Changes of the members on their way to the leader. They may take long.
+    Change,
+}
+
+/// So many heartbeat intervals a stream of another member may be silent and still be used for calls to that member.
+const REVERSE_IDLE_INTERVALS: u32 = 3;
+
+/// How long a change of the members may wait for a quorum before its connection is closed.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The connections to all other members. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Peers {
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    cluster: ClusterId,
+    member: MemberId,
+    version: &'static str,
+    connector: Connector,
+    confirmations: Confirmations,
+    timing: Timing,
+    /// The term in which this member leads, or zero.
+    led_term: AtomicU64,
+    metrics: Arc<Metrics>,
+    tasks: Tasks,
+    budget: Budget,
+    disk_spaces: DiskSpaces,
+    priorities: Priorities,
+    reverse: ReverseCalls,
+    /// Handles requests of other members on streams of this one. Set when this member has started.
+    handler: Arc<OnceLock<RequestHandler>>,
+    known: Mutex<KnownPeers>,
+    /// The round trip of the latest heartbeat to any member.
+    round_trip: Mutex<Duration>,
+    pre_votes: AtomicU64,
+    has_seen_longer_log: AtomicBool,
+    gate: Arc<Gate>,
+}
+
+/// The other members that this one has had to do with.
+#[derive(Default)]
+struct KnownPeers {
+    urls: HashMap<u64, PeerUrls>,
+    connections: HashMap<(u64, Purpose), PeerConnection>,
+    acknowledged: HashMap<u64, AcknowledgedLog>,
+    /// The latest stream of entries to each.
+    appends: HashMap<u64, AbortOnDrop>,
+    /// Alive while the latest request for a vote has no response.
+    votes: HashMap<u64, Weak<()>>,
+}
+
+/// Fails a stream of entries when it is dropped. Openraft waits for the responses even of a stream that it has
+/// closed, and a member whose disk hangs sends none.
+struct AbortOnDrop(AbortHandle);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl Peers {
+    pub(crate) fn new(
+        (cluster, member, gate): (ClusterId, MemberId, Gate),
+        version: &'static str,
+        connector: Connector,
+        timing: Timing,
+        metrics: Arc<Metrics>,
+        tasks: Tasks,
+        budget: Budget,
+    ) -> Peers {
+        let shared = Shared {
+            cluster,
+            member,
+            version,
+            connector,
+            confirmations: Confirmations::default(),
+            timing,
+            led_term: AtomicU64::new(0),
+            metrics,
+            tasks,
+            budget,
+            disk_spaces: DiskSpaces::default(),
+            priorities: Priorities::new(),
+            reverse: ReverseCalls::new(timing.heartbeat_interval * REVERSE_IDLE_INTERVALS),
+            handler: Arc::default(),
+            known: Mutex::default(),
+            round_trip: Mutex::default(),
+            pre_votes: AtomicU64::new(0),
+            has_seen_longer_log: AtomicBool::default(),
+            gate: Arc::new(gate),
+        };
+        Peers { shared: Arc::new(shared) }
+    }
+
+    pub(crate) fn budget(&self) -> &Budget {
+        &self.shared.budget
+    }
+
+    /// The connection to a member. `urls` are used for a member that is not known yet; those of others are kept by
+    /// [`Peers::set_members`].
+    pub(crate) fn connection(
+        &self,
+        member: u64,
+        urls: &[String],
+        purpose: Purpose,
+    ) -> PeerConnection {
+        let mut known = self.shared.known.lock();
+        if let Some(connection) = known.connections.get(&(member, purpose)) {
+            return connection.clone();
+        }
+        let connection = self.open(member, known.urls(member, urls), purpose);
+        known.connections.insert((member, purpose), connection.clone());
+        connection
+    }
+
+    /// A connection to a member that this one's log may not name. It is closed when it is dropped.
+    pub(crate) fn temporary_connection(&self, member: u64, urls: &[String]) -> PeerConnection {
+        self.open(member, PeerUrls::new(urls), Purpose::Change)
+    }
+
+    fn open(&self, member: u64, urls: PeerUrls, purpose: Purpose) -> PeerConnection {
+        let shared = &self.shared;
+        let response_timeout = match purpose {
+            Purpose::Append | Purpose::Control | Purpose::Propose => shared.timing.disk_timeout(),
+            Purpose::Change => CHANGE_TIMEOUT,
+        };
+        // Entries would get out of order if they changed streams at each short interruption. And a leader closes its
+        // own stream to a member that it removes, before that member has the response.
+        let reverse_after = match purpose {
+            Purpose::Append | Purpose::Change => shared.timing.election_timeout,
+            Purpose::Control | Purpose::Propose => Duration::ZERO,
+        };
+        // A leader would close the stream at a ping of a member that has just removed itself.
+        let may_ping = purpose != Purpose::Change;
+        let options = ConnectionOptions {
+            route: self.route(member, urls),
+            connector: Connector {
+                grpc: shared.connector.grpc.clone(),
+                framed: shared.connector.framed.clone().filter(|_| may_ping),
+            },
+            response_timeout,
+            timing: shared.timing,
+            ping_interval: may_ping.then_some(shared.timing.heartbeat_interval),
+            reverse: shared.reverse.clone(),
+            reverse_after,
+            handler: (purpose == Purpose::Control).then(|| self.request_handler()),
+            metrics: shared.metrics.peer(MemberId(member)),
+        };
+        PeerConnection::new(options, &shared.tasks)
+    }
+
+    /// Sets the members and their peer URLs. Connections use them from the next attempt to connect on; those to
+    /// removed members are closed.
+    pub(crate) fn set_members(&self, members: &BTreeMap<u64, Vec<String>>) {
+        let mut known = self.shared.known.lock();
+        known.urls.retain(|member, _| members.contains_key(member));
+        known.connections.retain(|(member, _), _| members.contains_key(member));
+        known.acknowledged.retain(|member, _| members.contains_key(member));
+        known.votes.retain(|member, _| members.contains_key(member));
+        known.appends.retain(|member, _| members.contains_key(member));
+        self.shared.priorities.retain(|member| members.contains_key(member));
+        for (member, urls) in members {
+            known.urls(*member, urls).set(urls);
+        }
+    }
+
+    /// Sends a message to each of these members that is not connected. Only then does this member find out whether it
+    /// can be reached. The result completes when all have answered or failed, and may be dropped.
+    pub(crate) fn ping(&self, members: &BTreeMap<u64, Vec<String>>) -> impl Future + Send + use<> {
+        let (own, now) = (self.shared.member.0, Instant::now());
+        let others =
+            members.iter().filter(|(id, _)| **id != own && !self.is_connected_since(**id, now));
+        let pings: Vec<_> =
+            others.map(|(id, urls)| self.connection(*id, urls, Purpose::Control).ping()).collect();
+        join_all(pings)
+    }
+
+    pub(crate) fn gate(&self) -> &Gate {
+        &self.shared.gate
+    }
+
+    /// The entries that a member has acknowledged to this one.
+    pub(crate) fn acknowledged(&self, member: u64) -> AcknowledgedLog {
+        self.shared.known.lock().acknowledged.entry(member).or_default().clone()
+    }
+
+    /// Fails the appends that wait for a member. Openraft then starts anew, with a snapshot if it must.
+    pub(crate) fn abort_appends(&self, member: u64) {
+        self.shared.known.lock().appends.remove(&member);
+    }
+
+    /// Must be called when this member leads in `term`.
+    pub(crate) fn lead(&self, term: u64) {
+        self.shared.led_term.store(term, Ordering::Relaxed);
+    }
+
+    /// Must be called when this member stops leading.
+    pub(crate) fn stop_leading(&self) {
+        self.lead(0);
+        self.shared.known.lock().appends.clear();
+    }
+
+    fn leads_in(&self, term: u64) -> bool {
+        self.shared.led_term.load(Ordering::Relaxed) == term
+    }
+
+    pub(crate) fn timing(&self) -> Timing {
+        self.shared.timing
+    }
+
+    pub(crate) fn confirmations(&self) -> &Confirmations {
+        &self.shared.confirmations
+    }
+
+    /// The streams of other members on which this one may call them.
+    pub(crate) fn reverse(&self) -> &ReverseCalls {
+        &self.shared.reverse
+    }
+
+    /// Sets the handler of requests that other members send on streams of this one. Must be called once.
+    pub(crate) fn set_request_handler(&self, handler: RequestHandler) {
+        let is_first = self.shared.handler.set(handler).is_ok();
+        debug_assert!(is_first, "a member starts once");
+    }
+
+    /// Passes requests to the handler, once it is set.
+    fn request_handler(&self) -> RequestHandler {
+        let handler = self.shared.handler.clone();
+        Arc::new(move |request| match handler.get() {
+            Some(handler) => handler(request),
+            None => Box::pin(std::future::ready(None)),
+        })
+    }
+
+    /// The round trip of the latest heartbeat to any member.
+    pub(crate) fn round_trip(&self) -> Duration {
+        *self.shared.round_trip.lock()
+    }
+
+    /// The number of pre-votes that this member has asked for.
+    pub(crate) fn pre_votes(&self) -> u64 {
+        self.shared.pre_votes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn cluster(&self) -> ClusterId {
+        self.shared.cluster
+    }
+
+    /// Whether a member with a longer log has responded to a vote request since the last call.
+    pub(crate) fn take_longer_log(&self) -> bool {
+        self.shared.has_seen_longer_log.swap(false, Ordering::Relaxed)
+    }
+
+    /// Whether a member still owes its response to this one's latest request for a vote.
+    pub(crate) fn awaits_vote(&self) -> bool {
+        self.shared.known.lock().votes.values().any(|pending| pending.strong_count() > 0)
+    }
+
+    /// The free disk space of the members.
+    pub(crate) fn disk_spaces(&self) -> &DiskSpaces {
+        &self.shared.disk_spaces
+    }
+
+    pub(crate) fn priorities(&self) -> &Priorities {
+        &self.shared.priorities
+    }
+
+    /// The metrics of the consensus.
+    pub(crate) fn metrics(&self) -> &Metrics {
+        &self.shared.metrics
+    }
+
+    /// Whether the connection for heartbeats and votes to this member has been up all the time since then.
+    pub(crate) fn is_connected_since(&self, member: u64, moment: Instant) -> bool {
+        let known = self.shared.known.lock();
+        let connection = known.connections.get(&(member, Purpose::Control));
+        connection.is_some_and(|connection| connection.is_connected_since(moment))
+    }
+
+    /// How long the connection for heartbeats to this member has been down.
+    pub(crate) fn disconnected_for(&self, member: u64) -> Duration {
+        let known = self.shared.known.lock();
+        let connection = known.connections.get(&(member, Purpose::Control));
+        connection.map_or(Duration::ZERO, PeerConnection::disconnected_for)
+    }
+
+    fn route(&self, member: u64, urls: PeerUrls) -> Route {
+        Route {
+            cluster: self.shared.cluster,
+            from: self.shared.member,
+            to: MemberId(member),
+            urls,
+            version: self.shared.version,
+            gate: self.shared.gate.clone(),
+        }
+    }
+}
+
+impl KnownPeers {
+    /// The peer URLs of a member; `urls` if it is not known yet.
+    fn urls(&mut self, member: u64, urls: &[String]) -> PeerUrls {
+        self.urls.entry(member).or_insert_with(|| PeerUrls::new(urls)).clone()
+    }
+}

@@ -1,0 +1,150 @@
+//! Calls to members that this one cannot connect to, on the streams that they have opened.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use etcd_proto::raftpb::Message;
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use crate::peer_stream::call::PeerCall;
+
+/// The bit of a sequence number that marks messages in the reverse direction of a stream.
+pub(crate) const REVERSE: u64 = 1 << 63;
+
+/// Whether a message belongs to a call in the reverse direction of its stream.
+pub(crate) fn is_reverse(message: &Message) -> bool {
+    message.sequence & REVERSE != 0
+}
+
+/// The streams that other members have opened, and on which they accept calls. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct ReverseCalls {
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    /// A stream on which nothing was received for longer than this may be broken, and is not used.
+    idle_timeout: Duration,
+    /// The open streams of each member, the latest last. A member may give that one up, if an earlier attempt to
+    /// connect succeeds late.
+    streams: Mutex<HashMap<u64, Vec<ReverseStream>>>,
+}
+
+struct ReverseStream {
+    calls: mpsc::UnboundedSender<PeerCall>,
+    opened_at: Instant,
+    /// Shared with the receiver.
+    last_received: Arc<Mutex<Instant>>,
+}
+
+/// Receives the calls to be sent on one stream.
+pub(crate) struct ReverseReceiver {
+    registry: ReverseCalls,
+    member: u64,
+    calls: mpsc::UnboundedReceiver<PeerCall>,
+    last_received: Arc<Mutex<Instant>>,
+}
+
+impl ReverseCalls {
+    pub(crate) fn new(idle_timeout: Duration) -> ReverseCalls {
+        ReverseCalls { shared: Arc::new(Shared { idle_timeout, streams: Mutex::default() }) }
+    }
+
+    /// Registers a stream that this member has opened.
+    pub(crate) fn register(&self, member: u64) -> ReverseReceiver {
+        let (sender, calls) = mpsc::unbounded_channel();
+        let opened_at = Instant::now();
+        let last_received = Arc::new(Mutex::new(opened_at));
+        let stream =
+            ReverseStream { calls: sender, opened_at, last_received: last_received.clone() };
+        self.shared.streams.lock().entry(member).or_default().push(stream);
+        ReverseReceiver { registry: self.clone(), member, calls, last_received }
+    }
+
+    /// Queues a call. Returns it if the member has no such stream.
+    pub(crate) fn send(&self, member: u64, call: PeerCall) -> Option<PeerCall> {
+        match self.shared.streams.lock().get(&member).and_then(|all| all.last()) {
+            Some(stream) if self.is_alive(stream) => {
+                stream.calls.send(call).err().map(|unsent| unsent.0)
+            }
+            _ => Some(call),
+        }
+    }
+
+    /// Whether the member has had such a stream all the time since then.
+    pub(crate) fn is_connected_since(&self, member: u64, moment: Instant) -> bool {
+        let streams = self.shared.streams.lock();
+        let stream =
+            streams.get(&member).and_then(|all| all.last()).filter(|stream| self.is_alive(stream));
+        stream.is_some_and(|stream| stream.opened_at < moment)
+    }
+
+    /// When the member opened its stream, if it has one.
+    pub(crate) fn opened_at(&self, member: u64) -> Option<Instant> {
+        self.shared.streams.lock().get(&member)?.last().map(|stream| stream.opened_at)
+    }
+
+    fn is_alive(&self, stream: &ReverseStream) -> bool {
+        stream.last_received.lock().elapsed() <= self.shared.idle_timeout
+    }
+}
+
+impl ReverseReceiver {
+    pub(crate) async fn next(&mut self) -> PeerCall {
+        self.calls.recv().await.expect("the sender is removed only with this receiver")
+    }
+
+    /// Notes that something was received on the stream.
+    pub(crate) fn record_received(&self) {
+        *self.last_received.lock() = Instant::now();
+    }
+}
+
+impl Drop for ReverseReceiver {
+    fn drop(&mut self) {
+        let mut streams = self.registry.shared.streams.lock();
+        let Some(open) = streams.get_mut(&self.member) else { return };
+        open.retain(|stream| !Arc::ptr_eq(&stream.last_received, &self.last_received));
+        if open.is_empty() {
+            streams.remove(&self.member);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const IDLE: Duration = Duration::from_millis(300);
+
+    fn call() -> PeerCall {
+        PeerCall::new(Message::default()).0
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn calls_go_to_the_latest_stream_of_a_member() {
+        let calls = ReverseCalls::new(IDLE);
+        assert!(calls.send(7, call()).is_some());
+        let first = calls.register(7);
+        let mut second = calls.register(7);
+        drop((first, calls.register(7)));
+        assert!(calls.send(7, call()).is_none());
+        assert!(calls.send(8, call()).is_some(), "another member");
+        second.next().await;
+        drop(second);
+        assert!(calls.send(7, call()).is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_stream_is_not_used() {
+        let calls = ReverseCalls::new(IDLE);
+        let stream = calls.register(7);
+        tokio::time::advance(IDLE * 2).await;
+        assert!(calls.send(7, call()).is_some());
+        stream.record_received();
+        assert!(calls.send(7, call()).is_none());
+    }
+}

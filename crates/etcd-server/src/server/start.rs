@@ -1,0 +1,203 @@
+//! How a member is put together. It starts in four phases:
+//!
+//! 1. [`bind`] opens what the flags name, and the ports. A slip in the flags fails here, before data are touched.
+//! 2. [`load`] opens the data, or gets an identity for new ones.
+//! 3. [`start_raft`] starts the consensus, and builds the services on it.
+//! 4. [`serve`] serves peers, waits for a quorum, and then serves clients.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use etcd_api::{Authentication, MemberServices, Metrics};
+use etcd_audit::AuditLog;
+use etcd_bootstrap::{DataLoader, ETCD_VERSION, LoadedData, check_cluster_version};
+use etcd_budget::Budget;
+use etcd_config::ServerConfig;
+use etcd_gateway::{Access, AppState, Gateway, Profiling};
+use etcd_housekeeping::CompactorThread;
+use etcd_monitors::limits_file::TenantLimits;
+use etcd_monitors::{damage, member_metrics, memory};
+use etcd_raft::{Hooks, Raft};
+use etcd_transport::{Dialer, PeerListener};
+
+use super::Server;
+use super::background::Process;
+use crate::backup::MemberBackup;
+use crate::certificate_metrics::CertificateMetrics;
+use crate::client_listeners::ClientListeners;
+use crate::spans::Tracers;
+use crate::{Error, authentication, memory_lock, settings, spans, start_log, tls};
+
+/// A member that has its ports, and has not read its data.
+pub(crate) struct Bound {
+    pub(crate) config: ServerConfig,
+    pub(crate) listeners: Listeners,
+    parts: Parts,
+    tenant_limits: TenantLimits,
+    dialers: Dialers,
+}
+
+pub(crate) struct Listeners {
+    pub(crate) peers: PeerListener,
+    pub(crate) clients: ClientListeners,
+}
+
+/// What the services are built from, besides the data.
+struct Parts {
+    backup: MemberBackup,
+    audit: Option<Arc<AuditLog>>,
+    authentication: Authentication,
+    certificate_metrics: CertificateMetrics,
+    profiling: Profiling,
+}
+
+struct Dialers {
+    /// For the members that the data name.
+    known: Dialer,
+    /// For the members that only the flags name.
+    initial: Dialer,
+}
+
+impl Bound {
+    /// Runs the other phases. Returns once the member serves clients.
+    pub(crate) async fn start(self, process: Process) -> Result<Server, Error> {
+        let Bound { config, listeners, parts, tenant_limits, dialers } = self;
+        let data = load(&config, &dialers).await?;
+        let is_restart = data.is_restart;
+        let dialer = if is_restart { dialers.known } else { dialers.initial };
+        let server = start_raft(config, data, parts, dialer).await?;
+        server.start_background_tasks(tenant_limits, process)?;
+        serve(server, listeners, is_restart).await
+    }
+}
+
+pub(crate) async fn bind(config: ServerConfig) -> Result<Bound, Error> {
+    let ServerConfig { member, clustering, discovery, security, monitoring, .. } = &config;
+    let backup = MemberBackup::open(&config.backup)?;
+    start_log::configuration(&config);
+    let audit = AuditLog::open(&config.audit).map_err(|it| Error::Configuration(it.to_string()))?;
+    let tenant_limits = TenantLimits::read(config.limits.clone())?;
+    memory_lock::lock_if_configured(member)?;
+    let profiling = settings::profiling(monitoring, &config.logging);
+    if profiling == Profiling::On {
+        etcd_gateway::sample_memory().await;
+    }
+    let options = authentication::open(&config.auth, security.client.client_cert_auth)?;
+    let authentication = Authentication::new(options).with_authors(config.audit.record_authors);
+    let tls = tls::open(security, member)?;
+    let certificate_metrics = CertificateMetrics::new(&tls);
+    let parts = Parts { backup, audit, authentication, certificate_metrics, profiling };
+
+    start_log::binding(member);
+    let listeners = Listeners {
+        peers: PeerListener::bind(settings::peer_options(member, tls.peer), tls.san_check)?,
+        clients: ClientListeners::bind(member, monitoring, tls.client)?,
+    };
+    let known = settings::dialer(member, clustering, tls.dialer);
+    let dialers = Dialers { initial: tls::bootstrap_dialer(&known, security, discovery), known };
+    Ok(Bound { config, listeners, parts, tenant_limits, dialers })
+}
+
+async fn load(config: &ServerConfig, dialers: &Dialers) -> Result<LoadedData, Error> {
+    let (budget, options) = (Budget::default(), memory::budget_options(&config.limits));
+    let storage = memory::storage_options(&options);
+    budget.configure(options);
+    let loader = DataLoader::for_member(config, storage, budget, &dialers.known, &dialers.initial);
+    let data = loader.load().await?;
+    settings::configure_state(config, &data.views);
+    start_log::loaded(config, &data);
+    check_cluster_version(data.views.cluster().version_number())?;
+    Ok(data)
+}
+
+async fn start_raft(
+    config: ServerConfig,
+    data: LoadedData,
+    parts: Parts,
+    dialer: Dialer,
+) -> Result<Server, Error> {
+    let LoadedData { identity, initial_members, log, applier, views, paths, .. } = data;
+    let Parts { mut backup, audit, authentication, certificate_metrics, profiling } = parts;
+    let Tracers { spans, recent } = spans::start(&config.tracing, &config.logging);
+    let options = settings::raft_options(&config, identity, initial_members, log, &dialer);
+    let mut hooks = Hooks::default();
+    hooks.clock = Some(|| SystemTime::UNIX_EPOCH.elapsed().map_or(0, |it| it.as_micros() as i64));
+    hooks.on_applied = spans.as_ref().map(spans::record_applies);
+    let applier = backup.keep_journal(applier);
+    let started = Raft::start_with_hooks(options, applier, dialer.clone(), hooks).await;
+    let raft = damage::check_start(started, &views, &paths).await?;
+    let compactor = CompactorThread::start(&views, &config.tuning)?;
+
+    let timeout = settings::request_timeout(&config.member);
+    let mut http =
+        AppState::new(identity.cluster, raft.clone(), views.clone(), timeout, ETCD_VERSION);
+    (http.recent, http.profiling) = (recent, profiling);
+    let backup = backup.connect(&http);
+    let metrics = Metrics::new(&http.registry, settings::detail(&config.monitoring));
+    let mut options =
+        settings::api_options(&config, identity, &dialer, authentication.clone(), metrics);
+    (options.spans, options.audit, options.archive) =
+        (spans.clone(), audit.clone(), backup.history());
+    let stopping = options.stopping.clone();
+    let services = MemberServices::new(identity, raft.clone(), views.clone(), options);
+
+    services.register_metrics(&http.registry, settings::features(&config.member));
+    certificate_metrics.register(&http.registry);
+    member_metrics::register(&http, config.role, &config.clustering);
+    let tasks = Default::default();
+    Ok(Server {
+        config,
+        identity,
+        paths,
+        raft,
+        views,
+        dialer,
+        services,
+        http,
+        compactor,
+        backup,
+        authentication,
+        audit,
+        spans,
+        stopping,
+        tasks,
+    })
+}
+
+async fn serve(server: Server, listeners: Listeners, is_restart: bool) -> Result<Server, Error> {
+    let Listeners { peers, mut clients } = listeners;
+    serve_peers(&server, peers);
+    clients
+        .serve_metrics(etcd_gateway::metrics_routes(server.http.clone()), &server.tasks.listeners);
+    start_log::listening(server.identity, &server.config.member, &server.config.monitoring);
+    let server = server.publish().await?.check_corruption_once(is_restart).await?;
+    server.start_tasks_with_quorum();
+    serve_clients(&server, clients);
+    Ok(server)
+}
+
+fn serve_peers(server: &Server, listener: PeerListener) {
+    let Server { raft, views, services, tasks, .. } = server;
+    let grpc = services.add_peer_routes(raft.peer_routes()).prepare();
+    let http = etcd_gateway::peer_routes(server.http.clone(), services.promoter());
+    let http = http.merge(raft.peer_upgrade_route());
+    let listener = listener.with_budget(views.budget().clone());
+    tasks.peers.spawn_on(listener.serve(grpc, http, tasks.stop_peers.clone()), raft.thread());
+}
+
+fn serve_clients(server: &Server, listeners: ClientListeners) {
+    let Server { config, views, .. } = server;
+    let (grpc, has_gateway) = (server.services.client_routes(), config.member.enable_grpc_gateway);
+    let gateway = has_gateway.then(|| {
+        Gateway::new(grpc.clone())
+            .with_max_message_bytes(settings::request_limits(config).max_message_bytes())
+            .with_budget(views.budget().clone())
+    });
+    let mut access = Access::new(&config.security.cors, &config.security.host_whitelist);
+    if has_gateway && config.security.client.client_cert_auth {
+        access = access.refusing_names(views.clone());
+    }
+    let http = etcd_gateway::client_routes(server.http.clone(), access, gateway);
+    start_log::ready(server.http.recent.as_ref());
+    listeners.serve(grpc, http, views.budget(), &server.tasks.listeners);
+}

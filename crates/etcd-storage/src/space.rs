@@ -1,0 +1,6 @@
+//! Disk space: how much is free, what is kept in reserve, and temporary files.
+
+pub(crate) mod disk;
+pub(crate) mod reserve_file;
+pub(crate) mod free_space;
+pub(crate) mod spill;

@@ -1,0 +1,46 @@
+//! The disk space that a state has, and keeps in reserve.
+
+use std::path::Path;
+use std::sync::atomic::Ordering;
+
+use crate::space::reserve_file::ReserveFile;
+use crate::{Disk, Error, Storage};
+
+impl Storage {
+    /// The disk of `directory`. What the [reserve](Storage::adjust_reserve) holds of it counts as free.
+    /// May block.
+    ///
+    /// # Errors
+    /// `Io` if the file system does not answer.
+    pub fn disk(&self, directory: &Path) -> Result<Disk, Error> {
+        self.reserve().disk(directory)
+    }
+
+    /// Keeps up to 96 MiB of a disk that is filling up from other programs, and gives them back as the
+    /// state needs them. To be called whenever the free space is measured. May block.
+    pub fn adjust_reserve(&self) {
+        let generation = self.generation();
+        // A flush relies on the room that it has made.
+        if generation.is_writable
+            && !generation.is_flushing()
+            && let Err(error) = self.reserve().adjust()
+        {
+            tracing::debug!(%error, "could not adjust the reserve of disk space");
+        }
+    }
+
+    /// Sets whether the member refuses puts for lack of space. Then rewrites leave no room for them.
+    pub fn set_refuses_puts(&self, refuses_puts: bool) {
+        self.generation().refuses_puts.store(refuses_puts, Ordering::Relaxed);
+    }
+
+    /// What rewrites will give back to the disk: the file in progress, and replaced ones that are still
+    /// read. May block.
+    pub fn borrowed_bytes(&self) -> u64 {
+        self.generation().borrowed_bytes()
+    }
+
+    pub(crate) fn reserve(&self) -> ReserveFile {
+        ReserveFile::beside(&self.generation().path)
+    }
+}

@@ -1,0 +1,47 @@
+//! Builds and runs a program in another workspace, which takes the crates from a git URL.
+
+use std::fs;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+
+use crate::checkout::Checkout;
+use crate::{cargo, native_config};
+
+const CRATES: [&str; 5] =
+    ["etcd-config", "etcd-membership", "etcd-raft", "etcd-storage", "etcd-transport"];
+
+const PROGRAM: &str = "crates/etcd-server/examples/six_crates.rs";
+
+/// Runs [`PROGRAM`] against the last commit, outside of the reach of `.cargo/config.toml`.
+pub(super) fn run(checkout: &Checkout) -> Result<()> {
+    say!("Packaging the crates");
+    let unpublished = ["xtask*", "etcd-tests", "etcd-fuzz"].map(|it| format!("--exclude={it}"));
+    let mut package = vec!["package", "--workspace", "--no-verify", "--quiet"];
+    package.extend(unpublished.iter().map(String::as_str));
+    cargo::run(&checkout.root, &package)?;
+
+    say!("Running a program of another workspace");
+    let workspace = tempfile::tempdir()?;
+    let source = format!("git = {:?}", format!("file://{}", checkout.root.display()));
+    let mut manifest = format!(
+        "[package]\nname = 'downstream'\nedition = '2024'\n[workspace]\n[profile.dev]\ndebug = false\n\
+         [dependencies]\ntempfile = '3'\ntokio = {{ version = '1', features = ['macros'] }}\n\
+         etcd-server = {{ {source}, default-features = false }}\n"
+    );
+    manifest.extend(CRATES.map(|name| format!("{name} = {{ {source} }}\n")));
+    fs::write(workspace.path().join("Cargo.toml"), manifest)?;
+    fs::create_dir(workspace.path().join("src"))?;
+    fs::copy(checkout.root.join(PROGRAM), workspace.path().join("src/main.rs"))?;
+
+    let mut run = Command::new("cargo");
+    run.args(["run", "--quiet"]).current_dir(workspace.path());
+    run.env("CARGO_TARGET_DIR", checkout.target.join("downstream"));
+    run.env_remove("JEMALLOC_SYS_WITH_MALLOC_CONF");
+    // This only saves the time of compiling RocksDB once more.
+    if let Some(library) = native_config::library_directory(&checkout.root) {
+        run.env("ROCKSDB_LIB_DIR", library).env("ROCKSDB_STATIC", "1");
+    }
+    ensure!(run.status().context("running cargo")?.success(), "the program has failed");
+    Ok(())
+}
