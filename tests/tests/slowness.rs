@@ -6,6 +6,7 @@ mod distant_members;
 mod large_requests;
 mod many_stalled_clients;
 mod many_watchers;
+mod short_absence;
 mod slow_syncs;
 mod stalled_clients;
 mod stalled_disk;

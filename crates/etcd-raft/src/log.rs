@@ -3,6 +3,7 @@
 pub(crate) mod stats;
 pub(crate) mod retention_pins;
 pub(crate) mod records;
+mod growth;
 pub(crate) mod store;
 pub(crate) mod identity;
 pub(crate) mod hard_state;

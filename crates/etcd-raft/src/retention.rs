@@ -11,8 +11,7 @@ use crate::outbound::Peers;
 use crate::retention::lagging_followers::LaggingFollowers;
 use crate::state_machine::adapter::OpenRaft;
 
-/// The most bytes of entries that are kept for slow members, however few entries they are. A snapshot is cheaper than
-/// more of them.
+/// An entry has many commands. Beyond so many bytes, the log keeps only as many commands as etcd would keep entries.
 const CATCH_UP_BYTES: u64 = 64 << 20;
 /// The least time between two snapshots that are due by size.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(100);
@@ -36,8 +35,7 @@ pub(crate) async fn purge_log<M: StateMachine>(
                 last = Some(snapshot);
                 log.snapshot_taken();
                 let by_count = snapshot.index.saturating_sub(catch_up_entries);
-                let kept_bytes = log.retention_pins().within_free_space(CATCH_UP_BYTES);
-                let by_bytes = log.index_within(kept_bytes as usize).min(snapshot.index + 1);
+                let by_bytes = log.first_to_keep(CATCH_UP_BYTES, catch_up_entries).min(snapshot.index + 1);
                 let first_kept = metrics.with(|metrics| {
                     log.retention_pins().first_kept(by_count.max(by_bytes), |member, took| {
                         if peers.disconnected_for(member) > took {

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use crate::first_error::FirstError;
+use crate::log::growth::Growth;
 use crate::log::records::{
     COMMITTED, MESSAGE_BYTES, READ_ENTRIES, VOTE, committed_operation, decode_entry, decode_vote,
     encode_entry, last_of, path, purge_operations, purged_of, vote_operations,
@@ -127,8 +128,7 @@ struct Tail {
     leader_commit: Option<LogId>,
     vote: Option<Vote>,
     appended_since_snapshot: u64,
-    /// Whether entries were removed because of their bytes, so that those before `entries` have more than the limit.
-    overflowed: bool,
+    growth: Growth,
 }
 
 impl LogStore {
@@ -189,19 +189,12 @@ impl LogStore {
         self.shared.tail.lock().appended_since_snapshot = 0;
     }
 
-    /// The first index from which on the entries have at most `bytes`. Only entries in memory are counted, so after a
-    /// start it is 0.
-    pub(crate) fn index_within(&self, bytes: usize) -> u64 {
-        let tail = self.shared.tail.lock();
-        let mut held = 0;
-        for entry in tail.entries.iter().rev() {
-            held += entry_bytes(entry);
-            if held > bytes {
-                return entry.log_id.index + 1;
-            }
-        }
-        let front = tail.entries.front().filter(|_| tail.overflowed);
-        front.map_or(0, |entry| entry.log_id.index)
+    /// The first index to keep for members that lag: from there on the log has about `bytes`, and at least
+    /// `commands` unless the disk is short of space. Only what was appended since the start is counted.
+    pub(crate) fn first_to_keep(&self, bytes: u64, commands: u64) -> u64 {
+        let room = self.shared.retention_pins.within_free_space(u64::MAX);
+        let growth = &self.shared.tail.lock().growth;
+        growth.first_within(bytes).min(growth.first_with(commands)).max(growth.first_within(room))
     }
 
     fn read(&self, range: Range<u64>, limit_bytes: usize) -> Result<Vec<RaftEntry>, io::Error> {
@@ -419,6 +412,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 impl Tail {
     fn push(&mut self, entry: RaftEntry) {
         let bytes = entry_bytes(&entry);
+        let batch = match &entry.payload {
+            RaftPayload::Normal(Commands(data)) => &data[..],
+            RaftPayload::Blank | RaftPayload::Membership(_) => &[],
+        };
+        self.growth.push(entry.log_id.index, bytes, batch);
         self.bytes += bytes;
         self.appended_since_snapshot += bytes as u64;
         self.last = Some(entry.log_id);
@@ -432,10 +430,7 @@ impl Tail {
         self.written = self.written.max(end);
         while self.bytes > TAIL_BYTES {
             match self.entries.front() {
-                Some(entry) if entry.log_id.index < self.written => {
-                    self.overflowed = true;
-                    self.pop_front();
-                }
+                Some(entry) if entry.log_id.index < self.written => self.pop_front(),
                 _ => return,
             }
         }
@@ -453,6 +448,7 @@ impl Tail {
             self.entries.pop_back();
         }
         self.written = self.written.min(keep);
+        self.growth.truncate(keep);
         self.truncations += 1;
         self.last = last;
     }
@@ -461,6 +457,7 @@ impl Tail {
         while self.entries.front().is_some_and(|entry| entry.log_id.index <= log_id.index) {
             self.pop_front();
         }
+        self.growth.purge(log_id.index);
         self.purged = Some(log_id);
         self.last = self.last.max(Some(log_id));
         self.written = self.written.max(log_id.index + 1);
