@@ -2,6 +2,7 @@
 
 pub(crate) mod schedule;
 pub(crate) mod hash_cache;
+mod page_counts;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -14,6 +15,7 @@ use parking_lot::{Mutex, RwLock};
 use crate::index::Index;
 use crate::load::Loaded;
 use crate::store::hash_cache::{HashCache, KeyValueHash};
+use crate::store::page_counts::PageCounts;
 use crate::store::schedule::{Job, JobHistory, Pause, Schedule};
 use crate::{Error, Metrics};
 
@@ -27,6 +29,7 @@ pub(crate) struct Store {
     pub(crate) index: RwLock<Index>,
     pub(crate) schedule: Schedule,
     pub(crate) hashes: Mutex<HashCache>,
+    pub(crate) page_counts: PageCounts,
     pub(crate) metrics: Metrics,
     /// The newest published revision. All changes up to it are in the index and in storage.
     visible: AtomicI64,
@@ -46,6 +49,7 @@ impl Store {
             index: RwLock::new(loaded.index),
             schedule,
             hashes: Mutex::default(),
+            page_counts: PageCounts::default(),
             metrics: Metrics::default(),
             visible: AtomicI64::new(loaded.revision),
             compacted: AtomicI64::new(loaded.compacted),

@@ -81,9 +81,16 @@ impl<'a> Reader<'a> {
                 return Ok(count);
             }
         }
-        let mut count = 0;
-        Cursor::new(range.clone(), at).advance(self.store, usize::MAX, |_| count += 1)?;
-        Ok(count)
+        let walk = |range| {
+            let mut count = 0;
+            Cursor::new(range, at).advance(self.store, usize::MAX, |_| count += 1)?;
+            Ok(count)
+        };
+        // A revision that is not published may still grow.
+        if at > self.store.visible() {
+            return walk(range.clone());
+        }
+        self.store.page_counts.count(range, (at, self.store.replacements()), walk)
     }
 
     /// The lease of a key that this reader has found; zero for none.
