@@ -67,26 +67,40 @@ pub(crate) struct Options {
 
 /// Compiles each release's programs against the last commit, and compares the public items.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
-    RELEASES.into_iter().try_for_each(|release| check(checkout, release, options))?;
-    if options.programs { Ok(()) } else { downstream::run(checkout) }
-}
-
-fn check(checkout: &Checkout, release: &str, options: &Options) -> Result<()> {
-    let worktree = Worktree::new(checkout)?;
-    rocksdb::provide(&worktree.checkout)?;
-    worktree.take_programs(release)?;
-    worktree.add_imports()?;
-    say!("Compiling the examples and tests of commit {release:.7}");
-    worktree.cargo(&["check", "--workspace", "--examples", "--tests", "--keep-going"], &[])?;
+    RELEASES.into_iter().try_for_each(|release| compile_programs(checkout, release))?;
     if options.programs {
         return Ok(());
     }
     if !cargo::has_command("semver-checks") {
         cargo::run(&checkout.root, &["install", "--locked", SEMVER_CHECKS])?;
     }
-    say!("Comparing the public items");
-    let (current, baseline) = (worktree.document("HEAD")?, worktree.document(release)?);
+    let worktree = Worktree::new(checkout)?;
+    rocksdb::provide(&worktree.checkout)?;
+    let current = worktree.document("HEAD")?;
     restore_names(&current)?;
+    for release in RELEASES.into_iter().rev() {
+        say!("Comparing the public items with those of commit {release:.7}");
+        compare_items(checkout, release, &worktree.document(release)?, &current)?;
+    }
+    downstream::run(checkout)
+}
+
+fn compile_programs(checkout: &Checkout, release: &str) -> Result<()> {
+    let worktree = Worktree::new(checkout)?;
+    rocksdb::provide(&worktree.checkout)?;
+    worktree.take_programs(release)?;
+    worktree.add_imports()?;
+    say!("Compiling the examples and tests of commit {release:.7}");
+    worktree.cargo(&["check", "--workspace", "--examples", "--tests", "--keep-going"], &[])
+}
+
+/// Compares two directories of rustdoc's JSON.
+fn compare_items(
+    checkout: &Checkout,
+    release: &str,
+    baseline: &Path,
+    current: &Path,
+) -> Result<()> {
     let mut broken = Vec::new();
     for package in
         git(&checkout.root, &["ls-tree", "-d", "--name-only", &format!("{release}:crates")])?

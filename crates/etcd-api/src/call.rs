@@ -1,4 +1,5 @@
-//! What the calls of all services have in common: the caller, the header of the response, the trace and the log.
+//! What the calls of all services have in common: the caller, the header of the response, the limits, the
+//! metrics, the trace, the log, and the signal to stop.
 
 pub(crate) mod overload;
 pub(crate) mod limits;

@@ -8,7 +8,6 @@
 //! - [`key_guard::KeyGuard`] deletes the key if the caller goes away while it waits.
 //! - [`election_observer::ElectionObserver`] follows the leaders of an election.
 
-pub(crate) mod waiting_keys;
 pub(crate) mod requests;
 pub(crate) mod peer_service;
 pub(crate) mod key_guard;
@@ -28,7 +27,6 @@ use self::election::ElectionService;
 use self::key_guard::KeyCleaner;
 use self::lock::LockService;
 use self::peer_service::WaitingKeysService;
-use self::waiting_keys::WaitingKeys;
 use crate::Leases;
 use crate::components::Components;
 use crate::kv::{KvReads, KvWrites};
@@ -47,20 +45,19 @@ impl ConcurrencyServices {
         (reads, writes): (&KvReads, &KvWrites),
         lease: &LeaseServices,
         leases: &Leases,
-        waiting_keys: &Arc<WaitingKeys>,
     ) -> ConcurrencyServices {
         let peer_service = Arc::new(WaitingKeysService {
             views: member.views.clone(),
             member_id: member.member_id,
             leases: leases.clone(),
-            waiting_keys: waiting_keys.clone(),
+            waiting_keys: leases.waiting_keys().clone(),
             leader_link: member.leader_link.clone(),
         });
         let key_cleaner = Arc::new(KeyCleaner {
             views: member.views.clone(),
             limits: member.limits.clone(),
             leases: leases.clone(),
-            waiting_keys: waiting_keys.clone(),
+            waiting_keys: leases.waiting_keys().clone(),
             stopping: member.stopping.clone(),
             proposer: member.proposer.clone(),
         });

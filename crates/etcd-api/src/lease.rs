@@ -1,5 +1,6 @@
 //! The Lease service, and the expiry of leases.
 
+pub(crate) mod waiting_keys;
 pub(crate) mod leases;
 pub(crate) mod confirmations;
 pub(crate) mod keep_alive_batcher;

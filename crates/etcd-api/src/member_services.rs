@@ -50,14 +50,12 @@ impl MemberServices {
         options: ApiOptions,
     ) -> MemberServices {
         let components = Arc::new(components(identity, raft, views, &options));
-        let ApiOptions { server_version, leases, reconfiguration, health, waiting_keys, .. } =
-            &options;
+        let ApiOptions { server_version, leases, reconfiguration, health, .. } = &options;
         let member = &*components;
         let reads = KvReads::new(member);
         let writes = KvWrites::new(member, &reads);
         let lease = LeaseServices::new(member, leases);
-        let concurrency =
-            ConcurrencyServices::new(member, (&reads, &writes), &lease, leases, waiting_keys);
+        let concurrency = ConcurrencyServices::new(member, (&reads, &writes), &lease, leases);
         let cluster = ClusterServices::new(member, reconfiguration);
         let maintenance = MaintenanceServices::new(member, health, server_version);
         let handlers = Handlers {

@@ -6,7 +6,6 @@ use etcd_audit::AuditLog;
 use etcd_spans::Spans;
 use tokio::sync::Mutex;
 
-use crate::concurrency::waiting_keys::WaitingKeys;
 use crate::{
     Archive, Authentication, Defragmenting, Health, Leases, Limits, Metrics, Reconfiguration,
     Stopping,
@@ -37,9 +36,8 @@ pub struct ApiOptions {
     pub audit: Option<Arc<AuditLog>>,
     /// Has the history that was compacted.
     pub archive: Option<Arc<dyn Archive>>,
-    /// These two are options only because the released functions build the services several times.
+    /// It is an option only because the released functions build the services several times.
     pub(crate) alarm_lock: Arc<Mutex<()>>,
-    pub(crate) waiting_keys: Arc<WaitingKeys>,
 }
 
 impl ApiOptions {
@@ -64,7 +62,6 @@ impl ApiOptions {
             audit: None,
             archive: None,
             alarm_lock: Arc::default(),
-            waiting_keys: Arc::default(),
         }
     }
 }

@@ -79,6 +79,13 @@ impl ServerConfig {
         }
     }
 
+    /// Like [`ServerConfig::fields`], for the flags that etcd does not have.
+    pub(crate) fn own_fields(&self) -> serde_json::Map<String, serde_json::Value> {
+        let sections = serde_json::json!([self.audit, self.backup, self.role, self.limits]);
+        let sections = sections.as_array().into_iter().flatten();
+        sections.filter_map(serde_json::Value::as_object).flat_map(Clone::clone).collect()
+    }
+
     /// Reads all sections.
     pub(crate) fn extract(settings: &Settings) -> Result<ServerConfig, Diagnostic> {
         Ok(ServerConfig {

@@ -209,11 +209,8 @@ mod tests {
     }
 
     fn fields(settings: &Settings, flag: &Flag) -> serde_json::Map<String, serde_json::Value> {
-        let limits: crate::ResourceLimits = settings.section().expect("valid limits");
-        let limits = serde_json::to_value(limits).expect("plain values");
-        let limits = limits.as_object().expect("a mapping").clone();
         match ServerConfig::extract(settings) {
-            Ok(config) => config.fields().into_iter().chain(limits).collect(),
+            Ok(config) => config.fields().into_iter().chain(config.own_fields()).collect(),
             Err(diagnostic) => panic!("{}: {diagnostic}", flag.name),
         }
     }

@@ -10,7 +10,7 @@ const COMMITTED_AT_ONCE: &str = "applied entries are committed immediately";
 const NO_FREE_PAGES: &str = "the storage has no freelist: it frees whole files";
 const PINGED: &str = "connections to peers are pinged, and a silent one is given up after 10s";
 const ELECTED_AT_ONCE: &str =
-    "a new cluster elects at once, and a restarted member waits for an existing leader";
+    "a new cluster elects at once, and a restarted member waits for a leader";
 
 /// The flags without effect. Setting one to a non-default value logs a warning with the reason.
 /// Remove a flag from this list when it is implemented.

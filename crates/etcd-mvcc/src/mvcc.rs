@@ -83,7 +83,7 @@ impl Mvcc {
     /// [fields]: KeyValues::Fields
     pub fn long_range(&self, query: &RangeQuery) -> Result<RangeResult<KeyValues>, Error> {
         if !query.is_plain() {
-            return Ok(self.range(query)?.into());
+            return Ok(self.reader().range(query)?.into());
         }
         let mut pages = self.range_pages(query)?;
         let kvs = KeyValues::Fields(pages.next_page(usize::MAX)?);

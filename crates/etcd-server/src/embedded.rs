@@ -3,31 +3,37 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
-use etcd_config::{ServerConfig, Url};
+use etcd_config::{Action, ServerConfig, Url};
 use futures_util::future::try_join_all;
 
 use crate::server::background::Process;
 use crate::server::start::{Bound, bind};
-use crate::{Error, Server};
+use crate::{Error, Server, start_log};
 
 /// The default of `--memory-limit`. The machine's memory belongs to the program around the member.
 const MEMORY_LIMIT_BYTES: u64 = 1 << 30;
+const FLAGS_OF_ONE_MEMBER: [&str; 5] =
+    ["name", "data-dir", "wal-dir", "initial-cluster", "config-file"];
 
 impl Server {
     /// Starts a member in this process. Returns once it serves clients, which needs a quorum of its cluster.
     ///
     /// An advertised URL with port 0 gets the port of its first listener. `--memory-limit` is 1 GiB by default,
-    /// and counts only the member's own memory. systemd is not notified.
+    /// and counts only the member's own memory. systemd is not notified, and the log goes to the program's own
+    /// tracing subscriber, whatever `--log-*` says. A program that runs for long should await [`Server::failed`] and
+    /// [`Server::removed`].
     ///
     /// # Errors
     /// The configuration does not match the machine or the cluster, or the data cannot be used. Data that
-    /// were readable before are not changed.
+    /// were readable before are not changed. A start that fails late, or is cancelled, may keep them locked until the
+    /// runtime ends.
     pub async fn embed(config: ServerConfig) -> Result<Server, Error> {
         bind_embedded(config).await?.start(Process::Shared).await
     }
 
     /// Starts a new cluster in this process, on free ports of 127.0.0.1. Its members `m1`, `m2`, … get the same
-    /// `flags`, and subdirectories of `directory`, which should be empty.
+    /// `flags`, and subdirectories of `directory`, which must not exist yet. For TLS, give URLs such as
+    /// `https://127.0.0.1:0` too. To restart a member, pass its directory and its URLs to [`Server::embed`].
     ///
     /// # Errors
     /// A flag is invalid, or as [`Server::embed`].
@@ -38,14 +44,7 @@ impl Server {
     ) -> Result<Vec<Server>, Error> {
         let mut bound = Vec::new();
         for number in 1..=members {
-            let urls =
-                ["listen-client", "advertise-client", "listen-peer", "initial-advertise-peer"];
-            let mut all = urls.map(|it| format!("--{it}-urls=http://127.0.0.1:0")).to_vec();
-            all.push(format!("--name=m{number}"));
-            all.extend(flags.iter().map(ToString::to_string));
-            let config = ServerConfig::from_flags(all);
-            let mut config = config.map_err(|error| Error::Configuration(error.to_string()))?;
-            config.member.data_dir = directory.join(format!("m{number}"));
+            let config = local_config(&format!("m{number}"), directory, flags)?;
             bound.push(bind_embedded(config).await?);
         }
         let cluster = bound.iter().map(|it| it.config.clustering.initial_cluster.as_str());
@@ -54,6 +53,32 @@ impl Server {
             member.config.clustering.initial_cluster.clone_from(&cluster);
         }
         try_join_all(bound.into_iter().map(|member| member.start(Process::Shared))).await
+    }
+}
+
+/// The configuration of one member of a new cluster.
+fn local_config(name: &str, directory: &Path, flags: &[&str]) -> Result<ServerConfig, Error> {
+    let refused =
+        |reason: String| Err(Error::Configuration(format!("{reason}: use Server::embed")));
+    let mut names = flags.iter().filter_map(|flag| flag.trim_start_matches('-').split('=').next());
+    if let Some(flag) = names.find(|flag| FLAGS_OF_ONE_MEMBER.contains(flag)) {
+        return refused(format!("--{flag} cannot be the same for all members"));
+    }
+    let data_dir = directory.join(name);
+    if data_dir.exists() {
+        return refused(format!("{} exists, and its peers had other ports", data_dir.display()));
+    }
+    let urls = ["listen-client", "advertise-client", "listen-peer", "initial-advertise-peer"];
+    let mut all = urls.map(|it| format!("--{it}-urls=http://127.0.0.1:0").into()).to_vec();
+    all.extend(["--name".into(), name.into(), "--data-dir".into(), data_dir.into_os_string()]);
+    all.extend(flags.iter().map(Into::into));
+    match ServerConfig::load(all, [], || None) {
+        Ok(Action::Run { config, warnings }) => {
+            warnings.iter().for_each(start_log::warning);
+            Ok(*config)
+        }
+        Ok(_) => Err(Error::Configuration("--help and --version start no member".to_owned())),
+        Err(error) => Err(Error::Configuration(error.to_string())),
     }
 }
 

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use etcd_budget::{keep_a_blocking_thread, max_blocking_threads};
-use etcd_config::{Action, LogOutput, ServerConfig, Warning, WarningLevel};
+use etcd_config::{Action, LogOutput, ServerConfig, Warning};
 use rustix::process::getpid;
 use signal_hook::consts::{SIGALRM, SIGINT, SIGTERM, SIGUSR1, SIGUSR2};
 use signal_hook::low_level::emulate_default_handler;
@@ -15,7 +15,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::logging::{self, FATAL};
 use crate::server::background::Process;
 use crate::server::start::bind;
-use crate::{Error, limits, systemd, version};
+use crate::{Error, limits, start_log, systemd, version};
 
 /// Why the process exits.
 enum Exit {
@@ -69,7 +69,7 @@ fn start(config: ServerConfig, warnings: Vec<Warning>) -> ExitCode {
         "running etcd-server"
     );
     for warning in warnings {
-        log(&warning);
+        start_log::warning(&warning);
     }
     for output in &config.logging.log_outputs {
         if let LogOutput::File(path) = output {
@@ -163,17 +163,6 @@ fn exit_by_signal(signal: i32) -> ExitCode {
     // This returns only if the signal cannot be raised. The exit status is then the one that shells use.
     let _ = emulate_default_handler(signal);
     ExitCode::from(128 + u8::try_from(signal).unwrap_or_default())
-}
-
-fn log(warning: &Warning) {
-    let fields = warning.fields.iter().map(|(name, value)| (*name, value.clone().into()));
-    let fields: serde_json::Map<_, _> = fields.map(|(k, v)| (String::from(k), v)).collect();
-    let fields = serde_json::Value::Object(fields).to_string();
-    let fields = fields.as_str();
-    match warning.level {
-        WarningLevel::Info => tracing::info!(configuration = fields, "{}", warning.message),
-        WarningLevel::Warn => tracing::warn!(configuration = fields, "{}", warning.message),
-    }
 }
 
 /// Logs to standard error, for errors before the configured outputs are open.

@@ -27,7 +27,7 @@ use crate::backup::MemberBackup;
 /// How long a removed member keeps running (etcd: 1 s).
 const REMOVAL_DELAY: Duration = Duration::from_secs(1);
 
-/// A running member. It should be stopped with [`Server::stop`]: if it is dropped, clients get no response.
+/// A running member. Stop it with [`Server::stop`]: if it is only dropped, it keeps its ports and its directory.
 pub struct Server {
     config: ServerConfig,
     identity: Identity,
@@ -62,7 +62,7 @@ impl Server {
         self.config.clustering.initial_advertise_peer_urls.iter().map(ToString::to_string).collect()
     }
 
-    /// Completes with a fatal error, after which the process must exit.
+    /// Completes with a fatal error, after which the member is of no use. The program then exits.
     pub async fn failed(&self) -> Error {
         tokio::select! {
             error = self.raft.failed() => {

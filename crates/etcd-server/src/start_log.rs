@@ -2,7 +2,7 @@
 
 use etcd_apply::Version;
 use etcd_bootstrap::{ETCD_VERSION, LoadedData};
-use etcd_config::{Member, Monitoring, ServerConfig, Url};
+use etcd_config::{Member, Monitoring, ServerConfig, Url, Warning, WarningLevel};
 use etcd_raft::Identity;
 use etcd_spans::Recent;
 
@@ -14,6 +14,17 @@ pub(crate) fn configuration(config: &ServerConfig) {
         etcd_version = ETCD_VERSION,
         "starting an etcd server"
     );
+}
+
+pub(crate) fn warning(warning: &Warning) {
+    let fields = warning.fields.iter().map(|(name, value)| (*name, value.clone().into()));
+    let fields: serde_json::Map<_, _> = fields.map(|(k, v)| (String::from(k), v)).collect();
+    let fields = serde_json::Value::Object(fields).to_string();
+    let fields = fields.as_str();
+    match warning.level {
+        WarningLevel::Info => tracing::info!(configuration = fields, "{}", warning.message),
+        WarningLevel::Warn => tracing::warn!(configuration = fields, "{}", warning.message),
+    }
 }
 
 pub(crate) fn binding(member: &Member) {

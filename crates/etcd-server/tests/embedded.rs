@@ -32,3 +32,13 @@ async fn three_members_form_a_cluster_and_tell_their_urls() {
         member.stop().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_that_could_never_form_is_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    let error =
+        async |flags| Server::embed_cluster(3, directory.path(), flags).await.err().unwrap();
+    assert!(error(&["--wal-dir=log"]).await.to_string().contains("--wal-dir"));
+    std::fs::create_dir(directory.path().join("m2")).unwrap();
+    assert!(error(&[]).await.to_string().contains("m2 exists"));
+}

@@ -136,11 +136,10 @@ fn the_original_files_use_no_term_again_and_the_reserve_is_freed() {
         let mut terms = Vec::new();
         for server in [Some(release), None, None] {
             terms.push(serve(&mut member, server).status().expect("a status").raft_term);
-            eventually(TIMEOUT, "the reserve", || {
-                (server.is_some() || !find().is_empty()).then_some(())
-            });
             member.kill();
         }
+        // A member allocates it only on a disk that is filling up.
+        std::fs::write(member.data_dir.join("member/state/etcd-reserve"), "").expect("a file");
         succeed(&mut etcdutl("rollback --to-original", &member));
         assert_eq!(find(), "");
         let term = serve(&mut member, Some(release)).status().expect("a status").raft_term;

@@ -15,7 +15,7 @@ pub const QUICK_BUILD: [&str; 8] = [
     "--package=etcdctl",
     "--package=etcdutl",
     "--no-default-features",
-    "--features=etcd-server/default",
+    "--features=etcd-server/default,etcdutl/default",
 ];
 
 /// Returns a cargo command without the variables in which `cargo run` describes this program.

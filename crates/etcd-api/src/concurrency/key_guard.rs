@@ -10,7 +10,7 @@ use etcd_proto::etcdserverpb::InternalRaftRequest;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::requests::{delete, if_mod_revision};
-use crate::concurrency::waiting_keys::WaitingKeys;
+use crate::lease::waiting_keys::WaitingKeys;
 use crate::proposal::proposer::Proposer;
 use crate::{Error, Leases, Limits, Stopping};
 

@@ -14,8 +14,8 @@ use futures_util::stream::FuturesUnordered;
 use tonic::{Request, Response, Status};
 
 use crate::Leases;
-use crate::concurrency::waiting_keys;
 use crate::leader_link::LeaderLink;
+use crate::lease::waiting_keys;
 
 #[tonic::async_trait]
 impl WaitingKeys for WaitingKeysService {

@@ -13,7 +13,6 @@ use tokio::sync::Mutex;
 use tonic::Status;
 use tonic::service::Routes;
 
-use crate::concurrency::waiting_keys::WaitingKeys;
 use crate::{
     ApiOptions, Authentication, Feature, Health, Leases, Limits, MemberServices, Metrics,
     Reconfiguration, Retention, ServiceOptions, Services, Stopping,
@@ -70,17 +69,10 @@ impl std::fmt::Debug for Api {
     }
 }
 
-/// The state that all services of an [`Api`] must share. Clones share it.
-#[derive(Clone, Default)]
+/// Held while an alarm is proposed, so that a member does not propose it twice. Clones share it.
+#[derive(Debug, Clone, Default)]
 pub struct AlarmLock {
     mutex: Arc<Mutex<()>>,
-    waiting_keys: Arc<WaitingKeys>,
-}
-
-impl std::fmt::Debug for AlarmLock {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("AlarmLock").finish_non_exhaustive()
-    }
 }
 
 impl Api {
@@ -102,7 +94,6 @@ impl Api {
             audit: more.audit,
             archive: more.archive,
             alarm_lock: self.alarming.mutex,
-            waiting_keys: self.alarming.waiting_keys,
         };
         let identity = Identity { cluster: self.cluster_id, member: self.member_id };
         MemberServices::new(identity, self.raft, self.views, options)

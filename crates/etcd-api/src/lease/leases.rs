@@ -7,6 +7,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use etcd_membership::MemberId;
 use etcd_raft::Connect;
 
+use crate::lease::waiting_keys::WaitingKeys;
+
 /// How often the remaining time of a long lease is replicated (etcd: 5 minutes).
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
@@ -26,7 +28,7 @@ pub struct LeaseOptions {
     pub fast_keep_alive: bool,
 }
 
-/// The options of leases, and the generator of their ids. Clones share that.
+/// The options of leases, their ids, and their keys that wait for locks. Clones share them.
 #[derive(Clone)]
 pub struct Leases {
     shared: Arc<Shared>,
@@ -35,13 +37,18 @@ pub struct Leases {
 struct Shared {
     options: LeaseOptions,
     ids: IdGenerator,
+    waiting_keys: Arc<WaitingKeys>,
 }
 
 impl Leases {
     /// The initial state of `member`.
     pub fn new(member: MemberId, options: LeaseOptions) -> Leases {
         Leases {
-            shared: Arc::new(Shared { options, ids: IdGenerator::new(member, SystemTime::now()) }),
+            shared: Arc::new(Shared {
+                options,
+                ids: IdGenerator::new(member, SystemTime::now()),
+                waiting_keys: Arc::default(),
+            }),
         }
     }
 
@@ -66,6 +73,11 @@ impl Leases {
 
     pub(crate) fn is_fast(&self) -> bool {
         self.shared.options.fast_keep_alive
+    }
+
+    /// The keys with which callers wait for locks and elections.
+    pub(crate) fn waiting_keys(&self) -> &Arc<WaitingKeys> {
+        &self.shared.waiting_keys
     }
 
     pub(crate) fn connect(&self) -> Connect {

@@ -1,5 +1,6 @@
 //! The released configuration, which cannot grow: etcd's flags in one type, and the others in a second.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -7,10 +8,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::sections::{audit, backup, limits, role};
 use crate::{
-    Action, Audit, Auth, Backup, Clustering, Discovery, Error, Limits, Logging, Member, Monitoring,
-    Role, Security, ServerConfig, Tracing, Tuning, UnsafeFlags, Warning, field,
+    Action, Audit, Auth, Backup, Clustering, Discovery, Error, Logging, Member, Monitoring, Role,
+    Security, ServerConfig, Tracing, Tuning, UnsafeFlags, Warning, field,
 };
 
 /// The flags that etcd has too. New programs use [`ServerConfig`].
@@ -107,12 +107,11 @@ impl Config {
         environment: impl IntoIterator<Item = (OsString, OsString)>,
         default_route: impl FnOnce() -> Option<IpAddr>,
     ) -> Result<Loaded, Error> {
-        let (mut loaded, kept) =
-            split_action(ServerConfig::load(args, environment, default_route)?);
-        if let Loaded::Run { warnings, .. } = &mut loaded {
-            warnings.extend(kept.warn_of_dropping());
+        let mut action = ServerConfig::load(args, environment, default_route)?;
+        if let Action::Run { config, warnings } = &mut action {
+            warnings.extend(warn_of_dropping(config));
         }
-        Ok(loaded)
+        Ok(split_action(action).0)
     }
 
     /// Like [`ServerConfig::load`], with the result in two parts.
@@ -134,17 +133,13 @@ impl Config {
     }
 }
 
-impl ResourceLimits {
-    fn warn_of_dropping(&self) -> Option<Warning> {
-        let [given, defaults] = [self, &ResourceLimits::default()]
-            .map(|limits| serde_json::to_value(limits).unwrap_or_default());
-        let flags = [audit::FLAGS, backup::FLAGS, limits::FLAGS, role::FLAGS].into_iter().flatten();
-        let dropped = flags.filter(|flag| given[flag.key] != defaults[flag.key]);
-        let dropped: Vec<_> = dropped.map(|flag| format!("--{}", flag.name)).collect();
-        let message =
-            "Config::load drops the flags that etcd does not have; use ServerConfig::load";
-        (!dropped.is_empty()).then(|| Warning::warn(message).with("flags", dropped.join(" ")))
-    }
+fn warn_of_dropping(config: &ServerConfig) -> Option<Warning> {
+    let (given, defaults) = (config.own_fields(), ServerConfig::default().own_fields());
+    let dropped = given.keys().filter(|flag| given[*flag] != defaults[*flag]);
+    let dropped: BTreeSet<_> = dropped.map(|flag| format!("--{flag}")).collect();
+    let message = "Config::load drops the flags that etcd does not have; use ServerConfig::load";
+    (!dropped.is_empty())
+        .then(|| Warning::warn(message).with("flags", Vec::from_iter(dropped).join(" ")))
 }
 
 impl Default for Config {
@@ -161,6 +156,15 @@ impl Default for ResourceLimits {
 
 impl From<(Config, ResourceLimits)> for ServerConfig {
     fn from((config, more): (Config, ResourceLimits)) -> ServerConfig {
+        // Later flags keep their defaults.
+        let mut limits = ServerConfig::default().limits;
+        limits.memory_limit = more.memory_limit;
+        limits.max_client_connections = more.max_client_connections;
+        limits.max_watchers = more.max_watchers;
+        limits.max_user_requests_per_second = more.max_user_requests_per_second;
+        limits.max_user_bytes_per_second = more.max_user_bytes_per_second;
+        limits.stalled_client_timeout = more.stalled_client_timeout;
+        limits.limits_file = more.limits_file;
         ServerConfig {
             member: config.member,
             clustering: config.clustering,
@@ -175,15 +179,7 @@ impl From<(Config, ResourceLimits)> for ServerConfig {
             audit: more.audit,
             backup: more.backup,
             role: more.role,
-            limits: Limits {
-                memory_limit: more.memory_limit,
-                max_client_connections: more.max_client_connections,
-                max_watchers: more.max_watchers,
-                max_user_requests_per_second: more.max_user_requests_per_second,
-                max_user_bytes_per_second: more.max_user_bytes_per_second,
-                stalled_client_timeout: more.stalled_client_timeout,
-                limits_file: more.limits_file,
-            },
+            limits,
         }
     }
 }

@@ -29,7 +29,7 @@ fn flags_without_effect_share_one_warning() {
         &["--max-wals=7", "--raft-read-timeout=7s", "--pre-vote=false", "--name=b"],
         &[],
         expect![[r#"
-            Warn: flags were set that have no effect here max-wals=the log is one database: --snapshot-count and --snapshot-catchup-entries say what it keeps raft-read-timeout=connections to peers are pinged, and a silent one is given up after 10s
+            Warn: flags were set that have no effect here max-wals=the log frees its files by itself; see --snapshot-catchup-entries raft-read-timeout=connections to peers are pinged, and a silent one is given up after 10s
         "#]],
     );
     check(

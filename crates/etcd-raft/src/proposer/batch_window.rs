@@ -1,4 +1,4 @@
-//! Decides when the proposer may send another batch.
+//! Decides when the batcher may send another batch.
 //!
 //! Two batches in flight keep nearby members busy, and make batches large. Between regions a command
 //! would wait a round trip for its turn, so more batches follow at intervals. None follows an overdue

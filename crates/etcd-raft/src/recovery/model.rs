@@ -100,8 +100,8 @@ pub(super) enum Step {
     Change,
     /// Finds that the other member's disk has gone back by one entry.
     FindOldCopy,
-    BeginFence,
-    EndFence,
+    BeginRejoinPoint,
+    EndRejoinPoint,
 }
 
 fn is_quorum(set: Set, voters: Set) -> bool {
@@ -382,7 +382,7 @@ impl Model for Protocol {
                     Role::Candidate { .. } => &[RequestVote],
                     Role::Leader { .. } if other == id => &[Write, Change],
                     Role::Leader { .. } if status.may_follow() => &[Replicate, Change, FindOldCopy],
-                    Role::Leader { .. } => &[BeginFence, EndFence, Change],
+                    Role::Leader { .. } => &[BeginRejoinPoint, EndRejoinPoint, Change],
                 };
                 actions.extend(steps.iter().map(|step| (*step, id, other)));
             }
@@ -409,8 +409,8 @@ impl Model for Protocol {
             Step::Replicate => next.replicate(id, other)?,
             Step::Change => next.change(id, other)?,
             Step::FindOldCopy => next.find_old_copy(id, other)?,
-            Step::BeginFence => next.begin_rejoin_point(id, other)?,
-            Step::EndFence => next.end_rejoin_point(id, other, self.defect)?,
+            Step::BeginRejoinPoint => next.begin_rejoin_point(id, other)?,
+            Step::EndRejoinPoint => next.end_rejoin_point(id, other, self.defect)?,
         }
         Some(next)
     }

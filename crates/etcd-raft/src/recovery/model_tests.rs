@@ -68,7 +68,7 @@ fn two_members_that_vote_without_their_data_are_found() {
 #[test]
 fn a_rejoin_through_a_deposed_leader_is_found() {
     let steps = counterexample(GROWN, Defect::RejoinsBeforeTheCommit);
-    assert!(steps.iter().any(|(step, ..)| *step == Step::EndFence), "{steps:?}");
+    assert!(steps.iter().any(|(step, ..)| *step == Step::EndRejoinPoint), "{steps:?}");
 }
 
 #[test]

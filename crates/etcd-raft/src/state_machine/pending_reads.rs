@@ -8,7 +8,7 @@ use crate::ReadError;
 /// Sends the result to a caller that waits for a read index.
 pub(crate) type ReadRequest = oneshot::Sender<Result<(), ReadError>>;
 
-/// Read requests by their read index. The applier completes them itself: a task that waited for the
+/// Read requests by their read index. The runner completes them itself: a task that waited for the
 /// applied index would cost each read another wake-up.
 #[derive(Debug, Default)]
 pub(crate) struct PendingReads {

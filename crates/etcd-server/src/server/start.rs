@@ -75,6 +75,7 @@ pub(crate) async fn bind(config: ServerConfig) -> Result<Bound, Error> {
     let ServerConfig { member, clustering, discovery, security, monitoring, .. } = &config;
     let backup = MemberBackup::open(&config.backup)?;
     start_log::configuration(&config);
+    settings::retention(clustering)?;
     let audit = AuditLog::open(&config.audit).map_err(|it| Error::Configuration(it.to_string()))?;
     let tenant_limits = TenantLimits::read(config.limits.clone())?;
     memory_lock::lock_if_configured(member)?;
