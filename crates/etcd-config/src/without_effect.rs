@@ -4,7 +4,7 @@
 pub(crate) type NoEffect = (&'static str, &'static str);
 
 const NO_SNAPSHOT_FILES: &str =
-    "no snapshot files are kept: a member that needs one gets a checkpoint made for it";
+    "no snapshot files are kept: a member that needs one gets a new checkpoint";
 const LOG_IS_PURGED: &str = "the log frees its files by itself; see --snapshot-catchup-entries";
 const COMMITTED_AT_ONCE: &str = "applied entries are committed immediately";
 const NO_FREE_PAGES: &str = "the storage has no freelist: it frees whole files";

@@ -13,7 +13,7 @@ use tonic::body::Body;
 use tonic::codec::{
     BufferSettings, Codec, CompressionEncoding, DecodeBuf, Decoder, EncodeBuf, Encoder,
 };
-use tonic::server::{Grpc, StreamingService, UnaryService};
+use tonic::server::{Grpc, StreamingService};
 use tonic::{Status, Streaming};
 
 use crate::status_compat;
@@ -46,9 +46,12 @@ pub async fn one<M: Send + 'static>(
     limit: usize,
     decode: impl FnMut(Bytes) -> Result<M, Status> + Clone + Send + 'static,
 ) -> Result<tonic::Request<M>, Response<Body>> {
-    let mut decoded = None;
-    let refusal = server(DecodeOnly(decode), limit).unary(Capture(&mut decoded), request).await;
-    decoded.ok_or(refusal)
+    let (metadata, extensions, mut messages) = open(request, limit, decode).await?.into_parts();
+    let message = messages.message().await.map_err(Status::into_http)?;
+    let message = message.ok_or_else(|| Status::internal(status_compat::NO_MESSAGE).into_http())?;
+    // etcd ignores further messages, which tonic's unary calls refuse.
+    while messages.message().await.map_err(Status::into_http)?.is_some() {}
+    Ok(tonic::Request::from_parts(metadata, extensions, message))
 }
 
 /// Starts to read a stream of such messages.
@@ -59,28 +62,24 @@ pub async fn stream<M: Message + Default + 'static>(
     request: Request<Body>,
     limit: usize,
 ) -> Result<tonic::Request<Streaming<M>>, Response<Body>> {
-    let mut decoded = None;
-    let refusal =
-        server(DecodeOnly(message), limit).streaming(Capture(&mut decoded), request).await;
-    decoded.ok_or(refusal)
+    open(request, limit, message).await
 }
 
-fn server<C: Codec>(codec: C, limit: usize) -> Grpc<C> {
-    Grpc::new(codec).max_decoding_message_size(limit).accept_compressed(CompressionEncoding::Gzip)
+async fn open<M: Send + 'static>(
+    request: Request<Body>,
+    limit: usize,
+    decode: impl FnMut(Bytes) -> Result<M, Status> + Clone + Send + 'static,
+) -> Result<tonic::Request<Streaming<M>>, Response<Body>> {
+    let mut server = Grpc::new(DecodeOnly(decode))
+        .max_decoding_message_size(limit)
+        .accept_compressed(CompressionEncoding::Gzip);
+    let mut opened = None;
+    let refusal = server.streaming(Capture(&mut opened), request).await;
+    opened.ok_or(refusal)
 }
 
 /// A service that keeps its request. Its status is discarded.
 struct Capture<'c, T>(&'c mut Option<tonic::Request<T>>);
-
-impl<T> UnaryService<T> for Capture<'_, T> {
-    type Response = Infallible;
-    type Future = Ready<Result<tonic::Response<Infallible>, Status>>;
-
-    fn call(&mut self, request: tonic::Request<T>) -> Self::Future {
-        *self.0 = Some(request);
-        ready(Err(Status::ok("")))
-    }
-}
 
 impl<T> StreamingService<T> for Capture<'_, Streaming<T>> {
     type Response = Infallible;

@@ -19,6 +19,9 @@ const MALFORMED: &str = "failed to decode Protobuf message: ";
 /// The suffix of that text if a string is not UTF-8.
 const NOT_UTF8: &str = "invalid string value: data is not UTF-8 encoded";
 
+/// The text of tonic for a unary call that has no message.
+pub(crate) const NO_MESSAGE: &str = "Missing request message.";
+
 /// The reasons as grpc-go gives them.
 const INVALID_WIRE_FORMAT: &str = "proto: cannot parse invalid wire-format data";
 const INVALID_UTF8: &str = "string field contains invalid UTF-8";
@@ -76,7 +79,7 @@ fn invalid_framing(status: &Status) -> Option<Status> {
             Some(Status::internal("grpc: compressed flag set with identity or empty encoding"))
         }
         // The stream ended before the first byte.
-        Code::Internal if text == "Missing request message." => Some(Status::unknown("EOF")),
+        Code::Internal if text == NO_MESSAGE => Some(Status::unknown("EOF")),
         // The stream ended within a message.
         Code::Internal if text == "Unexpected EOF decoding stream." => {
             Some(Status::unknown("unexpected EOF"))

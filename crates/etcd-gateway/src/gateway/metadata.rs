@@ -219,7 +219,7 @@ mod tests {
     fn read(headers: &[(&str, &str)]) -> Result<Metadata, GatewayError> {
         let mut request = Request::post("http://here:1/v3/kv/range");
         for (name, value) in headers {
-            request = request.header(*name, *value);
+            request = request.header(*name, value.as_bytes());
         }
         incoming(&request.body(()).expect("valid").into_parts().0)
     }
