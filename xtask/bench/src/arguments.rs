@@ -52,6 +52,12 @@ pub(crate) struct Arguments {
     /// Size of a pod in bytes.
     #[arg(long, default_value_t = 12_000)]
     pod_size: usize,
+    /// Sizes of the Kubernetes clusters of `large-cluster`.
+    #[arg(long, default_value = "5000", value_delimiter = ',', value_parser = clap::value_parser!(u64).range(100..=1_000_000))]
+    nodes: Vec<u64>,
+    /// Live pods for each of these nodes.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=250))]
+    pods_per_node: u64,
     /// Value size in bytes.
     #[arg(long, default_value_t = 256)]
     value_size: usize,
@@ -74,7 +80,7 @@ pub(crate) struct Arguments {
     /// Write the results into this Markdown file, between two markers.
     #[arg(long, value_name = "FILE")]
     pub(crate) results: Option<PathBuf>,
-    /// Write plots of `growth`, `load-curve` and `soak` to this directory.
+    /// Write plots of `growth`, `large-cluster`, `load-curve` and `soak` to this directory.
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) plot: Option<PathBuf>,
     /// Profile the leader with perf, and write the profile to this directory.
@@ -142,6 +148,8 @@ impl Arguments {
             keys: self.keys,
             growth_to: self.growth_to,
             pods: Pods { count: self.pods, bytes: self.pod_size },
+            nodes: self.nodes.clone(),
+            pods_per_node: self.pods_per_node,
             kube_apiserver: self.kube_apiserver.clone(),
             scratch: self.scratch.clone(),
             loads: self.load.clone(),

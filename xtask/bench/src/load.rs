@@ -8,6 +8,7 @@ pub(crate) mod workloads;
 pub(crate) mod watchers;
 pub(crate) mod fill;
 pub(crate) mod pods;
+pub(crate) mod cluster_traffic;
 pub(crate) mod stall_tracker;
 
 use std::future::Future;

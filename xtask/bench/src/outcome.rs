@@ -39,6 +39,8 @@ pub(crate) enum Chart {
     Growth,
     /// The x axis is the offered request rate.
     Offered,
+    /// The x axis is the size of a Kubernetes cluster.
+    Nodes,
 }
 
 impl Chart {
@@ -47,6 +49,7 @@ impl Chart {
         match self {
             Chart::Growth => "keys",
             Chart::Offered => "rate",
+            Chart::Nodes => "nodes",
         }
     }
 }

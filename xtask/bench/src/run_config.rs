@@ -22,6 +22,9 @@ pub(crate) struct RunConfig {
     pub(crate) growth_to: u64,
     /// The contents of the store in the `size` scenario.
     pub(crate) pods: Pods,
+    /// The sizes of the `large-cluster` scenario.
+    pub(crate) nodes: Vec<u64>,
+    pub(crate) pods_per_node: u64,
     /// The program of the `kubernetes` scenario.
     pub(crate) kube_apiserver: PathBuf,
     /// Where members keep their data.

@@ -12,6 +12,7 @@ mod size;
 mod load_curve;
 mod sampler;
 mod soak;
+mod large_cluster;
 mod overload;
 pub(crate) mod etcd_benchmark;
 
@@ -68,6 +69,8 @@ pub(crate) enum Scenario {
     EtcdsTool,
     /// Three members: requests through a real kube-apiserver. Opt-in.
     Kubernetes,
+    /// Three members, then one: the traffic of a Kubernetes cluster of `--nodes`. Opt-in.
+    LargeCluster,
     /// One member: the same loads on a growing store. Opt-in.
     Growth,
     /// One member with gigabytes of pods: disk, reads, snapshot, compaction, start. Opt-in.
@@ -100,6 +103,7 @@ impl Scenario {
             Scenario::Compaction => compaction::run(program, config, progress).await?.into(),
             Scenario::EtcdsTool => etcd_benchmark::run(program, config, progress).await?,
             Scenario::Kubernetes => kubernetes::run(program, config, progress).await?,
+            Scenario::LargeCluster => large_cluster::run(program, config, progress).await?,
             Scenario::Growth => growth::run(program, config, progress).await?,
             Scenario::Size => size::run(program, config, progress).await?,
             Scenario::LoadCurve => load_curve::run(program, config, progress).await?,
@@ -119,6 +123,7 @@ impl Scenario {
         !matches!(
             self,
             Scenario::Kubernetes
+                | Scenario::LargeCluster
                 | Scenario::Growth
                 | Scenario::Size
                 | Scenario::LoadCurve
@@ -139,6 +144,7 @@ impl Scenario {
             Scenario::Large => LARGE.to_vec(),
             Scenario::Puts => PUTS.iter().map(|(name, ..)| *name).collect(),
             Scenario::Kubernetes => kubernetes::LOADS.to_vec(),
+            Scenario::LargeCluster => large_cluster::LOADS.to_vec(),
             Scenario::Growth => growth::LOADS.to_vec(),
             Scenario::Size => size::LOADS.to_vec(),
             Scenario::LoadCurve => load_curve::LOADS.to_vec(),
@@ -172,6 +178,11 @@ impl Scenario {
                 config.load_duration() * loads
             }
             Scenario::Kubernetes => SETUP_TIME + config.load_duration() * loads,
+            Scenario::LargeCluster => {
+                let filled = |nodes: &u64| fill(10 * nodes * (1 + config.pods_per_node));
+                let sizes = config.nodes.iter().map(|nodes| filled(nodes) + config.load_duration());
+                sizes.sum::<Duration>() * loads
+            }
             Scenario::Large => fill(config.keys) + config.load_duration() * loads,
             Scenario::Leases
             | Scenario::Watch

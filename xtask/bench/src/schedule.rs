@@ -98,6 +98,8 @@ mod tests {
             keys: 1,
             growth_to: 1,
             pods: crate::load::pods::Pods { count: 1, bytes: 1 },
+            nodes: Vec::new(),
+            pods_per_node: 0,
             kube_apiserver: std::path::PathBuf::new(),
             scratch: std::path::PathBuf::new(),
             loads: Vec::new(),

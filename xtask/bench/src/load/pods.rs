@@ -46,7 +46,7 @@ impl Pods {
         let put = |number: u64| async move {
             let pod = if number < self.count { number } else { number * STRIDE % self.count };
             let mut kv = kv_requests::kv(&connections[number as usize % connections.len()]);
-            kv.put(kv_requests::put(key(pod), value(number, self.bytes))).await.map(drop)
+            kv.put(kv_requests::put(key(pod), value(number, self.bytes).into())).await.map(drop)
         };
         Ok(stream::iter(puts).map(Ok).try_for_each_concurrent(CONCURRENT_PUTS, put).await?)
     }
@@ -60,7 +60,7 @@ fn key(pod: u64) -> Bytes {
 }
 
 /// Text with so many random digits that zstd shrinks it to about a quarter.
-fn value(seed: u64, bytes: usize) -> Bytes {
+pub(super) fn value(seed: u64, bytes: usize) -> Vec<u8> {
     let mut random = SmallRng::seed_from_u64(seed);
     let mut value = Vec::with_capacity(bytes + 128);
     while value.len() < bytes {
@@ -72,7 +72,7 @@ fn value(seed: u64, bytes: usize) -> Bytes {
         }
     }
     value.truncate(bytes);
-    value.into()
+    value
 }
 
 /// Reads at random among the oldest `pods`.

@@ -9,10 +9,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
-use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
+use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest};
+use futures_util::future::OptionFuture;
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
+use tokio::time::{Interval, interval};
 use tonic::Status;
 
 use crate::client::grpc_messages::MessageReader;
@@ -52,6 +54,20 @@ pub(crate) struct EventStats {
     pub(crate) microseconds: Histogram<u64>,
 }
 
+/// What one stream asks for.
+#[derive(Clone)]
+pub(crate) struct StreamPlan {
+    pub(crate) watchers: Vec<WatchCreateRequest>,
+    /// How often it requests progress.
+    pub(crate) progress_interval: Option<Duration>,
+}
+
+impl From<Vec<WatchCreateRequest>> for StreamPlan {
+    fn from(watchers: Vec<WatchCreateRequest>) -> StreamPlan {
+        StreamPlan { watchers, progress_interval: None }
+    }
+}
+
 /// A set of open watch streams.
 pub(crate) struct Watchers {
     streams: JoinSet<Result<()>>,
@@ -65,7 +81,7 @@ impl Watchers {
     /// requests, and waits until all watchers are created.
     pub(crate) async fn open(
         addresses: &[SocketAddr],
-        plans: Vec<Vec<WatchCreateRequest>>,
+        plans: Vec<impl Into<StreamPlan>>,
         epoch: Epoch,
         phase: Phase,
     ) -> Result<Watchers> {
@@ -76,7 +92,7 @@ impl Watchers {
         let mut streams = JoinSet::new();
         let assignments = addresses.iter().cycle().zip(runtimes.iter().cycle());
         for (plan, (address, runtime)) in plans.into_iter().zip(assignments) {
-            let stream = runtime.spawn(Stream::open(*address, plan)).await??;
+            let stream = runtime.spawn(Stream::open(*address, plan.into())).await??;
             streams.spawn_on(stream.receive(stats.clone(), epoch, phase.clone()), runtime);
         }
         Ok(Watchers { streams, stats, _load_threads: load_threads })
@@ -95,17 +111,19 @@ struct Stream {
     call: Call,
     received: Vec<u8>,
     messages: MessageReader,
+    progress: Option<Interval>,
 }
 
 impl Stream {
-    async fn open(address: SocketAddr, plan: Vec<WatchCreateRequest>) -> Result<Stream> {
+    async fn open(address: SocketAddr, plan: StreamPlan) -> Result<Stream> {
         let call = LoadConnection::open(address).await?.call(Method::Watch).await?;
-        let watchers = plan.len();
-        for create in plan {
+        let watchers = plan.watchers.len();
+        for create in plan.watchers {
             let request_union = Some(RequestUnion::CreateRequest(create));
             call.send(&WatchRequest { request_union }, End::More);
         }
-        let mut stream = Stream { call, received: Vec::new(), messages: MessageReader::default() };
+        let (messages, progress) = (MessageReader::default(), plan.progress_interval.map(interval));
+        let mut stream = Stream { call, received: Vec::new(), messages, progress };
         let mut created = 0;
         while created < watchers {
             // WatchResponse: created 3.
@@ -124,7 +142,15 @@ impl Stream {
         &mut self,
         mut on_response: impl FnMut(&[u8]) -> Result<(), Status>,
     ) -> Result<()> {
-        let end = self.call.receive(&mut self.received, Awaited::Bytes).await?;
+        let tick = OptionFuture::from(self.progress.as_mut().map(Interval::tick));
+        let end = tokio::select! {
+            end = self.call.receive(&mut self.received, Awaited::Bytes) => end?,
+            Some(_) = tick => {
+                let request_union = Some(RequestUnion::ProgressRequest(WatchProgressRequest {}));
+                self.call.send(&WatchRequest { request_union }, End::More);
+                return Ok(());
+            }
+        };
         self.messages.feed(&self.received, |response| {
             // WatchResponse: canceled 4, cancel_reason 6.
             if number(response, 4)? != 0 {
@@ -160,9 +186,13 @@ impl Stream {
 impl EventStats {
     fn record(&mut self, response: &[u8], epoch: Epoch) -> Result<(), Status> {
         for field in Fields::new(response) {
-            // WatchResponse: events 11. Event: kv 2. KeyValue: value 5.
+            // WatchResponse: events 11. Event: type 1, kv 2. KeyValue: value 5.
             let (11, Value::Bytes(event)) = field? else { continue };
             self.events += 1;
+            // A deleted key has no value.
+            if number(event, 1)? != 0 {
+                continue;
+            }
             let timestamp = bytes(bytes(event, 2)?, 5)?.first_chunk::<TIMESTAMP_BYTES>();
             let timestamp =
                 timestamp.ok_or_else(|| Status::internal("a value has no timestamp"))?;

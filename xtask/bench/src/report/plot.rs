@@ -1,4 +1,4 @@
-//! Draws SVG plots: cost against store size, latency against offered load, and a soak over time.
+//! Draws SVG plots: cost against store size, latency against offered load, and a run over time.
 
 use std::fs;
 use std::path::Path;
@@ -27,7 +27,7 @@ const COLOURS: [RGBColor; 8] = [
 /// The name of a figure and its axis label.
 type Axis = (&'static str, &'static str);
 
-/// The figures that are plotted against stored keys, and against offered load.
+/// The figures that are plotted against stored keys, offered load and nodes.
 const OVER_KEYS: &[Axis] = &[
     ("requests/s", "requests a second"),
     ("server CPU s/1000", "server's CPU seconds for 1000 requests"),
@@ -35,6 +35,12 @@ const OVER_KEYS: &[Axis] = &[
 ];
 const OVER_OFFERED: &[Axis] =
     &[("p50 ms", "median latency, ms"), ("p99 ms", "99th percentile of latency, ms")];
+
+const OVER_NODES: &[Axis] = &[
+    ("done %", "requests done, % of those offered"),
+    ("write p99 ms", "99th percentile of a write's latency, ms"),
+    ("event p99 ms", "99th percentile from a write to its event, ms"),
+];
 
 struct Curve {
     label: String,
@@ -64,6 +70,7 @@ pub(crate) fn draw(directory: &Path, results: &Results) -> Result<()> {
     let charts = [
         (Chart::Growth, "stored keys", OVER_KEYS, Scale::LogLog),
         (Chart::Offered, "requests offered a second", OVER_OFFERED, Scale::LogY),
+        (Chart::Nodes, "nodes", OVER_NODES, Scale::LogLog),
     ];
     for (chart, x_label, figures, scale) in charts {
         for (figure, y_label) in figures {
@@ -72,7 +79,7 @@ pub(crate) fn draw(directory: &Path, results: &Results) -> Result<()> {
             save(directory, &plot, &curves(results, chart, figure))?;
         }
     }
-    for (title, y_label, number) in SOAK {
+    for (title, y_label, number) in OVER_TIME {
         let plot = Plot { title, x_label: "seconds", y_label, scale: Scale::Linear };
         save(directory, &plot, &over_time(results, number))?;
     }
@@ -102,14 +109,14 @@ fn curves(results: &Results, chart: Chart, figure: &str) -> Vec<Curve> {
 /// Computes a y value from the previous sample and the current one.
 type SampleValue = fn(&Sample, &Sample) -> f64;
 
-const SOAK: [(&str, &str, SampleValue); 3] = [
-    ("soak: answers", "answers a second", |before, now| {
+const OVER_TIME: [(&str, &str, SampleValue); 3] = [
+    ("answers over time", "answers a second", |before, now| {
         (now.answers - before.answers) as f64 / (now.seconds - before.seconds)
     }),
-    ("soak: memory", "MiB, of the member that has most", |_, now| {
+    ("memory over time", "MiB, of the member that has most", |_, now| {
         max_mebibytes(&now.resident_bytes)
     }),
-    ("soak: disk", "MiB, of the member that has most", |_, now| max_mebibytes(&now.disk_bytes)),
+    ("disk over time", "MiB, of the member that has most", |_, now| max_mebibytes(&now.disk_bytes)),
 ];
 
 fn max_mebibytes(bytes: &[u64]) -> f64 {

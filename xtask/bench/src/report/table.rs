@@ -112,7 +112,7 @@ fn is_extra_figure(results: &Results, load: &str, figure: &str) -> bool {
     let mut spreads =
         (0..results.programs.len()).filter_map(|program| results.spread(program, load, figure));
     match figure {
-        "keys" | "rate" => false,
+        "keys" | "nodes" | "rate" => false,
         "failed" => spreads.any(|spread| spread.greatest > 0.0),
         // For most loads this figure is proportional to the request rate.
         "moved/s" => has_target(load, figure),

@@ -7,9 +7,12 @@ use futures_util::future::join_all;
 
 use crate::client::admin_client::AdminClient;
 use crate::cluster::Cluster;
+use crate::figures::Figures;
 use crate::outcome::{Sample, Timeline};
 
 pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+/// The first memory figure is taken after this time, when the caches are full.
+const CACHE_WARM_UP: Duration = Duration::from_secs(120);
 
 /// Collects samples into a timeline.
 pub(crate) struct Sampler<'c> {
@@ -56,6 +59,30 @@ impl<'c> Sampler<'c> {
     }
 }
 
+/// Adds the highest memory and disk usage of any member at three moments, and the leader changes.
+pub(crate) fn summarize(timeline: &Timeline, figures: &mut Figures) {
+    let Some(end) = timeline.samples.last() else { return };
+    let early = CACHE_WARM_UP.as_secs_f64().min(end.seconds / 4.0);
+    let at = |seconds: f64| {
+        let sample = timeline.samples.iter().find(|sample| sample.seconds >= seconds);
+        sample.unwrap_or(end)
+    };
+    let moments = [
+        ("resident MiB at first", "disk MiB at first", at(early)),
+        ("resident MiB halfway", "disk MiB halfway", at(end.seconds / 2.0)),
+        ("resident MiB in the end", "disk MiB in the end", end),
+    ];
+    let max_mebibytes =
+        |bytes: &[u64]| bytes.iter().copied().max().unwrap_or(0) as f64 / f64::from(1 << 20);
+    for (memory, disk, sample) in moments {
+        figures.set(memory, max_mebibytes(&sample.resident_bytes));
+        figures.set(disk, max_mebibytes(&sample.disk_bytes));
+    }
+    figures.set("leader changes", leader_changes(timeline) as f64);
+    let leaders = timeline.samples.iter().flat_map(|sample| &sample.leaders);
+    figures.set("looks without leader", leaders.filter(|leader| **leader == 0).count() as f64);
+}
+
 /// Counts leader changes. A period without a leader is not a change, and a change that several
 /// members observe counts once.
 pub(crate) fn leader_changes(timeline: &Timeline) -> usize {
@@ -90,5 +117,16 @@ pub(crate) mod tests {
         assert_eq!(leader_changes(&timeline(&seen)), 1);
         assert_eq!(leader_changes(&timeline(&[[1, 1, 1], [0, 0, 0], [1, 1, 1]])), 0);
         assert_eq!(leader_changes(&timeline(&[[1, 1, 1], [2, 2, 2], [1, 1, 1]])), 2);
+    }
+
+    #[test]
+    fn memory_is_reported_at_three_moments() {
+        let mut figures = Figures::default();
+        summarize(&timeline(&[[1, 1, 1]; 101]), &mut figures);
+        assert_eq!(figures.get("resident MiB at first"), Some(25.0));
+        assert_eq!(figures.get("resident MiB halfway"), Some(50.0));
+        assert_eq!(figures.get("resident MiB in the end"), Some(100.0));
+        assert_eq!(figures.get("disk MiB in the end"), Some(3.0));
+        assert_eq!(figures.get("looks without leader"), Some(0.0));
     }
 }

@@ -9,7 +9,6 @@ use tokio::task::JoinSet;
 
 use crate::client::admin_client::{AdminClient, Wait};
 use crate::cluster::Cluster;
-use crate::figures::Figures;
 use crate::load::keys::{Keys, Order};
 use crate::load::measure;
 use crate::load::stall_tracker::{StallTracker, Tracked};
@@ -17,15 +16,13 @@ use crate::load::workloads::Puts;
 use crate::outcome::{Measurement, Outcome, Timeline};
 use crate::program::Program;
 use crate::run_config::RunConfig;
-use crate::scenario::sampler::{SAMPLE_INTERVAL, Sampler, leader_changes};
+use crate::scenario::sampler::{SAMPLE_INTERVAL, Sampler, summarize};
 
 /// The load overwrites at most this many keys, so the store reaches its final size early.
 const MAX_KEYS: u64 = 100_000;
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(30);
 /// The number of revisions that a compaction retains.
 const KEPT_REVISIONS: i64 = 50_000;
-/// The first memory figure is taken after this time, when the caches are full.
-const CACHE_WARM_UP: Duration = Duration::from_secs(120);
 
 /// Runs the scenario once, on three members.
 pub(crate) async fn run(
@@ -89,45 +86,4 @@ async fn compact(admin: AdminClient) -> Result<()> {
         admin.compact(revision, Wait::UntilCommitted).await?;
     }
     Ok(())
-}
-
-/// Adds the highest memory and disk usage of any member at three moments, and the leader changes.
-fn summarize(timeline: &Timeline, figures: &mut Figures) {
-    let Some(end) = timeline.samples.last() else { return };
-    let early = CACHE_WARM_UP.as_secs_f64().min(end.seconds / 4.0);
-    let at = |seconds: f64| {
-        let sample = timeline.samples.iter().find(|sample| sample.seconds >= seconds);
-        sample.unwrap_or(end)
-    };
-    let moments = [
-        ("resident MiB at first", "disk MiB at first", at(early)),
-        ("resident MiB halfway", "disk MiB halfway", at(end.seconds / 2.0)),
-        ("resident MiB in the end", "disk MiB in the end", end),
-    ];
-    let max_mebibytes =
-        |bytes: &[u64]| bytes.iter().copied().max().unwrap_or(0) as f64 / f64::from(1 << 20);
-    for (memory, disk, sample) in moments {
-        figures.set(memory, max_mebibytes(&sample.resident_bytes));
-        figures.set(disk, max_mebibytes(&sample.disk_bytes));
-    }
-    figures.set("leader changes", leader_changes(timeline) as f64);
-    let leaders = timeline.samples.iter().flat_map(|sample| &sample.leaders);
-    figures.set("looks without leader", leaders.filter(|leader| **leader == 0).count() as f64);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::scenario::sampler::tests::timeline;
-
-    #[test]
-    fn memory_is_reported_at_three_moments() {
-        let mut figures = Figures::default();
-        summarize(&timeline(&[[1, 1, 1]; 101]), &mut figures);
-        assert_eq!(figures.get("resident MiB at first"), Some(25.0));
-        assert_eq!(figures.get("resident MiB halfway"), Some(50.0));
-        assert_eq!(figures.get("resident MiB in the end"), Some(100.0));
-        assert_eq!(figures.get("disk MiB in the end"), Some(3.0));
-        assert_eq!(figures.get("looks without leader"), Some(0.0));
-    }
 }
