@@ -152,7 +152,7 @@ impl Hub {
             }
             queued += count;
         }
-        state.recent.push(batch);
+        state.recent.push(batch, budget);
         if queued > 0 {
             self.shared.metrics.pending.add(queued as u64);
         }
@@ -231,6 +231,9 @@ impl State {
                 queued += count;
             }
         });
+        if !unsynced.is_empty() {
+            self.recent.keep_from(revision);
+        }
         for watcher in unsynced {
             self.remove(&watcher);
         }

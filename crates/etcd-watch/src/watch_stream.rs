@@ -382,20 +382,19 @@ impl WatchStream {
                 return;
             }
             let mut group = WatcherGroup::new(cached);
-            let Some(tail) = state.recent.tail(group.first(), newest) else {
-                unreachable!("all watchers of the group need only cached revisions")
-            };
-            let is_last =
+            let tail = state.recent.tail(group.first(), newest);
+            let is_short =
                 tail.revisions <= MAX_REVISIONS_UNDER_LOCK && tail.bytes <= watcher_group::BYTES;
-            if is_last || tail.revisions <= 1 {
+            if is_short || tail.revisions <= 1 {
                 revisions(&tail).for_each(|changes| group.add(changes));
                 for Unsynced { watcher, next } in group.finish(newest, &mut self.ready, |_| true) {
                     state.insert(watcher, next.max(newest + 1), &self.queue);
                 }
                 return;
             }
+            state.recent.keep_from(group.first());
             drop(state);
-            group.fill(revisions(&tail), newest + 1);
+            group.fill(revisions(&tail), tail.end);
             self.unsynced.extend(group.finish(newest, &mut self.ready, |_| true));
         }
     }

@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use etcd_budget::Pool;
 use etcd_mvcc::{CompactorOptions, KeyRange};
 use futures_util::FutureExt as _;
 
 use crate::harness::{Harness, interest, next};
 use crate::stream_queue::{QUEUE_BYTES, QUEUE_ITEMS};
-use crate::{Error, Filter, Interest, WatchStream};
+use crate::{Error, Filter, Interest, Notification, WatchStream};
 
 /// Asserts that no notification is ready.
 fn assert_pending(stream: &mut WatchStream) {
@@ -147,6 +148,44 @@ async fn a_slow_watcher_becomes_unsynced_and_misses_nothing() {
     assert_pending(&mut stream);
     harness.put("a", "2");
     assert_eq!(next(&mut stream).await, format!("0@{0}: {0}:a+", last + 1));
+}
+
+/// Puts so many values of 1 MiB, and returns how many of them the stream has without a read of storage.
+fn cached_of_burst(harness: &mut Harness, stream: &mut WatchStream, puts: usize) -> usize {
+    let value = Bytes::from(vec![7; 1 << 20]);
+    for _ in 0..puts {
+        harness.put("a", value.clone());
+    }
+    let counts = std::iter::from_fn(|| match stream.next_ready()? {
+        Notification::Changed(changed) => Some(changed.count()),
+        other => panic!("{other:?}"),
+    });
+    counts.sum()
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_hub_keeps_what_a_lagging_watcher_needs_until_that_stalls() {
+    let mut harness = Harness::new();
+    let mut stream = harness.hub.stream();
+    stream.watch(0, interest("a", "", 0)).expect("a watcher");
+    assert_eq!(cached_of_burst(&mut harness, &mut stream, 12), 12);
+
+    let mut unread = harness.hub.stream();
+    unread.watch(0, interest("a", "", 0)).expect("a watcher");
+    assert_eq!(cached_of_burst(&mut harness, &mut stream, 12), 12);
+    tokio::time::advance(Duration::from_secs(2)).await;
+    let newest = harness.put("b", "");
+    assert_eq!(harness.hub.shared.lock().recent.first(), Some(newest - 3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_that_is_short_of_memory_keeps_no_more_for_a_lagging_watcher() {
+    let mut harness = Harness::new();
+    let budget = harness.hub.budget();
+    let _others = budget.charge(Pool::Streams, budget.options().memory_bytes);
+    let mut stream = harness.hub.stream();
+    stream.watch(0, interest("a", "", 0)).expect("a watcher");
+    assert_eq!(cached_of_burst(&mut harness, &mut stream, 12), 1);
 }
 
 #[tokio::test]

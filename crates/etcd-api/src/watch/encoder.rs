@@ -19,6 +19,8 @@ use crate::call::response_header::Header;
 
 /// A frame ends after the event that takes it to this length. A longer record is not copied.
 pub(crate) const FRAME_BYTES: usize = 32 << 10;
+/// A frame of this length is likely to become full.
+const LONG_BYTES: usize = 8 << 10;
 
 /// The fields of a response with changes.
 const WATCH_ID: u32 = 2;
@@ -93,7 +95,13 @@ impl EncodedWatchResponse {
         };
         let header = headers.field(header);
         check_len(header.len() + len)?;
-        target.reserve(PREFIX_BYTES + header.len() + len.min(FRAME_BYTES));
+        // A frame of several long responses grows once, since each growth copies it.
+        let is_long = target.len() >= LONG_BYTES;
+        let rest = if is_long { FRAME_BYTES.saturating_sub(target.len()) } else { 0 };
+        let needed = PREFIX_BYTES + header.len() + len.min(FRAME_BYTES);
+        if target.capacity() - target.len() < needed {
+            target.reserve(needed + rest);
+        }
         put_prefix(header.len() + len, target);
         target.put_slice(header);
         match self {

@@ -20,6 +20,11 @@ use crate::watch::encoder::{FRAME_BYTES, field_len, put_field_start};
 
 /// A page ends after the event that takes it to this length.
 const PAGE_BYTES: usize = 64 << 10;
+/// While memory is to spare, a response up to this length is one page. Each page waits for a thread, which takes
+/// so long on a busy member that its watcher would fall behind.
+const WHOLE_BYTES: usize = 4 << 20;
+/// Room for what precedes the events of a message.
+const HEAD_BYTES: usize = 128;
 /// The field `prev_kv` of an event.
 const EVENT_PREV_KV: u32 = 3;
 
@@ -59,13 +64,27 @@ impl ReservedEvents {
         budget: &Budget,
         client: &Client,
     ) -> Result<Box<ReservedEvents>, Status> {
-        let measured = budget.read(move || PagedEvents::measure(changed, &wanted));
-        let events = measured.await.ok_or(Error::Stopped)??;
+        let mut memory = budget.reservation(Pool::Lists, client.clone());
+        let send_buffer = budget.send_buffer_bytes();
+        let measure = move || {
+            let mut events = PagedEvents::measure(changed, &wanted)?;
+            // The previous values are copied into the page.
+            let page = events.unread + send_buffer;
+            if events.unread <= WHOLE_BYTES && memory.try_spare(page + events.unread) {
+                events.read_page(WHOLE_BYTES).map_err(Error::from)?;
+                memory.resize(page);
+            }
+            Ok::<_, Status>((events, memory))
+        };
+        let (events, memory) = budget.read(measure).await.ok_or(Error::Stopped)??;
+        if events.unread == 0 {
+            return Ok(Box::new(ReservedEvents { events, memory: Arc::new(memory) }));
+        }
         let longest = (0..events.changed.count()).map(|at| events.previous_len(at)).max();
         let list = events.previous.as_ref().map_or(0, FrozenVersions::memory_bytes);
         // One page is read while the transport has the one before.
-        let pages = 2 * (PAGE_BYTES + longest.unwrap_or(0)) + budget.send_buffer_bytes();
-        let memory = budget.reservation(Pool::Lists, client.clone()).wait_for(list + pages).await;
+        let pages = 2 * (PAGE_BYTES + longest.unwrap_or(0)) + send_buffer;
+        let memory = memory.wait_for(list + pages).await;
         Ok(Box::new(ReservedEvents { events, memory: Arc::new(memory) }))
     }
 
@@ -79,7 +98,8 @@ impl ReservedEvents {
     ) -> Result<(Bytes, Option<Box<ReservedEvents>>), Error> {
         if self.events.parts.is_empty() {
             let (budget, unread) = (self.memory.budget().clone(), self.events.unread);
-            let read = budget.read_page(unread, move || self.events.read_page().map(|()| self));
+            let read =
+                budget.read_page(unread, move || self.events.read_page(PAGE_BYTES).map(|()| self));
             self = read.await.ok_or(Error::Stopped)??;
         }
         let part = self.events.parts.pop_front().expect("a page has an event");
@@ -143,17 +163,17 @@ impl PagedEvents {
         self.previous.as_ref().and_then(|previous| previous.len_at(index)).map_or(0, field_bytes)
     }
 
-    fn read_page(&mut self) -> Result<(), etcd_mvcc::Error> {
+    fn read_page(&mut self, page_bytes: usize) -> Result<(), etcd_mvcc::Error> {
         let (first, mut end, mut bytes) = (self.next, self.next, 0);
         for len in self.lens(first) {
             (end, bytes) = (end + 1, bytes + len);
-            if bytes >= PAGE_BYTES {
+            if bytes >= page_bytes {
                 break;
             }
         }
         let previous = self.previous.as_ref().map(|previous| previous.read(first..end));
         let mut previous = previous.transpose()?.into_iter().flatten();
-        let mut page = BytesMut::with_capacity(bytes.min(PAGE_BYTES + FRAME_BYTES));
+        let mut page = BytesMut::with_capacity(bytes.min(page_bytes + FRAME_BYTES) + HEAD_BYTES);
         for (change, index) in self.changed.iter().skip(first).zip(first..end) {
             if let Some((_, head)) = self.heads.pop_front_if(|(at, _)| *at == index) {
                 page.put_slice(&head);
