@@ -1,5 +1,6 @@
 //! Purges the log behind the state.
 
+mod absent_followers;
 mod lagging_followers;
 
 use std::time::Duration;
@@ -8,6 +9,7 @@ use crate::StateMachine;
 use crate::log::store::LogStore;
 use crate::openraft_metrics::OpenRaftMetrics;
 use crate::outbound::Peers;
+use crate::retention::absent_followers::AbsentFollowers;
 use crate::retention::lagging_followers::LaggingFollowers;
 use crate::state_machine::adapter::OpenRaft;
 
@@ -27,6 +29,7 @@ pub(crate) async fn purge_log<M: StateMachine>(
     let mut snapshots = raft.watch_snapshot_progress();
     let metrics = OpenRaftMetrics::of(&raft);
     let mut followers = LaggingFollowers::new(peers.timing().disk_timeout());
+    let mut absent = AbsentFollowers::default();
     let mut last = None;
     loop {
         tokio::select! {
@@ -45,7 +48,8 @@ pub(crate) async fn purge_log<M: StateMachine>(
                         Some(matched.map_or(0, |log_id| log_id.index))
                     })
                 });
-                let Some(upto) = first_kept.checked_sub(1) else { continue };
+                let missed = first_missed(&log, &mut absent, lacking(&metrics, first_kept));
+                let Some(upto) = missed.unwrap_or(first_kept).min(first_kept).checked_sub(1) else { continue };
                 if raft.trigger().purge_log(upto).await.is_err() {
                     return;
                 }
@@ -61,6 +65,19 @@ pub(crate) async fn purge_log<M: StateMachine>(
             }
         }
     }
+}
+
+/// The oldest entry that one of these followers needs, if the entries from there on are cheaper than a snapshot. The
+/// snapshot of a small state is always cheap.
+fn first_missed(
+    log: &LogStore,
+    absent: &mut AbsentFollowers,
+    followers: Vec<(u64, Option<u64>)>,
+) -> Option<u64> {
+    let bytes =
+        Some(log.retention_pins().state_bytes() / 2).filter(|half| *half > CATCH_UP_BYTES)?;
+    // A position counts from 1, and so has the index of the next entry.
+    absent.first_needed(followers, log.purged().index, log.first_to_keep(bytes, 0))
 }
 
 /// The members that lack the entry at `index`, with their last indexes. Empty unless this member leads.

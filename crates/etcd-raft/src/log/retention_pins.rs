@@ -84,6 +84,10 @@ impl RetentionPins {
         self.shared.state_bytes.store(bytes, Ordering::Relaxed);
     }
 
+    pub(crate) fn state_bytes(&self) -> u64 {
+        self.shared.state_bytes.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn set_free_bytes(&self, bytes: u64) {
         self.shared.free_bytes.store(bytes.max(1), Ordering::Relaxed);
     }
