@@ -7,7 +7,7 @@ use etcd_proto::backuppb::Point;
 use etcd_storage::{Batch, Storage, StorageOptions, Table};
 
 use crate::rows::put_key;
-use crate::writer::MAX_BYTES;
+use crate::writer::{MAX_BYTES, next_max_bytes};
 use crate::{Cursor, Journal, JournalWriter, ReadEnd, Relation};
 
 struct State {
@@ -107,6 +107,13 @@ fn the_oldest_entries_are_trimmed() {
     let points: Vec<_> = (0..18).map(|_| state.apply(0, &row)).collect();
     assert_eq!(state.read_after(points[0]), "Gap");
     assert_eq!(state.read_after(points[4]), "lease@0; ".repeat(13) + "CaughtUp");
+}
+
+#[test]
+fn the_limit_grows_with_the_state_at_once_and_falls_slowly() {
+    assert_eq!(next_max_bytes(MAX_BYTES, 100 << 20), MAX_BYTES);
+    assert_eq!(next_max_bytes(MAX_BYTES, 32 << 30), 1 << 30);
+    assert_eq!(next_max_bytes(1 << 30, 0), (1 << 30) - (128 << 10));
 }
 
 #[test]

@@ -11,8 +11,11 @@ use crate::rows::ARCHIVED;
 use crate::table::{self, BOUNDS, JOURNAL};
 use crate::{Error, Journal};
 
-/// The size to which the journal is trimmed.
+/// The size to which the journal of a small state is trimmed.
 pub(crate) const MAX_BYTES: u64 = 32 << 20;
+/// That of a large state may take one part in so many of it. The state's history grows with the rate of writes, so the
+/// journal covers about as many minutes at any rate.
+const STATE_DIVISOR: u64 = 32;
 /// It is trimmed by at least this much at a time.
 const TRIM_BYTES: u64 = 128 << 10;
 
@@ -29,6 +32,8 @@ pub struct JournalWriter {
     /// The entry that is being executed.
     entry: JournalEntry,
     are_bounds_stale: bool,
+    /// The size to which the journal is trimmed.
+    max_bytes: u64,
     /// Where the next command begins in the batch.
     position: BatchPosition,
 }
@@ -43,6 +48,7 @@ impl JournalWriter {
             bounds: JournalBounds::default(),
             entry: JournalEntry::default(),
             are_bounds_stale: false,
+            max_bytes: MAX_BYTES,
             position: BatchPosition::default(),
         }
     }
@@ -99,9 +105,10 @@ impl JournalWriter {
         if !self.is_enabled {
             return;
         }
-        if self.entry.offset > self.bounds.first_offset + MAX_BYTES + TRIM_BYTES
-            && self.trim(batch).is_err()
-        {
+        if self.is_too_long() {
+            self.max_bytes = next_max_bytes(self.max_bytes, self.journal.storage.sizes().in_use);
+        }
+        if self.is_too_long() && self.trim(batch).is_err() {
             batch.delete_range(JOURNAL, &[]..&[]);
             self.reload();
         } else if std::mem::take(&mut self.are_bounds_stale) {
@@ -114,6 +121,10 @@ impl JournalWriter {
         if self.is_enabled && !revisions.is_empty() {
             self.journal.pins.lock().pin(&self.journal.storage, revisions);
         }
+    }
+
+    fn is_too_long(&self) -> bool {
+        self.entry.offset > self.bounds.first_offset + self.max_bytes + TRIM_BYTES
     }
 
     fn continue_or_restart(&mut self, batch: &mut Batch, applied: Point) {
@@ -135,6 +146,8 @@ impl JournalWriter {
         self.bounds = self.journal.storage.with_view(table::bounds)?;
         self.bounds.last_index = self.bounds.last_index.max(last.point.unwrap_or_default().index);
         self.entry.offset = last.offset + last.encoded_len() as u64;
+        let stored = self.entry.offset.saturating_sub(self.bounds.first_offset);
+        self.max_bytes = stored.saturating_sub(TRIM_BYTES).max(MAX_BYTES);
         Ok(())
     }
 
@@ -147,7 +160,7 @@ impl JournalWriter {
     }
 
     fn trim(&mut self, batch: &mut Batch) -> Result<(), Error> {
-        let (first, offset) = (self.bounds.first_index, self.entry.offset - MAX_BYTES);
+        let (first, offset) = (self.bounds.first_index, self.entry.offset - self.max_bytes);
         let kept = self.journal.storage.with_view(|view| {
             table::find_entry(view, first, |entry| Ok((entry.offset >= offset).then_some(entry)))
         })?;
@@ -158,4 +171,9 @@ impl JournalWriter {
         }
         Ok(())
     }
+}
+
+/// The limit for a state of this size. It falls in small steps, since a trim reads the rows that it deletes.
+pub(crate) fn next_max_bytes(max_bytes: u64, state_bytes: u64) -> u64 {
+    (state_bytes / STATE_DIVISOR).max(max_bytes - TRIM_BYTES).max(MAX_BYTES)
 }
