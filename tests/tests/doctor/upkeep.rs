@@ -72,12 +72,14 @@ fn the_fence_of_a_live_move_is_not_taken_for_corruption() {
         return;
     }
     let cluster = Cluster::start(&ClusterConfig::loopback(1));
-    let alarm = AlarmRequest {
-        action: AlarmAction::Activate as i32,
-        member_id: etcd_proto::FENCE_MARK << 40 | 1,
-        alarm: AlarmType::Corrupt as i32,
-    };
-    cluster.members[0].client().alarm(alarm).expect("an alarm");
+    for host in 1..=3 {
+        let alarm = AlarmRequest {
+            action: AlarmAction::Activate as i32,
+            member_id: etcd_proto::FENCE_MARK << 40 | host,
+            alarm: AlarmType::Corrupt as i32,
+        };
+        cluster.members[0].client().alarm(alarm).expect("an alarm");
+    }
     assert!(!advice(&Doctor::of(&cluster).finds(&["fenced"])).contains("etcdctl alarm disarm"));
 }
 

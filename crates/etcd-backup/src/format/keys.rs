@@ -60,7 +60,9 @@ impl Keys {
                     "{name} is not encrypted: to accept that, add a last line `{NO_KEY}` to the \
                      key file"
                 ),
-                _ => format!("{name} needs key {key_id:016x}: give a key file that has it"),
+                _ => {
+                    format!("{name} needs key {key_id:016x}: give a --backup-key-file that has it")
+                }
             }));
         };
         Ok(Cipher(key.as_ref().map(|key| {

@@ -30,7 +30,10 @@ pub(crate) fn name_keys(
     if let Error::Storage(etcd_storage::Error::Damaged { reason, .. }) = &mut error {
         for (revision, key) in records(lost).filter(|it| is_wanted(it.0)).take(NAMED_KEYS_MAX) {
             let key = key[..key.len().min(SHOWN_BYTES_MAX)].escape_ascii();
-            *reason += &format!("; the value of \"{key}\" at revision {} is lost", revision.main);
+            *reason += &format!(
+                "; the value of \"{key}\" at revision {} is lost; a put of that key and a compaction mend this",
+                revision.main
+            );
         }
     }
     error

@@ -125,7 +125,7 @@ fn no_quorum(survey: &Survey) -> Finding {
         .run("systemctl disable --now etcd")
         .note(&format!("2. Stop {name}, copy its data directory, and start it once with --force-new-cluster."))
         .note("3. Take that flag out. Add the others one by one, without their data:")
-        .run("etcdctl member add NEW_NAME --learner --peer-urls NEW_URL").run("etcdctl member promote NEW_ID")
+        .run("etcdctl member add NEW_NAME --learner --auto-promote --peer-urls NEW_URL")
 }
 
 /// A longer log counts only among equal commits: its end may be entries that a later leader has replaced.

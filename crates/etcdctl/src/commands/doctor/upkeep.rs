@@ -29,6 +29,9 @@ pub(super) fn check(survey: &Survey, max_history: u64) -> Vec<Finding> {
     let is_disputed = alarmed.remove(&CHECKSUM_ALARM_ID) || survey.is_disputed();
     let mut findings = Vec::from_iter(is_disputed.then(|| different_data(survey)));
     findings.extend(different_keys(survey).filter(|_| !is_disputed && alarmed.is_empty()));
+    // Each host of a live move raises an alarm of its own.
+    let mut alarmed = Vec::from_iter(alarmed);
+    alarmed.dedup_by(|one, other| is_fence(survey, *one) && is_fence(survey, *other));
     findings.extend(alarmed.into_iter().map(|id| corrupt(survey, id)));
     findings.extend(space(survey).or_else(|| history(survey, max_history)));
     for member in &survey.members {
@@ -85,10 +88,14 @@ fn different_keys(survey: &Survey) -> Option<Finding> {
     )
 }
 
+fn is_fence(survey: &Survey, id: u64) -> bool {
+    id >> 40 == FENCE_MARK && survey.members.iter().all(|member| member.record.id != id)
+}
+
 fn corrupt(survey: &Survey, id: u64) -> Finding {
     let finding = match survey.members.iter().find(|member| member.record.id == id) {
         Some(member) => Finding::about(member, "corrupt", "has the alarm CORRUPT"),
-        None if id >> 40 == FENCE_MARK => {
+        None if is_fence(survey, id) => {
             return Finding::new("fenced", "a live move has fenced this cluster, so writes fail").note(
                 "Point the clients at the new cluster. Disarm the alarm only to give the move up, and stop the new cluster first.",
             );
