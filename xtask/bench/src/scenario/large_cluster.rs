@@ -1,6 +1,7 @@
 //! The `large-cluster` scenario: offers the traffic of a Kubernetes cluster at its fixed rate, and
 //! measures whether writes and watchers keep up.
 
+use std::io::{Write, stderr};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -34,7 +35,7 @@ const MIN_DONE_PERCENT: f64 = 99.0;
 const MAX_WRITE_MS: f64 = 100.0;
 const MAX_EVENT_MS: f64 = 1000.0;
 
-/// Runs each size on fresh members. The timeline is that of the last one.
+/// Runs each size on fresh members, until one fails. The timeline is that of the last one.
 pub(crate) async fn run(
     program: &Program,
     config: &RunConfig,
@@ -42,12 +43,21 @@ pub(crate) async fn run(
 ) -> Result<Outcome> {
     let mut outcome = Outcome::default();
     for (name, members) in LOADS.into_iter().zip(MEMBERS).filter(|(name, _)| config.selects(name)) {
-        let mut carried = 0;
+        let (mut carried, mut summary) = (0, Figures::default());
         for &nodes in &config.nodes {
             let load = format!("{name}, {nodes} nodes");
             progress.set_message(load.clone());
             let cluster = Cluster::start(program, members, &config.scratch).await?;
-            let (figures, timeline) = offer(&cluster, nodes, config).await.context(load.clone())?;
+            let (figures, timeline) = match offer(&cluster, nodes, config).await {
+                Ok(measured) => measured,
+                Err(error) if nodes == config.nodes[0] => return Err(error.context(load)),
+                // Requests and watches fail on a server that is far behind.
+                Err(error) => {
+                    progress.suspend(|| writeln!(stderr(), "{load} failed: {error:#}"))?;
+                    summary.set("failed at nodes", nodes as f64);
+                    break;
+                }
+            };
             if is_carried(&figures) {
                 carried = carried.max(nodes);
             }
@@ -55,9 +65,9 @@ pub(crate) async fn run(
             outcome.measurements.push(Measurement { load, point, figures });
             outcome.timeline = Some(timeline);
         }
-        let mut figures = Figures::default();
-        figures.set("most nodes carried", carried as f64);
-        outcome.measurements.push(Measurement { load: name.to_owned(), point: None, figures });
+        summary.set("most nodes carried", carried as f64);
+        let load = name.to_owned();
+        outcome.measurements.push(Measurement { load, point: None, figures: summary });
     }
     Ok(outcome)
 }
