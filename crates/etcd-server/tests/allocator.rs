@@ -1,4 +1,5 @@
 //! The binary configures its allocator, wherever it is built.
+#![cfg(feature = "jemalloc")]
 
 use std::process::Command;
 
