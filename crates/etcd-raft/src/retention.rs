@@ -15,6 +15,8 @@ use crate::state_machine::adapter::OpenRaft;
 
 /// An entry has many commands. Beyond so many bytes, the log keeps only as many commands as etcd would keep entries.
 const CATCH_UP_BYTES: u64 = 64 << 20;
+/// A long log is purged this often without a new snapshot: the disk may have filled, or the follower may be back or removed.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 /// The least time between two snapshots that are due by size.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -37,32 +39,37 @@ pub(crate) async fn purge_log<M: StateMachine>(
                 let Ok(Some(snapshot)) = newer else { return };
                 last = Some(snapshot);
                 log.snapshot_taken();
-                let by_count = snapshot.index.saturating_sub(catch_up_entries);
-                let by_bytes = log.first_to_keep(CATCH_UP_BYTES, catch_up_entries).min(snapshot.index + 1);
-                let first_kept = metrics.with(|metrics| {
-                    log.retention_pins().first_kept(by_count.max(by_bytes), |member, took| {
-                        if peers.disconnected_for(member) > took {
-                            return None;
-                        }
-                        let matched = metrics.replication.as_ref()?.get(&member)?;
-                        Some(matched.map_or(0, |log_id| log_id.index))
-                    })
-                });
-                let missed = first_missed(&log, &mut absent, lacking(&metrics, first_kept));
-                let Some(upto) = missed.unwrap_or(first_kept).min(first_kept).checked_sub(1) else { continue };
-                if raft.trigger().purge_log(upto).await.is_err() {
-                    return;
-                }
-                for member in followers.overdue(lacking(&metrics, upto), log.retention_pins()) {
-                    peers.abort_appends(member);
-                }
             }
             () = log.snapshot_due() => {
                 if raft.trigger().snapshot().await.is_err() {
                     return;
                 }
                 tokio::time::sleep(SNAPSHOT_INTERVAL).await;
+                continue;
             }
+            () = tokio::time::sleep(REVIEW_INTERVAL), if log.disk_bytes() > 2 * CATCH_UP_BYTES => {}
+        }
+        let Some(snapshot) = last else { continue };
+        let by_count = snapshot.index.saturating_sub(catch_up_entries);
+        let by_bytes = log.first_to_keep(CATCH_UP_BYTES, catch_up_entries).min(snapshot.index + 1);
+        let first_kept = metrics.with(|metrics| {
+            log.retention_pins().first_kept(by_count.max(by_bytes), |member, took| {
+                if peers.disconnected_for(member) > took {
+                    return None;
+                }
+                let matched = metrics.replication.as_ref()?.get(&member)?;
+                Some(matched.map_or(0, |log_id| log_id.index))
+            })
+        });
+        let missed = first_missed(&log, &mut absent, lacking(&metrics, first_kept));
+        let Some(upto) = missed.unwrap_or(first_kept).min(first_kept).checked_sub(1) else {
+            continue;
+        };
+        if raft.trigger().purge_log(upto).await.is_err() {
+            return;
+        }
+        for member in followers.overdue(lacking(&metrics, upto), log.retention_pins()) {
+            peers.abort_appends(member);
         }
     }
 }

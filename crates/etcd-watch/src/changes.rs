@@ -100,6 +100,12 @@ impl Changes {
         Ok(Changes { revision, list, byte_size, charge: OnceLock::new(), page: OnceLock::new() })
     }
 
+    /// The most memory that the changes take once watchers have read their previous values.
+    pub(crate) fn max_bytes_with_previous(&self) -> usize {
+        let updates = self.list.iter().filter(|change| change.previous_revision().is_some());
+        self.byte_size + updates.map(|it| it.byte_size + PREVIOUS_KEPT_BYTES).sum::<usize>()
+    }
+
     /// The changes of one transaction; `None` if it has no events.
     pub(crate) fn of_txn(events: Vec<Event>) -> Option<Arc<Changes>> {
         let revision = events.first()?.revision.main;

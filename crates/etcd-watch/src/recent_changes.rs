@@ -12,14 +12,14 @@ use crate::changes::Changes;
 /// What the cache keeps while no watcher lags, in revisions and in bytes.
 const REVISIONS: usize = 4096;
 const BYTES: usize = 4 << 20;
-/// The most that it keeps for watchers that lag: several seconds of the largest clusters.
-const MAX_BYTES: usize = 256 << 20;
-/// It takes at most one part in so many of what events may take. Previous values can double that.
-const BUDGET_DIVISOR: usize = 8;
+/// The most that it keeps for watchers that lag, with previous values: a few seconds of the largest clusters.
+const MAX_BYTES: usize = 512 << 20;
+/// That is also at most one part in so many of what events may take.
+const BUDGET_DIVISOR: usize = 4;
 /// A watcher counts as stalled once it has taken nothing for one to two of these periods.
 const DEMAND_PERIOD: Duration = Duration::from_secs(1);
-/// A push frees at most so many revisions more than it adds, since the applier waits for it.
-const SHRINK_REVISIONS: usize = 1024;
+/// More revisions than this are freed on another thread, since the applier would wait for it.
+const FREED_IN_PLACE: usize = 2 * REVISIONS;
 
 /// Revisions that were published together, ascending and without a gap.
 pub(crate) type RevisionBatch = Arc<[Arc<Changes>]>;
@@ -30,6 +30,7 @@ pub(crate) struct RecentChanges {
     batches: VecDeque<Cached>,
     revisions: usize,
     bytes: usize,
+    bytes_with_previous: usize,
     /// What lagging watchers have asked for in the previous period, and in the current one.
     demands: [Option<Demand>; 2],
 }
@@ -39,6 +40,7 @@ struct Cached {
     batch: RevisionBatch,
     last: i64,
     bytes: usize,
+    bytes_with_previous: usize,
 }
 
 /// The oldest revision that was asked for in a period.
@@ -64,22 +66,34 @@ impl RecentChanges {
     pub(crate) fn push(&mut self, batch: RevisionBatch, budget: &Budget) {
         let Some(last) = batch.last().map(|changes| changes.revision) else { return };
         let bytes = batch.iter().map(|changes| changes.byte_size).sum();
-        let least = self.revisions.saturating_sub(SHRINK_REVISIONS);
+        let bytes_with_previous = batch.iter().map(|it| it.max_bytes_with_previous()).sum();
         self.revisions += batch.len();
         self.bytes += bytes;
-        self.batches.push_back(Cached { batch, last, bytes });
+        self.bytes_with_previous += bytes_with_previous;
+        self.batches.push_back(Cached { batch, last, bytes, bytes_with_previous });
         let (demanded, limit) = match self.demands {
-            [None, None] if least <= REVISIONS => (i64::MAX, 0),
+            [None, None] => (i64::MAX, 0),
             _ => (self.demanded(), MAX_BYTES.min(budget.capacity(Pool::Events) / BUDGET_DIVISOR)),
         };
-        while self.revisions > REVISIONS || self.bytes > BYTES {
-            let may_stay = |oldest: &Cached| oldest.last >= demanded || self.revisions <= least;
-            if self.bytes <= limit && self.batches.front().is_some_and(may_stay) {
-                break;
-            }
-            let Some(oldest) = self.batches.pop_front() else { break };
+        self.evict_while(|cache, oldest| {
+            (cache.revisions > REVISIONS || cache.bytes > BYTES)
+                && (oldest.last < demanded || cache.bytes_with_previous > limit)
+        });
+    }
+
+    fn evict_while(&mut self, must_go: impl Fn(&RecentChanges, &Cached) -> bool) {
+        let (before, mut evicted) = (self.revisions, 0);
+        while let Some(oldest) = self.batches.get(evicted).filter(|oldest| must_go(self, oldest)) {
             self.revisions -= oldest.batch.len();
             self.bytes -= oldest.bytes;
+            self.bytes_with_previous -= oldest.bytes_with_previous;
+            evicted += 1;
+        }
+        let evicted = self.batches.drain(..evicted);
+        if before - self.revisions > FREED_IN_PLACE {
+            let evicted = Vec::from_iter(evicted);
+            // If there is no further thread, they are freed here.
+            let _ = std::thread::Builder::new().name("watch-free".into()).spawn(|| drop(evicted));
         }
     }
 
@@ -104,7 +118,8 @@ impl RecentChanges {
     }
 
     pub(crate) fn clear(&mut self) {
-        *self = RecentChanges::default();
+        self.evict_while(|_, _| true);
+        self.demands = [None, None];
     }
 
     /// The cached changes from revision `from` on, which must not be older than the [first](Self::first). They end

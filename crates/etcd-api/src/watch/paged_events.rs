@@ -23,6 +23,8 @@ const PAGE_BYTES: usize = 64 << 10;
 /// While memory is to spare, a response up to this length is one page. Each page waits for a thread, which takes
 /// so long on a busy member that its watcher would fall behind.
 const WHOLE_BYTES: usize = 4 << 20;
+/// Such pages get one part in so many of the pool, since stalled watchers keep theirs.
+const WHOLE_DIVISOR: usize = 8;
 /// Room for what precedes the events of a message.
 const HEAD_BYTES: usize = 128;
 /// The field `prev_kv` of an event.
@@ -70,7 +72,10 @@ impl ReservedEvents {
             let mut events = PagedEvents::measure(changed, &wanted)?;
             // The previous values are copied into the page.
             let page = events.unread + send_buffer;
-            if events.unread <= WHOLE_BYTES && memory.try_spare(page + events.unread) {
+            let budget = memory.budget();
+            let has_share =
+                budget.used(Pool::Lists) <= budget.capacity(Pool::Lists) / WHOLE_DIVISOR;
+            if events.unread <= WHOLE_BYTES && has_share && memory.try_spare(page + events.unread) {
                 events.read_page(WHOLE_BYTES).map_err(Error::from)?;
                 memory.resize(page);
             }

@@ -1,6 +1,7 @@
 //! How many bytes and commands the log has from an index on, also where its entries are only on disk.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 
@@ -9,7 +10,7 @@ const SAMPLE_BYTES: u64 = 256 << 10;
 /// The field of a `raftpb.ProposalBatch` that has a command.
 const PROPOSAL_FIELD: u32 = 1;
 
-/// Counts what was appended since the start. Truncated entries stay counted.
+/// Counts what was appended. Truncated entries stay counted.
 #[derive(Default)]
 pub(super) struct Growth {
     /// Invariant: ascending by index.
@@ -26,6 +27,18 @@ struct Sample {
 }
 
 impl Growth {
+    /// Begins with the entries of an earlier process, which have about `bytes`. They count as one piece, and as one
+    /// command each.
+    pub(super) fn after(stored: Range<u64>, bytes: u64) -> Growth {
+        if stored.is_empty() {
+            return Growth::default();
+        }
+        let commands = stored.end - stored.start;
+        let first = Sample { index: stored.start, bytes: 0, commands: 0 };
+        let samples = [first, Sample { index: stored.end, bytes, commands }].into();
+        Growth { samples, bytes, commands }
+    }
+
     /// Counts the next entry, which has the encoded `batch` of commands.
     pub(super) fn push(&mut self, index: u64, entry_bytes: usize, batch: &[u8]) {
         if self.samples.back().is_none_or(|last| self.bytes - last.bytes >= SAMPLE_BYTES) {
@@ -76,6 +89,15 @@ fn count_commands(mut batch: &[u8]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_entries_of_an_earlier_process_count() {
+        let mut growth = Growth::after(10..20, 100 << 20);
+        assert_eq!([99 << 20, 100 << 20].map(|bytes| growth.first_within(bytes)), [20, 0]);
+        (20..30).for_each(|index| growth.push(index, 1 << 20, &[0x0a, 0]));
+        assert_eq!([5 << 20, 100 << 20].map(|bytes| growth.first_within(bytes)), [25, 20]);
+        assert_eq!([10, 11].map(|commands| growth.first_with(commands)), [20, 10]);
+    }
 
     #[test]
     fn indexes_are_found_by_bytes_and_by_commands() {

@@ -32,6 +32,8 @@ const TAIL_BYTES: usize = 16 << 20;
 const SNAPSHOT_BYTES: u64 = 32 << 20;
 /// Appends of committed entries up to this size wait to share a sync with later ones.
 const LINGER_BYTES: u64 = 32 << 10;
+/// The length of a file of the log.
+const SEGMENT_BYTES: u64 = 16 << 20;
 /// The approximate memory of an entry without its data.
 const ENTRY_OVERHEAD: usize = 64;
 
@@ -151,7 +153,10 @@ impl LogStore {
         }
         let vote = log.mark(VOTE).map(|bytes| decode_vote(&bytes)).transpose()?;
         let last = last_of(&log)?;
-        let tail = Tail { written: indexes.end, last, purged, vote, ..Tail::default() };
+        // The first and the last segment are used only in part.
+        let stored_bytes = (log.segments() as u64).saturating_sub(1) * SEGMENT_BYTES;
+        let growth = Growth::after(indexes.clone(), stored_bytes);
+        let tail = Tail { written: indexes.end, last, purged, vote, growth, ..Tail::default() };
         let shared = Shared {
             log,
             tail: Arc::new(Mutex::new(tail)),
@@ -184,13 +189,18 @@ impl LogStore {
         self.shared.snapshot_due.notified().await;
     }
 
+    /// About the bytes that the log takes on disk.
+    pub(crate) fn disk_bytes(&self) -> u64 {
+        self.shared.log.segments() as u64 * SEGMENT_BYTES
+    }
+
     /// Counts appended bytes from zero again.
     pub(crate) fn snapshot_taken(&self) {
         self.shared.tail.lock().appended_since_snapshot = 0;
     }
 
     /// The first index to keep for members that lag: from there on the log has about `bytes`, and at least
-    /// `commands` unless the disk is short of space. Only what was appended since the start is counted.
+    /// `commands` unless the disk is short of space.
     pub(crate) fn first_to_keep(&self, bytes: u64, commands: u64) -> u64 {
         let room = self.shared.retention_pins.within_free_space(u64::MAX);
         let growth = &self.shared.tail.lock().growth;
