@@ -9,8 +9,8 @@ use etcd_tests::operator::{TIMEOUT, succeed};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::torture::preload;
 use etcd_tests::{
-    Cluster, ClusterConfig, Etcdutl, Member, Release, Signal, SmallDisk, StalledDisk, growth,
-    revision_files,
+    Cluster, ClusterConfig, Etcdutl, Member, Release, Scrape, Signal, SmallDisk, StalledDisk,
+    growth, revision_files,
 };
 use std::fs;
 use std::process::Command;
@@ -255,6 +255,11 @@ fn a_backup_gets_old_while_its_directory_is_gone() {
     fs::create_dir(&archive).expect("a directory");
     cluster.members[0].set_flag("--backup-url", &format!("file://{}", archive.display()));
     cluster.start_all();
+    // Without its first base, the member would also be found to fail at making one.
+    eventually(TIMEOUT, "the first base", || {
+        let metrics = Scrape::of(&cluster.members[0].client_url);
+        (metrics.value("etcd_backup_revision") >= 1.0).then_some(())
+    });
     let doctor = Doctor::of(&cluster).flag("--max-backup-lag=2s");
     // A put in flight would make a missing directory again.
     cluster.members[0].process().pause();
