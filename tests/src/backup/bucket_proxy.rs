@@ -6,6 +6,9 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
+/// A silent server is reported after this time. Every client has given up by then.
+const SILENCE: Duration = Duration::from_secs(100);
+
 /// What happens to requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BucketFault {
@@ -63,6 +66,7 @@ impl BucketProxy {
         self.fault.lock().expect("no holder panics")
     }
 
+    #[expect(clippy::print_stderr, reason = "the cause of a failed test is for a person")]
     fn serve(&self, mut client: TcpStream, server: SocketAddr) -> io::Result<()> {
         let request = read_request(&client)?;
         while *self.fault() == BucketFault::Hanging {
@@ -100,7 +104,11 @@ impl BucketProxy {
             _ => {}
         }
         server.write_all(&request)?;
-        server.read_to_end(&mut response)?;
+        server.set_read_timeout(Some(SILENCE))?;
+        server.read_to_end(&mut response).inspect_err(|error| {
+            let line = String::from_utf8_lossy(&request).lines().next().map(str::to_owned);
+            eprintln!("the bucket sent {} bytes for {line:?}, then: {error}", response.len());
+        })?;
         match luck {
             Some(3) => Ok(()),
             Some(4) => client.write_all(&response[..response.len() / 2]),
