@@ -135,12 +135,17 @@ fn acknowledged_puts_survive_power_failures_during_snapshot_catch_up() {
     let (mut cluster, disks) = with_volatile_disks(&config.flag("--snapshot-catchup-entries=20"));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
     let mut snapshots = 0;
-    for _ in 0..random::rounds(random::usual_or_full(4, 15)) {
+    for _ in 0..random::rounds(random::usual_or_full(5, 16)) {
         let lagging = (cluster.leader() + 1) % 3;
         lose_power(&mut cluster, &disks, &[lagging]);
         history.wait_for_more(300, Duration::from_secs(60));
         cluster.members[lagging].start();
-        history.wait_for_more(random.random_range(1..400), Duration::from_secs(60));
+        // One cut must follow a snapshot, however fast the puts are. The others come at random.
+        if snapshots == 0 {
+            cluster.members[lagging].wait_until_ready();
+        } else {
+            history.wait_for_more(random.random_range(1..400), Duration::from_secs(60));
+        }
         let process = cluster.members[lagging].process();
         snapshots += usize::from(process.find_line("applied snapshot", NO_WAIT).is_some());
         lose_power(&mut cluster, &disks, &[lagging]);
