@@ -6,9 +6,6 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-/// A silent server is reported after this time. Every client has given up by then.
-const SILENCE: Duration = Duration::from_secs(100);
-
 /// What happens to requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BucketFault {
@@ -66,7 +63,6 @@ impl BucketProxy {
         self.fault.lock().expect("no holder panics")
     }
 
-    #[expect(clippy::print_stderr, reason = "the cause of a failed test is for a person")]
     fn serve(&self, mut client: TcpStream, server: SocketAddr) -> io::Result<()> {
         let request = read_request(&client)?;
         while *self.fault() == BucketFault::Hanging {
@@ -97,18 +93,14 @@ impl BucketProxy {
         if let Some(status) = status {
             return respond(client, status, "");
         }
-        let (mut server, mut response) = (TcpStream::connect(server)?, Vec::new());
+        let mut server = TcpStream::connect(server)?;
         match luck {
             Some(1) => return server.write_all(&request[..request.len() - 1]),
             Some(2) => thread::sleep(Duration::from_millis(rand::random_range(0..500))),
             _ => {}
         }
         server.write_all(&request)?;
-        server.set_read_timeout(Some(SILENCE))?;
-        server.read_to_end(&mut response).inspect_err(|error| {
-            let line = String::from_utf8_lossy(&request).lines().next().map(str::to_owned);
-            eprintln!("the bucket sent {} bytes for {line:?}, then: {error}", response.len());
-        })?;
+        let response = read_response(&server)?;
         match luck {
             Some(3) => Ok(()),
             Some(4) => client.write_all(&response[..response.len() / 2]),
@@ -138,4 +130,21 @@ fn read_request(client: &TcpStream) -> io::Result<Vec<u8>> {
     }
     reader.read_exact(&mut body)?;
     Ok([head.as_bytes(), CLOSE.as_bytes(), &body].concat())
+}
+
+/// Stops at the response's `Content-Length`, because SeaweedFS sometimes leaves the connection open.
+fn read_response(server: &TcpStream) -> io::Result<Vec<u8>> {
+    let (mut reader, mut response, mut length) = (BufReader::new(server), Vec::new(), u64::MAX);
+    for line in reader.by_ref().lines() {
+        let line = line?;
+        write!(response, "{line}\r\n")?;
+        if line.is_empty() {
+            break;
+        }
+        if let Some(text) = line.strip_prefix("Content-Length: ") {
+            length = text.parse().map_err(io::Error::other)?;
+        }
+    }
+    reader.take(length).read_to_end(&mut response)?;
+    Ok(response)
 }

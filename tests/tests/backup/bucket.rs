@@ -37,7 +37,7 @@ fn the_backup_outlasts_the_faults_of_its_bucket() {
         setup.archive.wait_for(last.revision);
     }
     proxy.set(BucketFault::AppendOnly);
-    let mut last = setup.upload(40);
+    let last = setup.upload(40);
     let log = setup.member().process().lines();
     assert!(!log.iter().any(|line| line.contains("ignores conditional puts")), "{log:?}");
     setup.member().kill();
@@ -48,18 +48,10 @@ fn the_backup_outlasts_the_faults_of_its_bucket() {
         let text = setup.archive.run(&["verify", "--write-out=json"]).expect("no problem");
         serde_json::from_str::<serde_json::Value>(&text).expect("JSON")[0]["objects"].as_u64()
     };
-    let mut unmerged = objects(&setup).expect("a count");
+    let unmerged = objects(&setup);
     proxy.set(BucketFault::None);
     setup.cluster.start_all();
-    eventually(Archive::TIMEOUT, "deletions", || {
-        // The S3 server can fail a request by itself. The member then merges at its next listing,
-        // which is due after five minutes or 64 uploads.
-        if setup.metric("etcd_backup_failures_total") > 0.0 {
-            last = setup.upload(8);
-            unmerged += 8;
-        }
-        objects(&setup).filter(|&count| count < unmerged)
-    });
+    eventually(Archive::TIMEOUT, "deletions", || (objects(&setup) < unmerged).then_some(()));
     assert_eq!(setup.archive.ranges(), [(timeline, 1..=last)]);
     for state in states {
         assert_eq!(setup.archive.restored(&["--to-revision", &state.revision.to_string()]), state);
