@@ -1,19 +1,13 @@
 //! Adds, removes and updates members, in one process with real connections, logs and states.
 
-mod register;
-
 use std::time::Duration;
 
-use bytes::Bytes;
+use crate::command;
+use crate::register::{Cluster, Member, default_deadline, leader};
 use etcd_membership::{Change, Error, Member as Newcomer, MemberId};
 use etcd_raft::{ChangeError, force_new_cluster};
 use etcd_storage::{Log, LogOptions, Storage, StorageOptions};
-use register::{Cluster, Member, default_deadline, leader};
 use tokio::time::Instant;
-
-fn command(number: usize) -> Bytes {
-    Bytes::from(format!("command {number}"))
-}
 
 async fn bootstrapped_by_one(members: usize) -> Cluster {
     let mut cluster = Cluster::of(members).await;

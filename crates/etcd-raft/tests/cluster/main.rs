@@ -1,6 +1,7 @@
 //! Three members in one process, with real connections, logs and states.
 
 mod installs;
+mod membership;
 mod register;
 
 use std::cell::Cell;
