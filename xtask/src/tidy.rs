@@ -7,7 +7,7 @@ mod links;
 mod manifests;
 mod confined_libraries;
 mod crate_layering;
-mod crate_shape;
+mod proxy_dependencies;
 mod module_graph;
 mod module_cycles;
 
@@ -29,7 +29,7 @@ pub(crate) fn run(checkout: &Checkout) -> Result<()> {
     problems.extend(confined_libraries::check(&tree));
     problems.extend(module_cycles::check(&tree));
     problems.extend(crate_layering::check(&tree, &packages));
-    problems.extend(crate_shape::check(&tree));
+    problems.extend(proxy_dependencies::check(&tree));
     if !problems.is_empty() {
         bail!("tidy found problems:\n{}", problems.join("\n"));
     }
