@@ -15,18 +15,18 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 180
     container:
-      # Debian 12 has etcd 3.4.23. The tests mount file systems and make namespaces.
+      # The tests mount file systems and make namespaces.
       image: rust:1.95-bookworm
       options: --privileged --init --volume /dev:/dev
     env:
       XDG_CACHE_HOME: /cache
-      CARGO_INCREMENTAL: 0
     steps:
       - uses: actions/checkout@v5
       - run: git config --global --add safe.directory "$PWD"
+      # etcd-x509 is compared with this version.
       - uses: actions/setup-go@v6
         with:
-          go-version: stable
+          go-version: "1.26"
           cache: false
       - uses: actions/cache@v4
         with:

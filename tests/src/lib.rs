@@ -6,7 +6,7 @@
 //! - [`Cluster`] runs members on loopback, or each in its own network namespace ([`Network`]).
 //! - [`growth`] grows a cluster from one member; [`data_directory`] copies, restores and damages data.
 //! - [`Client`] is a blocking gRPC client; [`Etcdctl`] and [`Etcdutl`] run etcd's own tools.
-//! - [`random`] provides random numbers from a printed seed.
+//! - [`random`] provides random numbers from a printed seed; [`tier`] says which programs a test may use.
 //! - [`revision_files`] lists the files of a member's store.
 //! - [`SmallDisk`] can be filled, [`StalledDisk`] blocks syncs, [`VolatileDisk`] simulates a power failure, and
 //!   [`FaultyDisk`](disks::faulty_disk::FaultyDisk) fails one chosen call.
@@ -34,6 +34,7 @@
 //! Never in it: access to the server other than through its flags, ports, log and exit status.
 
 pub mod random;
+pub mod tier;
 pub mod ports;
 pub mod process;
 pub mod certificates;

@@ -43,14 +43,14 @@ fn snapshots_of_every_server_are_restored() {
         return;
     }
     let directory = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
-    let sources =
-        [Some(Release::V3_4), Some(Release::V3_5), Some(Release::V3_6), Some(Release::V3_7), None];
-    let backups = sources.map(|source| save(source, directory.path()));
+    let servers = Vec::from_iter(Release::available().into_iter().map(Some).chain([None]));
+    let backups = Vec::from_iter(servers.iter().map(|source| save(*source, directory.path())));
+    let is_target = |server: &Option<Release>| server.is_none_or(|it| it >= Release::V3_6);
     let (mut numbers, step) = (0.., etcd_tests::random::usual_or_full(5, 1));
     for members in [1, 3] {
         let mut cluster = Cluster::prepare(&ClusterConfig::loopback(members));
         for backup in &backups {
-            for target in [None, Some(Release::V3_6), Some(Release::V3_7)] {
+            for target in servers.iter().copied().filter(is_target) {
                 for is_bumped in [false, true] {
                     let case = Case { target, is_bumped };
                     if is_possible(backup, case) && numbers.next().is_some_and(|it| it % step == 0)

@@ -149,42 +149,39 @@ pub(crate) fn run_with(
     Ok(())
 }
 
+/// Returns `cargo build` for the `dev` profile. The caller selects the targets.
+pub(crate) fn dev_build(root: &Path) -> Command {
+    let mut build = command(root);
+    // jemalloc's makefile ignores the profile, but reads this variable.
+    build.args(xtask_launcher::DEV_BUILD).env("EXTRA_CFLAGS", "-Og -g0");
+    build
+}
+
 /// Builds a binary as the tests do, and returns a command that runs it.
 pub(crate) fn build_program(root: &Path, name: &str) -> Result<Command> {
-    run(root, &[&xtask_launcher::DEV_BUILD[..], &["--bin", name]].concat())?;
-    Ok(Command::new(target_directory(root)?.join("debug").join(name)))
+    Ok(Command::new(build(root, Profile::Dev, &[name])?.join(name)))
 }
 
 /// The profile that the server is built in.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Profile {
-    /// For tests: it shares their build artifacts and has overflow checks.
+    /// For a first cluster and the tests: lightly optimized, with debug assertions.
     Dev,
-    /// For a first cluster: lightly optimized, and built soonest.
-    Quick,
     /// The optimized production build.
     Release,
 }
 
-/// Builds the programs with these names, each from the package of that name, and returns their
-/// directory. Cargo shows its own progress.
+/// Builds the programs with these names, and returns their directory. In a release build, each is
+/// from the package of that name. Cargo shows its own progress.
 pub(crate) fn build(root: &Path, profile: Profile, names: &[&str]) -> Result<PathBuf> {
     let list = names.join(", ");
     say!("Building {list} ({})", format!("{profile:?}").to_lowercase());
-    let mut build = command(root);
-    let selector = match profile {
-        Profile::Dev => {
-            build.args(xtask_launcher::DEV_BUILD);
-            "--bin"
-        }
-        Profile::Quick => {
-            // jemalloc's makefile ignores the profile, but reads this variable.
-            build.args(xtask_launcher::QUICK_BUILD).env("EXTRA_CFLAGS", "-Og -g0");
-            "--bin"
-        }
+    let (mut build, selector) = match profile {
+        Profile::Dev => (dev_build(root), "--bin"),
         Profile::Release => {
+            let mut build = command(root);
             build.args(["build", "--release"]);
-            "--package"
+            (build, "--package")
         }
     };
     let mut build = build

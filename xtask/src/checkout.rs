@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 
 /// One checkout of the project.
 pub(crate) struct Checkout {
@@ -25,39 +25,12 @@ impl Checkout {
         let root =
             Path::new(&manifest).parent().context("xtask's directory has no parent")?.to_path_buf();
         let target = crate::cargo::target_directory(&root)?;
-        let cache = cache_directory(std::env::var_os("XDG_CACHE_HOME"), std::env::var_os("HOME"))?;
+        let cache = xtask_launcher::cache::directory()?;
         Ok(Checkout { root, target, cache })
     }
 
     /// Returns the directory of the cluster that `cluster-up` starts.
     pub(crate) fn cluster(&self) -> PathBuf {
         self.target.join("cluster")
-    }
-}
-
-fn cache_directory(xdg: Option<OsString>, home: Option<OsString>) -> Result<PathBuf> {
-    let usable = |value: Option<OsString>| value.map(PathBuf::from).filter(|p| p.is_absolute());
-    match (usable(xdg), usable(home)) {
-        (Some(xdg), _) => Ok(xdg.join("etcd-rust")),
-        (None, Some(home)) => Ok(home.join(".cache/etcd-rust")),
-        (None, None) => bail!("neither HOME nor XDG_CACHE_HOME names a directory for the cache"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn check(xdg: Option<&str>, home: Option<&str>, expected: Option<&str>) {
-        let found = cache_directory(xdg.map(OsString::from), home.map(OsString::from));
-        assert_eq!(found.ok(), expected.map(PathBuf::from));
-    }
-
-    #[test]
-    fn the_cache_follows_xdg_then_home() {
-        check(Some("/x"), Some("/h"), Some("/x/etcd-rust"));
-        check(None, Some("/h"), Some("/h/.cache/etcd-rust"));
-        check(Some(""), Some("/h"), Some("/h/.cache/etcd-rust"));
-        check(None, None, None);
     }
 }

@@ -36,7 +36,7 @@ use anyhow::{Context, Result, bail};
 use crate::cargo::Profile;
 use crate::checkout::Checkout;
 use crate::timings::Timings;
-use crate::{host, server_build, subprocess};
+use crate::{server_build, subprocess};
 use image::Image;
 pub(crate) use image::{IMAGE_PATH, NSS_FILES};
 use tools::Tools;
@@ -103,7 +103,6 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
 /// `cargo xtask manual-check`: runs the scenarios that need no Kubernetes.
 pub(crate) fn run_manual(checkout: &Checkout, server: Option<PathBuf>) -> Result<()> {
     require_root()?;
-    host::provide(host::MANUAL)?;
     let server = self::server(checkout, &Options { server, ..Options::default() })?;
     let scratch = checkout.target.join("manual-check");
     clear(&scratch)?;
@@ -124,10 +123,7 @@ fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Resul
     let scratch = work_directory.join("scratch");
     clear(&scratch)?;
     let deploy = checkout.root.join("deploy");
-    let tools = timings.part("tools", || {
-        host::provide(host::DEPLOY)?;
-        Tools::provide(checkout, &work_directory, options)
-    })?;
+    let tools = timings.part("tools", || Tools::provide(checkout, &work_directory, options))?;
     let server = timings.part("server", || server(checkout, options))?;
     let image = timings.part("image", || Image::provide(checkout, &scratch, &server, options))?;
     let context = RunContext { deploy, scratch, tools, image };

@@ -17,7 +17,6 @@ use std::process::Command;
 use anyhow::{Context, Result};
 
 use crate::checkout::Checkout;
-use crate::host;
 use crate::subprocess::output;
 use file_tree::FileTree;
 use programs::Programs;
@@ -37,7 +36,6 @@ pub(crate) struct Options {
 
 /// Builds and packages the programs. Replaces the previous release only when all is done.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
-    host::provide(host::DIST)?;
     let directories = match options.programs.is_empty() {
         true => programs::build(checkout, !options.no_pgo)?,
         false => options.programs.clone(),

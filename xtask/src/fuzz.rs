@@ -8,7 +8,7 @@ use std::process::{Child, Command};
 use anyhow::{Context, Result, ensure};
 
 use crate::checkout::Checkout;
-use crate::{cargo, host, rocksdb};
+use crate::{cargo, rocksdb};
 
 const TARGETS: [&str; 7] = ["requests", "x509", "http2", "peer", "json", "bolt", "wal"];
 
@@ -38,7 +38,6 @@ exec "$@" --cfg=fuzzing -Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-l
 
 /// Builds the fuzzer and runs the targets side by side. Each corpus is kept for the next run.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
-    host::provide(host::BUILD)?;
     rocksdb::provide(checkout)?;
     let directory = checkout.target.join("fuzz");
     fs::create_dir_all(&directory).with_context(|| format!("creating {}", directory.display()))?;

@@ -1,25 +1,21 @@
 //! The project's automation: every command that developers or CI run is `cargo xtask …`.
 
-#![cfg_attr(not(feature = "full"), allow(dead_code, reason = "its users are left out"))]
-
 #[macro_use]
-mod output;
+extern crate xtask_launcher;
+
 mod subprocess;
 mod native_config;
 mod cargo;
 mod target;
 mod checkout;
-mod host;
 mod rocksdb;
 mod server_build;
 mod timings;
+mod debootstrap;
 mod tidy;
 mod codegen;
-#[cfg(feature = "full")]
 mod deploy_check;
-#[cfg(feature = "full")]
 mod test_all;
-#[cfg(feature = "full")]
 mod dist;
 mod bench;
 mod profile;
@@ -29,6 +25,7 @@ mod fuzz;
 mod compatibility;
 mod upgrade;
 mod suites;
+mod readme_check;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -64,8 +61,7 @@ enum Command {
     },
     /// Stop the cluster gracefully and keep its data.
     ClusterDown,
-    /// Run every check and every test.
-    #[cfg(feature = "full")]
+    /// Run the tests that need no other program; `--extended` and `--full` run the wider tiers.
     Test(test_all::Options),
     /// Check the workspace's layout and the style rules that the compiler does not enforce.
     Tidy,
@@ -111,21 +107,19 @@ enum Command {
     /// Fetch third-party clients and run their test suites.
     Suites(suites::Options),
     /// Test the contents of `deploy/`: manifests, image, unit, alerts, dashboard.
-    #[cfg(feature = "full")]
     DeployCheck(deploy_check::Options),
     /// Run the manual's procedures as they are written; needs root.
-    #[cfg(feature = "full")]
     ManualCheck {
         /// A prebuilt server, with etcdctl and etcdutl in the same directory.
         #[arg(long)]
         server: Option<std::path::PathBuf>,
     },
     /// Make a release: an archive, a Debian package, an OCI image and a bill of materials.
-    #[cfg(feature = "full")]
     Dist(dist::Options),
     /// Install and run what `dist` made, the package in a fresh Debian.
-    #[cfg(feature = "full")]
     DistCheck(deploy_check::packages::Options),
+    /// Run the README's two commands in a fresh Debian, as an ordinary user; needs root.
+    ReadmeCheck(debootstrap::Debootstrap),
     /// Build the RocksDB library of this machine, if there is none yet.
     Rocksdb,
 }
@@ -148,7 +142,6 @@ fn run(command: Command) -> Result<()> {
         Command::ClusterKill { member } => cluster::kill(&checkout, &member),
         Command::ClusterRestart { member } => cluster::restart(&checkout, &member),
         Command::ClusterDown => cluster::down(&checkout),
-        #[cfg(feature = "full")]
         Command::Test(options) => test_all::run(&checkout, &options),
         Command::Tidy => tidy::run(&checkout),
         Command::Codegen(options) => codegen::run(&checkout, &options),
@@ -161,17 +154,11 @@ fn run(command: Command) -> Result<()> {
         Command::Compatibility(options) => compatibility::run(&checkout, &options),
         Command::Upgrade(options) => upgrade::run(&checkout, &options),
         Command::Suites(options) => suites::run(&checkout, &options),
-        #[cfg(feature = "full")]
         Command::DeployCheck(options) => deploy_check::run(&checkout, &options),
-        #[cfg(feature = "full")]
         Command::ManualCheck { server } => deploy_check::run_manual(&checkout, server),
-        #[cfg(feature = "full")]
         Command::Dist(options) => dist::run(&checkout, &options),
-        #[cfg(feature = "full")]
         Command::DistCheck(options) => deploy_check::packages::run(&checkout, &options),
-        Command::Rocksdb => {
-            host::provide(host::BUILD)?;
-            rocksdb::provide(&checkout)
-        }
+        Command::ReadmeCheck(debian) => readme_check::run(&checkout, &debian),
+        Command::Rocksdb => rocksdb::provide(&checkout),
     }
 }

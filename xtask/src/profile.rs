@@ -8,7 +8,7 @@ use anyhow::Result;
 
 use crate::cargo::Profile;
 use crate::checkout::Checkout;
-use crate::{bench, host, server_build};
+use crate::{bench, server_build};
 
 /// Options of `profile`.
 #[derive(clap::Args)]
@@ -25,7 +25,6 @@ pub(crate) struct Options {
 
 /// Builds the server, runs the load under perf, and prints where the profile is.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
-    host::provide(host::PROFILE)?;
     let server = match &options.server {
         Some(server) => std::path::absolute(server)?,
         None => server_build::run(checkout, Profile::Release)?,

@@ -6,11 +6,11 @@ use anyhow::Result;
 
 use crate::cargo::{self, Profile};
 use crate::checkout::Checkout;
-use crate::{host, rocksdb};
+use crate::rocksdb;
 
 const SERVER: &str = "etcd-server";
 
-/// Provides the compilers and RocksDB, builds the server, and returns its path.
+/// Provides RocksDB, builds the server, and returns its path.
 pub(crate) fn run(checkout: &Checkout, profile: Profile) -> Result<PathBuf> {
     build(checkout, profile, &[SERVER])
 }
@@ -21,7 +21,6 @@ pub(crate) fn with_tools(checkout: &Checkout, profile: Profile) -> Result<PathBu
 }
 
 fn build(checkout: &Checkout, profile: Profile, names: &[&str]) -> Result<PathBuf> {
-    host::provide(host::BUILD)?;
     rocksdb::provide(checkout)?;
     Ok(cargo::build(&checkout.root, profile, names)?.join(SERVER))
 }

@@ -17,7 +17,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::cargo::Profile;
 use crate::checkout::Checkout;
-use crate::{host, server_build};
+use crate::server_build;
 
 /// Options of `suites`.
 #[derive(clap::Args)]
@@ -48,7 +48,6 @@ pub(crate) struct RunContext {
 
 /// Fetches and runs the suites. Tests that also fail with a real etcd are skipped.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
-    host::provide(host::SUITES)?;
     let server = match &options.server {
         Some(server) => server.clone(),
         None => server_build::run(checkout, Profile::Dev)?,

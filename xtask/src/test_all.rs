@@ -1,14 +1,17 @@
-//! `cargo xtask test`: every check and every test, as CI runs them.
+//! `cargo xtask test`: the tests of one tier, and in the wider tiers also the lints and checks.
 
-mod privileges;
+mod namespaces;
 mod job;
 mod programs;
+mod tiers;
+mod plan;
 mod report;
 mod scheduler;
 mod features;
 mod checks;
 
 use std::num::NonZeroUsize;
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::process::Command;
 
@@ -16,27 +19,32 @@ use anyhow::{Result, ensure};
 
 use crate::checkout::Checkout;
 use crate::timings::Timings;
-use crate::{cargo, host, rocksdb, subprocess};
+use crate::{cargo, rocksdb, subprocess};
 use job::Job;
-use privileges::Privileges;
+use plan::Plan;
 use programs::{CLUSTER_TESTS, TestProgram};
 use scheduler::Load;
+use tiers::Tier;
 
 /// Options of `test`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
     /// Run only the tests whose names start so, such as `disk`, `tls::rotation` or `etcd-raft::`,
-    /// and no checks.
+    /// whatever their tier, and no checks.
     suites: Vec<String>,
-    /// Run the lints, and only the tests of the crates with uncommitted changes, or else of those
-    /// that the last commit changed.
-    #[arg(long, conflicts_with_all = ["suites", "full"])]
+    /// Run the lints, and only the base tests of the crates with uncommitted changes, or else of
+    /// those that the last commit changed.
+    #[arg(long, conflicts_with_all = ["suites", "extended", "full"])]
     quick: bool,
+    /// Run the second tier instead of the first: the lints, the comparisons with etcd, and the
+    /// deployments. It fetches Go and other programs, and parts of it need root.
+    #[arg(long, conflicts_with_all = ["suites", "full"])]
+    extended: bool,
     /// Run each test this often beside a busy loop, to find those that fail by chance. Without
-    /// names, that is all cluster tests.
+    /// names, that is the tier's cluster tests.
     #[arg(long, value_name = "TIMES", conflicts_with_all = ["quick", "release"])]
     repeat: Option<NonZeroUsize>,
-    /// Run all rounds of the random tests, and the slow tests.
+    /// Run all three tiers, with all rounds of the random tests.
     #[arg(long)]
     full: bool,
     /// Also run all else that a release needs. This takes hours, and needs root.
@@ -44,8 +52,33 @@ pub(crate) struct Options {
     release: bool,
 }
 
+impl Options {
+    fn tiers(&self) -> RangeInclusive<Tier> {
+        if self.full || !self.suites.is_empty() {
+            Tier::Base..=Tier::Full
+        } else if self.extended {
+            Tier::Extended..=Tier::Extended
+        } else {
+            Tier::Base..=Tier::Base
+        }
+    }
+
+    /// Whether the run is of whole tiers, and not of chosen tests.
+    fn has_whole_tiers(&self) -> bool {
+        self.suites.is_empty() && self.repeat.is_none() && !self.quick
+    }
+
+    fn has_checks(&self) -> bool {
+        self.has_whole_tiers() && (self.extended || self.full)
+    }
+
+    fn names(&self, test: &str) -> bool {
+        self.suites.is_empty() || self.suites.iter().any(|suite| test.starts_with(suite))
+    }
+}
+
 /// The commands of xtask that `--release` adds.
-const RELEASE_COMMANDS: [&str; 9] = [
+const RELEASE_COMMANDS: [&str; 11] = [
     "torture",
     "sweep",
     "parity",
@@ -55,71 +88,105 @@ const RELEASE_COMMANDS: [&str; 9] = [
     "deploy-check --control-plane",
     "dist",
     "dist-check",
+    "readme-check --suite=bookworm",
+    "readme-check --suite=trixie",
 ];
 
 /// Runs the checks and then the tests, and prints how long each part took.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
-    host::provide(host::BUILD)?;
-    if !options.quick {
-        host::provide(host::TESTS)?;
+    let is_root = rustix::process::geteuid().is_root();
+    ensure!(is_root || !options.release, "`--release` needs root");
+    let plan = Plan::read(checkout, options.tiers())?;
+    if options.suites.is_empty() {
+        plan.print_unmet_needs();
     }
-    let privileges = Privileges::probe();
-    privileges.print_left_out();
-    let result = Timings::run_and_report(|timings| parts(checkout, options, &privileges, timings));
-    privileges.print_left_out();
-    result
+    // The launcher does not know the tiers of tests that are named.
+    if options.suites.iter().any(|suite| plan.tiers.may_need_programs(suite)) {
+        xtask_launcher::host::provide(&["test", "--extended"])?;
+    }
+    Timings::run_and_report(|timings| parts(checkout, options, plan, timings))
 }
 
 fn parts(
     checkout: &Checkout,
     options: &Options,
-    privileges: &Privileges,
+    mut plan: Plan,
     timings: &mut Timings,
 ) -> Result<()> {
-    let has_suites = !options.suites.is_empty();
-    let has_checks = !has_suites && options.repeat.is_none();
+    let mut jobs = if options.has_checks() { checks::jobs(checkout) } else { Vec::new() };
     timings.part("rocksdb", || rocksdb::provide(checkout))?;
-    if has_checks {
+    if options.has_checks() || options.quick {
         checks::lints(checkout, timings)?;
     }
-    if has_checks && !options.quick {
+    if options.has_checks() && options.full {
         timings.part("features", || features::check_each(checkout))?;
-    }
-    if has_checks && options.full {
         timings.part("crates alone", || features::check_crates_alone(checkout))?;
     }
-    let names_a_crate = options.suites.iter().any(|suite| suite.starts_with("etcd-"));
-    let targets = if has_checks || names_a_crate { "--tests" } else { "--test=cluster" };
-    let mut programs = timings.part("build", || TestProgram::build(checkout, targets))?;
-    let mut jobs = Vec::new();
+    let programs = timings.part("build", || build(checkout, options))?;
+    let mut tests = Vec::new();
+    for program in &programs {
+        tests.extend(program.tests()?);
+    }
+    if options.has_checks() {
+        let names = tests.iter().map(|test| &test.name).chain(jobs.iter().map(|job| &job.name));
+        plan.tiers.check_prefixes(&Vec::from_iter(names.map(String::as_str)))?;
+    }
+    tests.retain(|test| options.names(&test.name));
+    for suite in &options.suites {
+        let is_known = tests.iter().any(|test| test.name.starts_with(suite));
+        ensure!(
+            is_known,
+            "no test's name starts with {suite}; tests/tests/main.rs lists the suites"
+        );
+    }
+    jobs.retain(|check| plan.admit_check(&check.name));
+    tests.retain(|test| plan.admit(test));
+
+    let tier = tests.iter().map(|test| plan.tiers.programs_of(&test.name)).max();
+    if let Some(tier) = tier.filter(|tier| *tier > Tier::Base) {
+        let tier = if options.full { Tier::Full } else { tier };
+        timings.part("etcd's programs", || fetch_programs(checkout, tier))?;
+    }
+    for _ in 0..options.repeat.map_or(1, NonZeroUsize::get) {
+        for test in &tests {
+            let tier = if options.full { Tier::Full } else { plan.tiers.programs_of(&test.name) };
+            let mut command = plan.command(test, tier);
+            command.envs(options.full.then_some(("ETCD_TEST_FULL", "1")));
+            jobs.push(Job::test(test.name.clone(), command));
+        }
+    }
+    let load = if options.repeat.is_some() { Load::BusyLoop } else { Load::None };
+    let has_jobs = !jobs.is_empty();
+    let result = timings.part("tests", || run_jobs(checkout, jobs, load));
+    plan.print_left_out();
+    result?;
+    ensure!(has_jobs || options.quick, "this machine can run none of these tests");
+    if options.release { check_release(checkout, timings) } else { Ok(()) }
+}
+
+/// Builds the test programs that the run can need.
+fn build(checkout: &Checkout, options: &Options) -> Result<Vec<TestProgram>> {
+    let is_package = |suite: &String| {
+        suite.starts_with("xtask") || suite.starts_with("etcd") && !suite.starts_with("etcdctl::")
+    };
+    let needs_all = options.has_whole_tiers() || options.quick;
+    let needs_all = needs_all || options.suites.iter().any(is_package);
+    let targets = if needs_all { "--tests" } else { "--test=cluster" };
+    let mut programs = TestProgram::build(checkout, targets)?;
     if options.quick {
         let changed = changed_files(&checkout.root)?;
         programs.retain(|program| {
             let is_in_package = |file| checkout.root.join(file).starts_with(&program.directory);
             program.package != CLUSTER_TESTS && changed.lines().any(is_in_package)
         });
-    } else {
-        // The tests have no network from which they could fetch these.
-        let mut fetch = Command::new(checkout.target.join("debug/fetch_programs"));
-        fetch.envs(options.full.then_some(("ETCD_TEST_FULL", "1")));
-        timings.part("etcd's programs", || subprocess::run_checked(&mut fetch))?;
-        if has_checks {
-            jobs = checks::jobs(checkout, privileges)?;
-        }
     }
-    for _ in 0..options.repeat.map_or(1, NonZeroUsize::get) {
-        for program in &programs {
-            jobs.extend(program.jobs(privileges, options.full)?);
-        }
-    }
-    if has_suites {
-        jobs.retain(|job| options.suites.iter().any(|suite| job.name.starts_with(suite)));
-        ensure!(!jobs.is_empty(), "no test has such a name; tests/tests/main.rs lists the suites");
-    }
-    jobs.retain(|job| privileges.allow(&job.name));
-    let load = if options.repeat.is_some() { Load::BusyLoop } else { Load::None };
-    timings.part("tests", || run_jobs(checkout, jobs, load))?;
-    if options.release { check_release(checkout, timings) } else { Ok(()) }
+    Ok(programs)
+}
+
+/// The tests have no network from which they could fetch these.
+fn fetch_programs(checkout: &Checkout, tier: Tier) -> Result<()> {
+    let mut fetch = Command::new(checkout.target.join("debug/fetch_programs"));
+    subprocess::run_checked(fetch.env(tiers::VARIABLE, tier.name()))
 }
 
 fn run_jobs(checkout: &Checkout, jobs: Vec<Job>, load: Load) -> Result<()> {

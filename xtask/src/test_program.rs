@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 
 use crate::cargo::{self, Profile};
 use crate::checkout::Checkout;
-use crate::{host, rocksdb, server_build};
+use crate::{rocksdb, server_build};
 
 /// Selects a release build of the server.
 const RELEASE: &str = "--release";
@@ -29,7 +29,6 @@ const ROUNDS: &str = "ETCD_TEST_ROUNDS";
 pub(crate) fn torture(checkout: &Checkout, arguments: &[String]) -> Result<()> {
     let has = |flag| arguments.iter().any(|argument| argument == flag);
     if arguments.iter().all(|argument| argument == RELEASE || argument == SIMULATION) {
-        host::provide(host::BUILD)?;
         rocksdb::provide(checkout)?;
         let mut test = vec!["test", "--workspace", "--test", "simulation"];
         test.extend(has(RELEASE).then_some(RELEASE));
@@ -44,7 +43,6 @@ pub(crate) fn torture(checkout: &Checkout, arguments: &[String]) -> Result<()> {
 
 /// Builds both programs and runs the binary `name` with the user's arguments.
 pub(crate) fn run(checkout: &Checkout, name: &str, arguments: &[String]) -> Result<()> {
-    host::provide(host::TESTS)?;
     let is_release = arguments.iter().any(|argument| argument == RELEASE);
     let profile = if is_release { Profile::Release } else { Profile::Dev };
     let server = server_build::run(checkout, profile)?;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 
 use crate::checkout::Checkout;
-use crate::{cargo, compatibility, host, rocksdb, test_program};
+use crate::{cargo, compatibility, rocksdb, test_program};
 
 /// Options of `upgrade`.
 #[derive(clap::Args)]
@@ -18,7 +18,6 @@ pub(crate) struct Options {
 
 /// Checks the upgrade from the given server, or from each earlier release.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
-    host::provide(host::BUILD)?;
     if let Some(path) = &options.from {
         let earlier = path.canonicalize().with_context(|| format!("finding {}", path.display()))?;
         return check(checkout, &earlier);

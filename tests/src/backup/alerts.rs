@@ -14,9 +14,9 @@ const RULES: &str =
 /// These grow while nothing changes, once they are above the little that a busy machine explains.
 const GROWING: [&str; 2] = ["etcd_backup_lag_seconds", "etcd_backup_failing_seconds"];
 
-/// Unpacks the distribution's build into the target directory.
+/// Unpacks Debian's build into the target directory.
 pub fn install_promtool() -> PathBuf {
-    debian::promtool()
+    debian::unpack("prometheus", "promtool", "promtool")
 }
 
 /// The alerts of the backup that fire if the members stay as they are for an hour.

@@ -8,6 +8,7 @@ use std::process::Command;
 use super::Archive;
 use super::s3_server::BUCKET;
 use crate::cluster::eventually;
+use crate::tier::Tier;
 use crate::{Process, golang, ports};
 
 const ACCOUNT: &str = "tests";
@@ -33,24 +34,25 @@ pub struct Azurite {
 }
 
 impl Azurite {
-    /// Installs it with npm into the target directory.
-    pub fn install() -> PathBuf {
+    /// Installs it with npm into the target directory. `None` without npm.
+    pub fn install() -> Option<PathBuf> {
+        Tier::Full.require("Azurite");
         let prefix = golang::target_folder().join("azurite");
         let program = prefix.join("node_modules/.bin/azurite-blob");
         if !program.exists() {
             let mut install = Command::new("npm");
             let output =
                 install.args(["install", "azurite@3.35.0", "--prefix"]).arg(prefix).output();
-            let output = output.expect("npm is installed");
+            let output = output.ok()?;
             assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         }
-        program
+        Some(program)
     }
 
     /// Starts a server that keeps its data in memory, and its log in `home`.
     pub fn start(home: &Path) -> Azurite {
         let address = SocketAddr::from(([127, 0, 0, 1], ports::free()));
-        let mut command = Command::new(Azurite::install());
+        let mut command = Command::new(Azurite::install().expect("npm"));
         command.args(["--blobHost", "127.0.0.1", "--blobPort", &address.port().to_string()]);
         command.args(["--inMemoryPersistence", "--disableTelemetry", "--skipApiVersionCheck"]);
         command.env("AZURITE_ACCOUNTS", format!("{ACCOUNT}:{KEY}"));

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crate::cluster::eventually;
 use crate::process::command_without_etcd_env;
+use crate::tier::Tier;
 use crate::{Certificates, Process, golang, http_client, ports};
 
 pub(super) const BUCKET: &str = "backups";
@@ -28,6 +29,7 @@ pub struct S3Server {
 impl S3Server {
     /// Installs conda-forge's build into the target directory. `None` without micromamba.
     pub fn install() -> Option<PathBuf> {
+        Tier::Extended.require("SeaweedFS");
         let prefix = golang::target_folder().join("seaweedfs");
         let program = prefix.join("bin/weed");
         if !program.exists() {

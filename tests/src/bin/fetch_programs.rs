@@ -1,16 +1,16 @@
-//! Builds or unpacks the Go programs that the tests run, while the network is reachable.
+//! Builds or unpacks the programs that the tests of a tier run, while the network is reachable.
 
 use etcd_tests::backup::{Azurite, S3Server, install_promtool};
-use etcd_tests::random::usual_or_full;
+use etcd_tests::tier::Tier;
 use etcd_tests::{Etcdctl, Etcdutl, Release, golang};
 
 fn main() {
-    for release in [Release::V3_4, Release::V3_5, Release::V3_6, Release::V3_7] {
+    for release in Release::available() {
         release.server();
     }
     S3Server::install();
     install_promtool();
-    if usual_or_full(false, true) {
+    if Tier::current() == Tier::Full {
         Azurite::install();
     }
     Etcdctl::debian();

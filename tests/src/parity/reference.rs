@@ -2,7 +2,7 @@
 
 use super::MAX_REQUEST_BYTES;
 use crate::programs::golang;
-use crate::{Member, NetworkNamespace, Release, Signal};
+use crate::{Member, NetworkNamespace, Signal};
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
@@ -18,16 +18,13 @@ pub enum Program {
 }
 
 impl Program {
-    /// Builds etcd 3.7.5 if Go is installed, and otherwise uses Debian's 3.4.23.
+    /// Builds etcd 3.7.5.
     ///
     /// # Panics
     ///
-    /// When neither is installed, or the build fails.
+    /// When Go is not installed, or the build fails.
     pub fn find() -> Program {
-        if golang::is_installed() {
-            return Program::Embedded(golang::build_in("3.7", "./reference", "reference-3.7.5"));
-        }
-        Program::Server(Release::V3_4.server())
+        Program::Embedded(golang::build_in("3.7", "./reference", "reference-3.7.5"))
     }
 
     /// The data directory of the instance `name`.

@@ -1,50 +1,47 @@
-//! etcd 3.4 and promtool, unpacked from the distribution's packages. Installing them would start a service.
+//! Programs from the packages of Debian 12, the last release with etcd 3.4. They are only unpacked,
+//! since installing them would start a service.
 
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
 use crate::programs::golang::target_folder;
+use crate::tier::Tier;
 
-/// Needs no root. If the package lists of apt are missing or old, it downloads a private copy.
+/// Needs no root. If the machine's own sources lack the release, apt gets private sources and
+/// lists: those of Debian's mirrors, and then those of its archive.
 const UNPACK: &str = r#"
-apt-get download "$1" || {
-    mkdir -p lists/partial
-    printf 'Dir::State::lists "%s/lists"; Dir::Cache "%s";\n' "$PWD" "$PWD" > apt.conf
+mkdir -p lists/partial
+for setting in Etc::SourceList=sources.list Etc::SourceParts=none State::lists=lists Cache=.; do
+    echo "Dir::${setting%=*} \"$PWD/${setting#*=}\";"
+done > apt.conf
+keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+apt-get download "$1/bookworm" || for host in deb.debian.org archive.debian.org; do
+    echo "deb [signed-by=$keyring] http://$host/debian bookworm main" > sources.list
     apt-get -c apt.conf update || true
-    apt-get -c apt.conf download "$1"
-}
-dpkg-deb --extract "$1"_"$2"*.deb .
+    apt-get -c apt.conf download "$1/bookworm" && break
+done
+dpkg-deb --extract "$1"_*.deb .
 "#;
 
-/// Returns the path of a program of etcd 3.4, which is unpacked into the target directory once.
-pub(crate) fn unpack(package: &str, name: &str) -> PathBuf {
-    unpack_to("etcdctl/3.4", package, "3.4.", name).unwrap_or_else(|error| panic!("{error}"))
-}
-
-/// Later distributions have it in a package of its own.
-pub(crate) fn promtool() -> PathBuf {
-    let from = |package| unpack_to("promtool", package, "", "promtool");
-    from("prometheus").or_else(|_| from("promtool")).unwrap_or_else(|error| panic!("{error}"))
-}
-
-/// The package's version must begin with `version`.
-fn unpack_to(folder: &str, package: &str, version: &str, name: &str) -> Result<PathBuf, String> {
+/// Returns the path of a package's program, which is unpacked once into this folder of the target
+/// directory.
+pub(crate) fn unpack(package: &str, name: &str, folder: &str) -> PathBuf {
+    Tier::Extended.require(&format!("Debian's {name}"));
     let directory = target_folder().join(folder);
     let program = directory.join(name);
     if program.is_file() {
-        return Ok(program);
+        return program;
     }
     fs::create_dir_all(&directory).expect("the target directory can be written");
     let scratch = tempfile::tempdir_in(&directory).expect("a temporary directory");
-    let mut shell = Command::new("sh");
-    let output = shell.args(["-ec", UNPACK, "sh", package, version]).current_dir(&scratch).output();
+    let output =
+        Command::new("sh").args(["-ec", UNPACK, "sh", package]).current_dir(&scratch).output();
     let reason = String::from_utf8_lossy(&output.expect("sh runs").stderr).into_owned();
-    fs::rename(scratch.path().join("usr/bin").join(name), &program).map_err(|_| {
-        format!(
-            "this system offers no {package} {version}*; copy {name} to {}\n{reason}",
-            program.display()
-        )
-    })?;
-    Ok(program)
+    assert!(
+        fs::rename(scratch.path().join("usr/bin").join(name), &program).is_ok(),
+        "Debian 12's package {package} cannot be fetched; copy its {name} to {}\n{reason}",
+        program.display()
+    );
+    program
 }

@@ -28,7 +28,7 @@ impl Etcdctl {
     ///
     /// When its package cannot be fetched.
     pub fn debian() -> Etcdctl {
-        Etcdctl::of(crate::programs::debian::unpack("etcd-client", "etcdctl"), "3.4")
+        Etcdctl::of(crate::programs::debian::unpack("etcd-client", "etcdctl", "etcdctl/3.4"), "3.4")
     }
 
     /// etcdctl 3.7.5, built once from Go modules.

@@ -5,6 +5,8 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::time::SystemTime;
 
+use crate::tier::Tier;
+
 /// Builds a package as `target/etcdctl/NAME`, unless that file exists. A local package of
 /// `tests/go`, whose path starts with `./`, is rebuilt when its source is newer.
 ///
@@ -21,6 +23,7 @@ pub fn build(package: &str, name: &str) -> PathBuf {
 ///
 /// When Go is not installed or cannot build it.
 pub fn build_in(module: &str, package: &str, name: &str) -> PathBuf {
+    Tier::Extended.require(name);
     // The threads of a process would write the same unfinished file.
     static BUILDING: Mutex<()> = Mutex::new(());
     let _building = BUILDING.lock();
@@ -37,6 +40,7 @@ pub fn build_in(module: &str, package: &str, name: &str) -> PathBuf {
     let unfinished = program.with_extension(std::process::id().to_string());
     let output = Command::new("go")
         .current_dir(module)
+        .env("PATH", xtask_launcher::go::search_path().expect("a directory for the cache"))
         .env("GOFLAGS", "-mod=mod")
         .arg("build")
         .arg("-o")
@@ -53,11 +57,6 @@ pub fn build_in(module: &str, package: &str, name: &str) -> PathBuf {
 
 fn modified_at(file: &Path) -> Option<SystemTime> {
     file.metadata().ok()?.modified().ok()
-}
-
-/// Whether Go is installed.
-pub fn is_installed() -> bool {
-    Command::new("go").arg("version").output().is_ok_and(|output| output.status.success())
 }
 
 /// Cargo's target directory: programs are two directories deep in it, test programs three.

@@ -2,6 +2,7 @@
 
 use crate::programs::debian;
 use crate::programs::golang;
+use crate::tier::Tier;
 use std::path::PathBuf;
 
 /// A minor version of etcd, at the newest patch release that is available to the tests.
@@ -18,6 +19,25 @@ pub enum Release {
 }
 
 impl Release {
+    /// Returns the releases that this test's tier has, the oldest first. Only the full tier builds
+    /// 3.5 and 3.6.
+    ///
+    /// # Panics
+    ///
+    /// In the base tier, which has none.
+    pub fn available() -> Vec<Release> {
+        let all = [Release::V3_4, Release::V3_5, Release::V3_6, Release::V3_7];
+        Tier::Extended.require("etcd");
+        all.into_iter().filter(|release| release.tier() <= Tier::current()).collect()
+    }
+
+    fn tier(self) -> Tier {
+        match self {
+            Release::V3_4 | Release::V3_7 => Tier::Extended,
+            Release::V3_5 | Release::V3_6 => Tier::Full,
+        }
+    }
+
     /// Returns the path of the release's server: Debian's package, or built once from Go modules.
     ///
     /// # Panics
@@ -27,7 +47,7 @@ impl Release {
         if self != Release::V3_4 {
             return self.build("server");
         }
-        debian::unpack("etcd-server", "etcd")
+        debian::unpack("etcd-server", "etcd", "etcdctl/3.4")
     }
 
     /// Builds one of its commands, `server`, `etcdctl` or `etcdutl`.
@@ -39,6 +59,7 @@ impl Release {
             Release::V3_7 => ("3.7", "3.7.5"),
         };
         let name = if command == "server" { "etcd" } else { command };
+        self.tier().require(&format!("{name} {version}"));
         let package = format!("go.etcd.io/etcd/{command}/v3");
         golang::build_in(module, &package, &format!("{name}-{version}"))
     }

@@ -6,7 +6,6 @@ use std::net::Ipv4Addr;
 use etcd_tests::Process;
 use etcd_tests::backup::{Archive, Azurite, BucketFault, BucketProxy, S3Server};
 use etcd_tests::cluster::eventually;
-use etcd_tests::random::usual_or_full;
 
 use super::setup::{Setup, assert_fails, change_everything};
 
@@ -116,12 +115,8 @@ fn a_private_ca_is_trusted_and_slips_in_the_variables_are_named() {
     }
 }
 
-/// Only the full suite installs Azurite.
 #[test]
 fn an_archive_in_azure_is_written_merged_and_restored() {
-    if usual_or_full(true, false) {
-        return;
-    }
     let mut setup = Setup::prepare(1);
     let server = Azurite::start(setup.cluster.home.path());
     setup.archive = server.archive();

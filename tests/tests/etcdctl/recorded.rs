@@ -35,25 +35,10 @@ fn check(config: &ClusterConfig, etcdctl: &Etcdctl, directory: &str) {
     run(&cluster, etcdctl, directory, normalise);
 }
 
-fn check_3_7(config: &ClusterConfig, directory: &str) {
-    with_each_3_7(|etcdctl| check(config, etcdctl, directory));
-}
-
-/// Runs a check with etcd's program, and beside it with this project's, unless the scripts are being
-/// recorded.
-fn with_each_3_7(check: impl Fn(&Etcdctl) + Sync) {
-    let theirs = Etcdctl::newest();
-    std::thread::scope(|scope| {
-        if std::env::var_os("UPDATE_SCRIPTS").is_none() {
-            // A panic shows the name of its thread.
-            let thread = std::thread::Builder::new().name("this project's etcdctl".to_owned());
-            thread.spawn_scoped(scope, || check(&Etcdctl::ours())).expect("a thread");
-        }
-        check(&theirs);
-    });
-}
-
 fn run(cluster: &Cluster, etcdctl: &Etcdctl, directory: &str, normalise: fn(&str) -> String) {
+    let is_recording = std::env::var_os("UPDATE_SCRIPTS").is_some();
+    let is_ours = etcdctl.program() == Etcdctl::ours().program();
+    assert!(!is_recording || !is_ours, "scripts are recorded only from etcd's programs");
     // Always use the same member, because response headers contain its id.
     let etcdctl = connected_to(cluster, etcdctl, &cluster.advertised_urls()[..1]);
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts").join(directory);
@@ -80,7 +65,7 @@ fn connected_to(cluster: &Cluster, etcdctl: &Etcdctl, urls: &[String]) -> Etcdct
 
 /// Waits for the storage version, which a new cluster sets after it agrees on the cluster version.
 fn wait_for_versions(cluster: &Cluster) {
-    let etcdctl = connected_to(cluster, &Etcdctl::newest(), &cluster.advertised_urls());
+    let etcdctl = connected_to(cluster, &Etcdctl::ours(), &cluster.advertised_urls());
     eventually(Duration::from_secs(60), "the storage's version", || {
         let status = etcdctl.succeed(&["endpoint", "status", "-w", "fields"]);
         let ready = status.matches("\"StorageVersion\" : \"3.7.0\"").count();
@@ -88,109 +73,125 @@ fn wait_for_versions(cluster: &Cluster) {
     });
 }
 
-#[test]
-fn etcdctl_3_4_prints_the_same_without_tls() {
-    check(&three_members(), &Etcdctl::debian(), "etcdctl-3.4");
-}
-
-#[test]
-fn etcdctl_3_4_prints_the_same_with_tls() {
-    check(&three_members().client_tls(), &Etcdctl::debian(), "etcdctl-3.4");
-}
-
-#[test]
-fn etcdctl_3_7_prints_the_same_without_tls() {
-    check_3_7(&three_members(), "etcdctl-3.7");
-}
-
-#[test]
-fn etcdctl_3_7_prints_the_same_with_tls() {
-    check_3_7(&three_members().client_tls(), "etcdctl-3.7");
-}
-
-/// The old client sends the whole URL of the endpoint, scheme and all, as HTTP/2's `:authority`.
-#[test]
-fn etcdctl_3_4_prints_the_same_status_without_tls() {
-    check(&three_members(), &Etcdctl::debian(), "etcdctl-3.4-status");
-}
-
-#[test]
-fn etcdctl_3_4_prints_the_same_status_with_tls() {
-    check(&three_members().client_tls(), &Etcdctl::debian(), "etcdctl-3.4-status");
-}
-
-#[test]
-fn etcdctl_3_7_streams_a_range() {
-    check_3_7(&three_members(), "etcdctl-3.7-stream");
-}
-
 /// A configuration with a low bcrypt cost, because every etcdctl command authenticates again.
 fn with_users() -> ClusterConfig {
     three_members().flag("--bcrypt-cost=4")
 }
 
-#[test]
-fn etcdctl_3_4_manages_users_and_roles_without_tls() {
-    check(&with_users(), &Etcdctl::debian(), "etcdctl-3.4-auth");
+mod etcdctl_3_4 {
+    use super::*;
+
+    #[test]
+    fn prints_the_same_without_tls() {
+        check(&three_members(), &Etcdctl::debian(), "etcdctl-3.4");
+    }
+
+    #[test]
+    fn prints_the_same_with_tls() {
+        check(&three_members().client_tls(), &Etcdctl::debian(), "etcdctl-3.4");
+    }
+
+    /// The old client sends the whole URL of the endpoint, scheme and all, as HTTP/2's `:authority`.
+    #[test]
+    fn prints_the_same_status_without_tls() {
+        check(&three_members(), &Etcdctl::debian(), "etcdctl-3.4-status");
+    }
+
+    #[test]
+    fn prints_the_same_status_with_tls() {
+        check(&three_members().client_tls(), &Etcdctl::debian(), "etcdctl-3.4-status");
+    }
+
+    #[test]
+    fn manages_users_and_roles_without_tls() {
+        check(&with_users(), &Etcdctl::debian(), "etcdctl-3.4-auth");
+    }
 }
 
-#[test]
-fn etcdctl_3_7_manages_users_and_roles_without_tls() {
-    check_3_7(&with_users(), "etcdctl-3.7-auth");
+/// Defines a module that runs the scripts for 3.7 with one program.
+macro_rules! scripts_of_3_7 {
+    ($module:ident, $program:expr) => {
+        mod $module {
+            use super::*;
+
+            #[test]
+            fn prints_the_same_without_tls() {
+                check(&three_members(), &$program, "etcdctl-3.7");
+            }
+
+            #[test]
+            fn prints_the_same_with_tls() {
+                check(&three_members().client_tls(), &$program, "etcdctl-3.7");
+            }
+
+            #[test]
+            fn streams_a_range() {
+                check(&three_members(), &$program, "etcdctl-3.7-stream");
+            }
+
+            #[test]
+            fn manages_users_and_roles_without_tls() {
+                check(&with_users(), &$program, "etcdctl-3.7-auth");
+            }
+
+            #[test]
+            fn validates_a_downgrade() {
+                check(&three_members(), &$program, "etcdctl-3.7-downgrade");
+            }
+
+            #[test]
+            fn grants_inspects_and_revokes_leases() {
+                check(&three_members(), &$program, "etcdctl-3.7-leases");
+            }
+
+            #[test]
+            fn locks_and_elects() {
+                check(&three_members(), &$program, "etcdctl-3.7-locks");
+            }
+
+            #[test]
+            fn adds_gets_and_deletes_users() {
+                check(&with_users(), &$program, "etcdctl-3.7-users");
+            }
+
+            #[test]
+            fn grants_and_revokes_permissions() {
+                check(&with_users(), &$program, "etcdctl-3.7-roles");
+            }
+
+            #[test]
+            fn is_authorized_as_anonymous_user_and_root() {
+                check(&with_users(), &$program, "etcdctl-3.7-access");
+            }
+
+            #[test]
+            fn lists_and_disarms_alarms() {
+                // Even an empty database exceeds this quota.
+                let config = three_members().flag("--quota-backend-bytes=1");
+                check(&config, &$program, "etcdctl-3.7-alarms");
+            }
+
+            #[test]
+            fn a_certificate_names_the_user() {
+                check(&with_users().client_tls(), &$program, "etcdctl-3.7-certificate");
+            }
+
+            #[test]
+            fn adds_moves_promotes_and_removes_members() {
+                check_members(&$program);
+            }
+        }
+    };
 }
 
-#[test]
-fn etcdctl_3_7_validates_a_downgrade() {
-    check_3_7(&three_members(), "etcdctl-3.7-downgrade");
-}
-
-#[test]
-fn etcdctl_3_7_grants_inspects_and_revokes_leases() {
-    check_3_7(&three_members(), "etcdctl-3.7-leases");
-}
-
-#[test]
-fn etcdctl_3_7_locks_and_elects() {
-    check_3_7(&three_members(), "etcdctl-3.7-locks");
-}
-
-#[test]
-fn etcdctl_3_7_adds_gets_and_deletes_users() {
-    check_3_7(&with_users(), "etcdctl-3.7-users");
-}
-
-#[test]
-fn etcdctl_3_7_grants_and_revokes_permissions() {
-    check_3_7(&with_users(), "etcdctl-3.7-roles");
-}
-
-#[test]
-fn etcdctl_3_7_is_authorized_as_anonymous_user_and_root() {
-    check_3_7(&with_users(), "etcdctl-3.7-access");
-}
-
-#[test]
-fn etcdctl_3_7_lists_and_disarms_alarms() {
-    // Even an empty database exceeds this quota.
-    let config = three_members().flag("--quota-backend-bytes=1");
-    check_3_7(&config, "etcdctl-3.7-alarms");
-}
-
-#[test]
-fn a_certificate_names_the_user_of_etcdctl_3_7() {
-    check_3_7(&with_users().client_tls(), "etcdctl-3.7-certificate");
-}
-
-#[test]
-fn etcdctl_3_7_adds_moves_promotes_and_removes_members() {
-    with_each_3_7(check_members);
-}
+scripts_of_3_7!(etcdctl_3_7, Etcdctl::newest());
+scripts_of_3_7!(ours, Etcdctl::ours());
 
 fn check_members(program: &Etcdctl) {
     let cluster = Cluster::start(&three_members());
     wait_for_versions(&cluster);
     // A cluster accepts new members only after its members have been connected for a while.
-    let etcdctl = connected_to(&cluster, &Etcdctl::newest(), &cluster.advertised_urls()[..1]);
+    let etcdctl = connected_to(&cluster, program, &cluster.advertised_urls()[..1]);
     eventually(Duration::from_secs(60), "a cluster that accepts new members", || {
         let arguments =
             ["member", "add", "probe", "--peer-urls=http://10.0.52.90:2380", "-w", "json"];

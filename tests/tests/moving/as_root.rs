@@ -1,15 +1,14 @@
 //! Root runs the commands for a member of another user.
 
 use super::slips::walk;
-use etcd_tests::Release::{V3_4, V3_5, V3_6, V3_7};
 use etcd_tests::operator::{add_wal_dir, command, etcdutl, lone_member, serve, succeed};
-use etcd_tests::{Fixture, random};
+use etcd_tests::{Fixture, Release, random};
 use rand::seq::IndexedRandom as _;
 use std::process::Command;
 
 #[test]
 fn no_slip_of_root_locks_the_members_user_out() {
-    let releases = [V3_4, V3_5, V3_6, V3_7];
+    let releases = Release::available();
     for release in releases.sample(&mut random::rng(), random::usual_or_full(1, 4)) {
         walk(*release, Some(65534));
     }

@@ -1,7 +1,7 @@
 //! What other programs and commands make of a data directory.
 
 use super::kills::Kills;
-use etcd_tests::Release::{V3_4, V3_5, V3_6, V3_7};
+use etcd_tests::Release::{self, V3_7};
 use etcd_tests::operator::{
     TIMEOUT, assert_fails, assert_refuses, bootstrap, command, etcdutl, listing, lone_member,
     remove_guard, serve, succeed,
@@ -21,7 +21,7 @@ fn every_etcd_refuses_a_directory_once_this_server_has_started_on_it() {
         .expect("a link");
     serve(&mut member, None);
     member.kill();
-    for release in [V3_4, V3_5, V3_6, V3_7] {
+    for release in Release::available() {
         assert_refuses(&mut member, Some(release), "member/snap");
     }
     assert_eq!(serve(&mut member, None).get_prefix("k").expect("a range").len(), 1);
@@ -49,7 +49,7 @@ fn walks_and_copies_work_and_every_etcd_refuses_each_copy() {
         std::fs::create_dir(&copy).expect("a directory");
         succeed(shell(script).arg(&copy));
         member.set_data_dir(copy);
-        for release in [V3_4, V3_5, V3_6, V3_7] {
+        for release in Release::available() {
             assert_refuses(&mut member, Some(release), "member/snap/db");
         }
         assert_eq!(serve(&mut member, None).get_prefix("k").expect("a range").len(), 1);
@@ -59,7 +59,7 @@ fn walks_and_copies_work_and_every_etcd_refuses_each_copy() {
 
 #[test]
 fn a_killed_members_directory_serves_as_a_snapshot_and_stays_unchanged() {
-    for release in [None, Some(V3_5)] {
+    for release in [None].into_iter().chain(Release::available().into_iter().map(Some)) {
         let fixture = Fixture::new();
         let (mut member, mut restored) = (lone_member(&fixture), lone_member(&fixture));
         restored.set_data_dir(fixture.home().join("restored"));

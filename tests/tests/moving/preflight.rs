@@ -1,6 +1,7 @@
 //! `etcdutl preflight` beside a running etcd.
 
 use etcd_tests::operator::{assert_fails, command, listing, serve, succeed};
+use etcd_tests::random::usual_or_full;
 use etcd_tests::{Cluster, ClusterConfig, Release};
 use std::process::Command;
 
@@ -8,7 +9,8 @@ use std::process::Command;
 fn it_changes_nothing_and_names_each_obstacle() {
     let mut cluster = Cluster::prepare(&ClusterConfig::loopback(1).tls());
     let member = &mut cluster.members[0];
-    serve(member, Some(Release::V3_5)).defragment().expect("the database is written");
+    let (release, version) = usual_or_full((Release::V3_7, "3.7.0"), (Release::V3_5, "3.5.0"));
+    serve(member, Some(release)).defragment().expect("the database is written");
     member.process().pause();
     let before = listing(member);
     let preflight = || {
@@ -17,7 +19,7 @@ fn it_changes_nothing_and_names_each_obstacle() {
         command
     };
     let report = succeed(preflight().arg("--max-wals=9"));
-    for part in ["cluster version 3.5.0", "valid until", "max-wals", "takes about"] {
+    for part in [&format!("cluster version {version}"), "valid until", "max-wals", "takes about"] {
         assert!(report.contains(part), "{part}: {report}");
     }
     for (flag, subject) in [

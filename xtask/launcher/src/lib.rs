@@ -1,22 +1,19 @@
-//! The build settings that the launcher and xtask must agree on.
+//! What happens before anything long begins: [`host`] installs what a command needs. The crate also
+//! has the build settings that the launcher and xtask must agree on.
 
-/// Cargo's arguments for a build with the features of the tests.
-pub const DEV_BUILD: [&str; 2] = ["build", "--workspace"];
+#[macro_use]
+mod output;
+pub mod cache;
+mod prerequisite;
+mod apt;
+pub mod go;
+pub mod host;
 
-/// Cargo's arguments for a build in the `quick` profile.
+/// Cargo's arguments for a build in the `dev` profile.
 ///
-/// All packages are selected for each binary. Cargo then gives their common dependencies the same
-/// features, and compiles each once. Only xtask is built without its default features.
-pub const QUICK_BUILD: [&str; 8] = [
-    "build",
-    "--profile=quick",
-    "--package=xtask",
-    "--package=etcd-server",
-    "--package=etcdctl",
-    "--package=etcdutl",
-    "--no-default-features",
-    "--features=etcd-server/default,etcdutl/default",
-];
+/// The whole workspace is selected for each binary. Cargo then gives all dependencies the features
+/// that they have in the tests, and compiles each once.
+pub const DEV_BUILD: [&str; 2] = ["build", "--workspace"];
 
 /// Returns a cargo command without the variables in which `cargo run` describes this program.
 ///

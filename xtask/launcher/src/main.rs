@@ -1,7 +1,4 @@
-//! What the alias `cargo xtask` runs: builds xtask, and becomes it.
-//!
-//! For the cluster commands, xtask shares its libraries with the server that `cluster-up` builds.
-//! For all others it shares them with the tests.
+//! What the alias `cargo xtask` runs: installs what the command needs, builds xtask, and becomes it.
 
 use std::env;
 use std::io::{self, Write};
@@ -9,30 +6,28 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-use xtask_launcher::{DEV_BUILD, QUICK_BUILD, cargo};
+use xtask_launcher::{DEV_BUILD, cargo, go, host};
 
 fn main() -> ExitCode {
     let error = match xtask() {
         Ok(mut xtask) => xtask.args(env::args_os().skip(1)).exec(),
         Err(error) => error,
     };
-    let _ = writeln!(io::stderr(), "error: starting xtask: {error}");
+    let _ = writeln!(io::stderr(), "error: {error}");
     ExitCode::FAILURE
 }
 
 fn xtask() -> io::Result<Command> {
-    let name = env::args_os().nth(1).unwrap_or_default();
-    let (build, program): (&[&str], _) = match name.to_string_lossy().starts_with("cluster-") {
-        true => (&QUICK_BUILD, "../quick/xtask"),
-        false => (&DEV_BUILD, "xtask"),
-    };
+    let arguments: Vec<_> = env::args_os().skip(1).collect();
+    host::provide(&Vec::from_iter(arguments.iter().filter_map(|argument| argument.to_str())))?;
     // The build may replace this program's file.
-    let mut xtask = Command::new(env::current_exe()?.with_file_name(program));
-    if !cargo().args(build).arg("--bin=xtask").status()?.success() {
-        return Err(io::Error::other("its build failed"));
+    let mut xtask = Command::new(env::current_exe()?.with_file_name("xtask"));
+    if !cargo().args(DEV_BUILD).arg("--bin=xtask").status()?.success() {
+        return Err(io::Error::other("the build of xtask failed"));
     }
     // xtask finds the checkout through this variable.
     let launcher = env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default();
     xtask.envs(Path::new(&launcher).parent().map(|directory| ("CARGO_MANIFEST_DIR", directory)));
+    xtask.env("PATH", go::search_path()?);
     Ok(xtask)
 }

@@ -39,7 +39,7 @@ pub(crate) fn up(checkout: &Checkout, options: &UpOptions) -> Result<()> {
         Some(program) => resolve_program(program)?,
         None if options.release => server_build::with_tools(checkout, Profile::Release)?,
         None => {
-            let server = server_build::with_tools(checkout, Profile::Quick)?;
+            let server = server_build::with_tools(checkout, Profile::Dev)?;
             say!("This build is only lightly optimized. To measure speed, use `--release`.");
             server
         }

@@ -11,7 +11,6 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use crate::host;
 use crate::subprocess::output;
 
 const INTRODUCTION: &str = "\
@@ -38,7 +37,6 @@ const FLAGS: [&str; 8] = [
 
 /// Runs a member in `directory`, which is removed unless that fails.
 pub(super) fn page(server: &Path, directory: &Path) -> Result<String> {
-    host::provide(host::CODEGEN)?;
     if directory.exists() {
         fs::remove_dir_all(directory)?;
     }

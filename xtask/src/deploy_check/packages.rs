@@ -17,7 +17,7 @@ use super::sandbox::{LaunchSpec, Role, SandboxedProcess};
 use super::systemd_unit::{Unit, environment};
 use super::{clear, scenarios};
 use crate::checkout::Checkout;
-use crate::host;
+use crate::debootstrap::Debootstrap;
 use crate::subprocess::{output, run_checked};
 use crate::timings::Timings;
 
@@ -28,12 +28,8 @@ const GET: &str = "etcdctl --command-timeout=60s get key --print-value-only";
 /// Options of `dist-check`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// The Debian release to install the package in.
-    #[arg(long, default_value = "bookworm")]
-    suite: String,
-    /// The Debian mirror, instead of debootstrap's default.
-    #[arg(long, value_name = "URL")]
-    mirror: Option<String>,
+    #[command(flatten)]
+    debian: Debootstrap,
     /// Leave out the fresh Debian, which takes most of the time.
     #[arg(long)]
     without_debootstrap: bool,
@@ -44,7 +40,6 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     ensure!(rustix::process::geteuid().is_root(), "debootstrap needs root: run this with sudo");
     let dist = checkout.target.join("dist");
     ensure!(dist.is_dir(), "there is no release yet; `cargo xtask dist` makes one");
-    host::provide(host::DIST_CHECK)?;
     run_checked(Command::new("sha256sum").args(["--check", "SHA256SUMS"]).current_dir(&dist))?;
     let scratch = checkout.target.join("dist-check");
     clear(&scratch)?;
@@ -65,7 +60,9 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
         if options.without_debootstrap {
             return Ok(());
         }
-        timings.part("debootstrap", || debootstrap(&scratch.join("debian"), options))?;
+        timings.part("debootstrap", || {
+            options.debian.install(&scratch.join("debian"), &["systemd"])
+        })?;
         timings.part("package", || package(&find(&dist, "deb")?, &system("debian")))
     })?;
     fs::remove_dir_all(&scratch).context("removing the installed systems")
@@ -129,13 +126,6 @@ fn image(layout: &Path, system: &System<'_>) -> Result<()> {
     system.run("etcdctl snapshot save /tmp/snapshot")?;
     system.run("etcdutl snapshot status /tmp/snapshot")?;
     member.stop(TIMEOUT)
-}
-
-fn debootstrap(root: &Path, options: &Options) -> Result<()> {
-    // In a namespace of its own, an interrupted run leaves nothing mounted.
-    let mut command = Command::new("unshare");
-    command.args(["--mount", "debootstrap", "--variant=minbase", "--include=systemd"]);
-    run_checked(command.arg(&options.suite).arg(root).args(&options.mirror))
 }
 
 /// A key must survive removing, purging and reinstalling the package.

@@ -11,7 +11,6 @@ use anyhow::{Context, Result, ensure};
 use super::subprocess::run_checked;
 use super::{Options, RunContext, chart, command_blocks, kubernetes_programs, tools};
 use crate::checkout::Checkout;
-use crate::host;
 use crate::timings::Timings;
 
 /// The files of `tests/deploy/scenarios`, except the one that needs a release.
@@ -38,7 +37,6 @@ pub(crate) fn run(
     timings: &mut Timings,
 ) -> Result<()> {
     let programs = timings.part("Kubernetes and Helm", || {
-        host::provide(host::CONTROL_PLANE)?;
         kubernetes_programs::provide(checkout, options, kubernetes_programs::ALL)
     })?;
     timings.part("chart", || chart::check_output(&context.deploy, &programs[0]))?;

@@ -13,7 +13,7 @@ use super::pgo::{self, Profdata};
 use crate::checkout::Checkout;
 use crate::subprocess::{output, run_checked};
 use crate::target::Target;
-use crate::{cargo, host, rocksdb};
+use crate::{cargo, rocksdb};
 
 /// Cargo's packages, each with a binary of its name.
 pub(super) const PACKAGES: [&str; 3] = ["etcd-server", "etcdctl", "etcdutl"];
@@ -78,7 +78,6 @@ pub(super) fn build(checkout: &Checkout, use_pgo: bool) -> Result<Vec<PathBuf>> 
             "{name} would override a release's flags: unset it"
         );
     }
-    host::provide(host::BUILD)?;
     rocksdb::provide(checkout)?;
     let (built, usual) = (build_for_host(checkout, use_pgo)?, checkout.target.join("release"));
     // The manual installs them from there. A file that is already there is a link to one of cargo's.

@@ -6,10 +6,9 @@ use anyhow::Result;
 
 use super::features;
 use super::job::Job;
-use super::privileges::Privileges;
 use crate::checkout::Checkout;
 use crate::timings::Timings;
-use crate::{cargo, host, subprocess, tidy};
+use crate::{cargo, subprocess, tidy};
 
 /// Runs the checks that need no built program, the quickest first.
 pub(super) fn lints(checkout: &Checkout, timings: &mut Timings) -> Result<()> {
@@ -25,13 +24,8 @@ pub(super) fn lints(checkout: &Checkout, timings: &mut Timings) -> Result<()> {
     })
 }
 
-/// Returns the checks that run beside the tests.
-pub(super) fn jobs(checkout: &Checkout, privileges: &Privileges) -> Result<Vec<Job>> {
-    // Two jobs could not install packages at the same time.
-    if privileges.allow("deploy-check") {
-        host::provide(host::DEPLOY)?;
-        host::provide(host::MANUAL)?;
-    }
+/// Returns the checks that run beside the tests of the extended tier.
+pub(super) fn jobs(checkout: &Checkout) -> Vec<Job> {
     let programs = checkout.target.join("debug");
     let xtask = |arguments: &[&str]| {
         let mut command = Command::new(programs.join("xtask"));
@@ -56,7 +50,7 @@ pub(super) fn jobs(checkout: &Checkout, privileges: &Privileges) -> Result<Vec<J
     ];
     jobs.extend(deny(checkout));
     jobs.extend(linter(checkout, "actionlint").map(|command| Job::check("actionlint", command)));
-    Ok(jobs)
+    jobs
 }
 
 fn deny(checkout: &Checkout) -> Option<Job> {

@@ -6,16 +6,12 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::job::Job;
-use super::privileges::Privileges;
+use super::namespaces::Namespaces;
 use crate::checkout::Checkout;
 use crate::{cargo, subprocess};
 
 /// The package whose tests run real processes.
 pub(super) const CLUSTER_TESTS: &str = "etcd-tests";
-
-/// How the names of the tests start that only `--full` runs.
-const SLOW: &[&str] = &["parity::etcd_matches_itself"];
 
 /// A program with libtest's command line.
 pub(super) struct TestProgram {
@@ -23,15 +19,15 @@ pub(super) struct TestProgram {
     /// The package's directory.
     pub(super) directory: PathBuf,
     path: PathBuf,
-    has_cluster_tests: bool,
+    pub(super) has_cluster_tests: bool,
 }
 
 impl TestProgram {
     /// Builds all binaries and the test programs that cargo's flag `targets` selects. The cluster
     /// tests come first, so that short tests fill the end of the run.
     pub(super) fn build(checkout: &Checkout, targets: &str) -> Result<Vec<TestProgram>> {
-        let output = cargo::command(&checkout.root)
-            .args(["build", "--workspace", "--bins", targets])
+        let output = cargo::dev_build(&checkout.root)
+            .args(["--bins", targets])
             .arg("--message-format=json-render-diagnostics")
             .stderr(Stdio::inherit())
             .output()
@@ -58,28 +54,36 @@ impl TestProgram {
         Ok(programs)
     }
 
-    /// Returns one job for each test.
-    pub(super) fn jobs(&self, privileges: &Privileges, is_full: bool) -> Result<Vec<Job>> {
-        if self.has_cluster_tests && !privileges.has_namespaces {
-            return Ok(Vec::new());
-        }
-        let is_slow = |test: &String| SLOW.iter().any(|prefix| test.starts_with(prefix));
-        let tests = self.list()?.into_iter().filter(|test| is_full || !is_slow(test));
-        let job = |test: String| {
-            let mut command = privileges.isolate(&self.path);
-            command.args(["--exact", &test, "--nocapture"]);
-            command.current_dir(&self.directory).env("CARGO_MANIFEST_DIR", &self.directory);
-            command.envs(is_full.then_some(("ETCD_TEST_FULL", "1")));
-            match self.has_cluster_tests {
-                true => Job::test(test, command),
-                false => Job::test(format!("{}::{test}", self.package), command),
-            }
-        };
-        Ok(tests.map(job).collect())
-    }
-
-    fn list(&self) -> Result<Vec<String>> {
+    /// Lists the tests.
+    pub(super) fn tests(&self) -> Result<Vec<Test<'_>>> {
         let text = subprocess::output(Command::new(&self.path).arg("--list"))?;
-        Ok(text.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
+        let prefix = match self.has_cluster_tests {
+            true => String::new(),
+            false => format!("{}::", self.package),
+        };
+        let test = |path: &str| Test {
+            name: format!("{prefix}{path}"),
+            path: path.to_owned(),
+            program: self,
+        };
+        Ok(text.lines().filter_map(|line| line.strip_suffix(": test")).map(test).collect())
+    }
+}
+
+/// One function of a test program.
+pub(super) struct Test<'a> {
+    /// The path, after the package's name unless it is a cluster test.
+    pub(super) name: String,
+    path: String,
+    pub(super) program: &'a TestProgram,
+}
+
+impl Test<'_> {
+    pub(super) fn command(&self, namespaces: Namespaces) -> Command {
+        let TestProgram { path, directory, .. } = self.program;
+        let mut command = namespaces.isolate(path);
+        command.args(["--exact", &self.path, "--nocapture"]);
+        command.current_dir(directory).env("CARGO_MANIFEST_DIR", directory);
+        command
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::job::Outcome;
 
 /// The length of the lists of the slowest suites and tests.
-const SLOWEST: usize = 12;
+const SLOWEST: usize = 10;
 
 pub(super) fn line(outcome: &Outcome) -> String {
     let verdict = if outcome.failure.is_some() { "FAILED" } else { "ok" };

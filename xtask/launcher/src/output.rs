@@ -2,6 +2,7 @@
 
 /// Like `println!`, but ignores write errors, as after `| head`. A panic could leave a cluster half
 /// started.
+#[macro_export]
 macro_rules! say {
     ($($arguments:tt)*) => {{
         use std::io::Write;

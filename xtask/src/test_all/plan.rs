@@ -1,0 +1,124 @@
+//! Decides which tests a run has on this machine, and counts those that it leaves out.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::ops::RangeInclusive;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+use std::{env, fs};
+
+use anyhow::{Context, Result};
+
+use super::namespaces::Namespaces;
+use super::programs::Test;
+use super::tiers::{self, Tier, Tiers};
+use crate::checkout::Checkout;
+use crate::subprocess;
+
+const NAMESPACES: &str = "namespaces, which `unshare` cannot make here. A container needs --privileged. On Ubuntu, \
+    `sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0` allows them until the next boot";
+
+/// Programs that most developers have, and a fresh machine does not. The base tier hides them.
+const HIDDEN_PROGRAMS: [&str; 6] = ["curl", "go", "jq", "mkfs.ext4", "openssl", "python3"];
+const HIDING_SCRIPT: &str = r#"#!/bin/sh
+echo "this test needs ${0##*/}: list it under the tier \`extended\` in tests/tiers.yaml" >&2
+exit 127
+"#;
+
+pub(super) struct Plan {
+    pub(super) tiers: Tiers,
+    selected: RangeInclusive<Tier>,
+    namespaces: Namespaces,
+    /// The indices of the groups whose probe has failed.
+    unmet: Vec<usize>,
+    /// The search path of the base tier's tests.
+    base_path: OsString,
+    /// The number of tests that were not admitted, by reason.
+    left_out: BTreeMap<String, usize>,
+}
+
+impl Plan {
+    /// Reads the tiers, and probes the machine for the needs of the selected ones.
+    pub(super) fn read(checkout: &Checkout, selected: RangeInclusive<Tier>) -> Result<Plan> {
+        let text = fs::read_to_string(checkout.root.join(tiers::FILE)).context(tiers::FILE)?;
+        let tiers: Tiers = yaml_serde::from_str(&text).context(tiers::FILE)?;
+        let namespaces = Namespaces::probe();
+        // Outside of a namespace, a probe could change the machine.
+        let fails = |probe: &String| {
+            !namespaces.are_available
+                || subprocess::run_checked(namespaces.isolate("sh").args(["-c", probe])).is_err()
+        };
+        let groups = tiers.groups.iter().enumerate();
+        let unmet = groups
+            .filter(|(_, group)| group.tier <= *selected.end() && group.probe.iter().any(fails))
+            .map(|(index, _)| index)
+            .collect();
+        let base_path = hide_programs(&checkout.target.join("hidden-programs"))?;
+        Ok(Plan { tiers, selected, namespaces, unmet, base_path, left_out: BTreeMap::new() })
+    }
+
+    /// Says, before the build, what this machine cannot run.
+    pub(super) fn print_unmet_needs(&self) {
+        if !self.namespaces.are_available {
+            say!("Left out: all cluster tests. They need {NAMESPACES}");
+            return;
+        }
+        for group in self.unmet.iter().map(|index| &self.tiers.groups[*index]) {
+            say!("Left out: {}*. They need {}", group.tests.join("*, "), group.needs);
+        }
+    }
+
+    /// Whether the test is part of the run.
+    pub(super) fn admit(&mut self, test: &Test<'_>) -> bool {
+        let tier = self.tiers.of(&test.name);
+        if !self.selected.contains(&tier) {
+            let flag =
+                if tier == Tier::Base { String::new() } else { format!(" --{}", tier.name()) };
+            return self.leave_out(format!("`cargo xtask test{flag}` runs them"));
+        }
+        if test.program.has_cluster_tests && !self.namespaces.are_available {
+            return self.leave_out(format!("They need {NAMESPACES}"));
+        }
+        self.admit_check(&test.name)
+    }
+
+    /// Whether the machine meets the needs of the test or check with this name.
+    pub(super) fn admit_check(&mut self, name: &str) -> bool {
+        let mut unmet = self.unmet.iter().map(|index| &self.tiers.groups[*index]);
+        match unmet.find(|group| group.contains(name)) {
+            Some(group) => self.leave_out(format!("They need {}", group.needs)),
+            None => true,
+        }
+    }
+
+    fn leave_out(&mut self, reason: String) -> bool {
+        *self.left_out.entry(reason).or_default() += 1;
+        false
+    }
+
+    /// Returns the command that runs a test with the programs of this tier.
+    pub(super) fn command(&self, test: &Test<'_>, tier: Tier) -> Command {
+        let mut command = test.command(self.namespaces);
+        command.env(tiers::VARIABLE, tier.name());
+        command.envs((tier == Tier::Base).then_some(("PATH", &self.base_path)));
+        command
+    }
+
+    pub(super) fn print_left_out(&self) {
+        for (reason, count) in &self.left_out {
+            say!("Left out: {count} tests. {reason}");
+        }
+    }
+}
+
+/// Returns a search path on which each of the [`HIDDEN_PROGRAMS`] fails.
+fn hide_programs(directory: &Path) -> Result<OsString> {
+    fs::create_dir_all(directory).with_context(|| format!("creating {}", directory.display()))?;
+    for script in HIDDEN_PROGRAMS.map(|name| directory.join(name)) {
+        fs::write(&script, HIDING_SCRIPT)?;
+        fs::set_permissions(script, fs::Permissions::from_mode(0o755))?;
+    }
+    let path = env::var_os("PATH").unwrap_or_default();
+    Ok(env::join_paths([directory.to_owned()].into_iter().chain(env::split_paths(&path)))?)
+}
