@@ -13,7 +13,9 @@ use crate::retention::absent_followers::AbsentFollowers;
 use crate::retention::lagging_followers::LaggingFollowers;
 use crate::state_machine::adapter::OpenRaft;
 
-/// An entry has many commands. Beyond so many bytes, the log keeps only as many commands as etcd would keep entries.
+/// The log keeps `catch_up_entries` entries for slow followers. An entry has many commands, so if these entries exceed
+/// this size, the log keeps only this size, or `catch_up_entries` commands if those take more. Only if the state is over
+/// twice this size does a leader keep further entries for a follower that lacks them.
 const CATCH_UP_BYTES: u64 = 64 << 20;
 /// A long log is purged this often without a new snapshot: the disk may have filled, or the follower may be back or removed.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(5);

@@ -25,7 +25,8 @@ const BUSY_BYTES: f64 = 2e6;
 const BUSY_READ_BYTES: f64 = 20e6;
 /// They also wait while the block cache serves more lookups than this in a second.
 const BUSY_CACHE_HITS: f64 = 10e3;
-/// While it is busy, conversions take one part in this many of the time.
+/// While it is busy, conversions take one part in this many of the time. Indexes of small rows and
+/// verifications never take more than that.
 const BUSY_SHARE: u32 = 16;
 /// The pause when there is no work, and the period over which appended bytes are counted.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
