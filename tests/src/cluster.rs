@@ -12,7 +12,7 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The members' addresses in network namespaces, as in the configuration of `tests/seed.rs`.
+/// The members' addresses in network namespaces, as in `fixtures/etcd.conf`.
 pub const ADDRESSES: [Ipv4Addr; 3] =
     [Ipv4Addr::new(10, 0, 52, 13), Ipv4Addr::new(10, 0, 52, 14), Ipv4Addr::new(10, 0, 52, 6)];
 

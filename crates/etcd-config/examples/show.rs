@@ -1,4 +1,5 @@
-//! Prints the effective configuration for the given flags, variables and file.
+//! Prints the values that etcd's flags get from the given flags, variables and file. It leaves out the
+//! flags that etcd does not have.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "printing is what it is for")]
 

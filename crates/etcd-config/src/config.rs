@@ -71,7 +71,8 @@ pub struct ServerConfig {
 }
 
 impl ServerConfig {
-    /// The configuration as fields for a log line: flag names and values.
+    /// The names and values of etcd's flags, as fields for a log line. It leaves out the sections `audit`,
+    /// `backup`, `role` and `limits`, which etcd does not have.
     pub fn fields(&self) -> serde_json::Map<String, serde_json::Value> {
         match serde_json::to_value(self) {
             Ok(serde_json::Value::Object(fields)) => fields,

@@ -193,7 +193,7 @@ impl<R: Send + 'static> Raft<R> {
         Raft::start_with(options, machine, None, None, Hooks::default()).await
     }
 
-    /// As [`Raft::start`], but sends messages in the framed protocol where it can, which costs less than gRPC.
+    /// As [`Raft::start`], but sends messages in the framed protocol where it can, which tolerates slower links.
     ///
     /// # Errors
     /// As [`Raft::start`].

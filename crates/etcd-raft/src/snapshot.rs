@@ -1,5 +1,5 @@
 //! The files of a snapshot, and the transfer of all of them in one stream, to and from members of earlier releases.
-//! Other members use the module `snapshot_transfer`.
+//! Other members use the module `transfer`.
 
 pub(crate) mod transfer;
 

@@ -6,7 +6,7 @@ use etcd_config::{Member, Monitoring, ServerConfig, Url, Warning, WarningLevel};
 use etcd_raft::Identity;
 use etcd_spans::Recent;
 
-/// Logs the whole configuration in one line.
+/// Logs the values of etcd's flags in one line.
 pub(crate) fn configuration(config: &ServerConfig) {
     let fields = serde_json::Value::Object(config.fields()).to_string();
     tracing::info!(
