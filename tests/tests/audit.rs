@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use etcd_proto::etcdserverpb::{self as pb, request_op::Request};
 use etcd_tests::cluster::eventually;
-use etcd_tests::process::server_is_ours;
+use etcd_tests::process::{server_is_ours, server_program};
 use etcd_tests::{Client, Member, Scrape, Signal, http_client};
+use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -166,4 +167,30 @@ fn unknown_callers_are_summed_up_and_a_lease_names_its_audited_keys() {
     let counts = found[2..].iter().map(|line| line["repeated"].as_u64().unwrap_or(1));
     assert_eq!(counts.sum::<u64>(), REQUESTS);
     assert!(Value::from(found).to_string().len() < 100_000);
+}
+
+#[test]
+fn the_last_lines_are_written_after_a_fatal_error() {
+    let Some((_home, mut member, _)) = prepare() else { return };
+    member.set_flag("--audit-log", "stderr");
+    member.set_flag("--audit-events", "denied");
+    // With this signal ignored, a write beyond the limit of a file's size is an error.
+    let script = format!(r#"trap '' XFSZ; exec '{}' "$@""#, server_program().display());
+    member.arguments.splice(..0, ["-c".to_owned(), script, "sh".to_owned()]);
+    member.program = Some("sh".into());
+    let client = member.start_serving();
+    client.add_user("root", "secret").expect("a user");
+    client.grant_role("root", "root").and_then(|()| client.enable_auth()).expect("authentication");
+    // Their sum is written after a minute, or at the end.
+    for _ in 0..30 {
+        client.get_prefix("a").expect_err("no user");
+    }
+    let mut process = member.take_process();
+    let pid = Pid::from_raw(process.id().try_into().expect("an id"));
+    prlimit(pid, Resource::Fsize, Rlimit { current: Some(0), maximum: None }).expect("a limit");
+    // A login writes to the Raft log.
+    let login = br#"{"name": "root", "password": "secret"}"#;
+    http_client::send("POST", &format!("{}/v3/auth/authenticate", member.client_url), &[], login);
+    assert_eq!(process.wait_for_exit(PATIENCE).code(), Some(1));
+    process.wait_for_line("\"repeated\"", Duration::ZERO);
 }

@@ -6,3 +6,4 @@ mod single_member;
 mod response_headers;
 mod auth_log;
 mod life_cycle;
+mod stalled_log;

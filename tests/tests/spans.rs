@@ -6,6 +6,7 @@ mod calls;
 
 use client::TracingClient;
 use collector::{Collector, ExportedSpan};
+use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Fixture, Member, Signal, ports};
 use std::net::TcpListener;
@@ -186,4 +187,28 @@ fn writes_and_reads_have_child_spans_for_their_stages() {
     let request = etcd_proto::etcdserverpb::RangeRequest { key: "k".into(), ..Default::default() };
     client.range(request).expect("it serves");
     assert_eq!(with_parent("read_barrier").1.name, "range");
+}
+
+#[test]
+fn dropped_spans_are_reported_when_the_collector_is_back() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let port = ports::free();
+    let mut member = member(&fixture, port, 0);
+    member.environment.push(("OTEL_BSP_MAX_QUEUE_SIZE".to_owned(), "1".to_owned()));
+    member.start_serving();
+    let mut client = TracingClient::new(&member.client_url);
+    client.set_parent(TRACE, SPAN, "01");
+    client.put("nobody listens").expect("it serves");
+    member.process().wait_for_line("spans cannot be exported", Duration::from_secs(20));
+    let collector = Collector::listen(port);
+    let line = eventually(Duration::from_secs(60), "a report", || {
+        client.put("k").expect("it serves");
+        member.process().find_line("dropped spans", Duration::ZERO)
+    });
+    let line: serde_json::Value = serde_json::from_str(&line).expect("JSON");
+    assert!(line["dropped"].as_u64() > Some(0), "{line}");
+    assert!(!collector.spans().is_empty());
 }

@@ -2,8 +2,9 @@
 
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 
+use chrono::Local;
 use serde_json::{Map, Value};
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
@@ -23,6 +24,35 @@ pub(crate) enum Zap {
     Json,
     /// Text separated by tabs, with the event's fields as JSON at the end.
     Console,
+}
+
+impl Zap {
+    /// A line of this crate about one output, which is no event of `tracing`.
+    pub(crate) fn warning(self, message: &str, field: &str, value: Value) -> String {
+        let others = Map::from_iter([(field.to_owned(), value)]);
+        let fields = Fields { message: message.to_owned(), others };
+        self.line("warn", env!("CARGO_PKG_NAME").to_owned(), fields)
+    }
+
+    fn line(self, level: &str, caller: String, fields: Fields) -> String {
+        let time = timestamp(Local::now().fixed_offset());
+        let Fields { message, others } = fields;
+        match self {
+            Zap::Json => {
+                let mut line = Map::new();
+                line.insert("level".to_owned(), level.into());
+                line.insert("ts".to_owned(), time.into());
+                line.insert("caller".to_owned(), caller.into());
+                line.insert("msg".to_owned(), message.into());
+                line.extend(others);
+                format!("{}\n", Value::Object(line))
+            }
+            Zap::Console if others.is_empty() => format!("{time}\t{level}\t{caller}\t{message}\n"),
+            Zap::Console => {
+                format!("{time}\t{level}\t{caller}\t{message}\t{}\n", Value::Object(others))
+            }
+        }
+    }
 }
 
 /// Formats the lines of one output, and leaves out repeated ones.
@@ -59,27 +89,7 @@ where
                 Some(count) => drop(fields.others.insert("suppressed".to_owned(), count.into())),
             }
         }
-        let level = level(metadata);
-        let time = timestamp(SystemTime::now());
-        let caller = caller(metadata);
-        match self.encoding {
-            Zap::Json => {
-                let mut line = Map::new();
-                line.insert("level".to_owned(), level.into());
-                line.insert("ts".to_owned(), time.into());
-                line.insert("caller".to_owned(), caller.into());
-                line.insert("msg".to_owned(), fields.message.into());
-                line.extend(fields.others);
-                writeln!(writer, "{}", Value::Object(line))
-            }
-            Zap::Console => {
-                write!(writer, "{time}\t{level}\t{caller}\t{}", fields.message)?;
-                if !fields.others.is_empty() {
-                    write!(writer, "\t{}", Value::Object(fields.others))?;
-                }
-                writeln!(writer)
-            }
-        }
+        writer.write_str(&self.encoding.line(level(metadata), caller(metadata), fields))
     }
 }
 

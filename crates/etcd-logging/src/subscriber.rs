@@ -1,6 +1,6 @@
 //! Installs the subscriber of the process, with its outputs and its filter.
 
-use std::io;
+use std::io::{self, Write};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
@@ -12,25 +12,44 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt};
 
 use crate::FATAL;
+use crate::flush_guard::FlushGuard;
 use crate::format::{Formatter, Zap};
+use crate::queue::Queue;
 use crate::rotation::{RotatingFile, append_to};
 
-/// Sets up logging to the configured outputs.
+/// Sets up logging to the configured outputs. A thread that logs waits until its line is written.
 ///
 /// # Errors
 /// An output file cannot be opened, or logging is set up already.
 pub fn init(logging: &Logging) -> io::Result<()> {
-    let format = match logging.log_format {
-        LogFormat::Json => Zap::Json,
-        LogFormat::Console => Zap::Console,
-    };
     let rotation = logging.rotation().map_err(io::Error::other)?;
     let mut layers = Vec::new();
     for output in &logging.log_outputs {
-        let writer = writer(output, rotation.as_ref())?;
-        layers.push(fmt::layer().event_format(Formatter::new(format)).with_writer(writer).boxed());
+        let writer = Mutex::new(open(output, rotation.as_ref())?);
+        layers.push(layer(encoding(logging), BoxMakeWriter::new(writer)));
     }
     install(layers, logging.log_level)
+}
+
+/// Like [`init`], but each output gets a bounded queue and a thread, so that one that stalls holds up
+/// nothing. The messages of panics go through the queue of standard error.
+///
+/// # Errors
+/// As [`init`], or a thread cannot be started.
+pub fn init_non_blocking(logging: &Logging) -> io::Result<FlushGuard> {
+    let rotation = logging.rotation().map_err(io::Error::other)?;
+    let encoding = encoding(logging);
+    let stderr = Queue::start(Box::new(io::stderr()), encoding)?;
+    let mut queues = Vec::new();
+    for output in &logging.log_outputs {
+        queues.push(match output {
+            LogOutput::Stderr | LogOutput::Journal => Arc::clone(&stderr),
+            _ => Queue::start(open(output, rotation.as_ref())?, encoding)?,
+        });
+    }
+    let layers = queues.iter().map(|queue| layer(encoding, BoxMakeWriter::new(Arc::clone(queue))));
+    install(layers.collect(), logging.log_level)?;
+    Ok(FlushGuard::new(stderr, queues))
 }
 
 /// Sets up logging to standard error, as JSON, for errors in the configuration.
@@ -38,9 +57,18 @@ pub fn init(logging: &Logging) -> io::Result<()> {
 /// # Errors
 /// Logging is set up already.
 pub fn init_stderr() -> io::Result<()> {
-    let layer =
-        fmt::layer().event_format(Formatter::new(Zap::Json)).with_writer(io::stderr).boxed();
-    install(vec![layer], LogLevel::Info)
+    install(vec![layer(Zap::Json, BoxMakeWriter::new(io::stderr))], LogLevel::Info)
+}
+
+fn encoding(logging: &Logging) -> Zap {
+    match logging.log_format {
+        LogFormat::Json => Zap::Json,
+        LogFormat::Console => Zap::Console,
+    }
+}
+
+fn layer(encoding: Zap, writer: BoxMakeWriter) -> BoxedLayer {
+    fmt::layer().event_format(Formatter::new(encoding)).with_writer(writer).boxed()
 }
 
 fn install(layers: Vec<BoxedLayer>, level: LogLevel) -> io::Result<()> {
@@ -76,18 +104,17 @@ fn filter(level: LogLevel) -> Targets {
         .with_target(FATAL, LevelFilter::ERROR)
 }
 
-fn writer(output: &LogOutput, rotation: Option<&LogRotation>) -> io::Result<BoxMakeWriter> {
+fn open(output: &LogOutput, rotation: Option<&LogRotation>) -> io::Result<Box<dyn Write + Send>> {
     Ok(match (output, rotation) {
-        (LogOutput::Stdout, _) => BoxMakeWriter::new(io::stdout),
+        (LogOutput::Stdout, _) => Box::new(io::stdout()),
         (LogOutput::File(path), Some(rotation)) => {
-            let file = RotatingFile::open(path, rotation);
-            BoxMakeWriter::new(Mutex::new(file.map_err(|error| with_path(path, &error))?))
+            Box::new(RotatingFile::open(path, rotation).map_err(|error| with_path(path, &error))?)
         }
         (LogOutput::File(path), None) => {
-            BoxMakeWriter::new(Arc::new(append_to(path).map_err(|error| with_path(path, &error))?))
+            Box::new(append_to(path).map_err(|error| with_path(path, &error))?)
         }
         // systemd sends what a service writes to stderr to its journal.
-        (LogOutput::Stderr | LogOutput::Journal, _) => BoxMakeWriter::new(io::stderr),
+        (LogOutput::Stderr | LogOutput::Journal, _) => Box::new(io::stderr()),
     })
 }
 

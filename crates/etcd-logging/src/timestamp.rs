@@ -1,13 +1,14 @@
-//! The `ts` field: `2006-01-02T15:04:05.000000Z`, the time in UTC.
+//! The `ts` field: `2006-01-02T15:04:05.000000-0700`, with `Z` for UTC.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use chrono::{DateTime, FixedOffset};
 
 /// Formats a time as in etcd's log lines.
-pub(crate) fn timestamp(time: SystemTime) -> String {
-    let since = time.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-    let text = humantime::format_rfc3339_micros(UNIX_EPOCH + since);
-    // Zap's layout ends in Z0700, which is a plain Z in UTC.
-    text.to_string()
+pub(crate) fn timestamp(time: DateTime<FixedOffset>) -> String {
+    let layout = match time.offset().local_minus_utc() {
+        0 => "%Y-%m-%dT%H:%M:%S%.6fZ",
+        _ => "%Y-%m-%dT%H:%M:%S%.6f%z",
+    };
+    time.format(layout).to_string()
 }
 
 #[cfg(test)]
@@ -15,8 +16,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_has_six_decimals_and_ends_in_z() {
-        let time = UNIX_EPOCH + Duration::new(1_700_000_000, 120_000_000);
-        assert_eq!(timestamp(time), "2023-11-14T22:13:20.120000Z");
+    fn a_time_has_six_decimals_and_its_offset() {
+        let format = |text| timestamp(DateTime::parse_from_rfc3339(text).expect("a time"));
+        assert_eq!(format("2023-11-14T22:13:20.12+00:00"), "2023-11-14T22:13:20.120000Z");
+        assert_eq!(format("2023-11-14T22:13:20-03:30"), "2023-11-14T22:13:20.000000-0330");
     }
 }

@@ -5,6 +5,7 @@ use std::net::{IpAddr, UdpSocket};
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use etcd_audit::AuditLog;
 use etcd_budget::{keep_a_blocking_thread, max_blocking_threads};
 use etcd_config::{Action, LogOutput, ServerConfig, Warning};
 use rustix::process::getpid;
@@ -21,8 +22,8 @@ use crate::{Error, limits, start_log, systemd, version};
 enum Exit {
     /// The process has received this signal.
     Signal(i32),
-    /// A fatal error, which was logged.
-    Failure,
+    /// A fatal error, which was logged. The audit log may still have lines to write.
+    Failure(Option<Arc<AuditLog>>),
     /// The member was removed from its cluster.
     Removal,
 }
@@ -58,11 +59,14 @@ pub(crate) fn ignore_unused_signals() {
 }
 
 fn start(config: ServerConfig, warnings: Vec<Warning>) -> ExitCode {
-    if let Err(error) = logging::init(&config.logging) {
-        log_to_stderr();
-        tracing::error!(target: FATAL, %error, "cannot open a log output");
-        return ExitCode::FAILURE;
-    }
+    let log = match etcd_logging::init_non_blocking(&config.logging) {
+        Ok(log) => log,
+        Err(error) => {
+            log_to_stderr();
+            tracing::error!(target: FATAL, %error, "cannot open a log output");
+            return ExitCode::FAILURE;
+        }
+    };
     tracing::info!(
         build_version = version::BUILD_VERSION,
         etcd_version = etcd_bootstrap::ETCD_VERSION,
@@ -89,10 +93,14 @@ fn start(config: ServerConfig, warnings: Vec<Warning>) -> ExitCode {
             runtime.shutdown_background();
             exit
         }
-        Err(error) => fail(&Error::Configuration(format!("cannot start threads: {error}"))),
+        Err(error) => fail(&Error::Configuration(format!("cannot start threads: {error}")), None),
     };
+    if let Exit::Failure(Some(audit)) = &exit {
+        audit.flush();
+    }
+    drop(log);
     match exit {
-        Exit::Failure => ExitCode::FAILURE,
+        Exit::Failure(_) => ExitCode::FAILURE,
         Exit::Removal => ExitCode::SUCCESS,
         Exit::Signal(signal) => exit_by_signal(signal),
     }
@@ -102,7 +110,7 @@ fn start(config: ServerConfig, warnings: Vec<Warning>) -> ExitCode {
 async fn serve(config: ServerConfig) -> Exit {
     let signals = (signal(SignalKind::terminate()), signal(SignalKind::interrupt()));
     let (Ok(mut terminate), Ok(mut interrupt)) = signals else {
-        return fail(&Error::Configuration("cannot listen for signals".to_owned()));
+        return fail(&Error::Configuration("cannot listen for signals".to_owned()), None);
     };
     let mut received = async || {
         let signal = tokio::select! {
@@ -117,7 +125,7 @@ async fn serve(config: ServerConfig) -> Exit {
     let server = tokio::select! {
         started = starting => match started {
             Ok(server) => server,
-            Err(error) => return fail(&error),
+            Err(error) => return fail(&error, None),
         },
         signal = received() => return Exit::Signal(signal),
     };
@@ -127,7 +135,7 @@ async fn serve(config: ServerConfig) -> Exit {
             server.stop().await;
             Exit::Signal(signal)
         }
-        error = server.failed() => fail(&error),
+        error = server.failed() => fail(&error, server.audit.clone()),
         () = server.removed() => {
             server.stop().await;
             Exit::Removal
@@ -135,9 +143,9 @@ async fn serve(config: ServerConfig) -> Exit {
     }
 }
 
-fn fail(error: &Error) -> Exit {
+fn fail(error: &Error, audit: Option<Arc<AuditLog>>) -> Exit {
     tracing::error!(target: FATAL, %error, "{}", fatal_message(error));
-    Exit::Failure
+    Exit::Failure(audit)
 }
 
 /// Returns the log message for a fatal error. Programs that manage etcd match on some of these

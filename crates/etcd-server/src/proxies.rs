@@ -10,7 +10,7 @@ use etcd_proxy_config::{Command, Usage};
 use etcd_tcpproxy::TcpProxy;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::{limits, logging, process, systemd};
+use crate::{limits, process, systemd};
 
 type Failure = Box<dyn std::error::Error>;
 
@@ -37,7 +37,7 @@ pub fn run_proxy() -> Option<ExitCode> {
 
 fn run(command: Command) -> Result<(), Failure> {
     process::ignore_unused_signals();
-    logging::init(&Logging {
+    let _log = etcd_logging::init_non_blocking(&Logging {
         log_level: match &command {
             Command::GrpcProxy(flags) if flags.debug => LogLevel::Debug,
             _ => LogLevel::Info,

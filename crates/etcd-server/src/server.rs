@@ -43,7 +43,7 @@ pub struct Server {
     compactor: CompactorThread,
     backup: MemberBackup,
     authentication: Authentication,
-    audit: Option<Arc<AuditLog>>,
+    pub(crate) audit: Option<Arc<AuditLog>>,
     /// Traces requests; `None` if tracing is disabled.
     spans: Option<Spans>,
     /// Makes pending requests fail when the member stops.

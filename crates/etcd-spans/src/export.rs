@@ -1,5 +1,6 @@
 //! Exports spans to a collector over gRPC (OTLP), in batches.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ use opentelemetry_sdk::trace::{
 use tonic::Code;
 
 use crate::Incoming;
+use crate::backlog::{Backlog, CountingProcessor};
 use crate::code::{is_server_error, name};
 
 /// The instrumentation scope of all spans.
@@ -69,12 +71,14 @@ impl Exporter {
             .with_timeout(EXPORT_TIMEOUT)
             .build()
             .map_err(|error| Error(error.to_string()))?;
-        let exporter = LoggingExporter { exporter, fails: AtomicBool::new(false) };
+        let backlog = Arc::new(Backlog::from_environment());
+        let fails = AtomicBool::new(false);
+        let exporter = LoggingExporter { exporter, fails, backlog: Arc::clone(&backlog) };
         // By default at most 2048 spans are buffered, for at most 5 s. Environment variables can
         // change this.
         let processor = BatchSpanProcessor::builder(exporter).build();
         let provider = SdkTracerProvider::builder()
-            .with_span_processor(processor)
+            .with_span_processor(CountingProcessor { processor, backlog })
             .with_resource(resource(options))
             .with_sampler(Sampler::ParentBased(Box::new(sampler(options.samples_per_million))))
             .build();
@@ -144,17 +148,23 @@ pub(crate) fn set_status(span: &mut Span, code: Code, message: &str) {
 struct LoggingExporter<E> {
     exporter: E,
     fails: AtomicBool,
+    backlog: Arc<Backlog>,
 }
 
 impl<E: SpanExporter> SpanExporter for LoggingExporter<E> {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
         let spans = batch.len();
+        self.backlog.remove(spans);
         let result = self.exporter.export(batch).await;
         let failed = self.fails.swap(result.is_err(), Ordering::Relaxed);
         match &result {
             Err(error) if !failed => tracing::warn!(%error, spans, "spans cannot be exported"),
             Ok(()) if failed => tracing::info!(spans, "spans are exported again"),
             _ => {}
+        }
+        match result {
+            Ok(()) => self.backlog.report_if_due(),
+            Err(_) => self.backlog.add_dropped(spans),
         }
         result
     }

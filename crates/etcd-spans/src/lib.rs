@@ -17,6 +17,7 @@ mod code;
 mod trace;
 mod journal;
 mod recent;
+mod backlog;
 mod export;
 mod spans;
 mod request;
