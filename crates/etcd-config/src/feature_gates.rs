@@ -46,6 +46,17 @@ enum Stage {
     Stable,
 }
 
+impl Stage {
+    /// The gate that switches all gates of this stage.
+    fn gate(self) -> Option<&'static str> {
+        match self {
+            Stage::Alpha => Some(ALL_ALPHA),
+            Stage::Beta => Some(ALL_BETA),
+            Stage::Stable => None,
+        }
+    }
+}
+
 /// One gate: its name, its stage, whether it is enabled by default, and its field.
 type Gate = (&'static str, Stage, bool, fn(&mut FeatureGates) -> &mut bool);
 
@@ -80,16 +91,23 @@ impl FeatureGates {
         };
         let mut gates = FeatureGates::default();
         for (name, stage, default, field) in GATES {
-            let stage_value = match stage {
-                Stage::Alpha => given(ALL_ALPHA),
-                Stage::Beta => given(ALL_BETA),
-                Stage::Stable => None,
-            };
+            let stage_value = stage.gate().and_then(given);
             *field(&mut gates) = given(name).or(stage_value).unwrap_or(*default);
         }
         let is_enabled = |name| given(name).unwrap_or(false);
         gates.stage_gates = (is_enabled(ALL_ALPHA), is_enabled(ALL_BETA));
         Ok(gates)
+    }
+
+    /// Joins two valid values of the flag into one. As in etcd, the later one adds to the earlier, and
+    /// its `AllAlpha` or `AllBeta` leaves the gates alone that the earlier one has set in any way.
+    pub(crate) fn join(earlier: &str, later: &str) -> String {
+        let assigned = assignments(earlier).unwrap_or_default();
+        let by_stage = GATES.iter().filter_map(|(name, stage, ..)| {
+            let (_, enabled) = assigned.iter().rfind(|(given, _)| Some(*given) == stage.gate())?;
+            Some(format!("{name}={enabled},"))
+        });
+        format!("{}{earlier},{later}", by_stage.collect::<String>())
     }
 
     /// Lists the name, stage and value of every gate, including `AllAlpha` and `AllBeta`.

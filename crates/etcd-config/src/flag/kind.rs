@@ -94,6 +94,21 @@ impl Kind {
         Ok(Some(value))
     }
 
+    /// Parses the value of a flag that the command line has set to `earlier` before. As in etcd, the new
+    /// value replaces it, except that feature gates add up, and that one URL of the list changes nothing.
+    pub(crate) fn parse_again(self, earlier: &Value, text: &str) -> ParseResult {
+        let value = self.parse(text)?;
+        Ok(match (self, earlier) {
+            (Kind::Gates, Value::String(_, gates)) => Some(FeatureGates::join(gates, text).into()),
+            (Kind::Urls | Kind::Origins, Value::Array(_, urls))
+                if urls.iter().any(|url| url.as_str() == Some(text)) =>
+            {
+                None
+            }
+            _ => value,
+        })
+    }
+
     /// Decodes a value from a YAML or JSON file. Null keeps the previous value.
     pub(crate) fn decode(self, value: &Value) -> ParseResult {
         if matches!(value, Value::Empty(_, Empty::Unit | Empty::None)) {

@@ -128,7 +128,12 @@ impl Parser {
             }
         };
         let origin = Origin::CommandLine;
-        match flag.kind.parse(text) {
+        let earlier = self.assignments.iter().rev().filter(|given| given.flag.name == flag.name);
+        let parsed = match earlier.flat_map(|given| &given.value).next() {
+            Some(earlier) => flag.kind.parse_again(earlier, text),
+            None => flag.kind.parse(text),
+        };
+        match parsed {
             Ok(value) => self.assignments.push(Assignment { flag, value, origin }),
             Err(reason) => {
                 let message = match flag.kind {

@@ -229,3 +229,60 @@ fn an_argument_that_is_not_utf8_is_reported() {
     "#]]
     .assert_eq(&outcome(loaded));
 }
+
+/// Checks that a flag with both values in turn means the same as with `expected` alone.
+#[track_caller]
+fn check_twice(flag: &str, values: [&str; 2], expected: &str) {
+    let fields = |values: &[&str]| {
+        let args: Vec<String> = values.iter().map(|value| format!("--{flag}={value}")).collect();
+        let mut args: Vec<&str> = args.iter().map(String::as_str).collect();
+        args.insert(0, "--advertise-client-urls=http://127.0.0.1:9");
+        outcome(load(&args, &[]))
+    };
+    assert_eq!(fields(&values), fields(&[expected]), "{flag} {values:?}");
+}
+
+#[test]
+fn repeated_feature_gates_add_up() {
+    let check = |values, expected| check_twice("feature-gates", values, expected);
+    let both = "InitialCorruptCheck=true,CompactHashCheck=true";
+    check(["InitialCorruptCheck=true", "CompactHashCheck=true"], both);
+    check([both, ""], both);
+    check([both, "CompactHashCheck=false"], "InitialCorruptCheck=true");
+    check(["PriorityRequest=false", "AllAlpha=true"], "AllAlpha=true,PriorityRequest=false");
+    check(["AllAlpha=true", "PriorityRequest=false"], "AllAlpha=true,PriorityRequest=false");
+    check(["AllAlpha=true", "AllAlpha=false"], "AllAlpha=true");
+}
+
+#[test]
+fn a_repeated_list_of_urls_replaces_the_earlier_unless_it_is_one_of_its_urls() {
+    let list = "http://127.0.0.1:1,http://127.0.0.1:2";
+    for flag in [
+        "listen-peer-urls",
+        "listen-client-urls",
+        "listen-client-http-urls",
+        "listen-metrics-urls",
+        "initial-advertise-peer-urls",
+        "advertise-client-urls",
+        "cors",
+    ] {
+        check_twice(flag, [list, "http://127.0.0.1:3"], "http://127.0.0.1:3");
+        check_twice(flag, [list, "http://127.0.0.1:2"], list);
+        check_twice(flag, [list, ""], list);
+    }
+    check_twice("cors", [list, "*"], "*");
+    check_twice("cors", ["*", list], list);
+}
+
+#[test]
+fn any_other_repeated_list_replaces_the_earlier() {
+    for flag in [
+        "client-cert-allowed-hostname",
+        "peer-cert-allowed-cn",
+        "peer-cert-allowed-hostname",
+        "host-whitelist",
+        "log-outputs",
+    ] {
+        check_twice(flag, ["a,b", "b"], "b");
+    }
+}
