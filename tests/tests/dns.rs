@@ -13,6 +13,7 @@ mod server;
 mod etc_override;
 
 mod peers;
+mod names;
 mod clients;
 
 use etc_override::EtcOverride;

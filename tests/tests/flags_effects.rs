@@ -2,7 +2,7 @@
 
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Fixture, Member, Signal, http_client, ports};
+use etcd_tests::{Fixture, Member, Scrape, Signal, http_client, ports};
 use serde_json::Value;
 use std::fs;
 use std::io::{Read, Write};
@@ -325,4 +325,46 @@ fn check_go_only_profiles_rejected(member: &Member) {
         assert_eq!(response.status, 501, "{name}");
         assert!(response.body.starts_with(&format!("{name}: ")), "{response:?}");
     }
+}
+
+#[test]
+fn log_times_follow_the_time_zone() {
+    let fixture = Fixture::new();
+    // A file of RFC 8536 for a zone that is always 9 hours east of UTC.
+    let counts = [0_u32, 0, 0, 0, 1, 4].map(u32::to_be_bytes).concat();
+    let data = [&b"TZif"[..], &[0; 16], &counts, &(9_i32 * 3600).to_be_bytes(), b"\0\0JST\0"];
+    let zone = fixture.home().join("zone");
+    fs::write(&zone, data.concat()).expect("a file");
+    let mut member = fixture.member(&[]);
+    member.environment.push(("TZ".to_owned(), format!(":{}", zone.display())));
+    let before = chrono::Utc::now();
+    member.start();
+    let line = fields(&member.process().wait_for_line("ready to serve client requests", TIMEOUT));
+    let text = line["ts"].as_str().expect("a time");
+    assert!(text.ends_with("+0900"), "{text}");
+    let time = chrono::DateTime::parse_from_str(text, "%Y-%m-%dT%H:%M:%S%.6f%z").expect("a time");
+    assert!(before <= time && time <= chrono::Utc::now(), "{text}");
+}
+
+#[test]
+fn repeated_feature_gates_add_up() {
+    let fixture = Fixture::new();
+    let member = fixture.start(&[
+        "--feature-gates=InitialCorruptCheck=true",
+        "--feature-gates=CompactHashCheck=true",
+    ]);
+    let scrape = Scrape::of(&member.client_url);
+    for gate in ["InitialCorruptCheck", "CompactHashCheck"] {
+        let series = format!("etcd_server_feature_enabled{{name=\"{gate}\",stage=\"ALPHA\"}}");
+        assert_eq!(scrape.value(&series), 1.0, "{gate}");
+    }
+}
+
+#[test]
+fn an_ipv4_mapped_listen_address_means_ipv4() {
+    let fixture = Fixture::new();
+    let mut member = fixture.member(&[]);
+    let mapped = member.client_url.replace("127.0.0.1", "[::ffff:127.0.0.1]");
+    member.set_flag("--listen-client-urls", &mapped);
+    member.start_serving().put("k", "v").expect("the member serves");
 }

@@ -4,7 +4,9 @@
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Cluster, ClusterConfig, Scrape, Signal, http_client, ports};
+use etcd_tests::{Cluster, ClusterConfig, Fixture, Scrape, Signal, http_client, ports};
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 /// Long enough for a member to reconnect to its peers.
@@ -167,5 +169,27 @@ fn a_metrics_listener_serves_probes_even_without_a_quorum() {
     check(&url, "/health", 200, "{\"health\":\"true\",\"reason\":\"\"}");
     for path in ["/", "/version", "/members", "/v3/kv/range"] {
         check(&url, path, 404, NOT_FOUND);
+    }
+}
+
+#[test]
+fn a_client_that_half_closes_still_gets_its_response() {
+    let fixture = Fixture::new();
+    let member = fixture.start(&[]);
+    for (path, end) in
+        [("/metrics", "promhttp_metric_handler_requests_total"), ("/livez", "\r\n\r\nok")]
+    {
+        // An HTTP/1.1 connection would stay open, so its end shows that the server saw the client's.
+        for version in ["1.0", "1.1"] {
+            let address = member.client_url.trim_start_matches("http://");
+            let mut stream = TcpStream::connect(address).expect("it listens");
+            stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a socket");
+            let request = format!("GET {path} HTTP/{version}\r\nHost: {address}\r\n\r\n");
+            stream.write_all(request.as_bytes()).expect("sent");
+            stream.shutdown(Shutdown::Write).expect("a socket");
+            let mut response = String::new();
+            stream.read_to_string(&mut response).expect("the server closes too");
+            assert!(response.contains(" 200 OK\r\n") && response.contains(end), "{response}");
+        }
     }
 }

@@ -1,6 +1,5 @@
 //! Bootstraps a member without data: it creates a new cluster or joins a running one.
 
-use std::net::ToSocketAddrs;
 use std::time::Duration;
 
 use etcd_apply::Version;
@@ -198,6 +197,6 @@ fn member_by_name<'m>(members: &'m Members, name: &str) -> Result<&'m Member, Er
 
 /// Resolves `host:port`, so that URLs that are spelled differently can be compared.
 fn resolve(host: &str) -> Result<String, String> {
-    let mut addresses = host.to_socket_addrs().map_err(|error| error.to_string())?;
-    addresses.next().map(|address| address.to_string()).ok_or_else(|| "no address".to_owned())
+    let addresses = etcd_srv::resolve(host).map_err(|error| error.to_string())?;
+    addresses.first().map(|address| address.to_string()).ok_or_else(|| "no address".to_owned())
 }

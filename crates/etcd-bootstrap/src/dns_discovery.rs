@@ -1,7 +1,7 @@
 //! Discovery through DNS: SRV records name the initial members.
 
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 use std::ops::RangeFrom;
 
 use etcd_config::Url;
@@ -66,10 +66,10 @@ fn own_addresses(advertised: &[Url]) -> Result<BTreeMap<SocketAddr, String>, Err
     for url in advertised {
         let text = url.as_str();
         let host = text.split_once("://").map_or(text, |(_, host)| host);
-        let addresses = host.to_socket_addrs().map_err(|error| {
+        let addresses = etcd_srv::resolve(host).map_err(|error| {
             Error::Configuration(format!("error setting up initial cluster: {text}: {error}"))
         })?;
-        own.extend(addresses.map(|address| (address, text.to_owned())));
+        own.extend(addresses.into_iter().map(|address| (address, text.to_owned())));
     }
     Ok(own)
 }
@@ -84,8 +84,8 @@ fn entries_of(
 ) -> Vec<String> {
     let mut entries = Vec::new();
     for record @ Record { scheme, host, port, .. } in records {
-        let address = (host.as_str(), *port).to_socket_addrs();
-        let address = match address.map(|mut addresses| addresses.next()) {
+        let address = etcd_srv::resolve_host(host, *port);
+        let address = match address.map(|addresses| addresses.first().copied()) {
             Ok(Some(address)) => address,
             Ok(None) => continue,
             Err(error) => {

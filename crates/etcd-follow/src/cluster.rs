@@ -1,6 +1,5 @@
 //! Derives the members and data directories of the new cluster from the flags.
 
-use std::net::ToSocketAddrs as _;
 use std::path::Path;
 
 use etcd_membership::{ClusterId, InitialCluster, Members, PeerUrls, cluster_id};
@@ -90,8 +89,8 @@ impl NewCluster {
 
 /// Resolves a host and port to the first address, to compare URLs whose text differs.
 fn resolve(host: &str) -> Result<String, String> {
-    let mut addresses = host.to_socket_addrs().map_err(|error| error.to_string())?;
-    addresses.next().map(|address| address.to_string()).ok_or_else(|| "no address".to_owned())
+    let addresses = etcd_srv::resolve(host).map_err(|error| error.to_string())?;
+    addresses.first().map(|address| address.to_string()).ok_or_else(|| "no address".to_owned())
 }
 
 #[cfg(test)]

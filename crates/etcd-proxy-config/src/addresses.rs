@@ -1,6 +1,6 @@
 //! Where a proxy listens, and where its members are.
 
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 
 use etcd_cli::{Kind, ParsedArgs};
 
@@ -110,7 +110,7 @@ impl Addresses {
         let own = resolve_listen_address(&self.listen_addr)?;
         for endpoint in endpoints.iter().map(Endpoint::host_and_port) {
             // A name that does not resolve now may belong to a member that starts later.
-            let mut addresses = endpoint.to_socket_addrs().into_iter().flatten();
+            let mut addresses = etcd_srv::resolve(endpoint).into_iter().flatten();
             if let Some(address) = addresses.find(|address| reaches(*address, own)) {
                 return Err(Error::Flags(format!(
                     "SRV or endpoint ({endpoint}->{address}) should not resolve to the gateway \
@@ -129,7 +129,7 @@ impl Addresses {
 /// The text is malformed, or the host has no address.
 pub fn resolve_listen_address(text: &str) -> Result<SocketAddr, Error> {
     let host = if text.starts_with(':') { "0.0.0.0" } else { "" };
-    let addresses = format!("{host}{text}").to_socket_addrs().into_iter().flatten();
+    let addresses = etcd_srv::resolve(&format!("{host}{text}")).into_iter().flatten();
     let address = addresses.min_by_key(SocketAddr::is_ipv6);
     address.ok_or_else(|| Error::Flags(format!("failed to validate listen address: {text}")))
 }

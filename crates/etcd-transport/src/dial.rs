@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use http::Uri;
 use hyper_util::rt::TokioIo;
-use rustls::pki_types::ServerName;
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
@@ -199,7 +198,9 @@ impl Dialer {
                     "{url} needs TLS, but no TLS files are given"
                 )));
             }
-            server_name(self.expected_name(&address), &address)?;
+            if self.expected_name(&address).is_empty() {
+                return Err(Error::Url(format!("host is not a DNS name or IP address: {url}")));
+            }
         }
         Ok(address)
     }
@@ -271,13 +272,13 @@ impl Dialer {
         if address.security == Security::Plain {
             return Ok(stream);
         }
-        let name = server_name(name, address).map_err(|error| error.to_string())?;
         let configs = self.options.tls.as_ref().ok_or("no TLS files are given")?.current().await;
         let config = match protocol {
             Protocol::Http1 => &configs.http1,
             Protocol::Http2 => &configs.http2,
         };
-        failure::explained(stream.secure(Arc::clone(config), name)).await
+        let (config, name) = configs.for_host(config, name);
+        failure::explained(stream.secure(config, name)).await
     }
 
     fn expected_name<'a>(&'a self, target: &'a Address) -> &'a str {
@@ -294,11 +295,6 @@ impl Dialer {
 pub(crate) enum Protocol {
     Http1,
     Http2,
-}
-
-fn server_name(name: &str, target: &Address) -> Result<ServerName<'static>, Error> {
-    ServerName::try_from(name.to_owned())
-        .map_err(|_| Error::Url(format!("host is not a DNS name or IP address: {}", target.url)))
 }
 
 fn failed(target: &Address, reason: String) -> Error {

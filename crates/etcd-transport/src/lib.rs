@@ -18,6 +18,7 @@
 
 mod error;
 mod address;
+mod lookup;
 mod connection;
 mod tls;
 mod socket;

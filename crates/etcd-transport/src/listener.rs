@@ -1,5 +1,6 @@
 //! The client and peer listeners. They bind their addresses first and start serving later.
 
+mod half_close;
 pub(crate) mod mux;
 pub(crate) mod options;
 mod handshake_limiter;

@@ -17,6 +17,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, In
 use tokio::net::{TcpSocket, TcpStream, UnixStream};
 
 use crate::address::Endpoint;
+use crate::lookup;
 
 /// How often the kernel probes an idle TCP connection, as in etcd.
 const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
@@ -98,7 +99,7 @@ impl Socket {
     ) -> io::Result<Socket> {
         match endpoint {
             Endpoint::Tcp { host, port } => {
-                let addresses = tokio::net::lookup_host((host.as_str(), *port)).await?.collect();
+                let addresses = lookup::addresses(host, *port).await?;
                 let connected =
                     tokio::time::timeout(limit, connect_tcp(host, addresses, from)).await;
                 let late = |_| {

@@ -1,7 +1,6 @@
 //! The commands `snapshot status` and `snapshot restore`.
 
 use std::fs;
-use std::net::ToSocketAddrs as _;
 use std::path::{Path, PathBuf};
 
 use etcd_cli::{Failure, Format, ParsedArgs, quote, size};
@@ -133,8 +132,8 @@ fn new_member(parsed: &ParsedArgs) -> Result<NewMember, Failure> {
     let advertised = PeerUrls::parse(advertised.split(',')).map_err(Failure::error)?;
     let cluster = InitialCluster::parse(&parsed.text("initial-cluster")).map_err(Failure::error)?;
     let mut resolve = |address: &str| {
-        let mut addresses = address.to_socket_addrs().map_err(|error| error.to_string())?;
-        let first = addresses.next().map(|address| address.to_string());
+        let addresses = etcd_srv::resolve(address).map_err(|error| error.to_string())?;
+        let first = addresses.first().map(|address| address.to_string());
         first.ok_or_else(|| format!("no address for {address}"))
     };
     if cluster.get(&name).is_none() {

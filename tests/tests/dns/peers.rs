@@ -9,7 +9,7 @@ use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 use std::thread;
 
-fn namespaces(cluster: &Cluster) -> Vec<String> {
+pub(super) fn namespaces(cluster: &Cluster) -> Vec<String> {
     let network = cluster.network.as_ref().expect("the plan has namespaces");
     (0..3).map(|number| network.name(number).to_owned()).collect()
 }
@@ -30,10 +30,11 @@ fn has_ipv6() -> bool {
 }
 
 /// Forms a cluster of members that advertise these hosts, by their number from 1.
-fn start_at(cluster: &mut Cluster, host: impl Fn(usize) -> String) {
+pub(super) fn start_at(cluster: &mut Cluster, host: impl Fn(usize) -> String) {
     for (member, number) in cluster.members.iter_mut().zip(1..) {
-        let url = format!("http://{}:{PEER_PORT}", host(number));
-        member.set_flag("--listen-peer-urls", &format!("http://[::]:{PEER_PORT}"));
+        let scheme = if member.peer_url.starts_with("https:") { "https" } else { "http" };
+        let url = format!("{scheme}://{}:{PEER_PORT}", host(number));
+        member.set_flag("--listen-peer-urls", &format!("{scheme}://0.0.0.0:{PEER_PORT}"));
         member.set_flag("--initial-advertise-peer-urls", &url);
         member.peer_url = url;
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use axum::{BoxError, Router};
 use bytes::Bytes;
-use http::{HeaderMap, Request, Response, Version, header};
+use http::{HeaderMap, Method, Request, Response, Version, header};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as HttpBody, Incoming};
 use tonic::body::Body;
@@ -16,6 +16,7 @@ use crate::Connection;
 use crate::admission::Account;
 use crate::http2::header_memory::large_headers;
 use crate::http2::stalled_streams::ObservedBody;
+use crate::listener::half_close::HalfClose;
 
 /// The services of one listener.
 ///
@@ -62,6 +63,7 @@ pub(crate) struct Mux {
     pub(crate) routers: Arc<Routers>,
     pub(crate) connection: Connection,
     pub(crate) account: Arc<Account>,
+    pub(crate) half_close: Arc<HalfClose>,
 }
 
 impl hyper::service::Service<Request<Incoming>> for Mux {
@@ -85,10 +87,16 @@ impl hyper::service::Service<Request<Incoming>> for Mux {
 impl Mux {
     fn route(&self, mut request: Request<Incoming>) -> ResponseFuture {
         request.extensions_mut().insert(self.connection.clone());
-        match is_grpc(request.version(), request.headers()) {
-            true => (self.routers.grpc)(request),
-            false => self.routers.http.clone().answer(request),
+        if is_grpc(request.version(), request.headers()) {
+            return (self.routers.grpc)(request);
         }
+        let is_get = matches!(*request.method(), Method::GET | Method::HEAD);
+        let hold = (is_get && request.version() < Version::HTTP_2).then(|| self.half_close.hold());
+        let response = self.routers.http.clone().answer(request);
+        Box::pin(async move {
+            let _hold = hold;
+            response.await
+        })
     }
 
     /// Counts the headers until the response has ended, since a service may keep them for that long.

@@ -26,6 +26,7 @@ use crate::http2::flow_control::{CONNECTION_WINDOW, STREAM_WINDOW};
 use crate::http2::h2_compat::h2_compat;
 use crate::http2::preface_timeout::PrefaceTimeout;
 use crate::http2::time_slice::{Scheduler, TimeSlice};
+use crate::listener::half_close::HalfClose;
 use crate::listener::handshake::{AcceptPolicy, Established, Rejection, establish};
 use crate::listener::handshake_limiter::HandshakeLimiter;
 use crate::listener::mux::{Mux, Routers};
@@ -348,12 +349,14 @@ async fn serve_http<S>(
     account.set_connection(connection.clone(), shared.limits.max_streams());
     let stream = WriteTimeout::new(stream, socket_of, Arc::clone(&account));
     let stream = PrefaceTimeout::new(stream, shared.limits.header_read_timeout, permit);
+    let half_close = Arc::new(HalfClose::default());
+    let stream = half_close.wrap(stream);
     let (io, flusher) =
         coalesce(h2_compat(stream, Arc::clone(&account)), account.write_buffer_bytes());
     let new_requests = NewRequests::new(Arc::clone(&account));
     let http = shared.limits.http(&connection, new_requests.clone());
-    let mux =
-        Mux { routers: Arc::clone(&shared.routers), connection, account: Arc::clone(&account) };
+    let routers = Arc::clone(&shared.routers);
+    let mux = Mux { routers, connection, account: Arc::clone(&account), half_close };
     let served = pin!(http.serve_connection_with_upgrades(TokioIo::new(io), mux));
     let time_slice = TimeSlice::new(shared.scheduler.clone());
     let mut driver = ConnectionDriver::new(served, new_requests, flusher, time_slice);

@@ -43,7 +43,9 @@ impl Drop for SocketFile {
 }
 
 impl Acceptor {
-    pub(crate) fn tcp(address: SocketAddr, sharing: PortSharing) -> Result<Acceptor, Error> {
+    pub(crate) fn tcp(mut address: SocketAddr, sharing: PortSharing) -> Result<Acceptor, Error> {
+        // As in Go, `[::ffff:127.0.0.1]` is 127.0.0.1.
+        address.set_ip(address.ip().to_canonical());
         let listener = if address.ip().is_unspecified() {
             bind_every_address(address, sharing)
         } else {

@@ -1,10 +1,12 @@
 //! Builds rustls configurations from the settings and the contents of the TLS files.
 
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use rustls::client::Resumption;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::CryptoProvider;
+use rustls::pki_types::ServerName;
 use rustls::server::NoServerSessionStorage;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::SingleCertAndKey;
@@ -13,7 +15,7 @@ use rustls::{ClientConfig, ServerConfig};
 use crate::Error;
 use crate::tls::files::{FileContents, Paths};
 use crate::tls::settings::{ServerVerification, Tls};
-use crate::tls::verify::{AnyServer, Verifier};
+use crate::tls::verify::{AnyServer, ServerVerifier, Verifier};
 
 const HTTP2: &[u8] = b"h2";
 const HTTP1: &[u8] = b"http/1.1";
@@ -22,6 +24,30 @@ const HTTP1: &[u8] = b"http/1.1";
 pub(crate) struct ClientConfigs {
     pub(crate) http2: Arc<ClientConfig>,
     pub(crate) http1: Arc<ClientConfig>,
+    /// `None` if any server is accepted.
+    verifier: Option<Arc<Verifier>>,
+}
+
+impl ClientConfigs {
+    /// Returns what a handshake with `host` needs, starting from one of these configurations.
+    ///
+    /// rustls takes no name that ends in a number or has a label that ends in a hyphen, while Go does. It
+    /// then gets an address, for which it sends no SNI, and a verifier that knows the real name.
+    pub(crate) fn for_host(
+        &self,
+        config: &Arc<ClientConfig>,
+        host: &str,
+    ) -> (Arc<ClientConfig>, ServerName<'static>) {
+        if let Ok(name) = ServerName::try_from(host.to_owned()) {
+            return (Arc::clone(config), name);
+        }
+        let mut config = ClientConfig::clone(config);
+        if let Some(verifier) = self.verifier.clone() {
+            let verifier = ServerVerifier { verifier, host: Some(host.to_owned()) };
+            config.dangerous().set_certificate_verifier(Arc::new(verifier));
+        }
+        (Arc::new(config), Ipv4Addr::UNSPECIFIED.into())
+    }
 }
 
 /// A listener's configuration.
@@ -61,11 +87,15 @@ pub(crate) fn client(
     let provider = settings.provider()?;
     let identity = paths.certified_key(contents, &provider)?;
     let verifier = server_verifier(settings, paths, contents, &provider)?;
+    let server_verifier: Arc<dyn ServerCertVerifier> = match verifier.clone() {
+        Some(verifier) => Arc::new(ServerVerifier { verifier, host: None }),
+        None => Arc::new(AnyServer::new(Arc::clone(&provider))),
+    };
     let builder = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&settings.versions()?)
         .map_err(settings_error)?
         .dangerous()
-        .with_custom_certificate_verifier(verifier);
+        .with_custom_certificate_verifier(server_verifier);
     let mut config = match identity {
         Some(pair) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(pair))),
         None => builder.with_no_client_auth(),
@@ -74,7 +104,7 @@ pub(crate) fn client(
     let mut http1 = config.clone();
     config.alpn_protocols = vec![HTTP2.to_vec()];
     http1.alpn_protocols = vec![HTTP1.to_vec()];
-    Ok(ClientConfigs { http2: Arc::new(config), http1: Arc::new(http1) })
+    Ok(ClientConfigs { http2: Arc::new(config), http1: Arc::new(http1), verifier })
 }
 
 fn client_verifier(
@@ -97,17 +127,17 @@ fn server_verifier(
     settings: &Tls,
     paths: &Paths,
     contents: &FileContents,
-    provider: &Arc<CryptoProvider>,
-) -> Result<Arc<dyn ServerCertVerifier>, Error> {
+    provider: &CryptoProvider,
+) -> Result<Option<Arc<Verifier>>, Error> {
     if settings.server_verification == ServerVerification::Skip {
-        return Ok(Arc::new(AnyServer::new(Arc::clone(provider))));
+        return Ok(None);
     }
-    Ok(Arc::new(Verifier {
+    Ok(Some(Arc::new(Verifier {
         allowed_names: settings.allowed_names()?,
         trusted: paths.trusted(contents)?,
         hints: Vec::new(),
         algorithms: provider.signature_verification_algorithms,
-    }))
+    })))
 }
 
 fn settings_error(error: impl std::fmt::Display) -> Error {

@@ -3,9 +3,10 @@
 use std::net::IpAddr;
 
 use crate::connection::TlsInfo;
+use crate::lookup;
 
 /// Checks the names of a peer's certificate by etcd's rule. The IP addresses decide if one of them
-/// matches or there are no DNS names. Otherwise a DNS name must match the reverse lookup of the
+/// matches or there are no DNS names. Otherwise a DNS name must match one of the names of the
 /// address, or resolve to the address. Wildcards such as `*.example.com` apply only to the reverse
 /// lookup.
 pub(crate) async fn check(identity: &TlsInfo, ip: IpAddr) -> Result<(), String> {
@@ -19,25 +20,20 @@ pub(crate) async fn check(identity: &TlsInfo, ip: IpAddr) -> Result<(), String> 
         let names: Vec<_> = identity.ip_addresses.iter().map(IpAddr::to_string).collect();
         return Err(format!("x509: certificate is valid for {}, not {ip}", names.join(", ")));
     }
-    if reverse_lookup(ip).await.is_some_and(|name| matches_any(&name, &identity.dns_names)) {
+    let reverse_names = lookup::names(ip).await.unwrap_or_default();
+    if reverse_names.iter().any(|name| matches_any(name, &identity.dns_names)) {
         return Ok(());
     }
     for name in identity.dns_names.iter().filter(|name| !name.starts_with("*.")) {
         // A failed lookup is ignored, as another name may match.
-        if let Ok(mut resolved) = tokio::net::lookup_host((name.as_str(), 0)).await
-            && resolved.any(|address| address.ip().to_canonical() == ip)
+        if let Ok(resolved) = lookup::addresses(name, 0).await
+            && resolved.iter().any(|address| address.ip() == ip)
         {
             return Ok(());
         }
     }
     let names: Vec<_> = identity.dns_names.iter().map(|name| format!("{name:?}")).collect();
     Err(format!("tls: \"{ip}\" does not match any of DNSNames [{}]", names.join(" ")))
-}
-
-async fn reverse_lookup(ip: IpAddr) -> Option<String> {
-    let looked_up = tokio::task::spawn_blocking(move || dns_lookup::lookup_addr(&ip)).await;
-    let name = looked_up.ok()?.ok()?;
-    Some(name.strip_suffix('.').unwrap_or(&name).to_owned())
 }
 
 /// Whether a name matches one of a certificate's names. A `*` matches any number of labels, as in

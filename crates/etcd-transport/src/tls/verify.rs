@@ -107,7 +107,15 @@ impl ClientCertVerifier for Verifier {
     }
 }
 
-impl ServerCertVerifier for Verifier {
+/// Also checks that a server's certificate names its host.
+#[derive(Debug)]
+pub(crate) struct ServerVerifier {
+    pub(crate) verifier: Arc<Verifier>,
+    /// Replaces the name that rustls passes.
+    pub(crate) host: Option<String>,
+}
+
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -117,9 +125,10 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let leaf = parse(end_entity)?;
-        verify_hostname(&leaf, &server_name.to_str())
+        let name = server_name.to_str();
+        verify_hostname(&leaf, self.host.as_deref().unwrap_or(&name))
             .map_err(|error| refusal(&error, Role::Server))?;
-        self.verify(&leaf, intermediates, Role::Server, now)?;
+        self.verifier.verify(&leaf, intermediates, Role::Server, now)?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -129,7 +138,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+        verify_tls12_signature(message, certificate, signature, &self.verifier.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -138,11 +147,11 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+        verify_tls13_signature(message, certificate, signature, &self.verifier.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        self.verifier.algorithms.supported_schemes()
     }
 }
 
