@@ -35,8 +35,8 @@ use etcd_proto::etcdserverpb::{
 };
 use etcd_proto::historypb::Author;
 use etcd_raft::{
-    Applied, Entry, Membership, Payload, Position, Proposal, RunningChecksum, StateMachine,
-    StateMachineError,
+    Applied, Entry, Membership, Payload, Position, Proposal, RunningChecksum, StateHasher,
+    StateMachine, StateMachineError,
 };
 use etcd_storage::{Batch, Storage};
 use etcd_watch::{EventBatch, Hub};
@@ -539,6 +539,11 @@ impl StateMachine for Applier {
 
     fn checksum(&self) -> Option<RunningChecksum> {
         Some(self.checksum.clone())
+    }
+
+    fn hash_state(&self) -> Result<StateHasher, StateMachineError> {
+        let mut hash = outcome::StateHash::begin(&self.views.mvcc, &self.storage)?;
+        Ok(Box::new(move || Ok(hash.step()?)))
     }
 
     fn is_brief(&self, command: &[u8]) -> bool {

@@ -1,10 +1,11 @@
 //! The gate that every stream, vote, campaign and client request passes. It keeps the member's status and history.
 
 pub(crate) mod handshake;
+pub(crate) mod comparisons;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use etcd_membership::{MemberId, Members};
@@ -12,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::{Code, Status};
 
+use crate::gate::comparisons::{Comparison, Comparisons};
 use crate::gate::handshake::Handshake;
 use crate::log::status_record::{Addresses, StatusRecord, encode};
 use crate::log::store::LogView;
@@ -42,6 +44,8 @@ pub(crate) struct Gate {
     is_closed: AtomicBool,
     /// Whether a voter has another state, and no majority has confirmed this one.
     is_disputed: AtomicBool,
+    /// Set when the task that compares checksums starts.
+    comparisons: OnceLock<Comparisons>,
     /// The members as applied here.
     members: watch::Receiver<Arc<Members>>,
     state: Mutex<State>,
@@ -82,7 +86,8 @@ impl Gate {
         let state = Mutex::new(State { encoded_history, addresses, ..State::default() });
         let is_closed = AtomicBool::new(record.status == MemberStatus::Removed);
         let (record, is_disputed) = (watch::Sender::new(record), AtomicBool::default());
-        Gate { member, record, is_closed, is_disputed, members, state, log, tasks }
+        let comparisons = OnceLock::new();
+        Gate { member, record, is_closed, is_disputed, comparisons, members, state, log, tasks }
     }
 
     pub(crate) fn record(&self) -> StatusRecord {
@@ -110,6 +115,20 @@ impl Gate {
 
     pub(crate) fn set_disputed(&self, is_disputed: bool) {
         self.is_disputed.store(is_disputed, Relaxed);
+    }
+
+    pub(crate) fn set_comparisons(&self, comparisons: Comparisons) {
+        self.comparisons.get_or_init(|| comparisons);
+    }
+
+    /// `None` during the start.
+    pub(crate) fn comparisons(&self) -> Option<&Comparisons> {
+        self.comparisons.get()
+    }
+
+    /// Whether the last comparison has [confirmed](Comparison::is_confirmed) this member's state.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.comparisons().map_or(Comparison::NONE, Comparisons::latest).is_confirmed
     }
 
     /// Changes the status by an event.

@@ -2,6 +2,7 @@
 
 pub(crate) mod message_handler;
 mod incoming_stream;
+mod kept_state;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -207,9 +208,14 @@ impl<M: StateMachine> Shared<M> {
         })
     }
 
-    /// Refuses a snapshot while the disk is full or hangs, or too many arrive. That spares its sender the checkpoint.
-    fn admit_snapshot(&self) -> Result<OwnedSemaphorePermit, Status> {
+    /// Refuses a snapshot while the disk is full or hangs, too many arrive, or it would decide a dispute. That spares its
+    /// sender the checkpoint.
+    fn admit_snapshot(&self, is_confirmed: bool) -> Result<OwnedSemaphorePermit, Status> {
         let MessageHandler { peers, log, .. } = &*self.handler;
+        if peers.gate().is_disputed() && !is_confirmed {
+            let reason = "the member has other data, and no majority has confirmed the leader's";
+            return Err(Status::failed_precondition(reason));
+        }
         if peers.disk_spaces().own() == DiskSpace::Full {
             return Err(Status::resource_exhausted("the member's disk is full"));
         }
@@ -224,6 +230,7 @@ impl<M: StateMachine> Shared<M> {
     async fn install_snapshot(
         &self,
         from: Remote,
+        is_confirmed: bool,
         receiving: impl Future<Output = Result<(Message, Applied, SnapshotFiles), Status>>,
     ) -> Result<Message, Status> {
         let sender = from.id;
@@ -248,6 +255,8 @@ impl<M: StateMachine> Shared<M> {
         let snapshot = Snapshot { meta, snapshot: files };
         let vote = codec::vote(&header);
         self.handler.peers.gate().follow(from.record.map(|record| record.history))?;
+        kept_state::keep_if_in_doubt(&self.handler, &self.storage, applied.position, is_confirmed)
+            .await?;
         Ok(codec::snapshot_response_to_wire(&self.handler.install(vote, snapshot).await?))
     }
 }
@@ -261,6 +270,11 @@ fn sender<T>(request: &Request<T>) -> MemberId {
 /// Whether the member that opened a stream accepts requests on it.
 fn accepts_requests<T>(request: &Request<T>) -> bool {
     request.metadata().contains_key(header::REVERSE)
+}
+
+/// Whether the voters have confirmed the state of the member that opened a stream.
+fn is_confirmed<T>(request: &Request<T>) -> bool {
+    request.metadata().contains_key(header::CONFIRMED)
 }
 
 #[tonic::async_trait]
@@ -285,10 +299,11 @@ impl<M: StateMachine> Peer for PeerService<M> {
     ) -> Result<Response<Message>, Status> {
         let shared = self.shared()?;
         let sender = shared.check_metadata(&request)?;
-        let _permit = shared.admit_snapshot()?;
+        let is_confirmed = is_confirmed(&request);
+        let _permit = shared.admit_snapshot(is_confirmed)?;
         let (chunks, tasks) = (request.into_inner(), &shared.handler.tasks);
         let receiving = snapshot::receive(&shared.storage, &shared.metrics, chunks, tasks);
-        shared.install_snapshot(sender, receiving).await.map(Response::new)
+        shared.install_snapshot(sender, is_confirmed, receiving).await.map(Response::new)
     }
 }
 
@@ -302,13 +317,14 @@ impl<M: StateMachine> Snapshots for PeerService<M> {
     ) -> Result<Response<Self::TransferStream>, Status> {
         let shared = self.shared()?;
         let sender = shared.check_metadata(&request)?;
-        let permit = shared.admit_snapshot()?;
+        let is_confirmed = is_confirmed(&request);
+        let permit = shared.admit_snapshot(is_confirmed)?;
         let (sent, responses) = transfer::outgoing();
         let duplex = Duplex::new(sent, request.into_inner());
         // A complete snapshot is installed even if the connection breaks.
         shared.handler.tasks.clone().spawn_connection(async move {
             let mut attempt = shared.snapshots.attempt(duplex);
-            let response = shared.install_snapshot(sender, attempt.receive()).await;
+            let response = shared.install_snapshot(sender, is_confirmed, attempt.receive()).await;
             drop(permit);
             let mut applied = shared.applied.clone();
             let applied = |index| async move {

@@ -48,12 +48,12 @@ mod deprecated;
 pub mod fuzz;
 
 pub use applied::Applied;
-pub use comparison::tally::Agreement;
 #[expect(deprecated, reason = "programs that use the earlier names still compile")]
 pub use deprecated::{Figures, LogFacts, PeerFigures, make_alone};
 pub use disk_space::DiskSpace;
 pub use entry::{Entry, Payload, Proposal};
 pub use error::{ChangeError, Error, ProposeError, ReadError, TransferError};
+pub use gate::comparisons::Agreement;
 pub use log::force_new_cluster::force_new_cluster;
 pub use log::hard_state::HardState;
 pub use log::identity::Identity;
@@ -69,6 +69,6 @@ pub use raft::{Options, Progress, Raft, check_state};
 pub use state_machine::checksum::RunningChecksum;
 pub use state_machine::hooks::{Hooks, OnApplied};
 pub use state_machine::replay::{read_entries, replay, replay_committed};
-pub use state_machine::{StateMachine, StateMachineError};
+pub use state_machine::{StateHasher, StateMachine, StateMachineError};
 pub use status::Status;
 pub use tasks::BlockingExecutor;

@@ -438,7 +438,11 @@ impl<M: StateMachine> ProposalBatcher<M> {
 }
 
 /// Appends commands to this member's log if it leads in `term`, and waits until they are applied.
-async fn write<M: StateMachine>(raft: &OpenRaft<M>, commands: Bytes, term: u64) -> ForwardResult {
+pub(crate) async fn write<M: StateMachine>(
+    raft: &OpenRaft<M>,
+    commands: Bytes,
+    term: u64,
+) -> ForwardResult {
     let (responder, written) = ProgressResponder::complete_only();
     let request = raft.write(Commands(commands)).with_leader(Term::new(term)).responder(responder);
     if request.await.is_err() {

@@ -24,9 +24,9 @@ use tokio::time::Instant;
 use tonic::service::Routes;
 
 use crate::channels::Channels;
-use crate::comparison::rounds::Comparisons;
 use crate::first_error::FirstError;
 use crate::gate::Gate;
+use crate::gate::comparisons::Comparisons;
 use crate::inbound::PeerService;
 use crate::leadership::leader::LeaderWatch;
 use crate::leadership::leader_loss::LeaderLoss;
@@ -256,6 +256,7 @@ impl<R: Send + 'static> Raft<R> {
         let peers =
             Peers::new(own, version, connector, timing, metrics.clone(), tasks.clone(), budget);
         let (storage, checksum) = (machine.storage().clone(), machine.checksum());
+        checksum.iter().for_each(|checksum| checksum.set_member(options.member));
         let network = NetworkFactory { peers: peers.clone(), storage: storage.clone() };
         let runner = MachineRunner {
             machine,

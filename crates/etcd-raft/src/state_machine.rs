@@ -2,6 +2,7 @@
 
 pub(crate) mod hooks;
 pub(crate) mod checksum;
+pub(crate) mod state_hash;
 pub(crate) mod pending_reads;
 pub(crate) mod waiters;
 pub(crate) mod timed_batch;
@@ -17,6 +18,9 @@ use crate::{Applied, Entry};
 
 /// An error of a state machine. The process must end, or members would diverge.
 pub type StateMachineError = Box<dyn std::error::Error + Send + Sync>;
+
+/// Hashes a state in steps, each of which may block for a moment. Returns the hash at the last step.
+pub type StateHasher = Box<dyn FnMut() -> Result<Option<u32>, StateMachineError> + Send>;
 
 /// The replicated state. The same entries must lead to the same state on every member, so it must not depend on
 /// clocks, random numbers or the iteration order of hash maps.
@@ -67,6 +71,13 @@ pub trait StateMachine: Send + Sync + 'static {
     /// none, and members compare nothing.
     fn checksum(&self) -> Option<RunningChecksum> {
         None
+    }
+
+    /// Begins to hash the state as it is now, for the [checksum](StateMachine::checksum) of members that started theirs
+    /// at different entries. Later entries are applied between the steps, and must not change the result. By default
+    /// the hash is zero, so only those entries are compared.
+    fn hash_state(&self) -> Result<StateHasher, StateMachineError> {
+        Ok(Box::new(|| Ok(Some(0))))
     }
 
     /// Whether a command is always applied within microseconds. A few such commands are applied on the thread of the

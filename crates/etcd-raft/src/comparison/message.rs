@@ -1,6 +1,6 @@
 //! The message in which a member asks another one for its checksum.
 //!
-//! It is a ping with a context. Earlier releases answer it as any other, and so without a checksum.
+//! It is a ping with a context. Releases up to 0.1.2 answer it as any other, and so without a checksum.
 
 use bytes::Bytes;
 use etcd_proto::raftpb::Message;
@@ -10,25 +10,50 @@ use crate::state_machine::checksum::Checksum;
 
 /// The context of the request.
 const CHECKSUM: &[u8] = b"Checksum";
+/// The bits of `reject_hint` in the request, and in the response. Release 0.1.3 neither sets nor reads them.
+const NEEDS_RESTART: u64 = 1;
+const IS_COPY: u64 = 2;
+const IS_HASHING: u64 = 4;
+
+/// The request.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ChecksumRequest {
+    /// The last entry that the sender has applied.
+    pub(crate) index: u64,
+    /// Whether the sender's checksum covers its state only if the leader starts all checksums again.
+    pub(crate) needs_restart: bool,
+}
 
 /// The response.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ChecksumResponse {
     /// After the requested entry, or after the last applied one if that is earlier.
     pub(crate) checksum: Option<Checksum>,
+    /// Whether the state came with a snapshot, and has not been confirmed since.
+    pub(crate) is_copy: bool,
+    /// Whether the member is hashing its state, or is about to.
+    pub(crate) is_hashing: bool,
     /// The term in which the member leads.
     pub(crate) led_term: Option<u64>,
     /// The end of its log, read after `led_term`.
     pub(crate) last_index: u64,
 }
 
-pub(crate) fn request(index: u64) -> Message {
-    Message { context: Bytes::from_static(CHECKSUM), commit: index, ..ping_request() }
-}
+impl ChecksumRequest {
+    pub(crate) fn to_wire(self) -> Message {
+        Message {
+            context: Bytes::from_static(CHECKSUM),
+            commit: self.index,
+            reject_hint: u64::from(self.needs_restart) * NEEDS_RESTART,
+            ..ping_request()
+        }
+    }
 
-/// The index that a ping asks for.
-pub(crate) fn requested_index(ping: &Message) -> Option<u64> {
-    (ping.context == CHECKSUM).then_some(ping.commit)
+    /// `None` for another ping.
+    pub(crate) fn from_wire(ping: &Message) -> Option<ChecksumRequest> {
+        let needs_restart = ping.reject_hint & NEEDS_RESTART != 0;
+        (ping.context == CHECKSUM).then_some(ChecksumRequest { index: ping.commit, needs_restart })
+    }
 }
 
 impl ChecksumResponse {
@@ -38,6 +63,8 @@ impl ChecksumResponse {
             context: context.unwrap_or_default(),
             term: self.led_term.unwrap_or(0),
             commit: self.last_index,
+            reject_hint: u64::from(self.is_copy) * IS_COPY
+                + u64::from(self.is_hashing) * IS_HASHING,
             ..ping_request()
         }
     }
@@ -45,6 +72,8 @@ impl ChecksumResponse {
     pub(crate) fn from_wire(message: &Message) -> ChecksumResponse {
         ChecksumResponse {
             checksum: Checksum::from_bytes(&message.context),
+            is_copy: message.reject_hint & IS_COPY != 0,
+            is_hashing: message.reject_hint & IS_HASHING != 0,
             led_term: Some(message.term).filter(|term| *term > 0),
             last_index: message.commit,
         }

@@ -1,141 +1,182 @@
 //! The task that compares this member's checksum with those of the voters. Each member judges only itself.
 
-use std::sync::Arc;
-
+use bytes::Bytes;
 use etcd_membership::MemberId;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::message::{self, ChecksumResponse};
-use super::tally::{Agreement, tally};
-use crate::leadership::leader::LeaderWatch;
+use super::message::{ChecksumRequest, ChecksumResponse};
+use super::tally::{Report, is_confirmed, tally};
+use crate::gate::comparisons::{Agreement, Comparison, Comparisons};
+use crate::leadership::leader::{Leader, LeaderWatch};
 use crate::member_change::reconfiguration::Context;
 use crate::openraft_types::{Vote, addresses};
 use crate::outbound::Purpose;
-use crate::state_machine::checksum::Checksum;
+use crate::proposer::forwarding::ForwardResult;
+use crate::state_machine::checksum::{Checksum, Covers, RESTART_ENTRY};
 use crate::tasks::Tasks;
-use crate::{RunningChecksum, StateMachine};
+use crate::{RunningChecksum, StateMachine, proposer};
 
-/// The results of the task. Cheap to clone.
-#[derive(Clone)]
-pub(crate) struct Comparisons {
-    /// Begins a round at once.
-    wanted: Arc<Notify>,
-    /// The index and the result of the last round.
-    latest: watch::Receiver<(u64, Agreement)>,
-}
-
-impl Comparisons {
-    /// Starts the task, if the state machine keeps a checksum.
-    pub(crate) fn start<M: StateMachine>(
-        context: Context<M>,
-        leader: LeaderWatch,
-        tasks: &Tasks,
-    ) -> Comparisons {
-        let (results, latest) = watch::channel((0, Agreement::Unknown));
-        let wanted = Arc::<Notify>::default();
-        if let Some(checksum) = context.checksum.clone() {
-            tasks.spawn(Rounds { context, leader, checksum }.run(wanted.clone(), results));
-        }
-        Comparisons { wanted, latest }
+/// Starts the task, if the state machine keeps a checksum.
+pub(crate) fn start<M: StateMachine>(
+    context: Context<M>,
+    leader: LeaderWatch,
+    tasks: &Tasks,
+) -> Comparisons {
+    let (results, latest) = watch::channel(Comparison::NONE);
+    let comparisons = Comparisons::new(latest);
+    context.peers.gate().set_comparisons(comparisons.clone());
+    if let Some(checksum) = context.checksum.clone() {
+        let comparisons = comparisons.clone();
+        tasks.spawn(Rounds { context, leader, checksum, comparisons }.run(results));
     }
-
-    pub(crate) fn latest(&self) -> Agreement {
-        self.latest.borrow().1
-    }
-
-    /// The result of a round that covers the entry at `index`.
-    pub(crate) async fn covering(&self, index: u64) -> Agreement {
-        self.wanted.notify_one();
-        // An error means that there is no task.
-        drop(self.latest.clone().wait_for(|(covered, _)| *covered >= index).await);
-        self.latest()
-    }
+    comparisons
 }
 
 struct Rounds<M: StateMachine> {
     context: Context<M>,
     leader: LeaderWatch,
     checksum: RunningChecksum,
+    comparisons: Comparisons,
+}
+
+/// What a round has heard.
+struct Responses {
+    reports: Vec<Report>,
+    voters: usize,
+    has_heard_leader: bool,
+    /// Whether this member or a voter is hashing its state.
+    is_hashing: bool,
 }
 
 impl<M: StateMachine> Rounds<M> {
-    async fn run(self, wanted: Arc<Notify>, results: watch::Sender<(u64, Agreement)>) {
-        let (mut applied, gate) = (self.context.applied.clone(), self.context.peers.gate());
-        let mut last = Agreement::Unknown;
+    async fn run(self, results: watch::Sender<Comparison>) {
+        let Context { peers, timing, .. } = &self.context;
+        let (mut applied, mut restarted) = (self.context.applied.clone(), None);
         loop {
-            gate.wait_for(|status| status.may_follow()).await;
+            peers.gate().wait_for(|status| status.may_follow()).await;
+            let begun = Some(Instant::now());
+            self.restart_if_needed(&mut restarted).await;
+            let is_hashing = self.checksum.is_hashing();
             let own = self.checksum.latest();
-            let (found, has_heard_leader) = self.round(own).await;
-            // A dispute does not end because the other side is silent.
-            let found =
-                if found == Agreement::Unknown && gate.is_disputed() { last } else { found };
-            log_change(std::mem::replace(&mut last, found), found, own.index);
-            gate.set_disputed(matches!(found, Agreement::Disputed | Agreement::Outvoted));
-            results.send_replace((own.index, found));
-            let is_settled = has_heard_leader && found != Agreement::Disputed;
+            let (found, has_heard_leader) = match self.round(own, is_hashing).await {
+                Ok(responses) => (self.conclude(own, &responses), responses.has_heard_leader),
+                Err(reason) => (self.fail(own, &reason), true),
+            };
+            let Comparison { agreement, is_pending, .. } = found;
+            log_change(self.comparisons.latest().agreement, agreement, own.index);
+            peers.gate().set_disputed(agreement.is_dispute());
+            peers.priorities().set_outnumbered(agreement == Agreement::Outnumbered);
+            results.send_replace(Comparison { begun, ..found });
+            let is_settled = has_heard_leader && agreement == Agreement::Agreed;
+            let interval =
+                if is_pending { timing.heartbeat_interval } else { timing.comparison_interval() };
             let pause = async {
-                sleep(self.context.timing.comparison_interval()).await;
+                sleep(interval).await;
                 // An idle cluster sends nothing.
                 applied.wait_for(|it| !is_settled || it.index > own.index).await.is_ok()
             };
             let goes_on = tokio::select! {
                 goes_on = pause => goes_on,
-                () = wanted.notified() => true,
+                () = self.comparisons.wanted.notified() => true,
             };
-            if !goes_on || found == Agreement::Outvoted {
+            if !goes_on || agreement == Agreement::Outvoted {
                 return;
             }
         }
     }
 
-    /// Asks the voters until a majority agrees and the leader has responded, or all have responded or failed. Also
-    /// returns whether the leader has responded.
-    async fn round(&self, own: Checksum) -> (Agreement, bool) {
+    /// As the leader, makes all members hash their states at one entry if the checksum of one does not cover its state.
+    /// `restarted` has the term of the last such entry, and the start of the checksum that it is to replace.
+    async fn restart_if_needed(&self, restarted: &mut Option<(u64, u64)>) {
+        let Context { raft, servers, timing, .. } = &self.context;
+        let (Leader::This, term) = self.leader.current_with_term() else { return };
+        let start = self.checksum.latest().start;
+        let is_needed = self.checksum.needs_restart() || self.comparisons.is_uncovered_since(start);
+        let is_alone = servers.with(|metrics| metrics.membership_config.nodes().count() == 1);
+        if !is_needed || is_alone || *restarted == Some((term, start)) {
+            return;
+        }
+        tracing::info!("starting the checksums again; each member hashes its data");
+        let write = proposer::write(raft, Bytes::from_static(RESTART_ENTRY), term);
+        // An entry that is late is still applied, unless the term ends.
+        if !matches!(timeout(timing.leader_timeout(), write).await, Ok(ForwardResult::Refused)) {
+            *restarted = Some((term, start));
+        }
+    }
+
+    /// Asks the voters until they have confirmed `own` and the leader has responded, or all have responded or failed.
+    ///
+    /// # Errors
+    /// Why this member must give up its data.
+    async fn round(&self, own: Checksum, is_hashing: bool) -> Result<Responses, String> {
         let (member, leader) = (self.context.member.0, self.leader.id());
         let mut others = self.context.servers.with(|metrics| {
             let mut members = addresses(&metrics.membership_config);
             members.retain(|id, _| metrics.membership_config.voter_ids().any(|it| it == *id));
             members
         });
-        let voters = others.len();
-        let mut reported = Vec::from_iter(others.remove(&member).map(|_| own));
-        let ask = async |(id, urls): (u64, Vec<String>)| (id, self.ask(id, &urls, own.index).await);
+        let (voters, has_heard_leader) = (others.len(), leader == Some(member));
+        let report = Report { checksum: own, is_copy: self.checksum.is_copy() };
+        let reports = Vec::from_iter(others.remove(&member).map(|_| report));
+        let mut heard = Responses { reports, voters, has_heard_leader, is_hashing };
+        let ask = async |(id, urls): (u64, Vec<String>)| {
+            let needs_restart = leader == Some(id) && self.checksum.needs_restart();
+            (id, self.ask(id, &urls, ChecksumRequest { index: own.index, needs_restart }).await)
+        };
         let mut pending: FuturesUnordered<_> = others.into_iter().map(ask).collect();
-        let mut has_heard_leader = leader == Some(member);
         loop {
-            let agreement = tally(own, &reported, voters);
-            if agreement == Agreement::Outvoted {
-                let reason = format!("the majority has another checksum at entry {}", own.index);
-                return (self.fail(&reason), true);
+            if tally(own, &heard.reports, voters) == Agreement::Outvoted {
+                return Err(format!("the majority has another checksum at entry {}", own.index));
             }
-            if agreement == Agreement::Agreed && (has_heard_leader || leader.is_none()) {
-                return (agreement, has_heard_leader);
+            let has_leader = heard.has_heard_leader || leader.is_none();
+            if has_leader && is_confirmed(own, &heard.reports, voters) {
+                return Ok(heard);
             }
-            let Some((id, response)) = pending.next().await else {
-                return (agreement, has_heard_leader);
-            };
+            let Some((id, response)) = pending.next().await else { return Ok(heard) };
             let Some(response) = response else { continue };
-            has_heard_leader |= leader == Some(id);
-            reported.extend(response.checksum);
-            if let Some(term) = response.led_term {
-                if let Some(reason) = self.contradiction(own, id, term, response.last_index).await {
-                    return (self.fail(&reason), true);
-                }
-                response.checksum.inspect(|theirs| self.checksum.adopt(*theirs));
+            let ChecksumResponse { checksum, is_copy, is_hashing, led_term, last_index } = response;
+            heard.has_heard_leader |= leader == Some(id);
+            heard.is_hashing |= is_hashing && own.covers == Covers::State;
+            heard.reports.extend(checksum.map(|checksum| Report { checksum, is_copy }));
+            if let Some(term) = led_term
+                && let Some(reason) = self.contradiction(own, id, term, last_index).await
+            {
+                return Err(reason);
             }
         }
     }
 
-    /// Asks again for a while if the voter has not applied the entry at `index` yet.
-    async fn ask(&self, id: u64, urls: &[String], index: u64) -> Option<ChecksumResponse> {
+    fn conclude(&self, own: Checksum, responses: &Responses) -> Comparison {
+        let Responses { reports, voters, is_hashing, .. } = responses;
+        let last = self.comparisons.latest().agreement;
+        let agreement = match tally(own, reports, *voters) {
+            // A dispute does not end because the other side is silent.
+            Agreement::Unknown if last.is_dispute() => last,
+            found => found,
+        };
+        let is_confirmed = is_confirmed(own, reports, *voters);
+        if is_confirmed {
+            self.checksum.confirm(own);
+        }
+        let is_pending = *is_hashing && !is_confirmed;
+        Comparison { index: own.index, agreement, is_confirmed, is_pending, ..Comparison::NONE }
+    }
+
+    /// Asks again for a while if the voter has not applied the requested entry yet.
+    async fn ask(
+        &self,
+        id: u64,
+        urls: &[String],
+        request: ChecksumRequest,
+    ) -> Option<ChecksumResponse> {
         let Context { peers, timing, .. } = &self.context;
         let (connection, start) = (peers.connection(id, urls, Purpose::Control), Instant::now());
-        let mut pause = timing.heartbeat_interval / 8;
+        let (index, mut pause) = (request.index, timing.heartbeat_interval / 8);
         loop {
-            let response = timeout(timing.max_wait(), connection.call(message::request(index)));
+            let response = timeout(timing.max_wait(), connection.call(request.to_wire()));
             let response = ChecksumResponse::from_wire(&response.await.ok()?.ok()?);
             // A leader that lacks the entry would never apply it.
             let is_behind = response.checksum.is_some_and(|theirs| theirs.index < index)
@@ -172,18 +213,18 @@ impl<M: StateMachine> Rounds<M> {
         self.context.raft.with_raft_state(move |state| contradicts(*state.vote_ref())).await.ok()?
     }
 
-    fn fail(&self, reason: &str) -> Agreement {
+    fn fail(&self, own: Checksum, reason: &str) -> Comparison {
         self.context.peers.gate().report_damage(format!(
             "the data of this member differ from those of its cluster: {reason}; its next start \
              keeps them aside, and gets those of the others"
         ));
-        Agreement::Outvoted
+        Comparison { index: own.index, agreement: Agreement::Outvoted, ..Comparison::NONE }
     }
 }
 
 fn log_change(before: Agreement, now: Agreement, index: u64) {
     match (before, now) {
-        (Agreement::Disputed, Agreement::Agreed) => {
+        (Agreement::Disputed | Agreement::Outnumbered, Agreement::Agreed) => {
             tracing::info!(
                 index,
                 "a majority has confirmed the data of this member; serving again"
@@ -193,6 +234,11 @@ fn log_change(before: Agreement, now: Agreement, index: u64) {
             index,
             "members have different data, and no majority agrees; this member serves no keys until \
              one does: start the members that are down, or recover from the one whose data are wanted"
+        ),
+        (_, Agreement::Outnumbered) if before != now => tracing::error!(
+            index,
+            "the majority has other data, but only with copies of them; this member keeps its data, and \
+             serves no keys: run `etcdctl doctor`, and choose the data that are wanted"
         ),
         _ => {}
     }

@@ -1,54 +1,79 @@
 //! What a member concludes from the checksums of the voters.
 
+use crate::Agreement;
 use crate::state_machine::checksum::Checksum;
 
-/// How the running checksum of a member compares with those of the voters.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Agreement {
-    /// None differs, but no majority has confirmed it: voters are down, or keep no comparable checksum.
-    Unknown,
-    /// A majority has the same one.
-    Agreed,
-    /// A voter has another one, and neither has a majority. The state must not be served.
-    Disputed,
-    /// A majority has another one. The member fails with [`Error::Damaged`](crate::Error::Damaged).
-    Outvoted,
+/// The checksum of one voter.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Report {
+    pub(crate) checksum: Checksum,
+    /// Whether its state came with a snapshot, and has not been confirmed since.
+    pub(crate) is_copy: bool,
 }
 
-/// `reported` has a checksum of each voter that has one, this member included if it votes.
-pub(crate) fn tally(own: Checksum, reported: &[Checksum], voters: usize) -> Agreement {
-    let comparable = reported.iter().filter(|other| other.is_comparable(own));
-    let has_majority =
-        |checksum: &Checksum| reported.iter().filter(|it| *it == checksum).count() > voters / 2;
-    if has_majority(&own) {
+/// `reports` has one for each voter that has a checksum, this member included if it votes.
+pub(crate) fn tally(own: Checksum, reports: &[Report], voters: usize) -> Agreement {
+    let checksums = reports.iter().map(|it| it.checksum);
+    let mut others = checksums.filter(|other| other.is_comparable(own) && *other != own);
+    let has_majority = |checksum| holders(checksum, reports).count() > voters / 2;
+    if has_majority(own) {
         Agreement::Agreed
-    } else if comparable.clone().any(has_majority) {
+    } else if others.clone().any(|other| has_independent_majority(other, reports, voters)) {
         Agreement::Outvoted
-    } else if comparable.clone().any(|other| *other != own) {
+    } else if others.clone().any(has_majority) {
+        Agreement::Outnumbered
+    } else if others.next().is_some() {
         Agreement::Disputed
     } else {
         Agreement::Unknown
     }
 }
 
+/// Whether no other state can be the better one. Copies count only if all voters agree.
+pub(crate) fn is_confirmed(own: Checksum, reports: &[Report], voters: usize) -> bool {
+    has_independent_majority(own, reports, voters) || holders(own, reports).count() >= voters.max(1)
+}
+
+fn has_independent_majority(checksum: Checksum, reports: &[Report], voters: usize) -> bool {
+    holders(checksum, reports).filter(|it| !it.is_copy).count() > voters / 2
+}
+
+fn holders(checksum: Checksum, reports: &[Report]) -> impl Iterator<Item = &Report> {
+    reports.iter().filter(move |it| it.checksum == checksum)
+}
+
 #[cfg(test)]
 mod tests {
-    use super::Agreement::*;
     use super::*;
+    use crate::Agreement::*;
     use crate::state_machine::checksum::Covers;
 
-    const OWN: Checksum = Checksum { covers: Covers::OnlyEntries, start: 0, index: 9, sum: 1 };
+    const OWN: Checksum = Checksum { covers: Covers::State, start: 0, index: 9, sum: 1 };
+
+    /// A negative sum stands for a copy.
+    fn reports(sums: &[i64]) -> Vec<Report> {
+        let checksum = |sum: &i64| Checksum { sum: sum.unsigned_abs(), ..OWN };
+        sums.iter().map(|sum| Report { checksum: checksum(sum), is_copy: *sum < 0 }).collect()
+    }
+
+    fn of(sums: &[i64], voters: usize) -> Agreement {
+        tally(OWN, &reports(sums), voters)
+    }
 
     #[test]
     fn only_a_majority_of_all_voters_decides() {
-        let of = |sums: &[u64], voters| {
-            tally(OWN, &Vec::from_iter(sums.iter().map(|&sum| Checksum { sum, ..OWN })), voters)
-        };
         assert_eq!([of(&[1], 1), of(&[1, 1, 2], 3)], [Agreed; 2]);
         assert_eq!([of(&[2], 1), of(&[1, 2, 2], 3)], [Outvoted; 2]);
         assert_eq!([of(&[1, 2], 2), of(&[1, 2, 3], 3), of(&[1, 2, 2], 5)], [Disputed; 3]);
         assert_eq!([of(&[1], 3), of(&[1, 1], 4)], [Unknown; 2]);
+    }
+
+    #[test]
+    fn a_copy_serves_with_its_original_but_outvotes_nobody() {
+        assert_eq!([of(&[1, -1, 2], 3), of(&[1, 2, -2], 3)], [Agreed, Outnumbered]);
+        let confirms = |sums: &[i64]| is_confirmed(OWN, &reports(sums), 3);
+        assert!(confirms(&[1, 1]) && confirms(&[1, -1, -1]));
+        assert!(!confirms(&[1, -1]) && !confirms(&[1, -1, 2]));
     }
 
     #[test]
@@ -57,9 +82,10 @@ mod tests {
         for other in [
             Checksum { start: 4, ..other },
             Checksum { index: 8, ..other },
-            Checksum { covers: Covers::StateAtStart, ..other },
+            Checksum { covers: Covers::OnlyEntries, ..other },
         ] {
-            assert_eq!(tally(OWN, &[OWN, other, other], 3), Unknown);
+            let reports = [OWN, other, other].map(|checksum| Report { checksum, is_copy: false });
+            assert_eq!(tally(OWN, &reports, 3), Unknown);
         }
     }
 }

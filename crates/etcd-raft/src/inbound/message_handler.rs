@@ -13,7 +13,7 @@ use tokio::sync::{oneshot, watch};
 use tonic::Status;
 
 use crate::channels::Channels;
-use crate::comparison::message::{ChecksumResponse, requested_index};
+use crate::comparison::message::{ChecksumRequest, ChecksumResponse};
 use crate::leadership::leader::LeaderWatch;
 use crate::leadership::leader_liveness::LeaderLiveness;
 use crate::log::store::LogView;
@@ -97,22 +97,32 @@ impl<M: StateMachine> MessageHandler<M> {
                     // If the queue is full, the follower reports again.
                     let _ = self.channels.unreachable_reports.try_send(from);
                 }
-                requested_index(&message).map_or_else(ping_request, |index| self.checksum(index))
+                ChecksumRequest::from_wire(&message)
+                    .map_or_else(ping_request, |it| self.checksum(it))
             }
             _ => return Err(Status::unimplemented(format!("message type {kind:?}"))),
         };
         Ok(Message { sequence, to: from, from: self.member.0, ..response })
     }
 
-    fn checksum(&self, index: u64) -> Message {
-        let checksum = self.checksum.as_ref().and_then(|checksum| checksum.up_to(index));
+    fn checksum(&self, ChecksumRequest { index, needs_restart }: ChecksumRequest) -> Message {
+        if needs_restart && let Some(comparisons) = self.peers.gate().comparisons() {
+            comparisons.report_uncovered(index);
+        }
+        let own = self.checksum.as_ref();
+        // The entry at which the sender has started again may be in the log, and not applied yet.
+        let is_due = |own: &RunningChecksum| own.needs_restart() && self.log.last().index >= index;
+        let is_hashing = own.is_some_and(|own| is_due(own) || own.is_hashing());
+        let checksum = own.and_then(|own| own.up_to(index));
+        // It is read after the checksum, which a snapshot may have just replaced.
+        let is_copy = own.is_some_and(RunningChecksum::is_copy);
         let led_term = self.leader.servers.with(|metrics| {
             (metrics.state == ServerState::Leader).then_some(metrics.vote.leader_id.term)
         });
         // A log that is closed has no last entry.
         let last_index = self.log.last().index;
         let led_term = led_term.filter(|_| last_index > 0);
-        ChecksumResponse { checksum, led_term, last_index }.to_wire()
+        ChecksumResponse { checksum, is_copy, is_hashing, led_term, last_index }.to_wire()
     }
 
     async fn report(&self) -> Result<Message, Status> {

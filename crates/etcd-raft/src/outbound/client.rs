@@ -1,6 +1,7 @@
 //! Openraft's calls to other members.
 
 use std::future::Future;
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
@@ -19,7 +20,6 @@ use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use tokio::time::Instant;
 
 use super::{AbortOnDrop, Peers, Purpose};
-use crate::PeerMetrics;
 use crate::openraft_types::{AppendResult, Node, TypeConfig, Vote};
 use crate::outbound::acknowledged_log::AcknowledgedLog;
 use crate::outbound::append_stream::{AppendStream, SentAppend};
@@ -32,6 +32,7 @@ use crate::peer_stream::route::{Connect, Route};
 use crate::snapshot::transfer;
 use crate::snapshot::{Snapshot, SnapshotFiles};
 use crate::tasks::TaskGuard;
+use crate::{Agreement, PeerMetrics};
 
 /// Makes a [`Network`] for each other member.
 pub(crate) struct NetworkFactory {
@@ -154,6 +155,23 @@ impl Network {
     }
 }
 
+/// Returns the snapshot once this member has compared its state. In a dispute a copy would only strengthen one side, and
+/// replace what the receiver has. So this drops the snapshot then, and fails when the dispute has ended.
+async fn unless_disputed(
+    snapshot: Snapshot,
+    peers: &Peers,
+    receiver: MemberId,
+) -> Result<Snapshot, StreamingError<TypeConfig>> {
+    let Some(comparisons) = peers.gate().comparisons() else { return Ok(snapshot) };
+    if !comparisons.fresh(peers.timing()).await.agreement.is_dispute() {
+        return Ok(snapshot);
+    }
+    drop(snapshot);
+    tracing::warn!(peer = %receiver, "a member needs a snapshot, but gets none while members have different data");
+    comparisons.wait_for(|it| it.agreement == Agreement::Agreed).await;
+    Err(StreamingError::Unreachable(Unreachable::from_string("the data were disputed until now")))
+}
+
 fn rpc_error(error: CallError) -> RPCError<TypeConfig> {
     match error {
         CallError::Refused(reason) | CallError::NotSent(reason) => {
@@ -268,6 +286,11 @@ impl RaftNetworkV2<TypeConfig> for Network {
                 }
             };
         }
+        let mut cancel = pin!(cancel);
+        let snapshot = tokio::select! {
+            closed = &mut cancel => return Err(StreamingError::Closed(closed)),
+            snapshot = unless_disputed(snapshot, &self.peers, self.route.to) => snapshot?,
+        };
         let started = Instant::now();
         let tasks = &self.peers.shared.tasks;
         let sending = transfer::send(&self.storage, &vote, &self.route, &self.connect, tasks);

@@ -1,7 +1,7 @@
 //! The leader priorities of the members. Each tells its own in its responses to heartbeats.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -13,16 +13,23 @@ const TAG: u8 = 2;
 
 pub(crate) struct Priorities {
     own: AtomicU32,
+    /// While the majority has other data, this member must not lead.
+    is_outnumbered: AtomicBool,
     others: Mutex<BTreeMap<u64, u32>>,
 }
 
 impl Priorities {
     pub(crate) fn new() -> Priorities {
-        Priorities { own: AtomicU32::new(DEFAULT), others: Mutex::default() }
+        let own = AtomicU32::new(DEFAULT);
+        Priorities { own, is_outnumbered: AtomicBool::default(), others: Mutex::default() }
     }
 
     pub(crate) fn own(&self) -> u32 {
-        self.own.load(Relaxed)
+        if self.is_outnumbered.load(Relaxed) { 0 } else { self.own.load(Relaxed) }
+    }
+
+    pub(crate) fn set_outnumbered(&self, is_outnumbered: bool) {
+        self.is_outnumbered.store(is_outnumbered, Relaxed);
     }
 
     pub(crate) fn set_own(&self, priority: u32) {

@@ -58,6 +58,8 @@ pub(crate) mod header {
     pub(crate) const VERSION: &str = "x-server-version";
     /// The member that opens the stream accepts requests on it.
     pub(crate) const REVERSE: &str = "x-raft-reverse";
+    /// The voters have confirmed the state of the member that opens the stream. It matters for a snapshot.
+    pub(crate) const CONFIRMED: &str = "x-raft-confirmed";
     /// In the response: the member that accepted the stream sends an empty message at least this often, in
     /// milliseconds, while it handles requests.
     pub(crate) const KEEP_ALIVE: &str = "x-raft-keep-alive";
@@ -81,6 +83,9 @@ pub(crate) fn with_metadata<T>(mut request: Request<T>, route: &Route) -> Reques
     insert(header::FROM, route.from.to_string());
     insert(header::TO, route.to.to_string());
     insert(header::VERSION, route.version.to_owned());
+    if route.gate.is_confirmed() {
+        insert(header::CONFIRMED, true.to_string());
+    }
     route.gate.handshake(route.to).write(metadata);
     request
 }

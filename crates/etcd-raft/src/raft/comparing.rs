@@ -13,7 +13,7 @@ impl<R: Send + 'static> Raft<R> {
 
     /// The result of the last comparison.
     pub fn agreement(&self) -> Agreement {
-        self.shared.comparisons.latest()
+        self.shared.comparisons.latest().agreement
     }
 
     /// Whether a voter has another state than this member, and no majority has confirmed this one. Takes no lock.

@@ -11,8 +11,9 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use crate::channels::Channels;
-use crate::comparison::rounds::Comparisons;
+use crate::comparison::rounds;
 use crate::first_error::FirstError;
+use crate::gate::comparisons::Comparisons;
 use crate::inbound::message_handler::MessageHandler;
 use crate::inbound::{MAX_INCOMING_SNAPSHOTS, PeerService, Shared};
 use crate::leadership::check_quorum;
@@ -80,7 +81,7 @@ pub(super) fn start_tasks<M: StateMachine>(
     let leader = LeaderWatch::start(&context.raft, servers, liveness.clone(), confirmations, tasks);
     status_monitor::start(&context, tasks);
     tasks.spawn(Rejoin { context: context.clone(), log }.run());
-    let comparisons = Comparisons::start(context.clone(), leader.clone(), tasks);
+    let comparisons = rounds::start(context.clone(), leader.clone(), tasks);
     let Context { raft, peers, .. } = context.clone();
     timers::start(&raft, &leader.servers, &liveness, peers.clone(), context.timing, tasks);
     tasks.spawn(check_quorum::run(raft, peers, leader.clone(), liveness.clone()));

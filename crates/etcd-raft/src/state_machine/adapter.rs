@@ -1,8 +1,8 @@
 //! Adapts a [`StateMachine`] to openraft.
 
-use std::io;
 use std::sync::Arc;
 use std::time::SystemTime;
+use std::{io, vec};
 
 use etcd_membership::Members;
 use futures_util::{Stream, StreamExt};
@@ -16,6 +16,8 @@ use crate::openraft_types::{
     LogId, RaftEntry, RaftPayload, SnapshotMeta, StoredMembership, TypeConfig,
 };
 use crate::snapshot::{ScratchDirectory, Snapshot, SnapshotFiles};
+use crate::state_machine::checksum::is_restart;
+use crate::state_machine::state_hash;
 use crate::state_machine::timed_batch::TimedBatch;
 use crate::state_machine::waiters::{ReplySender, Waiters};
 use crate::tasks::{TaskGuard, Tasks};
@@ -89,9 +91,8 @@ impl<M: StateMachine> StateMachineAdapter<M> {
     /// Applies a few brief commands on this thread, which sends heartbeats, and many on the runtime of the callers
     /// that they wake. What may take long or wait for the disk runs on a thread of its own, so no request waits for
     /// it.
-    async fn apply_batch(&mut self, entries: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
+    async fn apply_batch(&mut self, batch: ApplyBatch) -> io::Result<()> {
         let runner = self.runner();
-        let batch = ApplyBatch::new(entries).map_err(|error| runner.first_error.record(error))?;
         let is_brief = batch.is_brief(&runner.machine) && !runner.machine.storage().is_flushing();
         if is_brief && batch.is_small() {
             return runner.apply(batch).map_err(|error| runner.first_error.record(error));
@@ -109,6 +110,17 @@ impl<M: StateMachine> StateMachineAdapter<M> {
             false => self.tasks.run_blocking(work).await?,
         };
         self.put_runner_back(runner, result)
+    }
+
+    /// Starts the hash of the state after the last applied entry. Only its first step delays further entries.
+    async fn begin_state_hash(&mut self) -> io::Result<()> {
+        let Some(checksum) = self.runner().machine.checksum() else { return Ok(()) };
+        let runner = self.take_runner();
+        let start = runner.applied.position.index;
+        let begun = self.tasks.run_blocking(move || (runner.machine.hash_state(), runner));
+        let (hasher, runner) = begun.await?;
+        self.tasks.spawn(state_hash::run(checksum, start, hasher, self.tasks.clone()));
+        self.put_runner_back(runner, Ok(()))
     }
 
     fn take_runner(&mut self) -> Box<MachineRunner<M>> {
@@ -216,7 +228,8 @@ struct ApplyBatch {
 }
 
 impl ApplyBatch {
-    fn new(entries: Vec<EntryResponder<TypeConfig>>) -> io::Result<ApplyBatch> {
+    /// Takes the entries up to the first one at which the checksums start again.
+    fn new(entries: &mut vec::IntoIter<EntryResponder<TypeConfig>>) -> io::Result<ApplyBatch> {
         let mut batch = ApplyBatch {
             entries: Vec::with_capacity(entries.len()),
             times_micros: Vec::with_capacity(entries.len()),
@@ -227,8 +240,15 @@ impl ApplyBatch {
             let (entry, time_micros) = entry_from_openraft(entry)?;
             batch.entries.push(entry);
             batch.times_micros.push(time_micros);
+            if batch.ends_with_restart() {
+                break;
+            }
         }
         Ok(batch)
+    }
+
+    fn ends_with_restart(&self) -> bool {
+        self.entries.last().is_some_and(is_restart)
     }
 
     /// Whether it has only commands that are applied within microseconds.
@@ -302,8 +322,16 @@ impl<M: StateMachine> RaftStateMachine<TypeConfig> for StateMachineAdapter<M> {
     {
         let mut batches = entries.ready_chunks(APPLY_ENTRIES);
         while let Some(batch) = batches.next().await {
-            let batch = batch.into_iter().collect::<Result<Vec<_>, _>>()?;
-            self.apply_batch(batch).await?;
+            let mut entries = batch.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter();
+            while !entries.as_slice().is_empty() {
+                let batch = ApplyBatch::new(&mut entries);
+                let batch = batch.map_err(|error| self.runner().first_error.record(error))?;
+                let is_restart = batch.ends_with_restart();
+                self.apply_batch(batch).await?;
+                if is_restart {
+                    self.begin_state_hash().await?;
+                }
+            }
         }
         Ok(())
     }

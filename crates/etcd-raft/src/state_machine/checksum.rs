@@ -5,13 +5,20 @@ use std::sync::Arc;
 
 use bytes::{Buf as _, BufMut as _};
 use crc32c::crc32c_append;
+use etcd_membership::MemberId;
 use etcd_storage::{Batch, Storage, Table};
 use parking_lot::Mutex;
 
 use crate::{Applied, Entry, Error, Payload};
 
-/// The key of the checksum in [`Table::Raft`]. Earlier releases neither read nor update it.
+/// The key in [`Table::Raft`] of the checksum, which the id of the state's owner follows. Releases up to 0.1.2 neither
+/// read nor update it.
 const CHECKSUM: &[u8] = b"checksum";
+/// The length of an encoded checksum.
+const CHECKSUM_BYTES: usize = 25;
+/// The data of an entry without commands, at which all members start their checksums again. It is a batch whose time is
+/// zero, which changes nothing in any release.
+pub(crate) const RESTART_ENTRY: &[u8] = &[0x10, 0];
 /// The checksums of so many entries are kept for members that are behind.
 const RECENT_ENTRIES: usize = 8192;
 
@@ -19,8 +26,11 @@ const RECENT_ENTRIES: usize = 8192;
 /// that computes checksums in another way must take other values, so that they are never compared with these.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Covers {
+    /// It says nothing of the state, and is not compared.
     OnlyEntries = 1,
-    StateAtStart = 2,
+    /// The state at its start, which this member has hashed itself. Release 0.1.3 has the value 2 for that, but its
+    /// members also take checksums from their leader.
+    State = 3,
 }
 
 /// The checksum after one entry. It is the sum of a hash of each entry, so it does not depend on batches.
@@ -35,7 +45,8 @@ pub(crate) struct Checksum {
 
 impl Checksum {
     fn empty(index: u64) -> Checksum {
-        Checksum { covers: Covers::OnlyEntries, start: index, index, sum: 0 }
+        let covers = if index == 0 { Covers::State } else { Covers::OnlyEntries };
+        Checksum { covers, start: index, index, sum: 0 }
     }
 
     /// Whether equal states have equal sums.
@@ -43,18 +54,18 @@ impl Checksum {
         Checksum { sum: other.sum, ..self } == other
     }
 
-    pub(crate) fn to_bytes(self) -> [u8; 25] {
-        let mut bytes = [0; 25];
+    pub(crate) fn to_bytes(self) -> [u8; CHECKSUM_BYTES] {
+        let mut bytes = [0; CHECKSUM_BYTES];
         let mut rest = &mut bytes[..];
         rest.put_u8(self.covers as u8);
         [self.start, self.index, self.sum].into_iter().for_each(|number| rest.put_u64(number));
         bytes
     }
 
+    /// `None` unless the checksum covers the state.
     pub(crate) fn from_bytes(mut bytes: &[u8]) -> Option<Checksum> {
         let tag = bytes.try_get_u8().ok()?;
-        let mut known = [Covers::OnlyEntries, Covers::StateAtStart].into_iter();
-        let covers = known.find(|covers| *covers as u8 == tag)?;
+        let covers = Some(Covers::State).filter(|covers| *covers as u8 == tag)?;
         let mut number = || bytes.try_get_u64().ok();
         Some(Checksum { covers, start: number()?, index: number()?, sum: number()? })
     }
@@ -70,18 +81,55 @@ struct Recent {
     latest: Checksum,
     /// The hashes of the last entries, the latest first.
     hashes: VecDeque<u32>,
+    hashing: Hashing,
+    /// This member. `None` while no member runs on the state.
+    member: Option<MemberId>,
+    /// The member that the state belongs to. It travels with a snapshot, so the state is a copy from the moment of its
+    /// install, and stays one across restarts.
+    owner: Option<MemberId>,
+}
+
+/// The progress of the hash of the state at the checksum's start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Hashing {
+    None,
+    Running,
+    /// It has failed, and is not due again yet.
+    Paused,
+}
+
+/// Whether the checksums start again at an entry.
+pub(crate) fn is_restart(entry: &Entry) -> bool {
+    matches!(&entry.payload, Payload::Commands(proposals) if proposals.is_empty())
 }
 
 impl Recent {
     fn new(latest: Checksum) -> Recent {
-        Recent { latest, hashes: VecDeque::new() }
+        let hashes = VecDeque::new();
+        Recent { latest, hashes, hashing: Hashing::None, member: None, owner: None }
     }
 
     fn load(storage: &Storage) -> Result<Recent, Error> {
         let index = Applied::load(storage)?.position.index;
-        let stored = storage.get(Table::Raft, CHECKSUM)?.and_then(|row| Checksum::from_bytes(&row));
+        let row = storage.get(Table::Raft, CHECKSUM)?.unwrap_or_default();
+        let owner = row.get(CHECKSUM_BYTES..).and_then(|mut rest| rest.try_get_u64().ok());
         // With another index, an earlier release has applied entries since.
-        Ok(Recent::new(stored.filter(|it| it.index == index).unwrap_or(Checksum::empty(index))))
+        let stored = Checksum::from_bytes(&row).filter(|it| it.index == index);
+        let latest = stored.unwrap_or(Checksum::empty(index));
+        Ok(Recent { owner: owner.map(MemberId), ..Recent::new(latest) })
+    }
+
+    fn reset(&mut self, latest: Checksum) {
+        *self = Recent { member: self.member, owner: self.owner, ..Recent::new(latest) };
+    }
+
+    /// Changes the progress of the hash, unless the checksum has started again since `start`. Returns whether it has.
+    fn advance_hashing(&mut self, start: u64, from: Hashing, to: Hashing) -> bool {
+        let is_current = (self.latest.start, self.hashing) == (start, from);
+        if is_current {
+            self.hashing = to;
+        }
+        is_current
     }
 
     fn at(&self, index: u64) -> Option<Checksum> {
@@ -107,7 +155,10 @@ impl RunningChecksum {
     /// # Errors
     /// The state cannot be read.
     pub fn reload(&self, storage: &Storage) -> Result<(), Error> {
-        *self.0.lock() = Recent::load(storage)?;
+        let (loaded, recent) = (Recent::load(storage)?, &mut *self.0.lock());
+        // The snapshot of an earlier release names no owner, and no member has the id 0.
+        let owner = loaded.owner.or(Some(MemberId(0)));
+        *recent = Recent { member: recent.member, owner, ..loaded };
         Ok(())
     }
 
@@ -120,7 +171,7 @@ impl RunningChecksum {
         let latest = self.latest();
         if latest == Checksum::empty(latest.index) {
             let sum = hash_state()?.into();
-            *self.0.lock() = Recent::new(Checksum { covers: Covers::StateAtStart, sum, ..latest });
+            self.0.lock().reset(Checksum { covers: Covers::State, sum, ..latest });
         }
         Ok(())
     }
@@ -137,8 +188,12 @@ impl RunningChecksum {
             Payload::Membership(it) => it.members.keys().map(|id| id.0).fold(hash, mix),
         };
         let recent = &mut *self.0.lock();
-        if index != recent.latest.index + 1 {
-            *recent = Recent::new(Checksum::empty(index));
+        if is_restart(entry) {
+            recent.reset(Checksum::empty(index));
+            recent.hashing = Hashing::Running;
+            return;
+        } else if index != recent.latest.index + 1 {
+            recent.reset(Checksum::empty(index));
             return;
         }
         let hash = mix(hash, index);
@@ -150,27 +205,81 @@ impl RunningChecksum {
 
     /// Adds the checksum to the batch with the changes of the entries up to it.
     pub fn save(&self, batch: &mut Batch) {
-        batch.put(Table::Raft, CHECKSUM, &self.latest().to_bytes());
+        let recent = self.0.lock();
+        let mut row = [0; CHECKSUM_BYTES + 8];
+        row[..CHECKSUM_BYTES].copy_from_slice(&recent.latest.to_bytes());
+        let length = recent.owner.map_or(CHECKSUM_BYTES, |owner| {
+            row[CHECKSUM_BYTES..].copy_from_slice(&owner.0.to_be_bytes());
+            row.len()
+        });
+        batch.put(Table::Raft, CHECKSUM, &row[..length]);
     }
 
     pub(crate) fn latest(&self) -> Checksum {
         self.0.lock().latest
     }
 
-    /// The checksum after the entry at `index`, or the latest one if that is earlier. `None` if it is too old.
+    /// The checksum after the entry at `index`, or the latest one if that is earlier. `None` if it is too old, or does
+    /// not cover the state.
     pub(crate) fn up_to(&self, index: u64) -> Option<Checksum> {
         let recent = self.0.lock();
-        recent.at(index.min(recent.latest.index))
+        recent.at(index.min(recent.latest.index)).filter(|it| it.covers == Covers::State)
     }
 
-    /// Continues the checksum of another member, unless it is comparable already. Members that were upgraded or
-    /// imported have started theirs at different entries.
-    pub(crate) fn adopt(&self, other: Checksum) {
+    /// Names the member that runs on the state. A state without an owner is its own.
+    pub(crate) fn set_member(&self, member: MemberId) {
         let recent = &mut *self.0.lock();
-        if let Some(own) = recent.at(other.index).filter(|own| !own.is_comparable(other)) {
-            let sum = other.sum.wrapping_add(recent.latest.sum.wrapping_sub(own.sum));
-            recent.latest = Checksum { index: recent.latest.index, sum, ..other };
+        recent.member = Some(member);
+        recent.owner.get_or_insert(member);
+    }
+
+    /// Whether the state came with a snapshot, and has not been confirmed since.
+    pub(crate) fn is_copy(&self) -> bool {
+        let recent = self.0.lock();
+        recent.owner != recent.member
+    }
+
+    /// Makes a copy this member's own state, since the voters have confirmed `own`. A checksum that came with the
+    /// snapshot does not count: this member has not computed any of it.
+    pub(crate) fn confirm(&self, own: Checksum) {
+        let recent = &mut *self.0.lock();
+        let is_computed = own.index == own.start || recent.at(own.index - 1).is_some();
+        if is_computed && recent.at(own.index) == Some(own) {
+            recent.owner = recent.member;
         }
+    }
+
+    /// Whether the checksum covers the state only if it starts again.
+    pub(crate) fn needs_restart(&self) -> bool {
+        let recent = self.0.lock();
+        (recent.latest.covers, recent.hashing) == (Covers::OnlyEntries, Hashing::None)
+    }
+
+    /// Whether the hash of the state is being computed.
+    pub(crate) fn is_hashing(&self) -> bool {
+        self.0.lock().hashing == Hashing::Running
+    }
+
+    pub(crate) fn is_hashing_since(&self, start: u64) -> bool {
+        let recent = self.0.lock();
+        (recent.latest.start, recent.hashing) == (start, Hashing::Running)
+    }
+
+    /// Adds the hash of the state after the entry at `start`.
+    pub(crate) fn add_state(&self, start: u64, hash: u32) {
+        let recent = &mut *self.0.lock();
+        if recent.advance_hashing(start, Hashing::Running, Hashing::None) {
+            let sum = recent.latest.sum.wrapping_add(hash.into());
+            recent.latest = Checksum { covers: Covers::State, sum, ..recent.latest };
+        }
+    }
+
+    pub(crate) fn pause_hashing(&self, start: u64) {
+        self.0.lock().advance_hashing(start, Hashing::Running, Hashing::Paused);
+    }
+
+    pub(crate) fn end_pause(&self, start: u64) {
+        self.0.lock().advance_hashing(start, Hashing::Paused, Hashing::None);
     }
 }
 
@@ -193,21 +302,21 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_started_later_continues_the_checksum_of_another() {
-        let (early, late) = (starting_at(0), starting_at(5));
-        add(&early, 1..=9, 7);
-        add(&late, 6..=12, 7);
-        assert!(!late.up_to(9).expect("recent").is_comparable(early.latest()));
-        late.adopt(early.latest());
-        add(&early, 10..=12, 7);
-        assert_eq!((late.latest(), late.up_to(6)), (early.latest(), early.up_to(6)));
-
-        add(&early, 13..=14, 7);
-        add(&late, 13..=13, 8);
-        add(&late, 14..=14, 7);
-        late.adopt(early.latest());
-        assert!(late.latest().is_comparable(early.latest()));
-        assert_ne!(late.latest(), early.latest(), "a difference stays");
+    fn members_that_started_at_different_entries_compare_their_states_after_a_restart() {
+        let payload = Payload::Commands(Vec::new());
+        let restart = Entry { position: Position { term: 2, index: 9 }, payload };
+        let [early, late, odd] = [(0, 1), (5, 1), (8, 2)].map(|(start, state)| {
+            let checksum = starting_at(start);
+            add(&checksum, start + 1..=8, 7);
+            assert_eq!(checksum.needs_restart(), start > 0);
+            checksum.add(&restart, 0);
+            add(&checksum, 10..=12, 7);
+            assert_eq!((checksum.up_to(10), checksum.needs_restart()), (None, false));
+            checksum.add_state(9, state);
+            checksum.up_to(10).expect("it covers the state")
+        });
+        assert_eq!(early, late);
+        assert!(odd.is_comparable(early) && odd != early);
     }
 
     #[test]
@@ -219,6 +328,8 @@ mod tests {
         assert_eq!((checksum.up_to(1), checksum.up_to(2)), (None, Some(second)));
         assert_eq!(checksum.up_to(last + 1), Some(checksum.latest()));
         assert_eq!(Checksum::from_bytes(&second.to_bytes()), Some(second));
-        assert_eq!(Checksum::from_bytes(&[3; 25]), None, "that of a later release");
+        for tag in [1, 2, 4] {
+            assert_eq!(Checksum::from_bytes(&[tag; 25]), None, "that of another release");
+        }
     }
 }

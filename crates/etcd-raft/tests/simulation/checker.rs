@@ -19,6 +19,10 @@ pub(crate) struct Checker {
     pub(crate) issued: BTreeSet<u64>,
     /// Whether all members can know that they were removed.
     pub(crate) is_ended: bool,
+    /// Whether the state of a member was changed, so that any member may be in a dispute.
+    pub(crate) has_difference: bool,
+    /// The members that have installed a snapshot.
+    pub(crate) snapshot_receivers: BTreeSet<u64>,
     /// The index of each applied command.
     commands: BTreeMap<u64, u64>,
     /// Commands whose error says that they have no effect.

@@ -5,14 +5,23 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
+use bytes::Bytes;
 use etcd_membership::{Member, Members};
-use etcd_raft::{Applied, Entry, Payload, RunningChecksum, StateMachine, StateMachineError};
+use etcd_raft::{
+    Applied, Entry, Payload, RunningChecksum, StateHasher, StateMachine, StateMachineError,
+};
 use etcd_storage::{Batch, Storage, Table};
 use parking_lot::Mutex;
 
 use crate::checker::{Checker, command_id};
 
 const HASH: &[u8] = b"hash";
+/// The key of a row in [`Table::Meta`] that a command writes if its payload is one of the next two.
+pub(crate) const PRECIOUS: &[u8] = b"precious";
+/// The outcome of each later entry depends on the row, as revisions depend on all earlier writes.
+pub(crate) const VISIBLE_WRITE: &[u8] = b"precious and visible";
+/// Only a hash of the state shows the row.
+pub(crate) const HIDDEN_WRITE: &[u8] = b"precious and hidden";
 
 pub(crate) struct HashChain {
     pub(crate) member: u64,
@@ -28,6 +37,11 @@ pub(crate) struct HashChain {
 pub(crate) fn read(storage: &Storage) -> u64 {
     let hash = storage.get(Table::Meta, HASH).expect("a readable state");
     hash.map_or(0, |bytes| u64::from_be_bytes(*bytes.first_chunk().expect("eight bytes")))
+}
+
+/// The value of the row [`PRECIOUS`].
+pub(crate) fn precious(storage: &Storage) -> Option<Bytes> {
+    storage.get(Table::Meta, PRECIOUS).expect("a readable state")
 }
 
 /// Writes the state of a restored snapshot.
@@ -59,6 +73,7 @@ impl StateMachine for HashChain {
         applied: &Applied,
     ) -> Result<Vec<u64>, StateMachineError> {
         let (mut batch, mut replies, mut hash) = (Batch::new(), Vec::new(), read(&self.storage));
+        let mut is_visible = precious(&self.storage).is_some_and(|it| it == VISIBLE_WRITE);
         for entry in entries {
             let mut hasher = DefaultHasher::new();
             (hash, entry.position).hash(&mut hasher);
@@ -76,13 +91,18 @@ impl StateMachine for HashChain {
                         if let Some(id) = published(&proposal.command) {
                             batch.put(Table::Cluster, id, b"");
                         }
+                        let payload = &proposal.command[8..];
+                        if [VISIBLE_WRITE, HIDDEN_WRITE].contains(&payload) {
+                            batch.put(Table::Meta, PRECIOUS, payload);
+                            is_visible = payload == VISIBLE_WRITE;
+                        }
                         replies.push(command_id(&proposal.command));
                     }
                 }
             }
             hash = hasher.finish();
             self.checker.lock().applied(self.member, entry, hash);
-            let outcome = hash as u32 ^ self.defect.load(Relaxed);
+            let outcome = hash as u32 ^ self.defect.load(Relaxed) ^ (u32::from(is_visible) << 31);
             self.checksum.iter().for_each(|checksum| checksum.add(entry, outcome));
         }
         self.checksum.iter().for_each(|checksum| checksum.save(&mut batch));
@@ -94,6 +114,12 @@ impl StateMachine for HashChain {
 
     fn checksum(&self) -> Option<RunningChecksum> {
         self.checksum.clone()
+    }
+
+    fn hash_state(&self) -> Result<StateHasher, StateMachineError> {
+        let hash = read(&self.storage) as u32 ^ u32::from(precious(&self.storage).is_some());
+        let mut steps = [None, None, Some(hash)].into_iter();
+        Ok(Box::new(move || Ok(steps.next().flatten())))
     }
 
     fn is_brief(&self, command: &[u8]) -> bool {
@@ -126,6 +152,7 @@ impl StateMachine for HashChain {
 
     fn reload(&mut self) -> Result<(), StateMachineError> {
         tracing::info!(member = self.member, "installed a snapshot");
+        self.checker.lock().snapshot_receivers.insert(self.member);
         Ok(self.checksum.iter().try_for_each(|checksum| checksum.reload(&self.storage))?)
     }
 }

@@ -13,17 +13,14 @@ mod nemesis;
 mod scenarios;
 mod recoveries;
 mod checksums;
+mod odd_member;
 mod unhealthy_follower;
 mod roles;
 mod slowness;
 
-use std::num::NonZero;
-use std::thread;
-use std::time::Instant;
-
 use disk::Syncs;
 use nemesis::Fault;
-use process::{Simulator, seconds, setting};
+use process::{Simulator, run_new_seeds, seconds, setting};
 
 const FIXED_SEEDS: [u64; 5] = [1, 2, 3, 4, 6];
 
@@ -39,7 +36,7 @@ fn random_faults_cause_no_violation() {
         return;
     }
     if let Some(rounds) = setting("ETCD_TEST_ROUNDS") {
-        return run_new_seeds(&simulator, rounds);
+        return run_new_seeds(&simulator, rounds, |_| format!("simulated {} s", seconds()));
     }
     let traces = FIXED_SEEDS.map(|seed| simulator.run(seed).assert_passed()).concat();
     let faults = Fault::ALL.map(|fault| format!("fault={fault:?} "));
@@ -57,25 +54,6 @@ fn random_faults_cause_no_violation() {
     for event in faults.iter().map(String::as_str).chain(effects) {
         assert!(traces.contains(event), "no run had {event:?}");
     }
-}
-
-/// Runs them on all processors. Each stops at its first failure.
-#[allow(clippy::print_stdout, reason = "the progress is for a person")]
-fn run_new_seeds(simulator: &Simulator, rounds: u64) {
-    let (rounds, started) = (parking_lot::Mutex::new(0..rounds), Instant::now());
-    let work = || {
-        while rounds.lock().next().is_some() {
-            let seed = rand::random::<u32>().into();
-            simulator.run(seed).assert_passed();
-            println!(
-                "{:.1?}: simulated {} s with ETCD_TEST_SEED={seed}",
-                started.elapsed(),
-                seconds()
-            );
-        }
-    };
-    let processors = thread::available_parallelism().map_or(1, NonZero::get);
-    thread::scope(|scope| (0..processors).for_each(|_| drop(scope.spawn(work))));
 }
 
 #[test]

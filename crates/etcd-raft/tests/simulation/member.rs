@@ -91,7 +91,11 @@ impl Member {
 
     /// Reports the member's leader to the checker, until it exits. Only a stray or defective member may fail, or be disputed.
     pub(crate) async fn monitor(self) {
-        let may_differ = || self.is_stray || self.defect.load(Ordering::Relaxed) != 0;
+        let may_differ = || {
+            self.is_stray
+                || self.defect.load(Ordering::Relaxed) != 0
+                || self.checker.lock().has_difference
+        };
         let sample = async {
             loop {
                 self.checker.lock().status(self.raft.status());

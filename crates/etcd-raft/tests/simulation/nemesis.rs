@@ -466,6 +466,6 @@ impl Nemesis<'_> {
     }
 }
 
-fn choose<T>(choices: impl IntoIterator<Item = T>) -> T {
+pub(crate) fn choose<T>(choices: impl IntoIterator<Item = T>) -> T {
     choices.into_iter().choose(&mut rand::rng()).expect("a choice")
 }

@@ -3,8 +3,9 @@
 //! The child is this test binary with `preload.c`. It has one paused tokio runtime, whose clock
 //! jumps to the next timer when all tasks wait. Any panic ends it.
 
+use std::num::NonZero;
 use std::process::Command;
-use std::{env, fmt, fs};
+use std::{env, fmt, fs, thread};
 
 use tempfile::TempDir;
 use tokio::time::Instant;
@@ -54,7 +55,7 @@ impl Simulator {
         let mut compiler = Command::new("cc");
         compiler.current_dir(&directory).args(["-shared", "-fPIC", "-opreload.so", "preload.c"]);
         assert!(compiler.status().expect("a C compiler").success(), "the library compiles");
-        let test = std::thread::current().name().expect("the name of the test").to_owned();
+        let test = thread::current().name().expect("the name of the test").to_owned();
         Simulator { test, directory }
     }
 
@@ -83,6 +84,21 @@ impl Run {
         let end = lines[lines.len().saturating_sub(LAST_LINES)..].join("\n");
         panic!("{end}\nseed {} failed: {failure}", self.seed);
     }
+}
+
+/// Runs new seeds on all processors, and prints a summary of each trace. Each stops at its first failure.
+#[allow(clippy::print_stdout, reason = "the progress is for a person")]
+pub(crate) fn run_new_seeds(simulator: &Simulator, rounds: u64, summary: fn(&str) -> String) {
+    let (rounds, started) = (parking_lot::Mutex::new(0..rounds), std::time::Instant::now());
+    let work = || {
+        while rounds.lock().next().is_some() {
+            let seed = rand::random::<u32>().into();
+            let summary = summary(&simulator.run(seed).assert_passed());
+            println!("{:.1?}: {summary} with ETCD_TEST_SEED={seed}", started.elapsed());
+        }
+    };
+    let processors = thread::available_parallelism().map_or(1, NonZero::get);
+    thread::scope(|scope| (0..processors).for_each(|_| drop(scope.spawn(work))));
 }
 
 fn run_scenario(scenario: impl Future<Output = ()>) -> ! {

@@ -55,6 +55,11 @@ impl Generations {
         }
     }
 
+    /// The directory of the state.
+    pub(crate) fn root(&self) -> &Path {
+        &self.root
+    }
+
     /// The directory of a generation.
     pub(crate) fn path(&self, number: u64) -> PathBuf {
         self.root.join(format!("{number:08}"))
