@@ -113,6 +113,7 @@
     - "proxies::users::a_watch_is_shared_only_by_one_token_and_ends_with_its_permission"
     - "quota::any_put_over_quota_raises_the_alarm_unless_its_token_is_invalid"
     - "quota::compaction_and_defragmentation_free_space_under_a_tiny_quota"
+    - "reconfiguration::checksums::after_a_move_from_etcd"
     - "reconfiguration::roles::a_server_without_automatic_promotion_adds_nothing"
     - "restarts::"
     - "restore::"

@@ -128,6 +128,7 @@ impl Checks {
             size(IMPORT_BYTES_PER_SECOND)
         ));
         if members > 1 {
+            self.note("compare the members with `etcdctl doctor`: this server stops one whose data differ");
             self.note(&format!(
                 "stop all {members} members of etcd before one of this server starts"
             ));

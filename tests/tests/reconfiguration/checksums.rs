@@ -1,6 +1,8 @@
 //! Members that have different data under the same ids do not serve them.
 
+use std::fs;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use super::recovery::{self, TIMEOUT, Writes};
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};
@@ -8,7 +10,7 @@ use etcd_tests::client::Consistency::{Linearizable, Serializable};
 use etcd_tests::cluster::eventually;
 use etcd_tests::data_directory::{self, DataCopy};
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, Etcdctl, Member, Signal, operator};
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Etcdutl, Member, Release, Signal, operator};
 
 const DIFFERS: &str = "the data of this member differ";
 
@@ -32,6 +34,23 @@ fn term(member: &Member) -> u64 {
 fn has_alarm(member: &Member) -> Option<bool> {
     let alarms = member.client().alarm(AlarmRequest::default()).ok()?.alarms;
     Some(alarms.iter().any(|alarm| alarm.alarm == AlarmType::Corrupt as i32))
+}
+
+fn doctor(members: &[Member]) -> String {
+    let urls: Vec<_> = members.iter().map(|member| &member.client_url).collect();
+    let output = Etcdctl::ours().with_endpoints(&urls).run(&["doctor", "--interval=300ms"], "");
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+/// Checks that each member has the value "right", and that only those at `replaced` have given up their data.
+#[track_caller]
+fn assert_all_are_right(cluster: &Cluster, replaced: &[usize]) {
+    for (index, member) in cluster.members.iter().enumerate() {
+        let read = eventually(TIMEOUT, "a read", || member.client().get("key", Linearizable).ok());
+        assert_eq!(read.expect("the key").value, "right", "{}", member.name);
+        let has_moved_data = member.data_dir.join("member.damaged").exists();
+        assert_eq!(has_moved_data, replaced.contains(&index), "{}", member.name);
+    }
 }
 
 #[test]
@@ -77,10 +96,11 @@ fn without_a_majority_the_cluster_raises_corrupt_until_there_is_one() {
         assert_eq!(refused.message, "etcdserver: corrupt cluster");
         eventually(TIMEOUT, "the alarm", || has_alarm(member).filter(|is_raised| *is_raised));
     }
-    let etcdctl = Etcdctl::ours().with_endpoints(&cluster.client_urls()[..2]);
+    let key = r#""key": 5 bytes from revision 2 on m1; 5 bytes from revision 2 on m2"#;
     eventually(TIMEOUT, "the finding", || {
-        let text = String::from_utf8(etcdctl.run(&["doctor", "--interval=300ms"], "").stdout);
-        text.ok().filter(|it| it.contains("different-data: ") && it.contains("Once a majority"))
+        let text = doctor(&cluster.members[..2]);
+        let parts = ["different-data: ", key, "Once a majority", "etcdctl snapshot save m1.db"];
+        parts.iter().all(|part| text.contains(part)).then_some(())
     });
 
     recovery::supervise_until_serving(&mut cluster.members);
@@ -88,6 +108,116 @@ fn without_a_majority_the_cluster_raises_corrupt_until_there_is_one() {
     let read = eventually(TIMEOUT, "a read", || client.get("key", Linearizable).ok());
     assert_eq!(read.expect("the key").value, "right");
     assert_eq!(has_alarm(&cluster.members[0]), Some(false));
+}
+
+/// The first member lacks the last write of the others, and leads when the third comes back.
+#[test]
+fn after_a_move_from_etcd_the_leader_that_lacks_a_key_does_not_outvote_the_others() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    let [odd, good] =
+        ["get key", "put key right"].map(|command| snapshot(&cluster, "wrong", command));
+    for (member, file) in cluster.members.iter_mut().zip([&odd, &good, &good]) {
+        let flags = ["--data-dir", "--name", "--initial-cluster", "--initial-advertise-peer-urls"];
+        let flags = flags.map(|flag| [flag, member.flag(flag)]);
+        let restore = ["snapshot", "restore", file.to_str().expect("UTF-8")];
+        Etcdutl::newest().succeed(&[&restore, flags.as_flattened()].concat());
+        member.program = Some(Release::V3_7.server());
+    }
+    cluster.start_all();
+    let key = r#""key": 5 bytes from revision 2 on m1; 5 bytes from revision 3 on m2, m3"#;
+    eventually(TIMEOUT, "the finding before the move", || {
+        let text = doctor(&cluster.members);
+        (text.contains("different-keys: ") && text.contains(key)).then_some(())
+    });
+    recovery::lead(&cluster, 0);
+    cluster.members[2].stop(Signal::TERM);
+    Writes::through(&cluster.members[0], "busy/", 5);
+    for member in cluster.members.iter_mut().rev() {
+        member.kill();
+        member.program = None;
+    }
+
+    cluster.members[..2].iter_mut().for_each(Member::start);
+    cluster.members[..2].iter().for_each(Member::wait_until_ready);
+    recovery::lead(&cluster, 0);
+    let client = cluster.members[0].client();
+    eventually(TIMEOUT, "the dispute", || {
+        client.put("busy", "").err().filter(|it| it.message == "etcdserver: corrupt cluster")
+    });
+    // After a restart the leader has no checksums from before the dispute.
+    cluster.members[0].stop(Signal::TERM);
+    cluster.members[0].start_serving();
+    recovery::lead(&cluster, 0);
+    eventually(TIMEOUT, "a member that gives up its data", || {
+        cluster.members[2].keep_running();
+        cluster.members.iter().any(|member| member.process().has_exited()).then_some(())
+    });
+    assert!(cluster.members[0].process().has_exited(), "a member with the key was outvoted");
+    recovery::supervise_until_serving(&mut cluster.members);
+    assert_all_are_right(&cluster, &[0]);
+}
+
+#[test]
+fn a_disputed_leader_does_not_overwrite_a_member_with_its_snapshot() {
+    if !server_is_ours() {
+        return;
+    }
+    let config =
+        recovery::config(3).flag("--snapshot-count=5").flag("--snapshot-catchup-entries=2");
+    let mut cluster = Cluster::prepare(&config);
+    let [right, wrong] = ["right", "wrong"].map(|value| snapshot(&cluster, value, "get key"));
+    for (member, file) in cluster.members.iter().zip([&wrong, &right, &right]) {
+        data_directory::restore(member, file);
+    }
+    cluster.members[..2].iter_mut().for_each(Member::start);
+    cluster.members[..2].iter().for_each(Member::wait_until_ready);
+    recovery::lead(&cluster, 0);
+    // Each list of the alarms is an entry. After some snapshots the log has lost its beginning.
+    let has_purged = |member: &Member| {
+        member.process().lines().iter().filter(|it| it.contains("saved snapshot to disk")).count()
+            > 2
+    };
+    eventually(TIMEOUT, "the alarm, and purged logs", || {
+        (has_alarm(&cluster.members[0])? && cluster.members[..2].iter().all(has_purged))
+            .then_some(())
+    });
+
+    cluster.members[2].start();
+    let has_logged =
+        |member: &Member, part| member.process().find_line(part, Duration::ZERO).is_some();
+    eventually(TIMEOUT, "a refusal of the snapshot", || {
+        assert!(
+            !has_logged(&cluster.members[2], "applied snapshot"),
+            "the third member was overwritten"
+        );
+        cluster.members.iter().any(|it| has_logged(it, "gets none while members")).then_some(())
+    });
+    assert!(cluster.members.iter().all(|member| !member.process().has_exited()));
+
+    // The operator chooses the second member, as the manual says.
+    cluster.members[0].kill();
+    cluster.members[1].stop(Signal::TERM);
+    recovery::supervise_until_serving(&mut cluster.members[1..]);
+    cluster.members[0].delete_data();
+    cluster.members[0].set_flag("--initial-cluster-state", "existing");
+    recovery::supervise_until_serving(&mut cluster.members);
+    assert_all_are_right(&cluster, &[]);
+
+    // No majority had confirmed the snapshot that the third member got, so it has kept what it had.
+    let (old, file) = (cluster.home.path().join("old"), cluster.home.path().join("old.db"));
+    fs::create_dir_all(old.join("member/log")).expect("a directory");
+    let kept = cluster.members[2].data_dir.join("member/state.kept");
+    fs::rename(kept, old.join("member/state")).expect("the kept state");
+    operator::succeed(operator::command("salvage").arg(&old).arg("--to").arg(&file));
+    let mut single = Member::standalone(&old);
+    let mut restore = operator::bootstrap("snapshot restore", &single);
+    operator::succeed(restore.arg(&file));
+    let client = single.start_serving();
+    assert_eq!(client.get("key", Linearizable).expect("a read").expect("the key").value, "right");
+    assert_eq!(client.get("a", Linearizable), Ok(None), "it is the state before the snapshot");
 }
 
 /// The first two members use the term again in which the third was copied. Their log ends after its log, or before.

@@ -20,6 +20,8 @@ const DISPUTED_SERVICES: [&str; 4] = [
     "/etcdserverpb.Auth/Authenticate",
     "/grpc.health.",
 ];
+/// The header with which `etcdctl doctor` reads the keys of such a member.
+const ALLOW_DISPUTED: &str = "allow-disputed";
 
 /// What decides whether this member serves a call.
 pub(super) struct Interceptor {
@@ -52,7 +54,7 @@ impl Interceptor {
         if self.stopping.is_stopping() {
             return Err(Error::Stopped);
         }
-        if self.raft.is_disputed() && !DISPUTED_SERVICES.iter().any(|it| path.starts_with(it)) {
+        if self.raft.is_disputed() && !is_served_in_dispute(path, headers) {
             return Err(Error::Corrupt);
         }
         if !methods::LEARNER_METHODS.contains(&path)
@@ -69,4 +71,9 @@ impl Interceptor {
         }
         Ok(())
     }
+}
+
+fn is_served_in_dispute(path: &str, headers: &HeaderMap) -> bool {
+    DISPUTED_SERVICES.iter().any(|it| path.starts_with(it))
+        || path == "/etcdserverpb.KV/Range" && find_header(headers, ALLOW_DISPUTED).is_some()
 }

@@ -31,6 +31,8 @@ pub(super) enum Kind {
     Repeatable,
     /// Like `Repeatable`, but a member without a leader refuses it at once.
     RepeatableWithLeader,
+    /// Like `Repeatable`, but also served by a member whose data differ from those of another.
+    RepeatableInDispute,
     /// A repeatable stream in both directions.
     Duplex,
     /// Like `Duplex`, but a member without a leader ends it.
@@ -39,6 +41,8 @@ pub(super) enum Kind {
 
 pub(crate) const RANGE_STREAM: Method =
     Method { path: "/etcdserverpb.KV/RangeStream", kind: Kind::Repeatable };
+pub(crate) const RANGE_IN_DISPUTE: Method =
+    Method { kind: Kind::RepeatableInDispute, ..pb::RangeRequest::METHOD };
 pub(crate) const SNAPSHOT: Method =
     Method { path: "/etcdserverpb.Maintenance/Snapshot", kind: Kind::Repeatable };
 pub(crate) const ADD_AUTO_PROMOTE: Method =

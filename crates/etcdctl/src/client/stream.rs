@@ -44,6 +44,9 @@ impl Stream {
         if matches!(method.kind, Kind::DuplexWithLeader | Kind::RepeatableWithLeader) {
             metadata.insert("hasleader", AsciiMetadataValue::from_static("true"));
         }
+        if method.kind == Kind::RepeatableInDispute {
+            metadata.insert("allow-disputed", AsciiMetadataValue::from_static("true"));
+        }
         if let Some(token) = token {
             metadata.insert("token", token);
         }

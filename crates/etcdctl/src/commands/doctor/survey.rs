@@ -9,6 +9,7 @@ use etcd_proto::etcdserverpb as pb;
 use futures_util::future::{join_all, select_ok};
 
 use super::endpoints::{self, Endpoint};
+use super::key_differences::KeyDifferences;
 use super::key_hashes;
 use super::sample::Sample;
 use crate::Result;
@@ -28,6 +29,8 @@ pub(super) struct Survey {
     pub(super) strangers: Vec<String>,
     /// See [`key_hashes::take`].
     pub(super) key_hashes: Option<Vec<(String, u32)>>,
+    /// Empty unless the members are known to differ.
+    pub(super) key_differences: KeyDifferences,
 }
 
 pub(super) struct Member {
@@ -99,7 +102,39 @@ impl Survey {
         let answering =
             members.iter().filter_map(|it| Some((&it.record, it.last.status.as_ref()?)));
         let key_hashes = key_hashes::take(&client, &Vec::from_iter(answering)).await;
-        Ok(Survey { members, list_error, has_quorum, silent_endpoints, strangers, key_hashes })
+        let key_differences = KeyDifferences::default();
+        let survey = Survey {
+            members,
+            list_error,
+            has_quorum,
+            silent_endpoints,
+            strangers,
+            key_hashes,
+            key_differences,
+        };
+        Ok(survey.with_key_differences(&client).await)
+    }
+
+    async fn with_key_differences(mut self, client: &Client) -> Survey {
+        if self.strangers.is_empty() && (self.is_disputed() || self.has_different_keys()) {
+            let members = self.with_health(Health::Serving).map(|it| (it.name(), &it.record));
+            self.key_differences = KeyDifferences::find(client, members.collect()).await;
+        }
+        self
+    }
+
+    /// Whether the hashes of the keys differ, or the revisions after the same entry. The hashes are taken at the lowest
+    /// revision, and so do not show that a member lacks the last write.
+    pub(super) fn has_different_keys(&self) -> bool {
+        let position = |sample: &Sample| {
+            sample.status.as_ref().and_then(|it| Some((it.raft_applied_index, it.header?.revision)))
+        };
+        // A member that applies entries does not report both of one moment.
+        let idle = self.members.iter().filter(|it| position(&it.first) == position(&it.last));
+        let positions = Vec::from_iter(idle.filter_map(|it| position(&it.last)));
+        let differs = |one: &(u64, i64)| positions.iter().any(|it| it.0 == one.0 && it.1 != one.1);
+        let hashes = self.key_hashes.as_deref().unwrap_or_default();
+        hashes.iter().any(|(_, hash)| *hash != hashes[0].1) || positions.iter().any(differs)
     }
 
     pub(super) fn health(&self, member: &Member) -> Health {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use etcd_cli::size;
 use etcd_proto::{CHECKSUM_ALARM_ID, FENCE_MARK};
 
+use super::different_data::{self, REJOIN};
 use super::finding::Finding;
 use super::sample::now;
 use super::survey::{Health, Member, Survey};
@@ -22,13 +23,15 @@ const DRIFT_SECONDS: f64 = 1.0;
 const FREE_BYTES: u64 = 256 << 20;
 /// Fewer syncs say nothing about a disk.
 const MIN_SYNCS: f64 = 2.0;
-const REJOIN: &str = "While the others serve: stop it, move its data away, and start it with --initial-cluster-state=existing.";
 
 pub(super) fn check(survey: &Survey, max_history: u64) -> Vec<Finding> {
     let mut alarmed = alarms(survey, "CORRUPT");
     let is_disputed = alarmed.remove(&CHECKSUM_ALARM_ID) || survey.is_disputed();
-    let mut findings = Vec::from_iter(is_disputed.then(|| different_data(survey)));
-    findings.extend(different_keys(survey).filter(|_| !is_disputed && alarmed.is_empty()));
+    let mut findings = Vec::from_iter(
+        is_disputed.then(|| different_data::disputed(survey, stopped_voters(survey))),
+    );
+    findings
+        .extend(different_data::uncompared(survey).filter(|_| !is_disputed && alarmed.is_empty()));
     // Each host of a live move raises an alarm of its own.
     let mut alarmed = Vec::from_iter(alarmed);
     alarmed.dedup_by(|one, other| is_fence(survey, *one) && is_fence(survey, *other));
@@ -56,36 +59,6 @@ fn stopped_voters(survey: &Survey) -> Option<String> {
     let stopped = survey.with_health(Health::Down).chain(survey.with_health(Health::Unstarted));
     let names: Vec<_> = stopped.filter(|it| !it.record.is_learner).map(Member::name).collect();
     (!names.is_empty()).then(|| names.join(", "))
-}
-
-fn different_data(survey: &Survey) -> Finding {
-    let finding = Finding::new(
-        "different-data",
-        "members have different keys, leases or users, and no majority agrees",
-    );
-    match stopped_voters(survey) {
-        Some(names) => finding
-            .note(&format!(
-                "Start {names} with its own data. Once a majority agrees, the others get its data, and the alarm ends by itself."
-            ))
-            .note("A member without data copies the leader's, right or wrong. Before you start one, save a snapshot of each member."),
-        None => finding
-            .note("Members that do not reach each other cannot agree: check their logs first.")
-            .note("Otherwise save a snapshot of each member with `etcdctl snapshot save`, and choose one.")
-            .note("Then stop all members, keep their data directories, and restore that snapshot on each."),
-    }
-}
-
-fn different_keys(survey: &Survey) -> Option<Finding> {
-    let hashes =
-        survey.key_hashes.as_ref().filter(|it| it.iter().any(|(_, hash)| *hash != it[0].1))?;
-    let hashes = Vec::from_iter(hashes.iter().map(|(name, hash)| format!("{name} has {hash}")));
-    let message = format!("the hashes of the members' keys differ: {}", hashes.join(", "));
-    Some(
-        Finding::new("different-keys", message)
-            .note("Save a snapshot of each member with `etcdctl snapshot save`, and find out which is wrong.")
-            .note(REJOIN),
-    )
 }
 
 fn is_fence(survey: &Survey, id: u64) -> bool {

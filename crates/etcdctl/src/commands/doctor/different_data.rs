@@ -1,0 +1,87 @@
+//! The findings about members whose data differ: which keys differ, and how to choose.
+
+use etcd_cli::{quote, shell_word};
+
+use super::finding::Finding;
+use super::key_differences::{KeyDifferences, Versions, content};
+use super::survey::{Health, Survey};
+
+pub(super) const REJOIN: &str = "While the others serve: stop it, move its data away, and start it with --initial-cluster-state=existing.";
+
+/// The members have found the difference themselves. `stopped` names the voters that do not run.
+pub(super) fn disputed(survey: &Survey, stopped: Option<String>) -> Finding {
+    let message = "members have different keys, leases or users, and cannot tell which are right";
+    let mut finding = with_keys(Finding::new("different-data", message), &survey.key_differences);
+    if let Some(names) = stopped {
+        finding = finding.note(&format!(
+            "First start {names} with its own data. Once a majority agrees, the others get its data, and the alarm ends by itself."
+        ));
+        finding = finding.note(
+            "A member that needs a snapshot gets none during the dispute, and cannot decide it.",
+        );
+    }
+    with_choice(finding, survey)
+}
+
+/// Only this command has found it, as between members of etcd.
+pub(super) fn uncompared(survey: &Survey) -> Option<Finding> {
+    survey.has_different_keys().then(|| {
+        let hashes = survey.key_hashes.as_deref().unwrap_or_default();
+        let message = if hashes.iter().any(|(_, hash)| *hash != hashes[0].1) {
+            let hashes = hashes.iter().map(|(name, hash)| format!("{name} has {hash}"));
+            format!("the hashes of the members' keys differ: {}", Vec::from_iter(hashes).join(", "))
+        } else {
+            "members have different revisions after the same entry".to_owned()
+        };
+        let finding = with_keys(Finding::new("different-keys", message), &survey.key_differences);
+        with_choice(finding, survey)
+    })
+}
+
+fn with_keys(mut finding: Finding, differences: &KeyDifferences) -> Finding {
+    let KeyDifferences { names, keys, error } = differences;
+    for (key, versions) in keys {
+        finding = finding.note(&format!("{}: {}", quote(key), describe(names, versions)));
+    }
+    match error {
+        Some(error) => {
+            finding.note(&format!("Not all keys were compared: {}", error.escape_debug()))
+        }
+        None if keys.is_empty() && !names.is_empty() => finding.note(&format!(
+            "{} have the same keys and values. Their revisions, leases or users may differ.",
+            names.join(", ")
+        )),
+        None => finding,
+    }
+}
+
+/// Says which members have which version of a key. It shows no value, since the report may be passed on.
+fn describe(names: &[String], versions: &Versions) -> String {
+    let contents = Vec::from_iter(versions.iter().map(|it| content(it.as_ref())));
+    let firsts = (0..versions.len()).filter(|at| !contents[..*at].contains(&contents[*at]));
+    let groups = firsts.map(|first| {
+        let holders = names.iter().zip(&contents).filter(|(_, it)| **it == contents[first]);
+        let holders = Vec::from_iter(holders.map(|(name, _)| name.as_str())).join(", ");
+        match &versions[first] {
+            Some(kv) => {
+                format!("{} bytes from revision {} on {holders}", kv.value.len(), kv.mod_revision)
+            }
+            None => format!("missing on {holders}"),
+        }
+    });
+    Vec::from_iter(groups).join("; ")
+}
+
+fn with_choice(finding: Finding, survey: &Survey) -> Finding {
+    let mut finding = finding.note("Save the data of each member, and choose one of them:");
+    for member in survey.with_health(Health::Serving) {
+        let urls = shell_word(member.record.client_urls.join(",").as_bytes());
+        let file = shell_word(format!("{}.db", member.name()).as_bytes());
+        finding = finding.run(format!("ETCDCTL_ENDPOINTS={urls} etcdctl snapshot save {file}"));
+    }
+    finding
+        .note("If a majority that serves has the data that you want, mend each other member.")
+        .note(REJOIN)
+        .note("Otherwise stop all members, move their data away, and restore the chosen file on each, with that member's flags:")
+        .note("etcdutl snapshot restore FILE --data-dir DIR --name NAME --initial-cluster MEMBERS --initial-advertise-peer-urls URL")
+}
