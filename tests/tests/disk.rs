@@ -13,6 +13,7 @@ mod corrupt_snapshot;
 mod case_selection;
 mod marked_store;
 mod local_damage;
+mod mending;
 mod salvage;
 mod crashes;
 mod tight;

@@ -1,6 +1,7 @@
 //! `etcdctl history` and `etcdctl undo` on clusters. The scripts of `etcdctl::scenarios` check their output.
 
 mod model;
+mod room;
 mod slips;
 
 use std::collections::BTreeSet;

@@ -211,7 +211,10 @@ impl<'c> DataLoader<'c> {
                 "the damaged data name no other member; if there are others, list them in \
                  --initial-cluster, and this member recovers from them"
             );
-            return Err(damage);
+            return Err(Error::Data(format!(
+                "{damage}; nothing was changed: `etcdutl compare` says whether a backup, a snapshot or \
+                 `etcdutl salvage` of these data has the most"
+            )));
         }
         tracing::warn!(%damage, "the data of this member are damaged; recovering from the other members");
         let refused = |reason: String| {

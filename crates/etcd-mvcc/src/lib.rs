@@ -52,6 +52,7 @@ pub use large_range::range_pages::RangePages;
 pub use load::write_indexes;
 pub use metrics::{Metrics, Operations};
 pub use mvcc::Mvcc;
+pub use mvcc::damage::LostValues;
 pub use mvcc::freeze::Selection;
 pub use query::{Content, KeyValues, RangeQuery, RangeResult, SortOrder, SortTarget};
 pub use read::history::{History, HistoryLimits};

@@ -1,5 +1,6 @@
 //! The handle of a store for readers.
 
+pub(crate) mod damage;
 pub(crate) mod freeze;
 
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use crate::hash;
 use crate::large_range::range_pages::RangePages;
 use crate::query::{Content, KeyValues, RangeQuery, RangeResult};
 use crate::read::cursor::Cursor;
-use crate::read::history::{self, History, HistoryLimits, PageEnd};
+use crate::read::history::{self, History, HistoryLimits, Losses, PageEnd};
 use crate::read::reader::Reader;
 use crate::store::Store;
 use crate::store::hash_cache::KeyValueHash;
@@ -129,7 +130,8 @@ impl Mvcc {
         limits: HistoryLimits,
     ) -> Result<History, Error> {
         let (from, end) = (Revision::first_of(from), PageEnd::BetweenRevisions);
-        let (events, next) = history::history(&self.store, from, wanted, limits, end)?;
+        let (events, next) =
+            history::history(&self.store, from, wanted, limits, end, Losses::Fail)?;
         Ok(History { events, next_revision: next.main })
     }
 
@@ -144,7 +146,20 @@ impl Mvcc {
         wanted: &dyn Fn(&[u8]) -> bool,
         limits: HistoryLimits,
     ) -> Result<(Vec<Event>, Revision), Error> {
-        history::history(&self.store, from, wanted, limits, PageEnd::BetweenChanges)
+        history::history(&self.store, from, wanted, limits, PageEnd::BetweenChanges, Losses::Fail)
+    }
+
+    /// As [`Self::changes`], but a change whose record is lost to damage comes with an empty `record`.
+    ///
+    /// # Errors
+    /// As [`Self::changes`]. Damage still fails the read if it has cost the keys too.
+    pub fn changes_with_losses(
+        &self,
+        from: Revision,
+        wanted: &dyn Fn(&[u8]) -> bool,
+        limits: HistoryLimits,
+    ) -> Result<(Vec<Event>, Revision), Error> {
+        history::history(&self.store, from, wanted, limits, PageEnd::BetweenChanges, Losses::List)
     }
 
     /// Hashes all records up to a revision, as etcd's `HashKV` does; zero is the current one. If
@@ -220,14 +235,6 @@ impl Mvcc {
     pub fn index_bytes(&self) -> usize {
         let bytes = (0..).map_while(|part| self.store.index.read().part_bytes(part));
         bytes.sum()
-    }
-
-    /// The known damage of the storage, with the first of the keys that it costs.
-    pub fn damage(&self) -> Option<Error> {
-        let storage = self.store.storage();
-        Some(crate::record::lost::name_keys(storage.damage()?.into(), storage.lost_rows(), |_| {
-            true
-        }))
     }
 
     /// The number of compactions that are published, but not finished.

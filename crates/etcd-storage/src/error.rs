@@ -24,9 +24,9 @@ pub enum Error {
         reason: String,
     },
     /// Data on disk is missing or is not what was written. Nothing was changed on disk.
-    #[error(
-        "{path} is damaged: {reason}; nothing was changed: keep a copy, then restore this member from its peers, from a snapshot, or with `etcdutl salvage`"
-    )]
+    ///
+    /// The text advises nothing, since what mends it depends on the member's peers and on what was lost.
+    #[error("{path} is damaged: {reason}")]
     Damaged {
         /// The directory or the file.
         path: String,

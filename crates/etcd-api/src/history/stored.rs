@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use etcd_apply::{Authors, Error, Refusal, Views};
 use etcd_mvcc::{HistoryLimits, KeyRange, Kind, Revision};
-use etcd_proto::historypb::{Author, Change, ChangesRequest, ChangesResponse, RevisionAtResponse};
+use etcd_proto::historypb::{
+    Author, Change, ChangesRequest, ChangesResponse, Gap, RevisionAtResponse,
+};
 use etcd_proto::mvccpb::event::EventType;
 use etcd_proto::mvccpb::{Event, KeyValue};
 use prost::Message as _;
@@ -22,7 +24,16 @@ pub(super) fn changes(
     let mut limits = HistoryLimits { bytes: max_bytes, ..HistoryLimits::default() };
     limits.revisions = limits.revisions.min((last - first + 1) as usize);
     let from = Revision { main: first, sub: request.first_sub_revision };
-    let (events, next) = views.mvcc.changes(from, &|key| range.contains(key), limits)?;
+    let (mut events, mut next) =
+        views.mvcc.changes_with_losses(from, &|key| range.contains(key), limits)?;
+    // A revision with a lost value is a gap, on a page of its own.
+    if let Some(lost) = events.iter().find(|it| it.record.is_empty() && !request.keys_only) {
+        if lost.revision.main == first {
+            return Ok(damaged_revision(lost));
+        }
+        next = Revision { main: lost.revision.main, sub: 0 };
+        events.retain(|event| event.revision.main < next.main);
+    }
     let (mut authors, mut changes) = (Authors::new(&views.storage), Vec::new());
     let revisions = events.chunk_by(|one, next| one.revision.main == next.revision.main);
     for events in revisions.take_while(|events| events[0].revision.main <= last) {
@@ -48,6 +59,16 @@ pub(super) fn changes(
         next_sub_revision: next.sub,
         ..Default::default()
     })
+}
+
+fn damaged_revision(lost: &etcd_mvcc::Event) -> ChangesResponse {
+    let revision = lost.revision.main;
+    let reason = format!("damaged: the value of \"{}\" is lost", lost.key.escape_ascii());
+    ChangesResponse {
+        gap: Some(Gap { first_revision: revision, last_revision: revision, reason }),
+        next_revision: revision + 1,
+        ..ChangesResponse::default()
+    }
 }
 
 fn event(change: &etcd_mvcc::Event, keys_only: bool) -> Result<Event, Error> {

@@ -76,10 +76,20 @@ pub(crate) fn start(snapshots: Arc<SnapshotSender>, client: Client) -> Messages 
             }
             Ok(None) => tracing::info!("a client disconnected during a snapshot transfer"),
             // The client may have gone.
-            Err(error) => drop(sender.send(Err(error.into())).await),
+            Err(error) => {
+                drop(sender.send(Err(name_lost_keys(&snapshots.views, error).into())).await)
+            }
         }
     });
     with_digest(parts)
+}
+
+/// A snapshot needs every value, so any known damage fails it. Its client may read all keys.
+fn name_lost_keys(views: &Views, error: Error) -> Error {
+    match error {
+        Error::Stopped => error,
+        error => views.mvcc.damage().map_or(error, Error::other),
+    }
 }
 
 /// Puts the SHA-256 of the file into the empty message that follows it. The task of the call computes that while the

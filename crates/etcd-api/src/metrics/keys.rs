@@ -51,6 +51,11 @@ fn collect_revisions(views: &Views, families: &mut Families) {
     families.int_gauge("etcd_state_stored_bytes", help, views.storage.sizes().total);
     let help = "Whether this member has data that it cannot read.";
     families.int_gauge("etcd_state_damaged", help, u64::from(views.storage.damage().is_some()));
+    let lost = views.mvcc.lost_values();
+    let help = "Values that keys have now, and that this member cannot read.";
+    families.int_gauge("etcd_state_lost_current_values", help, lost.current as u64);
+    let help = "Earlier values of keys that this member cannot read.";
+    families.int_gauge("etcd_state_lost_superseded_values", help, lost.superseded as u64);
     let help = "Read transactions in progress.";
     let held = views.storage.engine_stats().views;
     families.int_gauge("etcd_mvcc_db_open_read_transactions", help, held);

@@ -47,6 +47,14 @@ pub(crate) enum PageEnd {
     BetweenChanges,
 }
 
+/// What a wanted change does whose record is lost.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Losses {
+    Fail,
+    /// It becomes an event with an empty record.
+    List,
+}
+
 /// Collects the changes of a page.
 struct Page<'w> {
     wanted: &'w dyn Fn(&[u8]) -> bool,
@@ -68,6 +76,7 @@ pub(crate) fn history(
     wanted: &dyn Fn(&[u8]) -> bool,
     limits: HistoryLimits,
     end: PageEnd,
+    losses: Losses,
 ) -> Result<(Vec<Event>, Revision), Error> {
     let ((current, storage), from) = (store.current(), start.main);
     store.check_readable(from)?;
@@ -79,7 +88,9 @@ pub(crate) fn history(
     let mut start = Revision { main: from.max(0), sub: start.sub.max(0) };
     let next_revision = loop {
         match page.scan(&storage, &mut start, current + 1) {
-            Err(error) if error.is_lost_row() => start = page.skip_lost(&storage, start, error)?,
+            Err(error) if error.is_lost_row() => {
+                start = page.skip_lost(&storage, start, error, losses)?
+            }
             next => break next?,
         }
     };
@@ -114,23 +125,27 @@ impl Page<'_> {
         Ok(outcome?.unwrap_or(Revision::first_of(end)))
     }
 
-    /// Returns the revision after the lost row at which a scan has failed, unless that row is wanted.
+    /// Returns the revision after the lost row at which a scan has failed, unless `losses` forbids that.
     /// Revisions since the last compaction have no gaps, so no other row can lie before it.
     fn skip_lost(
-        &self,
+        &mut self,
         storage: &Storage,
         start: Revision,
         error: Error,
+        losses: Losses,
     ) -> Result<Revision, Error> {
         let is_absent = matches!(storage.get(Table::Key, &start.put_key()), Ok(None));
         let next = if is_absent { Revision::first_of(start.main + 1) } else { start };
-        match lost::records(storage.lost_rows()).find(|it| [start, next].contains(&it.0)) {
-            Some((revision, key)) if !(self.wanted)(&key) => Ok(after(revision)),
-            Some((revision, _)) => {
-                Err(lost::name_keys(error, storage.lost_rows(), |it| it == revision))
+        let mut rows = lost::records(storage.lost_rows());
+        let found = rows.find(|(row, _)| [start, next].contains(&row.revision));
+        let Some((RecordKey { revision, kind }, key)) = found else { return Err(error) };
+        if (self.wanted)(&key) {
+            if losses == Losses::Fail {
+                return Err(lost::name_keys(error, storage.lost_rows(), |it| it == revision));
             }
-            None => Err(error),
+            self.push(Event { kind, revision, key, record: Bytes::new() });
         }
+        Ok(after(revision))
     }
 
     /// Adds a row. If the page is full, returns where the next one starts instead.
@@ -150,13 +165,18 @@ impl Page<'_> {
         if !(self.wanted)(key) {
             return Ok(None);
         }
-        let is_first = self.events.last().is_none_or(|last| last.revision.main != self.main);
-        self.revisions += usize::from(is_first);
-        self.bytes += value.len();
         let record = Bytes::copy_from_slice(value);
         let key = record.slice_ref(parse(revision, &record)?.key);
-        self.events.push(Event { kind, revision, key, record });
+        self.push(Event { kind, revision, key, record });
         Ok(None)
+    }
+
+    fn push(&mut self, event: Event) {
+        self.main = event.revision.main;
+        let is_first = self.events.last().is_none_or(|last| last.revision.main != self.main);
+        self.revisions += usize::from(is_first);
+        self.bytes += event.record.len();
+        self.events.push(event);
     }
 
     fn is_full(&self) -> bool {

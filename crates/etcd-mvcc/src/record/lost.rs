@@ -8,33 +8,43 @@ use crate::revision::RecordKey;
 use crate::{Error, Revision};
 
 /// The most keys that one error names.
-const NAMED_KEYS_MAX: usize = 10;
+pub(crate) const NAMED_KEYS_MAX: usize = 10;
 /// The most bytes of a key that it shows.
 const SHOWN_BYTES_MAX: usize = 256;
 
-/// The revision and the key of each row.
-pub(crate) fn records(rows: Vec<LostRow>) -> impl Iterator<Item = (Revision, Bytes)> {
+/// The revision and kind of each row, and its key.
+pub(crate) fn records(rows: Vec<LostRow>) -> impl Iterator<Item = (RecordKey, Bytes)> {
     rows.into_iter().filter_map(|row| {
         let key = row.summary.slice_ref(Record::parse(&row.summary).ok()?.key);
-        Some((RecordKey::decode(&row.key)?.revision, key))
+        Some((RecordKey::decode(&row.key)?, key))
     })
 }
 
 /// Adds to damage the lost keys that the read wanted. Its client may have no right to see others.
+///
+/// The error advises nothing: a read of an earlier revision does not know whether the key has a newer value.
 #[cold]
 pub(crate) fn name_keys(
-    mut error: Error,
+    error: Error,
     lost: Vec<LostRow>,
     is_wanted: impl Fn(Revision) -> bool,
 ) -> Error {
+    let wanted = records(lost).filter(|(row, _)| is_wanted(row.revision)).take(NAMED_KEYS_MAX);
+    with_remarks(
+        error,
+        wanted.map(|(row, key)| format!("{} is lost", value_name(&key, row.revision))),
+    )
+}
+
+/// Appends to the reason of damage.
+pub(crate) fn with_remarks(mut error: Error, remarks: impl Iterator<Item = String>) -> Error {
     if let Error::Storage(etcd_storage::Error::Damaged { reason, .. }) = &mut error {
-        for (revision, key) in records(lost).filter(|it| is_wanted(it.0)).take(NAMED_KEYS_MAX) {
-            let key = key[..key.len().min(SHOWN_BYTES_MAX)].escape_ascii();
-            *reason += &format!(
-                "; the value of \"{key}\" at revision {} is lost; a put of that key and a compaction mend this",
-                revision.main
-            );
-        }
+        reason.extend(remarks.map(|remark| format!("; {remark}")));
     }
     error
+}
+
+pub(crate) fn value_name(key: &[u8], revision: Revision) -> String {
+    let key = key[..key.len().min(SHOWN_BYTES_MAX)].escape_ascii();
+    format!("the value of \"{key}\" at revision {}", revision.main)
 }

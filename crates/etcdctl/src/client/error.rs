@@ -37,6 +37,11 @@ impl Error {
         message.strip_prefix("etcdserver: ") == Some(text)
     }
 
+    /// Whether the member cannot read a value that the call needs.
+    pub(crate) fn is_damage(&self) -> bool {
+        matches!(self, Error::Status(Code::Unknown, text) if text.contains(" is damaged: "))
+    }
+
     pub(crate) fn is_transport(&self) -> bool {
         matches!(self, Error::Unreachable(_) | Error::Disconnected(_))
     }

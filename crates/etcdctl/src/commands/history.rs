@@ -14,7 +14,7 @@ use super::{Command, KEY_VALUE};
 use crate::Result;
 use crate::arguments::conflict;
 use crate::past::keys::Keys;
-use crate::past::reader::{PastReader, Values, detach};
+use crate::past::reader::{PastReader, Values, detach, is_lost};
 
 /// How many bytes of values `--diff` keeps for the next page. The archive is slow to give them again.
 const KEPT_BYTES: usize = 64 << 20;
@@ -108,7 +108,11 @@ async fn add_previous_values(
     let older = kvs.filter(|kv| seen.insert(&kv.key) && kv.version != 1).map(|kv| kv.key.clone());
     let unknown = older.filter(|key| !values.contains_key(key)).collect();
     match reader.values(unknown, before).await {
-        Ok(found) => values.extend(found.unwrap_or_default()),
+        Ok(found) => {
+            let mut found = found.unwrap_or_default();
+            reader.recover_lost(&mut found, before).await;
+            values.extend(found.into_iter().filter(|(_, kv)| !is_lost(kv)));
+        }
         // Damage in the archive must not hide the changes after it.
         Err(failure) => {
             print_error(&format!("cannot read revision {before}: {}\n", failure.message))

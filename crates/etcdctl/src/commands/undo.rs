@@ -5,6 +5,7 @@ mod step;
 mod plan;
 mod slips;
 mod writes;
+mod room;
 mod report;
 
 use std::path::PathBuf;
@@ -155,6 +156,7 @@ async fn undo(args: &ParsedArgs) -> Result {
     let (mut steps, doubt) = source.plan(args, &reader).await?;
     let report = Report::of_plan(printer, &steps)?;
     check(doubt)?;
+    check(room::shortage(&reader.client, &steps).await)?;
     if steps.is_empty() {
         check(slips::revision_as_key(args))?;
         print_error(&format!("There is nothing to undo.{}\n", slips::hint(args, &reader.keys)));

@@ -1,15 +1,17 @@
 //! Reads earlier revisions of a cluster: from its store, and once they are compacted from its archive.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_cli::{Failure, ParsedArgs};
-use etcd_proto::etcdserverpb::RangeRequest;
+use etcd_cli::{Failure, ParsedArgs, print_error};
+use etcd_proto::etcdserverpb::{RangeRequest, RangeResponse};
 use etcd_proto::historypb::{
     ArchivedRangeRequest, ChangesRequest, ChangesResponse, RevisionAtRequest,
 };
 use etcd_proto::mvccpb::KeyValue;
+use tokio::time::timeout;
 use tonic::Code;
 
 use crate::Result;
@@ -26,8 +28,12 @@ const PAGE_KEYS: usize = 1000;
 const SINGLE_KEYS: usize = 4;
 /// The time for a page unless `--command-timeout` is set. The archive may be far away.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(300);
+/// A call that takes longer says what it may be waiting for.
+const QUIET_TIME: Duration = Duration::from_secs(10);
+/// The version of a key-value that has no value and no lease, since damage has destroyed them.
+const LOST: i64 = -1;
 
-/// Live keys at one revision.
+/// Live keys at one revision. Some may be [lost](is_lost).
 pub(crate) type Values = BTreeMap<Bytes, KeyValue>;
 
 pub(crate) struct PastReader {
@@ -57,13 +63,26 @@ impl PastReader {
 
     /// Calls the history service.
     pub(crate) async fn call<R: Unary>(&self, request: R) -> Result<R::Response> {
-        self.client.within(self.timeout).call(request).await.map_err(|error| match error {
+        self.call_patiently(request).await.map_err(|error| match error {
             Error::Status(Code::Unimplemented, _) => Failure::error(
                 "this server has no history service, as etcd and earlier releases have none: only \
                  `undo --to-revision` and `undo --from-snapshot` work with it",
             ),
             error => error.into(),
         })
+    }
+
+    /// A call for which the member may read its archive.
+    async fn call_patiently<R: Unary>(&self, request: R) -> Result<R::Response, Error> {
+        let client = self.client.within(self.timeout);
+        let mut call = pin!(client.call(request));
+        if let Ok(response) = timeout(QUIET_TIME, &mut call).await {
+            return response;
+        }
+        print_error(
+            "Still waiting for the member. The bucket of its backup may be slow or down: see `etcdctl doctor`.\n",
+        );
+        call.await
     }
 
     /// Reads a page of changes, and leaves out those of keys that match no pattern.
@@ -104,6 +123,7 @@ impl PastReader {
     pub(crate) async fn all_values(&self, revision: i64) -> Result<Option<Values>> {
         let mut values = Values::new();
         let is_known = self.scan(revision, |kv| drop(values.insert(kv.key.clone(), kv))).await?;
+        self.recover_lost(&mut values, revision).await;
         Ok(is_known.then_some(values))
     }
 
@@ -135,12 +155,48 @@ impl PastReader {
         Ok(Some(values))
     }
 
+    /// Replaces the lost ones of the values at a revision by those of the archive, as far as it has them.
+    pub(crate) async fn recover_lost(&self, values: &mut Values, revision: i64) {
+        for (key, kv) in values.iter_mut().filter(|(_, kv)| is_lost(kv)) {
+            let found = self.archived(Keys::range(key.clone(), Bytes::new()), revision, |_| true);
+            match found.await.map(|found| found?.remove(key)) {
+                Ok(Some(archived)) if archived.mod_revision == kv.mod_revision => *kv = archived,
+                Ok(_) => {}
+                // Each further key would wait for the same failure.
+                Err(failure) => {
+                    return print_error(&format!("cannot read the archive: {}\n", failure.message));
+                }
+            }
+        }
+    }
+
+    /// Reads a range. If a value in it is damaged, lists the keys and reads each value alone.
+    async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
+        let read =
+            async |request: RangeRequest| self.client.within(self.timeout).call(request).await;
+        match read(request.clone()).await {
+            Err(error) if error.is_damage() => {}
+            page => return page,
+        }
+        let revision = request.revision;
+        let mut page = read(RangeRequest { keys_only: true, ..request }).await?;
+        for kv in &mut page.kvs {
+            match read(RangeRequest { key: kv.key.clone(), revision, ..Default::default() }).await {
+                Err(error) if error.is_damage() => kv.version = LOST,
+                single => {
+                    *kv = single?.kvs.pop().unwrap_or(KeyValue { version: LOST, ..kv.clone() })
+                }
+            }
+        }
+        Ok(page)
+    }
+
     /// The first keys of a range, and whether more follow; `None` if the revision is compacted.
     async fn page(&self, keys: Keys, revision: i64) -> Result<Option<(Vec<KeyValue>, bool)>> {
-        let (client, Keys { key, range_end, .. }) = (self.client.within(self.timeout), keys);
+        let Keys { key, range_end, .. } = keys;
         let limit = PAGE_KEYS as i64;
-        match client
-            .call(RangeRequest { key, range_end, revision, limit, ..Default::default() })
+        match self
+            .range(RangeRequest { key, range_end, revision, limit, ..Default::default() })
             .await
         {
             // Revision 1 is the empty store.
@@ -162,7 +218,7 @@ impl PastReader {
         let mut request = ArchivedRangeRequest { key, range_end, revision, cursor: None };
         let mut values = Values::new();
         loop {
-            let page = match self.client.within(self.timeout).call(request.clone()).await {
+            let page = match self.call_patiently(request.clone()).await {
                 Err(Error::Status(code, text))
                     if code == Code::Unimplemented || text == COMPACTED =>
                 {
@@ -181,6 +237,11 @@ impl PastReader {
             }
         }
     }
+}
+
+/// Whether the member cannot read this value. The key and its revisions are right.
+pub(crate) fn is_lost(kv: &KeyValue) -> bool {
+    kv.version == LOST
 }
 
 /// Copies a key-value, so that it does not keep its whole page in memory.

@@ -114,7 +114,7 @@ fn space(survey: &Survey) -> Option<Finding> {
         }
         _ => return None,
     };
-    finding = finding.note("Raising --quota-backend-bytes on all members loses nothing. If the history is not needed, discard it:");
+    finding = finding.note("Raising --quota-backend-bytes on all members loses nothing. If no undo needs the history, discard it:");
     if revision(survey) > compacted(survey).unwrap_or(0) {
         finding = finding
             .run(format!("etcdctl compact {} --physical --command-timeout 10m", revision(survey)));
@@ -168,22 +168,47 @@ fn history(survey: &Survey, limit: u64) -> Option<Finding> {
 /// A damaged member gets the others' data by itself, once those have a quorum without it.
 fn damage(survey: &Survey, member: &Member) -> Option<Finding> {
     let is_damaged = |it: &Member| it.last.is_set("etcd_state_damaged");
-    let finding =
-        is_damaged(member).then(|| Finding::about(member, "damaged", "cannot read some values"))?;
+    // An earlier release has neither metric.
+    let is_history_only = member.last.is_set("etcd_state_lost_superseded_values")
+        && !member.last.is_set("etcd_state_lost_current_values");
+    let predicate = match is_history_only {
+        true => "cannot read some earlier values of keys",
+        false => "cannot read some values",
+    };
+    let finding = is_damaged(member).then(|| Finding::about(member, "damaged", predicate))?;
     let mut others = survey.members.iter().filter(|it| it.record.id != member.record.id);
-    Some(match stopped_voters(survey) {
-        Some(names) => finding.note(&format!(
-            "Start {names}. {} then gets intact data by itself. Until then, leave the keys that its log names alone.",
-            member.name()
-        )),
-        None if others.any(|other| !is_damaged(other)) => finding
-            .note("It gets intact data by itself once the others have a quorum without it.")
-            .note("If they are too few for that: get the keys that its log names from another member, and put them again.")
-            .note("The damage ends with the next compaction."),
-        None => finding
-            .note("Its log names the keys. Put their values again, from another member, a snapshot or the backup.")
-            .note("Delete only keys of which no copy is left. The damage ends with the next compaction."),
-    })
+    let has_intact_peer = others.any(|other| !is_damaged(other));
+    let finding = match stopped_voters(survey) {
+        Some(names) => {
+            return Some(finding.note(&format!(
+                "Start {names}. {} then gets intact data by itself. Until then, leave the keys that its log names alone.",
+                member.name()
+            )));
+        }
+        None if has_intact_peer => finding
+            .note("It gets intact data by itself once the others have a quorum without it. Only if they are too few for that, go on."),
+        None => finding,
+    };
+    if is_history_only {
+        return Some(
+            finding
+                .note("The current values are intact, so put nothing again. Discard the history:")
+                .run(format!(
+                    "etcdctl compact {} --physical --command-timeout 10m",
+                    revision(survey)
+                )),
+        );
+    }
+    let finding = finding.note("Its log names the keys. Put only those again for which `etcdctl get KEY` fails on that member.");
+    let finding = match has_intact_peer {
+        true => finding.note("Get their values from another member."),
+        false if member.last.is_set("etcd_backup_info") => finding
+            .note("The continuous backup has the very values:")
+            .run(format!("etcdctl undo KEY --to-revision {}", revision(survey))),
+        false => finding
+            .note("A snapshot may have an older value. Delete only keys of which no copy is left."),
+    };
+    Some(finding.note("Then run this command again, for the compaction that ends the damage."))
 }
 
 fn full_disk(member: &Member) -> Option<Finding> {

@@ -99,6 +99,7 @@ async fn add_revisions(
     let Some(revision) = before else { return Ok(()) };
     let values = reader.values(after.keys().cloned().collect(), revision).await?;
     let mut values = values.ok_or_else(|| compacted(revision))?;
+    reader.recover_lost(&mut values, revision).await;
     for (key, last) in after {
         let before = values.remove(&key);
         let mod_revision = mod_revision(before.as_ref());

@@ -3,6 +3,8 @@
 use bytes::Bytes;
 use etcd_proto::mvccpb::KeyValue;
 
+use crate::past::reader::is_lost;
+
 pub(super) struct Step {
     pub(super) key: Bytes,
     /// What the key becomes; `None` deletes it.
@@ -28,13 +30,17 @@ pub(super) enum Status {
     Leased,
     /// With its comparison the value exceeds the limit for requests.
     TooLarge,
+    /// Damage has destroyed the value that it should get.
+    Damaged,
 }
 
 impl Step {
-    /// `None` if the key is as it should be.
+    /// `None` if the key is as it should be. One whose value is lost never is.
     pub(super) fn new(now: Option<&KeyValue>, target: Option<KeyValue>) -> Option<Step> {
         let [have, want] = [now, target.as_ref()].map(|kv| kv.map(|kv| (&kv.value, kv.lease)));
-        let key = Bytes::copy_from_slice(&now.or(target.as_ref()).filter(|_| have != want)?.key);
+        let is_target_lost = target.as_ref().is_some_and(is_lost);
+        let differs = have != want || is_target_lost || now.is_some_and(is_lost);
+        let key = Bytes::copy_from_slice(&now.or(target.as_ref()).filter(|_| differs)?.key);
         let is_leased = [have, want].into_iter().flatten().any(|(_, lease)| lease != 0);
         let (mod_revision, create_revision) =
             (mod_revision(now), now.map_or(0, |kv| kv.create_revision));
@@ -44,7 +50,7 @@ impl Step {
             mod_revision,
             create_revision,
             is_leased,
-            status: Status::Planned,
+            status: if is_target_lost { Status::Damaged } else { Status::Planned },
         })
     }
 
@@ -71,6 +77,7 @@ impl Status {
             Status::LeaseGone => "lease is gone",
             Status::Leased => "has a lease",
             Status::TooLarge => "too large for a txn",
+            Status::Damaged => "value is damaged",
         }
     }
 

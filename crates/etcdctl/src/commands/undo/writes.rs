@@ -13,8 +13,11 @@ use crate::client::error::Error;
 use crate::terminal::{interruption, progress_bar};
 
 /// These fit etcd's default limits. A txn that a member refuses is halved.
-const TXN_KEYS: usize = 128;
+pub(super) const TXN_KEYS: usize = 128;
 const TXN_BYTES: usize = 1 << 20;
+/// What to do for a lack of space.
+pub(super) const KEEP_HISTORY: &str = "Raise --quota-backend-bytes on all members, or make room if a disk is \
+    full. Do not compact: that would discard the earlier values";
 
 /// Sets the status of each step that it tries. A signal ends it after the txn in flight.
 pub(super) async fn execute(client: &Client, steps: &mut [Step]) -> Result {
@@ -31,6 +34,11 @@ pub(super) async fn execute(client: &Client, steps: &mut [Step]) -> Result {
             Err(error) if error.is_unavailable() || error == Error::DeadlineExceeded => {
                 batch.iter_mut().for_each(|step| step.status = Status::Unknown);
                 return Err(Failure::error(format!("{error}: run it again to write the rest")));
+            }
+            Err(error) if error.is("mvcc: database space exceeded") => {
+                return Err(Failure::error(format!(
+                    "{error}. {KEEP_HISTORY}. Then disarm the alarm, and run this again to write the rest"
+                )));
             }
             Err(error) => return Err(error.into()),
         };

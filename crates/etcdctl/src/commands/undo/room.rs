@@ -1,0 +1,38 @@
+//! Checks that the quota has room for a plan. An undo that exceeds it would stop all writes of the cluster.
+
+use etcd_cli::size;
+use etcd_proto::etcdserverpb::StatusRequest;
+
+use super::step::{Status, Step};
+use super::writes::{KEEP_HISTORY, TXN_KEYS};
+use crate::client::Client;
+
+/// What a revision takes beside its key and value, rounded up.
+const ROW_BYTES: usize = 96;
+/// What a member adds for each put of a txn, when it checks that txn against its quota.
+const CHECKED_PUT_BYTES: usize = 256;
+
+/// Says why the plan does not fit. `None` if it does, or if the member does not tell its quota.
+pub(super) async fn shortage(client: &Client, steps: &[Step]) -> Option<String> {
+    let planned = || steps.iter().filter(|step| step.status == Status::Planned);
+    // The quota lets deletions pass.
+    let puts = planned().filter(|step| step.target.is_some()).count();
+    if puts == 0 {
+        return None;
+    }
+    let row = |step: &Step| {
+        ROW_BYTES + step.key.len() + step.target.as_ref().map_or(0, |kv| kv.value.len())
+    };
+    let needed =
+        (planned().map(row).sum::<usize>() + puts.min(TXN_KEYS) * CHECKED_PUT_BYTES) as u64;
+    let status = client.timed().call(StatusRequest {}).await.ok()?;
+    let quota = u64::try_from(status.db_size_quota).ok().filter(|quota| *quota > 0)?;
+    let free = quota.saturating_sub(status.db_size_in_use.unsigned_abs());
+    (needed >= free).then(|| {
+        format!(
+            "the undo needs about {}, and the quota has only {} left, so it would raise NOSPACE. {KEEP_HISTORY}",
+            size(needed),
+            size(free)
+        )
+    })
+}
