@@ -5,3 +5,4 @@ mod shell;
 mod parity;
 mod scenarios;
 mod outages;
+mod pasted;

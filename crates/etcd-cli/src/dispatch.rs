@@ -6,6 +6,7 @@ use crate::complete::complete;
 use crate::failure::{Failure, print_error};
 use crate::flag::HELP;
 use crate::parsed_args::ParsedArgs;
+use crate::pasted_flag::{pasted_flag, pasted_flag_message};
 use crate::quote::{backquote, quote};
 use crate::suggestion::suggest;
 use crate::usage::{help, options, usage, usage_without_help};
@@ -76,6 +77,14 @@ fn usage_error<T>(invocation: &Invocation<T>, message: String) -> Failure {
 fn check_arguments<T>(invocation: &Invocation<T>, parsed: &ParsedArgs) -> Result<(), String> {
     let command = invocation.command();
     let count = parsed.arguments.len();
+    let flags = command.flags.iter().chain(parsed.inherited.iter().copied());
+    let is_flag = |name: &str| flags.clone().any(|flag| flag.name == name);
+    let mut before_separator = parsed.arguments.iter().take(parsed.separator.unwrap_or(count));
+    if command.arguments != Arguments::Verbatim
+        && let Some(argument) = before_separator.find(|it| pasted_flag(it).is_some_and(is_flag))
+    {
+        return Err(pasted_flag_message(argument));
+    }
     match command.arguments {
         Arguments::One | Arguments::OneOf(_) if count != 1 => {
             return Err(format!("accepts 1 arg(s), received {count}"));

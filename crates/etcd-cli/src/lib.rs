@@ -10,6 +10,7 @@
 mod quote;
 mod flag_value;
 mod flag;
+mod pasted_flag;
 mod parsed_args;
 mod command;
 mod command_line;
@@ -29,5 +30,6 @@ pub use flag::{Candidates, Flag};
 pub use flag_value::Kind;
 pub use format::{Format, size, table};
 pub use parsed_args::ParsedArgs;
+pub use pasted_flag::{pasted_flag, pasted_flag_message};
 pub use quote::{quote, shell_word};
 pub use usage::usage;

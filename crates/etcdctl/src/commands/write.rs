@@ -3,7 +3,9 @@
 use std::io::Read as _;
 use std::time::Duration;
 
-use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error, quote};
+use etcd_cli::{
+    Failure, Flag, Kind, ParsedArgs, pasted_flag, pasted_flag_message, print_error, quote,
+};
 use etcd_proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest};
 
 use super::get::keys;
@@ -126,6 +128,13 @@ pub(super) fn delete_request(args: &ParsedArgs) -> Result<DeleteRangeRequest> {
         return Err(Failure::bad_arguments(
             "del command needs one argument as key and an optional argument as range_end",
         ));
+    }
+    // Such a dash sorts after all of ASCII, so even a misspelt flag would delete every later key.
+    if let [_, end] = &args.arguments[..]
+        && pasted_flag(end).is_some()
+        && args.separator.is_none_or(|before| before == 2)
+    {
+        return Err(Failure::bad_arguments(pasted_flag_message(end)));
     }
     exclusive(args, "prefix", "from-key")?;
     let (key, range_end) = keys(args)?;
