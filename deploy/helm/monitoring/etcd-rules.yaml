@@ -56,6 +56,24 @@ groups:
           summary: '{{ $labels.instance }} reports damaged data'
           description: 'The CORRUPT alarm is raised. Find the member that differs before anything else.'
           runbook_url: 'deploy/manual/troubleshoot.md#members-have-different-data'
+      - alert: EtcdMembersDiffer
+        expr: 'etcd_member_checksum_disputed > 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} has other data than another member'
+          description: 'No majority agrees on the data. Run etcdctl doctor before anything else.'
+          runbook_url: 'deploy/manual/operate.md#different-data'
+      - alert: EtcdMemberBehind
+        expr: 'etcd_server_proposals_applied_total < ignoring (instance, pod) group_left max without (instance, pod) (etcd_server_proposals_applied_total offset 5m)'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} lacks entries that others applied five minutes ago'
+          description: 'It runs, but does not replicate, so the cluster can take one failure less. Check its disk and its log.'
+          runbook_url: 'deploy/manual/operate.md#a-full-or-stalled-disk'
   - name: etcd speed
     rules:
       - alert: EtcdLogSyncSlow
@@ -69,6 +87,24 @@ groups:
           summary: '{{ $labels.instance }} waits {{ $value | humanizeDuration }} for its disk'
           description: 'This is the p99 latency of Raft log syncs. A healthy value is 10 ms.'
           runbook_url: 'deploy/manual/troubleshoot.md#a-slow-disk'
+      - alert: EtcdDiskHangs
+        expr: 'etcd_member_log_write_seconds > 10'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'A write to the log of {{ $labels.instance }} has hung for {{ $value | humanizeDuration }}'
+          description: 'The member runs, but stores nothing. The latency of syncs shows this only once the write ends.'
+          runbook_url: 'deploy/manual/troubleshoot.md#a-slow-disk'
+      - alert: EtcdStorageErrors
+        expr: 'delta(etcd_rocksdb_background_errors_total[15m]) > 0'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Background writes of {{ $labels.instance }} have failed'
+          description: 'The member keeps running. Check its disk and its log.'
+          runbook_url: 'deploy/manual/operate.md#a-full-or-stalled-disk'
       - alert: EtcdCommitSlow
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, le)
@@ -143,6 +179,33 @@ groups:
           summary: '{{ $labels.instance }} has values that it cannot read'
           description: 'It cannot recover them from other members. Its log names the keys.'
           runbook_url: 'deploy/manual/operate.md#corrupt-data'
+      - alert: EtcdDiskNearlyFull
+        expr: 'etcd_member_disk_free_bytes < 256 * 1024 * 1024'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} has only {{ $value | humanize1024 }}B of disk space left'
+          description: 'Delete other files on that disk, or enlarge it. The member needs no restart.'
+          runbook_url: 'deploy/manual/operate.md#a-full-or-stalled-disk'
+      - alert: EtcdDiskFull
+        expr: 'etcd_member_disk_free_bytes < 48 * 1024 * 1024'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} is full'
+          description: 'The member keeps running, but soon stops replicating. Make room; it needs no restart.'
+          runbook_url: 'deploy/manual/operate.md#a-full-or-stalled-disk'
+      - alert: EtcdMemoryShort
+        expr: 'etcd_budget_waiting > 0'
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Requests wait for memory on {{ $labels.instance }}'
+          description: 'The pool {{ $labels.pool }} has been full for 15 minutes. Limit the expensive clients, or add memory.'
+          runbook_url: 'deploy/manual/troubleshoot.md#requests-are-slow-or-fail'
       - alert: EtcdDatabaseNearlyFull
         expr: 'etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.85'
         for: 10m

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: ba663a9086c6292d
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 68e94baa3b0ae0cb
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

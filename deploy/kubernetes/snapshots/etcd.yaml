@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 831bb55f17010260
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 9972e54ac0dc386c
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

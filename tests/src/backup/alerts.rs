@@ -21,11 +21,19 @@ pub fn install_promtool() -> PathBuf {
 
 /// The alerts of the backup that fire if the members stay as they are for an hour.
 pub fn firing_alerts(members: &[Member]) -> BTreeSet<String> {
+    firing_alerts_named("EtcdBackup.*", &["etcd_backup_", "etcd_server_is_learner"], members)
+}
+
+/// The same for the alerts that match `pattern`, given only the series with these prefixes.
+pub fn firing_alerts_named(
+    pattern: &str,
+    prefixes: &[&str],
+    members: &[Member],
+) -> BTreeSet<String> {
     let mut input = Vec::new();
     for (number, member) in members.iter().enumerate() {
         let scrape = Scrape::of(&member.client_url);
-        let wanted =
-            scrape.with_prefix("etcd_backup_").chain(scrape.with_prefix("etcd_server_is_learner"));
+        let wanted = prefixes.iter().flat_map(|prefix| scrape.with_prefix(prefix));
         input.extend(wanted.map(|(series, value)| {
             let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
             let step = if GROWING.contains(&name) && value >= 2.0 { 60 } else { 0 };
@@ -33,7 +41,7 @@ pub fn firing_alerts(members: &[Member]) -> BTreeSet<String> {
             json!({"series": series, "values": format!("{value}+{step}x60")})
         }));
     }
-    let expr = r#"ALERTS{alertstate="firing",alertname=~"EtcdBackup.*"}"#;
+    let expr = format!(r#"ALERTS{{alertstate="firing",alertname=~"{pattern}"}}"#);
     let none = json!([{"expr": expr, "eval_time": "1h", "exp_samples": []}]);
     let test = json!([{"interval": "1m", "input_series": input, "promql_expr_test": none}]);
     let file = tempfile::NamedTempFile::new().expect("a file");

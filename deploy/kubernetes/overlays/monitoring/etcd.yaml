@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 6a6a40e96b20e3e6
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: ac4e795961a6c642
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1
@@ -85,6 +85,28 @@ spec:
       expr: etcd_server_healthcheck{name="data_corruption"} == 0
       labels:
         severity: critical
+    - alert: EtcdMembersDiffer
+      annotations:
+        description: No majority agrees on the data. Run etcdctl doctor before anything
+          else.
+        runbook_url: deploy/manual/operate.md#different-data
+        summary: '{{ $labels.instance }} has other data than another member'
+      expr: etcd_member_checksum_disputed > 0
+      for: 1m
+      labels:
+        severity: critical
+    - alert: EtcdMemberBehind
+      annotations:
+        description: It runs, but does not replicate, so the cluster can take one failure
+          less. Check its disk and its log.
+        runbook_url: deploy/manual/operate.md#a-full-or-stalled-disk
+        summary: '{{ $labels.instance }} lacks entries that others applied five minutes
+          ago'
+      expr: etcd_server_proposals_applied_total < ignoring (instance, pod) group_left
+        max without (instance, pod) (etcd_server_proposals_applied_total offset 5m)
+      for: 5m
+      labels:
+        severity: warning
   - name: etcd speed
     rules:
     - alert: EtcdLogSyncSlow
@@ -97,6 +119,26 @@ spec:
       expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])))
         > 0.25
       for: 10m
+      labels:
+        severity: warning
+    - alert: EtcdDiskHangs
+      annotations:
+        description: The member runs, but stores nothing. The latency of syncs shows
+          this only once the write ends.
+        runbook_url: deploy/manual/troubleshoot.md#a-slow-disk
+        summary: A write to the log of {{ $labels.instance }} has hung for {{ $value
+          | humanizeDuration }}
+      expr: etcd_member_log_write_seconds > 10
+      for: 1m
+      labels:
+        severity: critical
+    - alert: EtcdStorageErrors
+      annotations:
+        description: The member keeps running. Check its disk and its log.
+        runbook_url: deploy/manual/operate.md#a-full-or-stalled-disk
+        summary: Background writes of {{ $labels.instance }} have failed
+      expr: delta(etcd_rocksdb_background_errors_total[15m]) > 0
+      for: 1m
       labels:
         severity: warning
     - alert: EtcdCommitSlow
@@ -174,6 +216,37 @@ spec:
       for: 1m
       labels:
         severity: critical
+    - alert: EtcdDiskNearlyFull
+      annotations:
+        description: Delete other files on that disk, or enlarge it. The member needs
+          no restart.
+        runbook_url: deploy/manual/operate.md#a-full-or-stalled-disk
+        summary: '{{ $labels.instance }} has only {{ $value | humanize1024 }}B of disk
+          space left'
+      expr: etcd_member_disk_free_bytes < 256 * 1024 * 1024
+      for: 5m
+      labels:
+        severity: warning
+    - alert: EtcdDiskFull
+      annotations:
+        description: The member keeps running, but soon stops replicating. Make room;
+          it needs no restart.
+        runbook_url: deploy/manual/operate.md#a-full-or-stalled-disk
+        summary: The disk of {{ $labels.instance }} is full
+      expr: etcd_member_disk_free_bytes < 48 * 1024 * 1024
+      for: 1m
+      labels:
+        severity: critical
+    - alert: EtcdMemoryShort
+      annotations:
+        description: The pool {{ $labels.pool }} has been full for 15 minutes. Limit
+          the expensive clients, or add memory.
+        runbook_url: deploy/manual/troubleshoot.md#requests-are-slow-or-fail
+        summary: Requests wait for memory on {{ $labels.instance }}
+      expr: etcd_budget_waiting > 0
+      for: 15m
+      labels:
+        severity: warning
     - alert: EtcdDatabaseNearlyFull
       annotations:
         description: At the quota every write is refused and the NOSPACE alarm is raised.

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5b2cc9086d08dc37
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: ecb3cd9251ff9276
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 88b4d927197adcdd
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: cd8904b8b3ed8e7c
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
