@@ -297,10 +297,13 @@ impl Gate {
     }
 
     pub(crate) fn check_may_follow(&self) -> Result<(), Status> {
-        match self.status().may_follow() {
-            true => Ok(()),
-            false => Err(Status::unavailable("the member has lost data, and has not rejoined yet")),
-        }
+        // Both ends of a stream log the error beside the other's id, so it names this member.
+        let predicate = match self.status() {
+            status if status.may_follow() => return Ok(()),
+            MemberStatus::Removed => "was removed",
+            _ => "has lost data, and has not rejoined yet",
+        };
+        Err(Status::unavailable(format!("member {} {predicate}", self.member)))
     }
 
     /// Notes that this member was removed, if that is why a call has failed. That holds until it stops.
