@@ -31,6 +31,7 @@
     - "backup::reports::a_lag_outlasts_the_leader_and_followers_check_the_bucket"
     - "disk::full::a_rocksdb_compaction_waits_for_free_space"
     - "doctor::availability::a_healthy_cluster_under_load_has_no_finding"
+    - "doctor::sources::"
     - "durability::a_member_partitioned_beyond_log_retention_catches_up_by_snapshot"
     - "durability::an_installed_snapshot_survives_a_kill"
     - "etcdctl::outages::a_certificates_user_outlasts_changes_of_other_users"
@@ -135,6 +136,7 @@
   tests:
     - "backup::reports::losses_and_faults_of_the_bucket_are_reported_whoever_leads"
     - "backup::reports::one_member_s_slips_are_reported_whoever_leads"
+    - "doctor::signals::alerts_"
     - "doctor::upkeep::a_certificate_near_its_end_is_renewed"
     - "etcdctl::scenarios::a_failed_connection_names_its_likely_cause"
     - "proxies::tls::the_listener_refuses_revoked_certificates_and_other_cipher_suites"

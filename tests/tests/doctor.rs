@@ -3,3 +3,5 @@
 mod visit;
 mod availability;
 mod upkeep;
+mod signals;
+mod sources;

@@ -27,7 +27,7 @@ use crate::status::Status;
 use crate::write::changes::{find_head, upload_changes};
 use crate::write::context::{Context, Schedule};
 use crate::write::maintenance::Maintenance;
-use crate::{Archive, Error, Timeline, standby};
+use crate::{Archive, Error, Timeline, newest, standby};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
@@ -139,6 +139,13 @@ impl Backup {
             () = uploading => {}
             () = self.monitor() => {}
         }
+    }
+
+    /// Runs until it is dropped, and needs no quorum. While the member has no leader, it keeps the archive's last
+    /// revision in a metric, by which `etcdctl doctor` compares the archive with the survivors.
+    pub async fn report_newest(self) {
+        let Context { archive, source, status, .. } = &*self.context;
+        newest::watch(archive, source, status).await;
     }
 
     /// Waits a few seconds at most until all changes so far are restorable. Returns whether they are,

@@ -21,6 +21,7 @@ mod archive;
 mod read;
 mod source;
 mod status;
+mod newest;
 mod write;
 mod standby;
 mod backup;

@@ -24,6 +24,14 @@ const MAX_DAMAGED_HEADS: usize = 16;
 pub(crate) trait Consensus: Send + Sync {
     /// Only the leader writes to the archive.
     fn is_leader(&self) -> bool;
+    /// Whether the cluster has a leader. Without one, nothing is uploaded.
+    fn has_leader(&self) -> bool {
+        true
+    }
+    /// Whether the journal is that of a copy, which begins anew with each start.
+    fn is_copy(&self) -> bool {
+        false
+    }
     /// Tells apart clusters with the same id.
     fn history_id(&self) -> u64;
     /// Waits until the journal has everything that any member can have uploaded.
@@ -40,6 +48,10 @@ pub(crate) trait Consensus: Send + Sync {
 impl<R: Send + 'static> Consensus for Raft<R> {
     fn is_leader(&self) -> bool {
         self.status().is_leader()
+    }
+
+    fn has_leader(&self) -> bool {
+        self.status().leader.is_some()
     }
 
     fn history_id(&self) -> u64 {
@@ -60,6 +72,10 @@ pub(crate) struct Standalone {
 
 impl Consensus for Standalone {
     fn is_leader(&self) -> bool {
+        true
+    }
+
+    fn is_copy(&self) -> bool {
         true
     }
 
@@ -99,7 +115,7 @@ pub(crate) struct Source {
 impl Source {
     pub(crate) async fn find_timeline(&self, archive: &Archive) -> Result<Found, Error> {
         self.consensus.catch_up().await?;
-        let owner = self.cluster_id ^ self.consensus.history_id();
+        let owner = self.owner();
         let mut forks = archive.bucket.timelines().await?;
         forks.retain(|id| id.owner == owner);
         let mut after_gap = None;
@@ -119,6 +135,11 @@ impl Source {
         let fork = forks.last().map_or(1, |id| id.fork.saturating_add(1));
         let catalog = Catalog::new(TimelineId { owner, fork });
         Ok(after_gap.unwrap_or(Found { catalog, last: None, is_continuable: false }))
+    }
+
+    /// The part of a timeline's id that names this cluster and its history.
+    pub(crate) fn owner(&self) -> u64 {
+        self.cluster_id ^ self.consensus.history_id()
     }
 
     pub(crate) async fn last_point(&self) -> Result<Point, Error> {

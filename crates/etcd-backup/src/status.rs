@@ -24,6 +24,8 @@ pub(crate) struct Status {
     interval: Duration,
     state: Mutex<State>,
     pub(crate) revision: IntGauge,
+    /// Zero while the cluster has a leader, or the archive cannot be read.
+    pub(crate) newest_revision: IntGauge,
     pub(crate) uploaded_bytes: IntCounter,
     gaps: IntCounter,
     failures: IntCounter,
@@ -52,6 +54,11 @@ impl Status {
             state: Mutex::default(),
             timeline: Mutex::default(),
             revision: IntGauge::new("etcd_backup_revision", help).expect("the name is valid"),
+            newest_revision: IntGauge::new(
+                "etcd_backup_newest_revision",
+                "The last revision in the archive, while this member has no leader; otherwise 0.",
+            )
+            .expect("the name is valid"),
             uploaded_bytes: counter(
                 "etcd_backup_uploaded_bytes_total",
                 "Bytes put in the archive.",
@@ -75,7 +82,7 @@ impl Status {
         let info = settings.into_iter().fold(info, |it, (name, value)| it.const_label(name, value));
         let info = IntGauge::with_opts(info).expect("the names are valid");
         info.set(1);
-        let collectors: [Box<dyn Collector>; 11] = [
+        let collectors: [Box<dyn Collector>; 12] = [
             gauge("etcd_backup_is_uploader", "Whether this member writes the archive.", |it| {
                 it.is_uploader().into()
             }),
@@ -114,6 +121,7 @@ impl Status {
             ),
             Box::new(info),
             Box::new(self.revision.clone()),
+            Box::new(self.newest_revision.clone()),
             Box::new(self.uploaded_bytes.clone()),
             Box::new(self.gaps.clone()),
             Box::new(self.failures.clone()),

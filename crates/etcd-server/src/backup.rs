@@ -57,6 +57,12 @@ impl MemberBackup {
         }
     }
 
+    pub(crate) async fn report_newest(self) {
+        if let Some(backup) = self.backup {
+            backup.report_newest().await;
+        }
+    }
+
     pub(crate) async fn flush(&self) {
         if let Some(backup) = &self.backup
             && !backup.flush().await

@@ -29,5 +29,7 @@ impl MemberBackup {
 
     pub(crate) async fn run(self) {}
 
+    pub(crate) async fn report_newest(self) {}
+
     pub(crate) async fn flush(&self) {}
 }

@@ -16,6 +16,12 @@ pub(crate) fn describe(parsed: &ParsedArgs) -> Result<String, Failure> {
     Ok(if is_json { as_json(&timelines) } else { as_text(&timelines) })
 }
 
+/// The timelines at a URL.
+pub(crate) fn timelines(url: &str) -> Result<Vec<Timeline>, Failure> {
+    let archive = with_retries(Archive::open(url, None).map_err(Failure::bad_arguments)?);
+    block_on(Timeline::describe(&archive, None))
+}
+
 /// Reads a whole archive, and fails if it has a problem.
 pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
     let (archive, only, is_json) = (open(parsed)?, timeline(parsed)?, is_json(parsed)?);
@@ -43,7 +49,7 @@ pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
         failures.insert(0, "the archive has problems".to_owned());
     }
     if failures.is_empty() {
-        return Ok(report);
+        return Ok(if is_json { report } else { report + "no problem found\n" });
     }
     // The exit status tells of the problems even if stdout is closed.
     let _ = std::io::Write::write_all(&mut std::io::stdout(), report.as_bytes());
@@ -170,7 +176,7 @@ fn as_json(timelines: &[Timeline]) -> String {
             "clusterId": format!("{:x}", it.cluster_id),
             "ranges": Value::from_iter(it.ranges.iter().map(range)),
             "completeUntil": (it.complete_micros != 0).then(|| time::format(it.complete_micros)),
-            "live": it.is_live(),
+            "live": it.is_live() && !it.has_successor,
             "restoredFrom": it.origin.map(|it| json!({ "timeline": it.timeline.to_string(), "revision": it.revision })),
             "objects": it.objects,
             "bytes": it.bytes,

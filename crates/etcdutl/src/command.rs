@@ -11,6 +11,7 @@ pub(crate) enum Task {
     BackupVerify,
     BackupRestore,
     BackupRun,
+    Compare,
     HashKv,
     Salvage,
     Verify,
@@ -67,6 +68,15 @@ const VERIFY: Command<Task> = Command {
     group: ADDITIONS,
     flags: &[MEMBER_WAL_DIR],
     ..Command::EMPTY
+};
+
+const COMPARE: Command<Task> = Command {
+    name: "compare",
+    synopsis: "compare <data dir, snapshot file or backup URL>... [flags]",
+    about: "Says which copy of the data has the most writes, and how to recover from it",
+    action: Action::Run(Task::Compare),
+    arguments: Arguments::Any,
+    ..VERIFY
 };
 
 const PREFLIGHT: Command<Task> = Command {
@@ -226,6 +236,7 @@ const ROOT: Command<Task> = Command {
         Command::COMPLETE,
         Command::COMPLETION,
         BACKUP,
+        COMPARE,
         SALVAGE,
         VERIFY,
         PREFLIGHT,

@@ -13,6 +13,7 @@ mod data_dir;
 mod export;
 mod follow;
 mod backup;
+mod compare;
 mod rollback;
 mod manifest;
 mod preflight;
@@ -54,6 +55,7 @@ fn run(args: &[String]) -> Result<String, Failure> {
         Task::BackupVerify => backup::verify(&parsed),
         Task::BackupRestore => backup::restore(&parsed),
         Task::BackupRun => backup::run(&parsed),
+        Task::Compare => compare::compare(&parsed),
         Task::HashKv => hash_kv::hash_kv(&parsed),
         Task::Salvage => salvage::salvage(&parsed),
         Task::Verify => salvage::verify(&parsed),

@@ -20,9 +20,11 @@ pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
 /// Writes a snapshot, and lists what it lacks.
 pub(crate) fn salvage(parsed: &ParsedArgs) -> Result<String, Failure> {
     let target = parsed.text("to");
-    let lines = lines(&etcd_migration::salvage(&paths(parsed), Path::new(&target))?);
+    let report = etcd_migration::salvage(&paths(parsed), Path::new(&target))?;
+    let (lines, revision) = (lines(&report), report.revision);
     Ok(format!(
-        "{lines}Snapshot saved at {target}; restore it with --bump-revision and --mark-compacted\n"
+        "{lines}Snapshot saved at {target}; restore it with --bump-revision and --mark-compacted\n\
+         It has the writes up to revision {revision}. `etcdutl compare` says whether a backup has more.\n"
     ))
 }
 

@@ -164,7 +164,7 @@ fn output_paths(parsed: &ParsedArgs) -> Result<DataPaths, Failure> {
     Ok(paths)
 }
 
-fn check_digest(snapshot: &Path) -> Result<(), Failure> {
+pub(crate) fn check_digest(snapshot: &Path) -> Result<(), Failure> {
     let list = |digest: &[u8]| digest.iter().map(u8::to_string).collect::<Vec<_>>().join(" ");
     match SnapshotDigest::check(snapshot)? {
         SnapshotDigest::Valid => Ok(()),

@@ -15,8 +15,17 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The commands that etcd's program lacks.
-const ADDITIONS: [&str; 8] =
-    ["backup", "decompress", "export", "follow", "preflight", "rollback", "salvage", "verify"];
+const ADDITIONS: [&str; 9] = [
+    "backup",
+    "compare",
+    "decompress",
+    "export",
+    "follow",
+    "preflight",
+    "rollback",
+    "salvage",
+    "verify",
+];
 const HEADING: &str = "\nAdditional Commands:\n";
 
 #[test]

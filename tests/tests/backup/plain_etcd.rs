@@ -53,4 +53,6 @@ fn an_etcd_is_restored_with_its_leases_and_users() {
     run.signal(Signal::TERM);
     assert!(run.wait_for_exit(Archive::TIMEOUT).success());
     assert_eq!(is_restorable(), Some(()));
+    let verdict = archive.run(&["verify", "--max-age=1h"]).expect("these gaps are no fault");
+    assert!(verdict.ends_with("no problem found\n"), "{verdict}");
 }

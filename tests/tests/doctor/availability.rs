@@ -95,11 +95,7 @@ fn without_a_quorum_the_survivor_with_the_most_writes_is_named() {
     eventually(TIMEOUT, "a put", || client.put("late", "write").ok());
     cluster.members[2..].iter_mut().for_each(|member| member.stop(Signal::KILL));
     let report = Doctor::of(&cluster).finds(&["no-quorum m1"]);
-    assert!(
-        advice(&report).contains(
-            "Stop m1, copy its data directory, and start it once with --force-new-cluster"
-        )
-    );
+    assert!(advice(&report).contains("Of the members that run, m1 has the most."));
 
     cluster.members[..2].iter_mut().for_each(|member| member.stop(Signal::KILL));
     cluster.members[0].set_flag("--force-new-cluster", "true");

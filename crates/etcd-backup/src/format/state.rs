@@ -9,7 +9,7 @@ pub(crate) const DAY_MICROS: i64 = 24 * 3600 * 1_000_000;
 /// These fields follow those of `Header`. All are zero in the objects of release 0.1.2.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct TimelineState {
-    /// Only in a heartbeat: the chain has every command that was acknowledged before this time.
+    /// In a heartbeat, and in an upload after it that only changes this state: the chain has every command that was acknowledged before this time.
     #[prost(int64, tag = "8")]
     pub(crate) complete_micros: i64,
     /// The retention that is in force, as [`retention_micros`] gives it.

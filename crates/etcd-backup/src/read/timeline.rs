@@ -45,6 +45,9 @@ pub struct Timeline {
     /// The last range has all changes from before this Unix time, and nothing is known of later ones.
     /// Zero without a range.
     pub complete_micros: i64,
+    /// Whether another of the described timelines has the same cluster id and was written later, as after
+    /// `--force-new-cluster`.
+    pub has_successor: bool,
     /// That of the last upload.
     state: TimelineState,
     /// Whether an object is missing or damaged.
@@ -90,6 +93,12 @@ impl Timeline {
         }
         timelines.retain(|timeline| timeline.objects > 0);
         timelines.sort_by_key(|it| it.ranges.last().map(|(_, end)| end.time_micros));
+        let ends = Vec::from_iter(timelines.iter().map(|it| (it.cluster_id, it.complete_micros)));
+        for timeline in &mut timelines {
+            timeline.has_successor = ends
+                .iter()
+                .any(|(id, end)| *id == timeline.cluster_id && *end > timeline.complete_micros);
+        }
         if timelines.is_empty() {
             let what = only.map_or("backup".to_owned(), |id| format!("timeline {id}"));
             return Err(Error::NotRestorable(format!("there is no {what} at this URL")));
@@ -114,6 +123,11 @@ impl Timeline {
     /// Whether a cluster has written to it just now, by this machine's clock.
     pub fn is_live(&self) -> bool {
         now_micros().abs_diff(self.complete_micros) < LIVE_MICROS
+    }
+
+    /// The newest state that it can restore.
+    pub fn end(&self) -> Option<Moment> {
+        self.ranges.iter().map(|(_, end)| *end).max_by_key(|end| (end.revision, end.index))
     }
 
     /// What `etcdctl doctor` would say of its backup, one sentence each: that it lacks more than the
@@ -165,6 +179,7 @@ impl Timeline {
             unfinished_bases: unfinished.iter().map(Name::to_string).collect(),
             origin: None,
             complete_micros: 0,
+            has_successor: false,
             state: TimelineState::default(),
             spans: Vec::new(),
             catalog,
@@ -268,7 +283,7 @@ impl fmt::Display for Timeline {
             write!(formatter, "{gap}\n  restorable from {start} up to {end}")?;
         }
         if !self.ranges.is_empty() {
-            let life = if self.is_live() { "live" } else { "not live" };
+            let life = if self.is_live() && !self.has_successor { "live" } else { "not live" };
             write!(formatter, "\n  {life}: complete until {}", time::format(self.complete_micros))?;
         }
         for part in &self.unfinished_bases {

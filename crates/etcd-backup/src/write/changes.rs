@@ -19,7 +19,7 @@ use crate::moment::{dated, instant_of, is_clock_set_back, known_time};
 use crate::source::Found;
 use crate::write::context::{Context, Head};
 use crate::write::{expiry, retention};
-use crate::{Error, Origin, now_micros};
+use crate::{Error, Origin, newest, now_micros};
 
 /// A member that stops without a quorum must still have the time to upload its changes.
 const LAST_HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -63,6 +63,9 @@ pub(crate) async fn find_head(context: &Arc<Context>) -> Result<Head, Error> {
     };
     let (timeline, revision) = (name.timeline, head.point().revision);
     tracing::info!(%timeline, revision, "uploading changes to the backup archive");
+    if name.sequence.chain == 0 {
+        newest::warn_of_longer_timeline(archive, source, revision).await;
+    }
     Ok(head)
 }
 
@@ -73,24 +76,32 @@ pub(crate) async fn upload_changes(
 ) -> Result<Infallible, Error> {
     // A new leader begins with a heartbeat.
     let (mut recorded, mut written_micros) = (TimelineState::default(), 0);
+    // The time that the last upload has confirmed, if it had no records.
+    let mut confirmed_micros = 0;
     loop {
         let (started, previous, shared) = (Instant::now(), *head.borrow(), Arc::clone(context));
         let complete_micros = heartbeat(context, written_micros).await;
         let state = context.status.timeline.lock().clone();
-        let next_state = TimelineState { complete_micros, ..state.clone() };
-        let is_needed = next_state != recorded;
+        let is_needed = complete_micros != 0 || state != recorded;
+        // Readers take the time from the last upload, so one that only changes the state must repeat it.
+        let next_micros =
+            if is_needed && complete_micros == 0 { confirmed_micros } else { complete_micros };
+        let next_state = TimelineState { complete_micros: next_micros, ..state.clone() };
         let reading = spawn_blocking(move || next_upload(&shared, previous, next_state, is_needed));
         let (upload, end) = reading.await??;
         if let Some((object, next)) = upload {
             context.upload(&object, usize::MAX).await?;
             head.send_replace(next);
             recorded = state;
-            if complete_micros != 0 || next.end.records > previous.end.records {
+            let has_records = next.end.records > previous.end.records;
+            confirmed_micros = if has_records { 0 } else { next_micros };
+            if complete_micros != 0 || has_records {
                 written_micros = now_micros();
             }
         }
         let current = *head.borrow();
         if end == ReadEnd::Gap {
+            confirmed_micros = 0;
             head.send_replace(begin_chain(context, current.name, usize::MAX).await?);
         }
         if end == ReadEnd::CaughtUp {
@@ -166,7 +177,10 @@ async fn begin_chain(context: &Arc<Context>, last: Name, attempts: usize) -> Res
     let end = ChainEnd { link: rand::random(), point: Some(point), ..ChainEnd::default() };
     let mut builder = ObjectBuilder::default();
     builder.state = context.status.timeline.lock().clone();
-    if last.sequence.chain > 0 {
+    // Each start of a copy leaves a gap, which is no fault that anybody could mend.
+    let is_start_of_copy = context.source.consensus.is_copy() && context.status.revision.get() == 0;
+    let reports_gap = last.sequence.chain > 0 && !is_start_of_copy;
+    if reports_gap {
         builder.state.gap_micros = now_micros();
     }
     let object = context.seal(builder, name, Some((end, end)));
@@ -177,7 +191,7 @@ async fn begin_chain(context: &Arc<Context>, last: Name, attempts: usize) -> Res
              use one that honours If-None-Match"
         );
     }
-    if last.sequence.chain > 0 {
+    if reports_gap {
         context.status.count_gap();
         let revision = point.revision;
         tracing::warn!(revision, "the backup has a gap before this revision; a new base follows");

@@ -6,14 +6,19 @@ use crate::Schedule;
 use crate::catalog::Catalog;
 use crate::format::state::{DAY_MICROS, TimelineState, retention_micros, retention_text};
 
+const HOUR_MICROS: i64 = DAY_MICROS / 24;
+
 /// Takes a longer retention at once, and a shorter one after a day of warnings or a confirmation.
 pub(crate) fn update(state: &mut TimelineState, schedule: &Schedule, catalog: &Catalog, now: i64) {
     let (wanted, newest) = (retention_micros(schedule.retention), catalog.newest_micros());
     let bases = catalog.bases();
     if let Some(second) = bases.get(1).or(bases.first()).filter(|_| !state.is_recorded()) {
         // With less than this, the earlier release would have deleted the base before it. A young archive tells nothing.
-        let days = (newest - catalog.objects[second].modified_micros) / DAY_MICROS;
-        state.retention_micros = (days - 1).max(1) * DAY_MICROS;
+        let age = newest - catalog.objects[second].modified_micros;
+        // A retention of hours is taken to be unchanged if the bases fit it.
+        let is_plausible = wanted >= HOUR_MICROS && age / 2 <= wanted;
+        let least = if is_plausible { wanted.min(DAY_MICROS) } else { DAY_MICROS };
+        state.retention_micros = ((age / DAY_MICROS - 1) * DAY_MICROS).max(least);
     }
     // The day must pass by this member's clock and by the bucket's, as either may be wrong.
     if wanted != state.shorter_retention_micros {
@@ -45,15 +50,30 @@ mod tests {
 
     /// The days that are in force after an update. Bases were written on `bases`.
     fn days(state: &mut TimelineState, wanted: u64, now: i64, bases: &[i64]) -> i64 {
+        run(state, Duration::from_hours(24 * wanted), now, bases);
+        state.retention_micros / DAY_MICROS
+    }
+
+    fn run(state: &mut TimelineState, wanted: Duration, now: i64, bases: &[i64]) {
         let mut catalog = Catalog::new("00000000000000ab-1".parse().unwrap());
         for day in bases {
             let name = format!("{}/000001-{day:012}-base-00000001-total-000000", catalog.timeline);
             let metadata = ObjectMetadata { bytes: 1, modified_micros: day * DAY_MICROS };
             catalog.objects.insert(Name::parse(&name).unwrap(), metadata);
         }
-        let schedule = Schedule::new(Duration::ZERO, Duration::from_hours(24 * wanted));
-        update(state, &schedule, &catalog, now * DAY_MICROS);
-        state.retention_micros / DAY_MICROS
+        update(state, &Schedule::new(Duration::ZERO, wanted), &catalog, now * DAY_MICROS);
+    }
+
+    #[test]
+    fn a_retention_of_hours_that_fits_an_archive_without_a_record_is_no_shortening() {
+        let shrinks = |wanted, bases: &[i64]| {
+            let mut state = TimelineState::default();
+            run(&mut state, wanted, 15, bases);
+            state.shortening_micros().is_some()
+        };
+        assert!(!shrinks(Duration::from_hours(12), &[15, 15]));
+        assert!(shrinks(Duration::from_hours(12), &[1, 2, 15]));
+        assert!(shrinks(Duration::from_secs(14), &[15, 15]));
     }
 
     #[test]

@@ -98,6 +98,7 @@ pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Rest
         false => None,
     };
     let timelines = all.as_deref().unwrap_or(&timelines);
+    warn_of_longer_timelines(timelines, plans[0].timeline(), &progress);
     let restore = Restore { archive, options, timelines, cluster, plans, progress };
     let (moment, paths) = match &options.output {
         RestoreOutput::Nothing => (restore.read(None).await?.0, Vec::new()),
@@ -113,6 +114,19 @@ pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Rest
     };
     let timeline = restore.plans[0].timeline().id;
     Ok(Restored { timeline, moment, revision: restore.bumped(moment)?, paths })
+}
+
+/// A cluster that was forced from an older copy has left a timeline with writes that its own lacks.
+fn warn_of_longer_timelines(all: &[Timeline], chosen: &Timeline, progress: &Progress) {
+    let own = chosen.end().map_or(0, |end| end.revision);
+    for other in all.iter().filter(|other| other.cluster_id == chosen.cluster_id) {
+        if let Some(end) = other.end().filter(|end| end.revision > own) {
+            progress.print(&format!(
+                "timeline {} of the same cluster has more: it reaches {end}, and this one revision {own}",
+                other.id
+            ));
+        }
+    }
 }
 
 /// Describes the archive. If a live timeline has yet to confirm the wanted time, waits for that.

@@ -36,6 +36,8 @@ pub struct DamageReport {
     pub findings: Vec<String>,
     /// The keys with a lost value, each with the revision of that value.
     pub lost_values: Vec<(Bytes, i64)>,
+    /// The last revision that a salvage recovers, without its own deletion of lost keys. [`verify`] leaves it zero.
+    pub revision: i64,
 }
 
 impl DamageReport {
@@ -105,25 +107,44 @@ pub fn salvage(paths: &DataPaths, target: &Path) -> Result<DamageReport, Error> 
     let parent = std::path::absolute(target).map_err(Error::io(target))?.with_file_name("");
     let scratch =
         tempfile::TempDir::with_prefix_in("salvage.", &parent).map_err(Error::io(&parent))?;
-    let mut storage = Storage::open(&scratch.path().join("state"), StorageOptions::default())?;
+    let (storage, report) = recover(paths, scratch.path())?;
+    let (_, views) = Applier::open(storage).map_err(Error::state(&paths.data_dir))?;
+    save_snapshot(&views, scratch.path(), target)?;
+    Ok(report)
+}
+
+/// Returns what [`salvage`] would report, and writes only to the temporary directory.
+///
+/// # Errors
+/// As [`verify`]; or the temporary directory has no room for the data.
+pub fn try_salvage(paths: &DataPaths) -> Result<DamageReport, Error> {
+    let scratch = tempfile::TempDir::with_prefix("salvage.");
+    let scratch = scratch.map_err(Error::io(&std::env::temp_dir()))?;
+    let (_, report) = recover(paths, scratch.path())?;
+    Ok(report)
+}
+
+/// Builds a state of all that is readable in the directory `scratch`.
+fn recover(paths: &DataPaths, scratch: &Path) -> Result<(Storage, DamageReport), Error> {
+    let mut storage = Storage::open(&scratch.join("state"), StorageOptions::default())?;
     let mut found = Found::copy(paths, &storage)?;
-    let failed = |error: etcd_mvcc::Error| Error::data(target, error.to_string());
-    if let Some(rebuilt) = found.rebuild(&storage, scratch.path())? {
+    let failed = |error: etcd_mvcc::Error| Error::data(&paths.data_dir, error.to_string());
+    if let Some(rebuilt) = found.rebuild(&storage, scratch)? {
         storage = rebuilt;
+        found.report.revision = last_revision(&storage)?;
     } else {
         // The entries need the leases and the users that they had.
         found.report.findings.extend(table_rules::restore(&storage).map_err(failed)?);
-        let has_lost_entries = found.apply_entries(&storage, scratch.path())?;
+        let has_lost_entries = found.apply_entries(&storage, scratch)?;
         found.add_unflushed_rows(&storage)?;
         found.report.findings.extend(table_rules::restore(&storage).map_err(failed)?);
+        found.report.revision = last_revision(&storage)?;
         delete_lost_keys(&storage, &mut found.report).map_err(failed)?;
         if (found.has_lost_tables || has_lost_entries) && !table_rules::is_auth_enabled(&storage)? {
             found.report.findings.push(AUTHENTICATION_OFF.to_owned());
         }
     }
-    let (_, views) = Applier::open(storage).map_err(Error::state(&paths.data_dir))?;
-    save_snapshot(&views, scratch.path(), target)?;
-    Ok(found.report)
+    Ok((storage, found.report))
 }
 
 /// What a member has beside the rows of its last flush.

@@ -141,6 +141,7 @@ impl Server {
             Process::Shared => tasks.spawn(memory::estimate(views.clone())),
         }
         self.start_corruption_checks();
+        tasks.spawn(self.backup.clone().report_newest());
         Ok(())
     }
 

@@ -6,7 +6,7 @@ use super::config::Config;
 use crate::Result;
 
 /// The text of `/metrics`.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Metrics(pub(crate) String);
 
 impl Metrics {

@@ -2,14 +2,15 @@
 
 mod sample;
 mod endpoints;
+mod unlisted;
 mod survey;
 mod key_hashes;
 mod key_differences;
 mod finding;
 mod different_data;
-mod availability;
 mod upkeep;
 mod backup;
+mod availability;
 mod report;
 
 use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs};

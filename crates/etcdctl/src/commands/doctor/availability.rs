@@ -1,8 +1,10 @@
 //! The findings about the quorum, and about members that do not do their part.
 
+use super::backup::highest;
 use super::endpoints::Endpoint;
 use super::finding::Finding;
 use super::survey::{Health, Member, Survey};
+use super::unlisted::{COMPARE, renewal};
 
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     if !survey.strangers.is_empty() {
@@ -38,6 +40,12 @@ fn different_clusters(survey: &Survey) -> Finding {
 
 fn check_member(member: &Member, health: Health) -> Option<Finding> {
     let (id, sample) = (member.record.id, &member.last);
+    if matches!(health, Health::Down | Health::Unreachable)
+        && let Some(advice) = sample.error.as_deref().and_then(renewal)
+    {
+        let predicate = "cannot be checked, since a certificate has expired";
+        return Some(Finding::about(member, "certificate", predicate).note(advice));
+    }
     let remove = format!("etcdctl member remove {id:x}");
     let replace = match member.record.is_learner {
         true => remove.clone(),
@@ -118,13 +126,39 @@ fn no_quorum(survey: &Survey) -> Finding {
     let Some(best) = survivors.into_iter().max_by_key(|member| completeness(member)) else {
         return finding;
     };
+    recovery(finding, best, survey)
+}
+
+/// The steps that recover from the copy with the most writes. Of the running members, `best` has them.
+fn recovery(finding: Finding, best: &Member, survey: &Survey) -> Finding {
     let name = best.name();
+    let backup = highest(survey, "etcd_backup_newest_revision").map(|(_, it)| it as u64);
+    let has_backup = highest(survey, "etcd_backup_info").is_some();
+    let known = match (best.last.revision(), backup) {
+        (Some(own), Some(backup)) if backup > own => {
+            format!(
+                "The continuous backup has revision {backup}, and {name} has applied only {own}."
+            )
+        }
+        (Some(own), Some(backup)) => {
+            format!("{name} has applied revision {own}, and the continuous backup has {backup}.")
+        }
+        _ if has_backup => {
+            format!(
+                "Of the members that run, {name} has the most. The continuous backup may have more."
+            )
+        }
+        _ => format!("Of the members that run, {name} has the most. A snapshot may have more."),
+    };
     Finding { member: Some(name.clone()), ..finding }
-        .note(&format!("Only if most voters' data are gone for good, recover from {name}. Writes that it lacks are lost."))
-        .note("1. A member that is silent here may serve elsewhere. On every other member's host:")
+        .note("Only if most voters' data are gone for good, recover from the copy with the most writes. Those that it lacks are lost.")
+        .note(&known)
+        .note("1. A member that is silent here may serve elsewhere. On the host of every member, also of those that answer:")
         .run("systemctl disable --now etcd")
-        .note(&format!("2. Stop {name}, copy its data directory, and start it once with --force-new-cluster."))
-        .note("3. Take that flag out. Add the others one by one, without their data:")
+        .note("2. On each host that has data, even damaged ones, compare all copies that exist:")
+        .run(COMPARE)
+        .note("3. Do what it says for the highest revision. Before you force a member, copy its data directory.")
+        .note("4. After --force-new-cluster, take that flag out. Add the others one by one, without their data:")
         .run("etcdctl member add NEW_NAME --learner --auto-promote --peer-urls NEW_URL")
 }
 

@@ -23,6 +23,9 @@ pub(super) fn check(survey: &Survey, max_lag: Duration) -> Vec<Finding> {
     let limit = max_lag.as_secs_f64();
     let mut findings = Vec::from_iter(lag(survey, limit));
     findings.extend(survey.members.iter().filter_map(|member| failing(member, limit)));
+    if findings.is_empty() {
+        findings.extend(survey.members.iter().find_map(never_worked));
+    }
     findings.extend(survey.members.iter().filter_map(|member| turned_off(survey, member)));
     findings.extend(SETTINGS.iter().filter_map(|(label, flag)| setting(survey, label, flag)));
     findings.extend(shorter_retention(survey));
@@ -36,7 +39,7 @@ pub(super) fn remark(survey: &Survey) -> Option<String> {
     Some(format!("The backup has a gap before {}: see `{DESCRIBE}`.\n", format_time(found)))
 }
 
-fn highest<'s>(survey: &'s Survey, metric: &str) -> Option<(&'s Member, f64)> {
+pub(super) fn highest<'s>(survey: &'s Survey, metric: &str) -> Option<(&'s Member, f64)> {
     let values = survey.members.iter().filter_map(|it| Some((it, it.last.metrics.total(metric)?)));
     values.filter(|(_, value)| *value > 0.0).max_by(|one, other| one.1.total_cmp(&other.1))
 }
@@ -60,6 +63,19 @@ fn failing(member: &Member, limit: f64) -> Option<Finding> {
     };
     let advice = "Its log has the cause after `a step of the backup failed`.";
     Some(Finding::about(member, "backup-fails", &predicate).note(advice))
+}
+
+/// A wrong URL or credential needs no patience: the leader fails, and has never seen a base.
+fn never_worked(member: &Member) -> Option<Finding> {
+    let sample = &member.last;
+    let failures = sample.metrics.total("etcd_backup_failures_total").filter(|it| *it > 0.0)?;
+    let has_worked = sample.is_set("etcd_backup_revision")
+        || sample.is_set("etcd_backup_oldest_restorable_timestamp_seconds");
+    (sample.is_set(UPLOADER) && !has_worked).then(|| {
+        let predicate = format!("has backed nothing up since its start; failed steps: {failures}");
+        Finding::about(member, "backup-fails", &predicate)
+            .note("Check its --backup-url and the bucket's variables. Its log has the cause after `a step of the backup failed`.")
+    })
 }
 
 /// A read replica never leads, so it needs no backup.

@@ -17,7 +17,13 @@ pub(super) struct Endpoint {
 
 pub(super) async fn look(client: &Client, metrics_urls: &MetricsUrls) -> Vec<Endpoint> {
     join_all(client.config.endpoints.iter().map(async |url| {
-        let sample = Sample::take(client, slice::from_ref(url), &metrics_urls.of(url, url)).await;
+        let sample = Sample::take(
+            client,
+            slice::from_ref(url),
+            &metrics_urls.of(url, url),
+            client.config.command_timeout,
+        )
+        .await;
         Endpoint { url: url.clone(), sample }
     }))
     .await

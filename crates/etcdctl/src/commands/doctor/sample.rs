@@ -1,6 +1,6 @@
 //! One look at a member: its status and its metrics.
 
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use etcd_cli::Failure;
 use etcd_proto::etcdserverpb::{StatusRequest, StatusResponse};
@@ -9,7 +9,7 @@ use crate::client::Client;
 use crate::client::metrics::{Metrics, label};
 
 /// A status needs a login, and so perhaps a quorum. Metrics need neither, so they stand in for it.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Sample {
     pub(super) status: Option<StatusResponse>,
     pub(super) metrics: Metrics,
@@ -20,9 +20,16 @@ pub(super) struct Sample {
 }
 
 impl Sample {
-    pub(super) async fn take(client: &Client, urls: &[String], metrics_url: &str) -> Sample {
-        let status =
-            async { Ok::<_, Failure>(client.at(urls)?.timed().call(StatusRequest {}).await?) };
+    /// `limit` is the time for the status.
+    pub(super) async fn take(
+        client: &Client,
+        urls: &[String],
+        metrics_url: &str,
+        limit: Duration,
+    ) -> Sample {
+        let status = async {
+            Ok::<_, Failure>(client.at(urls)?.within(limit).call(StatusRequest {}).await?)
+        };
         let metrics =
             async { (now(), Metrics::fetch_dated(&client.config, metrics_url).await, now()) };
         let (status, (sent, metrics, received)) = tokio::join!(status, metrics);
@@ -73,6 +80,12 @@ impl Sample {
 
     pub(super) fn applied(&self) -> Option<u64> {
         self.number(|status| status.raft_applied_index, "etcd_server_proposals_applied_total")
+    }
+
+    pub(super) fn revision(&self) -> Option<u64> {
+        let of_status =
+            |status: &StatusResponse| status.header.map_or(0, |it| it.revision.unsigned_abs());
+        self.number(of_status, "etcd_debugging_mvcc_current_revision")
     }
 
     fn number(&self, field: fn(&StatusResponse) -> u64, metric: &str) -> Option<u64> {

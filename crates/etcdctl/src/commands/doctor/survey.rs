@@ -1,6 +1,6 @@
 //! Finds the members of a cluster, and looks at each twice.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::slice;
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use super::endpoints::{self, Endpoint};
 use super::key_differences::KeyDifferences;
 use super::key_hashes;
 use super::sample::Sample;
+use super::unlisted;
 use crate::Result;
 use crate::client::Client;
 use crate::client::config::{Config, Credentials};
@@ -65,22 +66,18 @@ impl Survey {
                 Some(failure),
             ),
         };
-        let urls = &client.config.endpoints;
         let (endpoints, listed) =
-            tokio::join!(endpoints::look(&client, metrics_urls), list(&client, urls, LOCAL, None));
+            tokio::join!(endpoints::look(&client, metrics_urls), list_twice(&client));
         let known = endpoints::members(&endpoints);
-        let cluster = listed.as_ref().ok().and_then(|list| Some(list.header?.cluster_id));
-        let (mut records, list_error) = match listed {
-            Ok(list) => (list.members, None),
+        let (mut records, cluster, is_confirmed, list_error) = match listed {
+            Ok((list, is_confirmed)) => {
+                (list.members, list.header.map(|it| it.cluster_id), is_confirmed, None)
+            }
             Err(failure) => {
-                (known.values().cloned().collect(), Some(login_error.unwrap_or(failure).message))
+                let error = login_error.unwrap_or(failure).message;
+                (known.values().cloned().collect(), None, false, Some(error))
             }
         };
-        let urls =
-            Vec::from_iter(records.iter().flat_map(|it| &it.client_urls).chain(urls).cloned());
-        // The first list may come from a member that is cut off.
-        let confirmed = list(&client, &urls, CONFIRMED, cluster).await;
-        let is_confirmed = confirmed.map(|current| records = current.members).is_ok();
         // A gRPC proxy lists itself, without an id.
         if list_error.is_none() && records.iter().any(|record| record.id == 0) {
             return Err(Failure::error(
@@ -89,11 +86,11 @@ impl Survey {
         }
         records.sort_by(|one, other| one.name.cmp(&other.name));
         let mut strangers = endpoints::strangers(&endpoints, cluster, &records);
-        let members = look_twice(&client, records, &known, metrics_urls, interval).await;
+        let members = look_twice(&client, records, &endpoints, metrics_urls, interval).await;
         strangers.extend(rival_leaders(&client, &members).await);
         let has_leader = members.iter().any(|member| member.last.has_leader());
         if let Some(error) = list_error.as_ref().filter(|_| has_leader || members.is_empty()) {
-            return Err(unlisted(error, has_leader));
+            return Err(unlisted::failure(error, &endpoints, has_leader));
         }
         let silent_endpoints =
             endpoints.into_iter().filter(|it| it.sample.id().is_none()).collect();
@@ -221,39 +218,42 @@ impl Member {
     }
 }
 
+/// The time for the status of a member that has answered only with its metrics before.
+const SECOND_TRY: Duration = Duration::from_secs(1);
 const LOCAL: pb::MemberListRequest = pb::MemberListRequest { linearizable: false };
 const CONFIRMED: pb::MemberListRequest = pb::MemberListRequest { linearizable: true };
+
+/// The members as an endpoint lists them, and whether a quorum has confirmed that list.
+async fn list_twice(client: &Client) -> Result<(pb::MemberListResponse, bool)> {
+    let endpoints = &client.config.endpoints;
+    let local = list(client, BTreeSet::from_iter(endpoints), LOCAL, None).await?;
+    let urls = local.members.iter().flat_map(|it| &it.client_urls).chain(endpoints).collect();
+    // The first list may come from a member that is cut off.
+    let confirmed = list(client, urls, CONFIRMED, local.header.map(|it| it.cluster_id)).await;
+    Ok(confirmed.map_or((local, false), |current| (current, true)))
+}
 
 /// The first list that any of `urls` returns. There must be at least one. From here, an advertised URL may lead to
 /// another cluster than `cluster`.
 async fn list(
     client: &Client,
-    urls: &[String],
+    urls: BTreeSet<&String>,
     request: pb::MemberListRequest,
     cluster: Option<u64>,
 ) -> Result<pb::MemberListResponse> {
-    let ask = async |url| {
-        let list = client.at(slice::from_ref(url))?.timed().call(request).await?;
-        match cluster.is_none_or(|id| list.header.is_some_and(|it| it.cluster_id == id)) {
-            true => Ok(list),
-            false => Err(Failure::error(format!("another cluster answers at {url}"))),
-        }
+    let ask = |url: &String| {
+        let (client, url) = (client.at(slice::from_ref(url)), url.clone());
+        // The task outlasts the first response, since members count a cancelled call as a failed one.
+        let task = tokio::spawn(async move {
+            let list = client?.timed().call(request).await?;
+            match cluster.is_none_or(|id| list.header.is_some_and(|it| it.cluster_id == id)) {
+                true => Ok(list),
+                false => Err(Failure::error(format!("another cluster answers at {url}"))),
+            }
+        });
+        Box::pin(async move { task.await.map_err(Failure::error)? })
     };
-    Ok(select_ok(urls.iter().map(|url| Box::pin(ask(url)))).await?.0)
-}
-
-/// The error if no endpoint lists the members. A cluster that has a leader is not out of reach.
-fn unlisted(error: &str, has_leader: bool) -> Failure {
-    match has_leader {
-        true => Failure::error(format!(
-            "the cluster has a leader, but no endpoint lists the members: {error}\n\
-             If authentication is on, give the --user and the password of any user"
-        )),
-        false => Failure::bad_connection(format!(
-            "no endpoint lists the members: {error}\nA member that was started without a quorum answers \
-             only at its --listen-metrics-urls: name those with --metrics-urls"
-        )),
-    }
+    Ok(select_ok(urls.into_iter().map(ask)).await?.0)
 }
 
 /// The URLs of members that all lead with a quorum, if there are several. A forced or restored cluster can have the
@@ -276,29 +276,46 @@ async fn rival_leaders(client: &Client, members: &[Member]) -> Vec<String> {
 async fn look_twice(
     client: &Client,
     records: Vec<pb::Member>,
-    known: &BTreeMap<u64, pb::Member>,
+    endpoints: &[Endpoint],
     metrics_urls: &MetricsUrls,
     interval: Duration,
 ) -> Vec<Member> {
-    let look = async |record: &pb::Member| {
+    let known = endpoints::members(endpoints);
+    // A status that has failed at an endpoint took its whole timeout, and is not asked for again at once.
+    let failed = |record: &pb::Member| {
+        let endpoint = endpoints.iter().find(|Endpoint { url, sample }| {
+            sample.status.is_none()
+                && record.client_urls == slice::from_ref(url)
+                && metrics_urls.of(&record.name, url) == metrics_urls.of(url, url)
+        })?;
+        Some(endpoint.sample.clone().of(record.id))
+    };
+    let full = client.config.command_timeout;
+    let look = async |record: &pb::Member, limit: Duration| {
         let Some(url) = record.client_urls.first() else { return Sample::default() };
-        Sample::take(client, &record.client_urls, &metrics_urls.of(&record.name, url))
+        Sample::take(client, &record.client_urls, &metrics_urls.of(&record.name, url), limit)
             .await
             .of(record.id)
     };
     let firsts = join_all(records.into_iter().map(async |mut record| {
-        let mut first = look(&record).await;
+        let mut first = match failed(&record) {
+            Some(sample) => sample,
+            None => look(&record, full).await,
+        };
         // The endpoint comes second, since it may be a load balancer.
         if let Some(known) = known.get(&record.id).filter(|_| first.id().is_none()) {
             record.client_urls.clone_from(&known.client_urls);
-            first = look(&record).await;
+            first = look(&record, full).await;
         }
         (record, first)
     }))
     .await;
     tokio::time::sleep(interval).await;
     join_all(firsts.into_iter().map(async |(record, first)| match first.id() {
-        Some(_) => Member { last: look(&record).await, first, record },
+        Some(_) => {
+            let limit = if first.status.is_some() { full } else { full.min(SECOND_TRY) };
+            Member { last: look(&record, limit).await, first, record }
+        }
         None => Member { record, first: Sample::default(), last: first },
     }))
     .await

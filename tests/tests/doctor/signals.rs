@@ -1,0 +1,79 @@
+//! Faults that a member survives are reported by the alerts and by the doctor.
+
+use std::fs;
+
+use etcd_test_certificates::{Authority, Flaw};
+use etcd_tests::backup::firing_alerts_named;
+use etcd_tests::cluster::eventually;
+use etcd_tests::operator::TIMEOUT;
+use etcd_tests::process::server_is_ours;
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Fixture, SmallDisk, ports};
+
+use super::visit::{Doctor, advice};
+
+#[test]
+fn alerts_fire_while_a_follower_s_disk_is_full() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    // The disk of this machine may really be full.
+    let [roomy, small] = [("roomy", 4096), ("small", 400)]
+        .map(|(name, mebibytes)| SmallDisk::mount(cluster.home.path().join(name), mebibytes));
+    for (member, disk) in cluster.members.iter_mut().zip([&roomy, &roomy, &small]) {
+        member.set_data_dir(disk.path.join(&member.name));
+    }
+    cluster.start_all();
+    let wait_for = |expected: &[&str]| {
+        let series = ["etcd_member_", "etcd_server_proposals_applied_total"];
+        eventually(TIMEOUT, &format!("the alerts {expected:?}"), || {
+            firing_alerts_named("Etcd.*", &series, &cluster.members)
+                .iter()
+                .eq(expected)
+                .then_some(())
+        });
+    };
+    let ballast = small.fill(8 << 20);
+    cluster.members[2].process().wait_for_line("the disk is full", TIMEOUT);
+    let client = cluster.members[0].client();
+    for _ in 0..6 {
+        eventually(TIMEOUT, "a put", || client.put("key", &"x".repeat(1 << 20)).ok());
+    }
+    wait_for(&["EtcdDiskFull", "EtcdDiskNearlyFull", "EtcdMemberBehind"]);
+    fs::remove_file(ballast).expect("a file");
+    wait_for(&[]);
+}
+
+#[test]
+fn a_backup_that_has_never_worked_is_found_at_once() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(1));
+    let mistyped = cluster.home.path().join("mistyped");
+    cluster.members[0].set_flag("--backup-url", &format!("file://{}", mistyped.display()));
+    cluster.start_all();
+    let doctor = Doctor::of(&cluster);
+    assert!(advice(&doctor.finds(&["backup-fails m1"])).contains("--backup-url"));
+    fs::create_dir(mistyped).expect("a directory");
+    doctor.finds(&[]);
+}
+
+#[test]
+fn an_expired_certificate_that_hides_the_cluster_is_to_be_renewed() {
+    let fixture = Fixture::new();
+    let expired = Authority::flawed(fixture.home(), "old", Flaw::Expired);
+    let identity = expired.issue("m1", &["127.0.0.1"]);
+    let (mut member, url) = (fixture.member(&[]), format!("https://127.0.0.1:{}", ports::free()));
+    member.set_flag("--listen-client-urls", &format!("{},{url}", member.client_url));
+    member.set_flag("--cert-file", &identity.certificate.to_string_lossy());
+    member.set_flag("--key-file", &identity.key.to_string_lossy());
+    member.start_serving();
+    let authority = format!("--cacert={}", expired.file().display());
+    let etcdctl = Etcdctl::ours().with_endpoints(&[url]);
+    let error = eventually(TIMEOUT, "the advice to renew", || {
+        let error = etcdctl.fail(&["doctor", "--interval=1ms", "--command-timeout=1s", &authority]);
+        error.contains("renew").then_some(error)
+    });
+    assert!(!error.contains("--metrics-urls"), "{error}");
+}
