@@ -47,6 +47,7 @@ systemctl() {
       echo $! > $HOST/pid ;;
     "start etcd" | "enable --now etcd") systemctl enable --now --no-block etcd && eventually is_ready ;;
     "stop etcd" | "disable --now etcd") is_stopped || kill "$(< $HOST/pid)" || true; flock $HOST/lock true ;;
+    "is-active etcd") if is_stopped; then echo inactive; else echo active; fi ;;
     "restart etcd") systemctl stop etcd && systemctl start etcd ;;
     *) fail "systemctl $* has no stand-in" ;;
   esac

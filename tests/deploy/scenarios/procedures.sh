@@ -33,12 +33,20 @@ configure() {
   echo ETCD_ELECTION_TIMEOUT=3000 >> $HOSTS/$1/etc/etcd.conf
 }
 
+# again HOST BLOCK: pasted a second time, the block leaves the running member and its directories alone.
+again() {
+  local before=$(cat $HOSTS/$1/pid $HOSTS/$1/etc/etcd.conf; ls --inode $HOSTS/$1/data)
+  on $1 documented $2
+  [ "$(cat $HOSTS/$1/pid $HOSTS/$1/etc/etcd.conf; ls --inode $HOSTS/$1/data)" = "$before" ] || fail "$2 is not safe to paste twice"
+}
+
 add() {
   local NAME=$1 IP=10.0.0.${1#m}
   documented operate/add-a-member-1
   shows operate/add-a-member-1 join.env
   cp join.env $HOSTS/$1
   on $1 documented operate/add-a-member-2
+  again $1 operate/add-a-member-2
   checked operate/add-a-member-3 2
 }
 
@@ -85,6 +93,7 @@ for host in m1 m2 m3; do
   on $host documented backup/restore-2
   shows backup/restore-1
 done
+again m1 backup/restore-2
 checked backup/restore-3 2
 intact m1 m2 m3
 refuses compacted etcdctl get key/100 --rev 1000000000
@@ -108,6 +117,9 @@ fi
 restores() { etcdutl backup restore $URL --backup-key-file backup.key --dry-run --to-revision "$1"; }
 put_revision() { etcdctl put "$@" --write-out fields | awk '/Revision/ {print $3}'; }
 documented continuous-backup/turn-it-on-1
+key=$(< backup.key)
+documented continuous-backup/turn-it-on-1
+prints "$key" cat backup.key
 for host in m1 m2 m3; do
   cp backup.key $HOSTS/$host
   on $host documented continuous-backup/turn-it-on-2
@@ -135,6 +147,7 @@ for host in m1 m2 m3; do
   on $host documented continuous-backup/restore-3
   shows continuous-backup/restore-2
 done
+again m1 continuous-backup/restore-3
 intact m1 m2 m3
 
 lose m2
@@ -146,12 +159,15 @@ lose m1
 lose m3
 eventually doctor_shows operate/a-lost-quorum-1
 eventually shows troubleshoot/no-leader-1 $HOSTS/m2/log
-for host in m1 m3; do on $host documented operate/a-lost-quorum-1; done
+for host in m1 m2 m3; do on $host documented operate/a-lost-quorum-1; done
+on m2 documented operate/compare-the-copies-1
+shows operate/compare-the-copies-1
 on m2 documented operate/a-lost-quorum-2
 IP=10.0.0.2 checked operate/a-lost-quorum-3 2
 intact m2
 add m1
 add m3
+again m2 operate/a-lost-quorum-2
 say "the survivor restarts without forcing another cluster"
 on m2 systemctl restart etcd
 intact m1 m2 m3
@@ -197,7 +213,9 @@ damage m4 "state/*/revisions-0*" "$VALUE"
 on m4 systemctl start etcd
 etcdctl get $KEY &> damaged.log || true
 shows operate/a-damaged-value-1 damaged.log
-eventually documented operate/a-damaged-value-1
+documented operate/a-damaged-value-1
+VALUE="not put, since the key is readable" documented operate/a-damaged-value-1
+eventually documented operate/a-damaged-value-2
 shows operate/a-damaged-value-2
 
 etcdctl put later "than the damaged entry"
@@ -211,6 +229,7 @@ shows operate/a-lone-member-that-does-not-start-2
 on m4 documented operate/a-lone-member-that-does-not-start-2
 shows operate/a-lone-member-that-does-not-start-3
 on m4 documented operate/a-lone-member-that-does-not-start-3
+again m4 operate/a-lone-member-that-does-not-start-3
 prints "$VALUE" etcdctl get $KEY --print-value-only
 
 fill() { etcdctl put large "$(printf %20000s)"; }
