@@ -1,5 +1,5 @@
-# A static pod that replaces the etcd manifest that kubeadm writes. Replace every control-plane-1
-# and 192.0.2.10 with your node's name and address.
+# A static pod for a new control plane that you set up without kubeadm. Replace every control-plane-1
+# and 192.0.2.10 with your node's name and address. On an existing node, change only its own manifest's image.
 apiVersion: v1
 kind: Pod
 metadata:

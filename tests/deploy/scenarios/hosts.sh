@@ -54,10 +54,13 @@ put new "${client[@]}"
 mv /etc/kubernetes/manifests/etcd.yaml .
 wait
 rm --recursive /var/lib/etcd
+sed --in-place 's|image: .*|image: registry.k8s.io/etcd:3.7.5-0|' etcd.yaml
 mv etcd.yaml /etc/kubernetes/manifests
 static_pod go-etcd &
 put "from etcd" "${client[@]}"
 documented migrate/kubeadm-1
+grep 'image: etcd-rust:' /etc/kubernetes/manifests/etcd.yaml
+diff --ignore-matching-lines ' image: ' /root/etcd.yaml.before /etc/kubernetes/manifests/etcd.yaml
 static_pod &
 has "from etcd" "${client[@]}"
 [ -d /var/lib/etcd/member/wal.etcd ]
