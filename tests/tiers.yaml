@@ -163,6 +163,7 @@
     - "manual-check"
     - "deploy-check"
     - "moving::as_root::"
+    - "moving::guards::a_wal_volume_of_another_user_is_refused"
     - "flags_effects::memory_mlock"
 
 - tier: extended

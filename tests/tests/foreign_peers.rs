@@ -53,6 +53,19 @@ impl Fixture {
         foreign_peer
     }
 
+    /// Starts a peer that has founded its cluster unaware of this one, because it did not trust the certificates.
+    fn start_with_own_cluster(&self, foreign_peer: &mut Member) {
+        let directory = self.cluster.home.path().join("other-authority");
+        let others = Certificates::new(&directory, &[IpAddr::from(Ipv4Addr::LOCALHOST)]);
+        let arguments = foreign_peer.arguments.clone();
+        foreign_peer.set_flag("--peer-trusted-ca-file", &others.ca.to_string_lossy());
+        foreign_peer.start();
+        foreign_peer.process().wait_for_line("now serving peer", REJECTION_TIMEOUT);
+        foreign_peer.kill();
+        foreign_peer.arguments = arguments;
+        foreign_peer.start();
+    }
+
     /// Waits until each running member has logged `line`.
     fn wait_for_rejections(&self, line: &str) {
         for at in self.members {
@@ -80,7 +93,7 @@ fn a_member_with_another_cluster_token_is_rejected_on_both_sides() {
     let fixture = Fixture::start();
     let mut foreign_peer = fixture.foreign_peer();
     foreign_peer.set_flag("--initial-cluster-token", "another-cluster");
-    foreign_peer.start();
+    fixture.start_with_own_cluster(&mut foreign_peer);
     foreign_peer.process().wait_for_line("cluster id mismatch", REJECTION_TIMEOUT);
     fixture.wait_for_rejections("cluster id mismatch");
     fixture.check_undisturbed(&foreign_peer);
@@ -100,7 +113,7 @@ fn a_member_with_another_initial_cluster_is_rejected_on_both_sides() {
     ] {
         foreign_peer.set_flag(flag, value);
     }
-    foreign_peer.start();
+    fixture.start_with_own_cluster(&mut foreign_peer);
     foreign_peer.process().wait_for_line("cluster id mismatch", REJECTION_TIMEOUT);
     fixture.wait_for_rejections("cluster id mismatch");
     fixture.check_undisturbed(&foreign_peer);

@@ -5,6 +5,7 @@ mod as_root;
 mod debian;
 mod directories;
 mod exports;
+mod guards;
 mod live;
 mod preflight;
 mod rollback;

@@ -10,6 +10,7 @@ mod peer_urls;
 mod force_new_cluster;
 mod recovery;
 mod first_member;
+mod second_cluster;
 mod lost_data;
 mod histories;
 mod checksums;

@@ -1,5 +1,6 @@
 //! Bootstraps a member without data: it creates a new cluster or joins a running one.
 
+use std::path::Path;
 use std::time::Duration;
 
 use etcd_apply::Version;
@@ -11,13 +12,12 @@ use etcd_raft::{Identity, Membership, RaftMember};
 use etcd_transport::Dialer;
 
 use crate::data_directory::{Bootstrapped, FirstStart};
+use crate::founders::Founders;
 use crate::initial_cluster::{initial_cluster, invalid_initial_cluster, others};
-use crate::peer_client::{self, PeerCluster};
+use crate::peer_client::{self, PeerCluster, has_served};
 use crate::version::{CLUSTER_VERSION, MIN_CLUSTER_VERSION};
 use crate::{Error, discovery};
 
-/// The timeout for asking a peer of a new cluster whether this member was started before (etcd: 1 s).
-const NEW_CLUSTER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout for asking a peer of a running cluster for its members (etcd: 10 s).
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for asking a peer for the cluster version (etcd: its request timeout).
@@ -30,11 +30,14 @@ pub(crate) async fn bootstrap(
     discovery: &Discovery,
     dialer: &Dialer,
     max_learners: usize,
+    member_directory: &Path,
 ) -> Result<Bootstrapped, Error> {
     if discovery.discovery_endpoints.is_empty() {
         let initial = initial_cluster(name, clustering, discovery).await?;
         return match clustering.initial_cluster_state {
-            InitialClusterState::New => create_cluster(name, clustering, &initial, dialer).await,
+            InitialClusterState::New => {
+                create_cluster(name, clustering, &initial, dialer, member_directory).await
+            }
             InitialClusterState::Existing => join(name, &initial, dialer, max_learners).await,
         };
     }
@@ -74,6 +77,7 @@ async fn create_cluster(
     clustering: &Clustering,
     initial: &InitialCluster,
     dialer: &Dialer,
+    member_directory: &Path,
 ) -> Result<Bootstrapped, Error> {
     let advertised = clustering.initial_advertise_peer_urls.iter().map(|url| url.as_str());
     let advertised = PeerUrls::parse(advertised)?;
@@ -81,28 +85,23 @@ async fn create_cluster(
     let members = initial.members(&clustering.initial_cluster_token)?;
     let local = member_by_name(&members, name)?;
     let identity = Identity { member: local.id, cluster: cluster_of(&members) };
-    ensure_not_bootstrapped(&members, identity, dialer).await?;
-    Ok(Bootstrapped { identity, first_start: FirstStart::Found(initial_members(&members)) })
+    let membership = initial_members(&members);
+    let founders = Founders::new(identity, Some(&membership), dialer, member_directory);
+    let others: Vec<&Member> = members.iter().filter(|member| member.id != local.id).collect();
+    // Members that start together do not answer each other yet, so all requests share one wait.
+    let ((), clusters) = tokio::try_join!(peer_client::ensure_no_etcd(dialer, &others), async {
+        Ok(founders.wait_for_other_cluster().await)
+    })?;
+    ensure_not_bootstrapped(identity, clusters)?;
+    Ok(Bootstrapped { identity, first_start: FirstStart::Found(membership) })
 }
 
 /// Fails if this member has run in this cluster before. It has lost its recorded vote with its
 /// data, so it could vote twice in one term.
-async fn ensure_not_bootstrapped(
-    members: &Members,
-    identity: Identity,
-    dialer: &Dialer,
-) -> Result<(), Error> {
-    let others = members.iter().filter(|member| member.id != identity.member);
-    let others: Vec<&Member> = others.collect();
-    // Members that start together do not answer each other yet, so all requests share one wait.
-    let (no_etcd, clusters) = tokio::join!(
-        peer_client::ensure_no_etcd(dialer, &others),
-        peer_client::fetch_clusters(dialer, &others, NEW_CLUSTER_TIMEOUT),
-    );
-    no_etcd?;
+fn ensure_not_bootstrapped(identity: Identity, clusters: Vec<PeerCluster>) -> Result<(), Error> {
     for PeerCluster { cluster, members } in clusters {
         let known = members.iter().find(|member| member.id == identity.member);
-        let started = known.is_some_and(|member| !member.client_urls.is_empty());
+        let started = known.is_some_and(has_served);
         if cluster == identity.cluster && started {
             return Err(Error::Configuration(format!(
                 "member {} has already been bootstrapped: its data directory is gone or another \
@@ -145,7 +144,7 @@ async fn join(
         return Err(etcd_membership::Error::TooManyLearners.into());
     }
     // A member that was started before has lost its votes and its log.
-    let has_run = |member: &Member| member.id == local.id && !member.client_urls.is_empty();
+    let has_run = |member: &Member| member.id == local.id && has_served(member);
     let first_start = match response.members.iter().any(has_run) {
         true => FirstStart::Rejoin(response.members),
         false => FirstStart::Join,

@@ -16,7 +16,8 @@ use crate::data_directory::{
     Bootstrapped, DataDirectory, DataLocation, FirstStart, ensure_no_damaged_copy,
     has_damaged_copy, move_damaged_data, stored_members, unmark_damaged,
 };
-use crate::import::import_etcd;
+use crate::founders::Founders;
+use crate::import::{Import, ImportOptions};
 use crate::initial_cluster::{initial_cluster, others};
 use crate::{Error, bootstrap, file_permissions, rejoin};
 
@@ -50,6 +51,8 @@ pub struct LoadedData {
     pub is_restart: bool,
     /// Where the data are.
     pub paths: DataPaths,
+    /// Detects that the cluster was founded beside a running one.
+    pub founders: Founders,
 }
 
 impl<'c> DataLoader<'c> {
@@ -98,8 +101,25 @@ impl<'c> DataLoader<'c> {
         }
     }
 
+    /// Converts a copy of etcd's data, if the directory has any. Finish that import before [`DataLoader::load`].
+    ///
+    /// # Errors
+    /// The data cannot be used or exceed the quota, or another member runs etcd. Nothing was changed.
+    pub async fn prepare_import(&self) -> Result<Option<Import>, Error> {
+        file_permissions::keep_new_files_private();
+        let options = ImportOptions {
+            paths: self.location.paths.clone(),
+            clustering: self.clustering,
+            max_learners: self.max_learners,
+            quota_bytes: self.member.quota_backend_bytes,
+            force_new_cluster: self.force_new_cluster,
+        };
+        Import::prepare(options, self.dialer).await
+    }
+
     /// Loads the data. If they are damaged, moves them away and rejoins the cluster with the same id, provided
-    /// that the other members agree.
+    /// that the other members agree. Data of an etcd that are still there are imported without waiting for a quorum,
+    /// which needs a listener: see [`DataLoader::prepare_import`].
     pub async fn load(&self) -> Result<LoadedData, Error> {
         // Must come after Unix sockets are bound: their permissions depend on the operator's umask.
         file_permissions::keep_new_files_private();
@@ -115,15 +135,22 @@ impl<'c> DataLoader<'c> {
     }
 
     async fn load_own(&self) -> Result<LoadedData, Error> {
-        import_etcd(self.location.paths.clone(), self.max_learners, self.dialer).await?;
+        if let Some(import) = self.prepare_import().await? {
+            import.commit().await?;
+        }
         let mut data = self.open_directory().await?;
         data.log.use_reserve_of(&data.storage);
         let is_restart = data.identity.is_some();
-        let bootstrapped = self.identify(&mut data).await?;
+        let Bootstrapped { identity, first_start } = self.identify(&mut data).await?;
+        let initial_members = first_start.into_initial_members();
+        let dialer = if is_restart { self.dialer } else { self.bootstrap_dialer };
+        let directory = self.location.paths.member();
+        let founders = Founders::new(identity, initial_members.as_ref(), dialer, &directory);
         if self.force_new_cluster {
             data.storage.begin_to_write()?;
-            etcd_raft::force_new_cluster(&data.log, &data.storage, bootstrapped.identity.member)
-                .await?;
+            etcd_raft::force_new_cluster(&data.log, &data.storage, identity.member).await?;
+        } else if is_restart && founders.has_refused().await {
+            founders.wait_for_other_cluster().await;
         }
         let DataDirectory { log, storage, .. } = data;
         let (is_forced, paths) = (self.force_new_cluster, self.location.paths.clone());
@@ -149,9 +176,16 @@ impl<'c> DataLoader<'c> {
         };
         let ((applier, views), log) = blocking(open).await?;
         let paths = self.location.paths.clone();
-        let Bootstrapped { identity, first_start } = bootstrapped;
-        let initial_members = first_start.into_initial_members();
-        Ok(LoadedData { identity, initial_members, log, applier, views, is_restart, paths })
+        Ok(LoadedData {
+            identity,
+            initial_members,
+            log,
+            applier,
+            views,
+            is_restart,
+            paths,
+            founders,
+        })
     }
 
     async fn open_directory(&self) -> Result<DataDirectory, Error> {
@@ -178,7 +212,9 @@ impl<'c> DataLoader<'c> {
             None => {
                 let DataLoader { member, clustering, discovery, max_learners, .. } = *self;
                 let dialer = self.bootstrap_dialer;
-                bootstrap::bootstrap(&member.name, clustering, discovery, dialer, max_learners)
+                let directory = self.location.paths.member();
+                let name = &member.name;
+                bootstrap::bootstrap(name, clustering, discovery, dialer, max_learners, &directory)
                     .await?
             }
         };

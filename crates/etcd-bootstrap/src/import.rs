@@ -1,28 +1,155 @@
 //! Imports the data of an etcd at the first start.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use axum::Router;
+use axum::http::StatusCode;
+use axum::routing::get;
 use etcd_apply::Version;
-use etcd_membership::Member;
-use etcd_migration::{DataPaths, EtcdDirectory};
+use etcd_config::Clustering;
+use etcd_membership::{Member, MemberId, Members};
+use etcd_migration::{DataPaths, EtcdDirectory, StagedImport};
 use etcd_transport::Dialer;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use tokio::time::{Instant, interval_at, sleep};
 
 use crate::blocking::blocking;
-use crate::{Error, check_cluster_version, peer_client};
+use crate::peer_client::{self, ETCD_PROBE_PATH, Program, VERSION_TIMEOUT, has_served};
+use crate::{Error, check_cluster_version, rejoin};
 
-/// Imports the data of an etcd, if the data directory has any.
+/// The pause before a peer is probed again.
+const PROBE_INTERVAL: Duration = Duration::from_millis(250);
+/// When a waiting member first logs why it waits, and how often it repeats that.
+const FIRST_LOG_DELAY: Duration = Duration::from_secs(1);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A converted copy of an etcd's data that has passed all local checks. etcd can still start on the directory, and
+/// dropping this removes the copy.
 ///
-/// # Errors
-/// The data cannot be used, or another member of the cluster still runs etcd. Nothing was changed.
-pub(crate) async fn import_etcd(
-    paths: DataPaths,
-    max_learners: usize,
-    dialer: &Dialer,
-) -> Result<(), Error> {
-    let found = blocking(move || EtcdDirectory::find(&paths, max_learners)).await?;
-    let Some(directory) = found else { return Ok(()) };
-    check_cluster_version(directory.cluster_version().and_then(Version::parse))?;
-    let own = directory.identity().member;
-    let others = directory.members().iter().filter(|member| member.id != own);
-    let others: Vec<&Member> = others.collect();
-    peer_client::ensure_no_etcd(dialer, &others).await?;
-    Ok(blocking(move || directory.import()).await?)
+/// A peer that rejects this member or is silent may run etcd, so only a response proves that it does not. The copy
+/// replaces etcd's files once a quorum has responded as this server. No member could serve before that anyway.
+pub struct Import {
+    staged: StagedImport,
+    own: MemberId,
+    /// The members at the end of the log.
+    members: Members,
+    needs_quorum: bool,
+    dialer: Dialer,
+}
+
+/// The settings that an import depends on.
+pub(crate) struct ImportOptions<'c> {
+    pub(crate) paths: DataPaths,
+    pub(crate) clustering: &'c Clustering,
+    pub(crate) max_learners: usize,
+    pub(crate) quota_bytes: i64,
+    pub(crate) force_new_cluster: bool,
+}
+
+impl Import {
+    /// Returns `None` if the data directory has no data of an etcd.
+    pub(crate) async fn prepare(
+        options: ImportOptions<'_>,
+        dialer: &Dialer,
+    ) -> Result<Option<Import>, Error> {
+        let ImportOptions { paths, clustering, max_learners, quota_bytes, force_new_cluster } =
+            options;
+        let found = blocking(move || EtcdDirectory::find(&paths, max_learners)).await?;
+        let Some(directory) = found else { return Ok(None) };
+        check_cluster_version(directory.cluster_version().and_then(Version::parse))?;
+        let own = directory.identity().member;
+        peer_client::ensure_no_etcd(dialer, &others(directory.members(), own)).await?;
+        let staged = blocking(move || {
+            let staged = directory.stage()?;
+            staged.check_quota(quota_bytes).map(|()| staged)
+        });
+        let staged = staged.await?;
+        let members = staged.members().clone();
+        // As in etcd, the flag has no effect once there are data, so it may be out of date.
+        if let Some(stored) = members.get(own).filter(|it| !rejoin::is_own(it, clustering)) {
+            tracing::warn!(
+                stored_peer_urls = stored.peer_urls.join(","),
+                "the stored peer URLs of this member differ from --initial-advertise-peer-urls; \
+                 members dial the stored ones, so keep those reachable, or start etcd again and \
+                 change them with `etcdctl member update`"
+            );
+        }
+        let needs_quorum = !force_new_cluster;
+        Ok(Some(Import { staged, own, members, needs_quorum, dialer: dialer.clone() }))
+    }
+
+    /// The routes that the peer listener must serve during [`Import::finish`]. They respond to the probe as a running
+    /// member does, and refuse all else.
+    pub fn peer_routes() -> Router {
+        Router::new()
+            .route(ETCD_PROBE_PATH, get(|| async { StatusCode::NOT_FOUND }))
+            .fallback(|| async { StatusCode::SERVICE_UNAVAILABLE })
+    }
+
+    /// Waits until a quorum of the members runs this server, and then replaces etcd's files.
+    ///
+    /// # Errors
+    /// `Configuration` if another member runs etcd; nothing was changed. `Data` if a rename fails.
+    pub async fn finish(self) -> Result<(), Error> {
+        if self.needs_quorum {
+            self.wait_for_quorum().await?;
+        }
+        self.commit().await
+    }
+
+    /// Replaces etcd's files, unless a peer responds as etcd.
+    pub(crate) async fn commit(self) -> Result<(), Error> {
+        peer_client::ensure_no_etcd(&self.dialer, &others(&self.members, self.own)).await?;
+        let staged = self.staged;
+        Ok(blocking(move || staged.commit()).await?)
+    }
+
+    async fn wait_for_quorum(&self) -> Result<(), Error> {
+        let mut probes = FuturesUnordered::new();
+        // The URLs whose latest probe has not found this server, with the reason.
+        let mut missing: BTreeMap<&str, String> = BTreeMap::new();
+        for url in others(&self.members, self.own).into_iter().flat_map(|it| &it.peer_urls) {
+            missing.insert(url, format!("{url}: no answer yet"));
+            probes.push(self.probe(url, Duration::ZERO));
+        }
+        let mut log = interval_at(Instant::now() + FIRST_LOG_DELAY, LOG_INTERVAL);
+        while !self.has_quorum(&missing) {
+            tokio::select! {
+                Some((url, program)) = probes.next() => {
+                    match program {
+                        Program::Etcd => return Err(peer_client::running_etcd(url)),
+                        Program::ThisServer => missing.remove(url),
+                        Program::Unknown(reason) => missing.insert(url, reason),
+                    };
+                    probes.push(self.probe(url, PROBE_INTERVAL));
+                }
+                _ = log.tick() => tracing::warn!(
+                    peers = missing.values().cloned().collect::<Vec<_>>().join("; "),
+                    "the import waits until a quorum of the members runs this server at their stored \
+                     peer URLs; until then etcd can still start on these data"
+                ),
+            }
+        }
+        Ok(())
+    }
+
+    async fn probe<'u>(&self, url: &'u str, delay: Duration) -> (&'u str, Program) {
+        sleep(delay).await;
+        (url, peer_client::probe(&self.dialer, url, VERSION_TIMEOUT).await)
+    }
+
+    /// A voter that has never served counts as present: it may have to join through this member first.
+    fn has_quorum(&self, missing: &BTreeMap<&str, String>) -> bool {
+        let absent = self.members.voters().filter(|voter| {
+            let has_responded = voter.peer_urls.iter().any(|it| !missing.contains_key(it.as_str()));
+            voter.id != self.own && has_served(voter) && !has_responded
+        });
+        absent.count() <= self.members.voters().count().saturating_sub(1) / 2
+    }
+}
+
+fn others(members: &Members, own: MemberId) -> Vec<&Member> {
+    members.iter().filter(|member| member.id != own).collect()
 }

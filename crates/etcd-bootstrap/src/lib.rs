@@ -1,6 +1,7 @@
 //! Gives a starting member its identity and its data.
 //!
-//! [`DataLoader`] opens the data directory and returns [`LoadedData`]. [`peer_client`] asks other members over
+//! [`DataLoader`] opens the data directory and returns [`LoadedData`]. [`Import`] takes over the data of an etcd, and
+//! [`Founders`] keeps new members from founding a second cluster. [`peer_client`] asks other members over
 //! HTTP, which works without a quorum. [`Error`] is why a member cannot start or go on.
 //!
 //! Never in this crate: a listener, a proposal.
@@ -18,6 +19,8 @@ mod discovery;
 mod dns_discovery;
 mod initial_cluster;
 mod rejoin;
+mod other_cluster;
+mod founders;
 mod bootstrap;
 mod import;
 mod data_loader;
@@ -27,4 +30,6 @@ pub use data_directory::mark_damaged;
 pub use data_loader::{DataLoader, LoadedData};
 pub use error::Error;
 pub use file_permissions::warn_if_not_private;
+pub use founders::Founders;
+pub use import::Import;
 pub use version::{CLUSTER_VERSION, ETCD_VERSION, MIN_CLUSTER_VERSION, check_cluster_version};

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use axum::http::Response;
+use axum::http::{Response, StatusCode};
 use bytes::Bytes;
 use etcd_membership::{ClusterId, Member};
 use etcd_transport::Dialer;
-use futures_util::future::join_all;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use tokio::task::JoinSet;
@@ -17,7 +16,7 @@ use crate::Error;
 /// a slow network would never get its version, compression or quotas.
 pub const VERSION_TIMEOUT: Duration = Duration::from_secs(15);
 /// The path of etcd's peer probes. This server does not serve it, so a success identifies an etcd.
-const ETCD_PROBE_PATH: &str = "/raft/probing";
+pub(crate) const ETCD_PROBE_PATH: &str = "/raft/probing";
 const ETCD_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A cluster, as one of its members reports it.
@@ -25,6 +24,15 @@ const ETCD_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct PeerCluster {
     pub(crate) cluster: ClusterId,
     pub(crate) members: Vec<Member>,
+}
+
+/// What runs at a peer URL.
+#[derive(Debug)]
+pub(crate) enum Program {
+    Etcd,
+    ThisServer,
+    /// Nothing, or something that does not respond to this member, for this reason.
+    Unknown(String),
 }
 
 /// The body of `/version`.
@@ -36,23 +44,9 @@ struct VersionBody {
     build: Option<String>,
 }
 
-/// Asks all `peers` at once for their clusters, and returns the responses.
-pub(crate) async fn fetch_clusters(
-    dialer: &Dialer,
-    peers: &[&Member],
-    timeout: Duration,
-) -> Vec<PeerCluster> {
-    let mut responses = Vec::new();
-    let requests: Vec<_> = peers.iter().map(|peer| fetch_cluster(dialer, peer, timeout)).collect();
-    for (peer, result) in peers.iter().zip(join_all(requests).await) {
-        match result {
-            Ok(response) => responses.push(response),
-            Err(reason) => {
-                tracing::debug!(urls = ?peer.peer_urls, reason, "could not ask peer for members");
-            }
-        }
-    }
-    responses
+/// Whether a member has published its client URLs, which needs a quorum.
+pub(crate) fn has_served(member: &Member) -> bool {
+    !member.client_urls.is_empty()
 }
 
 /// Asks `peers` in order for their cluster, and returns the first response. The error has the reasons of all
@@ -102,20 +96,32 @@ pub async fn ensure_no_etcd(dialer: &Dialer, peers: &[&Member]) -> Result<(), Er
     let mut probes = JoinSet::new();
     for url in peers.iter().flat_map(|peer| &peer.peer_urls) {
         let (dialer, url) = (dialer.clone(), url.clone());
-        probes.spawn(async move {
-            let response = dialer.get(&url, ETCD_PROBE_PATH, ETCD_PROBE_TIMEOUT).await;
-            response.is_ok_and(|response| response.status().is_success()).then_some(url)
-        });
+        probes.spawn(async move { (probe(&dialer, &url, ETCD_PROBE_TIMEOUT).await, url) });
     }
     while let Some(found) = probes.join_next().await {
-        if let Ok(Some(url)) = found {
-            return Err(Error::Configuration(format!(
-                "a running etcd answers at {url}, and this server cannot be a member of its cluster: \
-                 stop all members of the cluster first, then start this server on the data of each"
-            )));
+        if let Ok((Program::Etcd, url)) = found {
+            return Err(running_etcd(&url));
         }
     }
     Ok(())
+}
+
+/// Finds out what runs at a peer URL.
+pub(crate) async fn probe(dialer: &Dialer, url: &str, timeout: Duration) -> Program {
+    match dialer.get(url, ETCD_PROBE_PATH, timeout).await.map(|response| response.status()) {
+        Ok(status) if status.is_success() => Program::Etcd,
+        Ok(StatusCode::NOT_FOUND) => Program::ThisServer,
+        Ok(status) => Program::Unknown(format!("{url} answered {status}")),
+        Err(error) => Program::Unknown(error.to_string()),
+    }
+}
+
+/// The error for a peer that runs etcd.
+pub(crate) fn running_etcd(url: &str) -> Error {
+    Error::Configuration(format!(
+        "a running etcd answers at {url}, and this server cannot be a member of its cluster: \
+         stop all members of the cluster first, then start this server on the data of each"
+    ))
 }
 
 async fn versions(dialer: &Dialer, peer: &Member, timeout: Duration) -> Option<VersionBody> {

@@ -19,8 +19,7 @@ use etcd_storage::{LogOptions, Table};
 use etcd_wal::{Log, SnapshotFile, Wal};
 
 use crate::database::Database;
-use crate::directory::paths::BACKUP_SUFFIX;
-use crate::directory::staging::{self, Staging};
+use crate::directory::staging;
 use crate::directory::{exported_wal, guard};
 use crate::import::cluster::Cluster;
 use crate::import::entry::{EtcdEntry, V2_UNSUPPORTED};
@@ -40,8 +39,8 @@ const MEMBERS_IN_DATABASE: (u64, u64) = (3, 7);
 /// normal rules of Raft.
 #[derive(Debug)]
 pub struct EtcdDirectory {
-    paths: DataPaths,
-    database: Database,
+    pub(crate) paths: DataPaths,
+    pub(crate) database: Database,
     wal: Wal,
     /// The snapshot after which the log is read.
     start: walpb::Snapshot,
@@ -159,13 +158,9 @@ impl EtcdDirectory {
         self.cluster.version.as_deref()
     }
 
-    /// Converts the data to this server's format. The original files are renamed and kept.
-    ///
-    /// # Errors
-    /// The data are corrupt, or the disk is full. Nothing was changed, unless the final renames
-    /// failed: then the next [`EtcdDirectory::find`] finishes them.
-    pub fn import(self) -> Result<(), Error> {
-        let (paths, applied) = (self.paths.clone(), self.applied);
+    /// Logs that an import begins.
+    pub(crate) fn log_start(&self) {
+        let EtcdDirectory { paths, applied, .. } = self;
         let identity = self.identity();
         tracing::info!(
             data_dir = %paths.data_dir.display(), local_member_id = %identity.member,
@@ -175,37 +170,29 @@ impl EtcdDirectory {
                 file = %torn.file.display(), offset = torn.offset,
                 "the log ends with a record that was not written completely: it is ignored");
         }
-        let version = self.last_cluster_version()?;
-        reject_newer(version.as_deref(), &self.database)?;
-        let staging = Staging::begin(&paths)?;
-        self.convert(&staging.state(), &staging.log())?;
-        EtcdVersion::note_origin(&paths.member(), version.as_deref())?;
-        // The database stays locked during the commit, so that no etcd starts on the old files.
-        staging.commit()?;
-        tracing::info!(
-            snap = %paths.etcd_snap().display(), wal = %paths.etcd_wal().display(),
-            "the data of the etcd are imported; its own files are kept with the suffix \
-             {BACKUP_SUFFIX}: remove them when no rollback is needed");
-        Ok(())
     }
 
-    /// The cluster version at the end of the log. After a restore, only the database has one.
-    fn last_cluster_version(&self) -> Result<Option<String>, Error> {
+    /// The cluster at the end of the log. Fails if its version is too new.
+    pub(crate) fn last_cluster(&self) -> Result<Cluster, Error> {
         let (log, mut cluster) = (self.wal.log_after(&self.start)?, self.cluster.clone());
         for index in self.applied.index + 1..log.indexes().end {
             let applied = cluster.apply(&read(&log, index, &self.paths)?);
             applied.map_err(|reason| unreadable(&self.paths, index, &reason))?;
         }
-        Ok(cluster.version.or(self.database.cluster_version()?))
+        // After a restore, only the database has a version.
+        cluster.version = cluster.version.or(self.database.cluster_version()?);
+        reject_newer(cluster.version.as_deref(), &self.database)?;
+        Ok(cluster)
     }
 
-    /// Creates a state and a log in these directories.
-    pub(crate) fn convert(&self, state: &Path, log: &Path) -> Result<(), Error> {
+    /// Creates a state and a log in these directories. Returns the bytes that count against the quota.
+    pub(crate) fn convert(&self, state: &Path, log: &Path) -> Result<u64, Error> {
         let mut applied = Applied::default();
         applied.position = self.applied;
         applied.membership = self.cluster.membership(self.kept_after);
-        state::create(state, &self.database, &self.cluster, &applied)?;
-        self.import_log(&etcd_storage::Log::open(log, &LogOptions::default())?, self.identity())
+        let used_bytes = state::create(state, &self.database, &self.cluster, &applied)?;
+        self.import_log(&etcd_storage::Log::open(log, &LogOptions::default())?, self.identity())?;
+        Ok(used_bytes)
     }
 
     /// Decodes the entries to import, and returns the bytes of their requests.

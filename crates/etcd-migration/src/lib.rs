@@ -1,6 +1,6 @@
 //! Converts data directories of etcd into this server's, and back.
 //!
-//! - [`EtcdDirectory`] imports an etcd data directory when this server starts on it.
+//! - [`EtcdDirectory`] imports an etcd data directory when this server starts on it, by way of a [`StagedImport`].
 //! - [`export`] writes this server's data as an etcd data directory; [`rollback()`] does so in place.
 //!   [`finish_export`] completes an export on another host.
 //! - [`Inspection`] checks a running etcd's directory, and [`guard_against_etcd`] keeps etcd out of ours.
@@ -19,6 +19,7 @@ mod files;
 mod database;
 mod directory;
 mod import;
+mod staged_import;
 mod export;
 mod bootstrap;
 mod tools;
@@ -33,6 +34,7 @@ pub use export::rollback::{RollbackOptions, RollbackPlan, rollback};
 pub use export::{Exported, export, export_for};
 pub use import::EtcdDirectory;
 pub use import::inspection::Inspection;
+pub use staged_import::StagedImport;
 pub use tools::decompress::decompress;
 pub use tools::defrag::{DatabaseSize, Defragmentation};
 pub use tools::hash_kv::KeyHistory;

@@ -11,6 +11,7 @@ use std::time::Duration;
 use etcd_api::{Authentication, MemberServices, Stopping};
 use etcd_apply::{Reply, Views};
 use etcd_audit::AuditLog;
+use etcd_bootstrap::Founders;
 use etcd_config::ServerConfig;
 use etcd_gateway::AppState;
 use etcd_housekeeping::CompactorThread;
@@ -32,6 +33,7 @@ pub struct Server {
     config: ServerConfig,
     identity: Identity,
     paths: DataPaths,
+    founders: Founders,
     raft: Raft<Reply>,
     views: Views,
     /// Connects to the other members.
@@ -68,6 +70,7 @@ impl Server {
             error = self.raft.failed() => {
                 damage::record_raft_failure(error, &self.views, &self.paths).await
             }
+            error = self.founders.watch(&self.views) => error,
             error = self.compactor.failed() => error,
             () = self.tasks.panicked.cancelled() => {
                 Error::Data("a background task panicked; see above".to_owned())

@@ -118,6 +118,18 @@ impl PeerListener {
         self.0.local_addresses()
     }
 
+    /// Serves all requests with `routes` until `work` completes, and then drops their connections. The addresses stay
+    /// bound for [`PeerListener::serve`].
+    pub async fn serve_during<T>(&self, routes: Router, work: impl Future<Output = T>) -> T {
+        let routers = Routers::new(routes.clone(), routes);
+        tokio::select! {
+            output = work => output,
+            () = self.0.clone().serve(routers, CancellationToken::new()) => {
+                unreachable!("nobody can cancel the token")
+            }
+        }
+    }
+
     /// Serves as [`ClientListener::serve`] does.
     pub async fn serve(self, grpc: impl RequestHandler, http: Router, shutdown: CancellationToken) {
         self.0.serve(Routers::new(grpc, http), shutdown).await;
@@ -125,6 +137,7 @@ impl PeerListener {
 }
 
 /// The bound addresses of a client or peer listener.
+#[derive(Clone)]
 struct Bound {
     listeners: Vec<Listener>,
     limits: Limits,
@@ -157,6 +170,7 @@ impl Bound {
                         handshake_timeout: options.handshake_timeout,
                         header_read_timeout: options.header_read_timeout,
                     };
+                    let acceptor = Arc::new(acceptor);
                     listeners.push((address.endpoint.clone(), Listener { acceptor, policy }));
                     listeners.len() - 1
                 }

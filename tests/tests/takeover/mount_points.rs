@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// A bind mount that is unmounted on drop.
-struct Mount(PathBuf);
+pub(crate) struct Mount(PathBuf);
 
 impl Mount {
     /// Moves the contents of `directory` to `backing`, and mounts that on `directory`.
-    fn bind(directory: &Path, backing: &Path) -> Mount {
+    pub(crate) fn bind(directory: &Path, backing: &Path) -> Mount {
         fs::rename(directory, backing).expect("both are on one disk");
         fs::create_dir(directory).expect("a directory");
         run(Command::new("mount").arg("--bind").args([backing, directory]));

@@ -29,7 +29,7 @@ pub(crate) fn check(cluster: &mut Cluster, expected: &str) {
 }
 
 /// Returns all files under `directory` with their contents. Directories have empty contents.
-fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+pub(crate) fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut files = BTreeMap::from([(directory.to_owned(), Vec::new())]);
     for entry in fs::read_dir(directory).expect("a directory") {
         let path = entry.expect("an entry").path();

@@ -19,19 +19,25 @@ use crate::{DataPaths, Error};
 const UNFINISHED: &str = "import.tmp";
 /// The name of that directory once the data are complete.
 const COMPLETE: &str = "import";
+/// The file that tests whether a directory is writable, as in etcd.
+const WRITE_PROBE: &str = ".touch";
 
 /// Directories for data that are being converted. They are removed when it is dropped before
 /// [`Staging::commit`].
 #[derive(Debug)]
-pub(crate) struct Staging<'p> {
-    paths: &'p DataPaths,
+pub(crate) struct Staging {
+    paths: DataPaths,
 }
 
-impl<'p> Staging<'p> {
+impl Staging {
     /// Makes empty directories, and removes what an interrupted conversion left.
-    pub(crate) fn begin(paths: &'p DataPaths) -> Result<Staging<'p>, Error> {
+    pub(crate) fn begin(paths: &DataPaths) -> Result<Staging, Error> {
         ensure_names_are_free(paths)?;
-        let staging = Staging { paths };
+        let changed = [paths.member(), paths.etcd_snap(), paths.etcd_wal()];
+        for directory in changed.iter().filter(|directory| directory.exists()) {
+            ensure_writable(directory)?;
+        }
+        let staging = Staging { paths: paths.clone() };
         staging.remove()?;
         for directory in [staging.state(), staging.log()] {
             files::create(&directory)?;
@@ -57,7 +63,7 @@ impl<'p> Staging<'p> {
         rename(&self.log(), &log.join(COMPLETE))?;
         sync(&member)?;
         rename(&self.state(), &member.join(COMPLETE))?;
-        finish(self.paths).map(drop)
+        finish(&self.paths).map(drop)
     }
 
     fn remove(&self) -> Result<(), Error> {
@@ -66,7 +72,7 @@ impl<'p> Staging<'p> {
     }
 }
 
-impl Drop for Staging<'_> {
+impl Drop for Staging {
     fn drop(&mut self) {
         if !self.paths.member().join(COMPLETE).exists() {
             // The next conversion removes what is left, too.
@@ -104,6 +110,13 @@ pub(crate) fn ensure_names_are_free(paths: &DataPaths) -> Result<(), Error> {
     }
     ensure_absent(&paths.state())?;
     paths.log_files()?.iter().try_for_each(|name| ensure_absent(&paths.log().join(name)))
+}
+
+/// Fails if no file can be made in a directory. The renames in it would fail only after the commit point.
+fn ensure_writable(directory: &Path) -> Result<(), Error> {
+    let probe = directory.join(WRITE_PROBE);
+    let written = files::write(&probe, "").and_then(|()| files::remove(&probe));
+    written.map_err(|error| Error::data(directory, format!("the import must write there: {error}")))
 }
 
 /// Finishes or discards an interrupted import. Returns whether it has finished one.
@@ -215,7 +228,7 @@ mod tests {
         paths
     }
 
-    fn build(paths: &DataPaths) -> Staging<'_> {
+    fn build(paths: &DataPaths) -> Staging {
         let staging = Staging::begin(paths).expect("folders");
         fs::write(staging.state().join("rows"), "state").expect("written");
         fs::write(staging.log().join("1.segment"), "entries").expect("written");

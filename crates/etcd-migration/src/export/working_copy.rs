@@ -38,7 +38,7 @@ impl WorkingCopy {
 
     /// Converts a member of etcd in a new directory in `scratch`.
     pub(crate) fn of_etcd(etcd: &EtcdDirectory, scratch: &Path) -> Result<Self, Error> {
-        WorkingCopy::build(scratch, scratch, |state, log| etcd.convert(state, log))
+        WorkingCopy::build(scratch, scratch, |state, log| etcd.convert(state, log).map(drop))
     }
 
     fn build(

@@ -33,13 +33,13 @@ const COPIED: [Table; 8] = [
 const COMPACTIONS: [&[u8]; 2] = [b"scheduledCompactRev", b"finishedCompactRev"];
 
 /// Makes a state in an empty directory: the database's tables, with the members and the version
-/// that the cluster had at the applied position.
+/// that the cluster had at the applied position. Returns the bytes that count against the quota.
 pub(crate) fn create(
     directory: &Path,
     database: &Database,
     cluster: &Cluster,
     applied: &Applied,
-) -> Result<(), Error> {
+) -> Result<u64, Error> {
     let storage = Storage::open(directory, StorageOptions::default())?;
     let mut progress = Progress::of(database);
     // One thread reads while the other one writes: each takes half of the time.
@@ -69,7 +69,8 @@ pub(crate) fn create(
         applied.save(&mut last);
     }
     storage.commit(last)?;
-    Ok(storage.flush()?)
+    storage.flush()?;
+    Ok(storage.sizes().in_use)
 }
 
 /// Sends the rows to copy in batches. Stops at a read error, or when the receiver is dropped.

@@ -30,7 +30,8 @@ impl Server {
     /// Publishes the name and client URLs of this member, and waits until it is a voter and has compared its data.
     ///
     /// # Errors
-    /// `Removed` if the member was removed, `Configuration` if another member runs etcd, or any fatal error.
+    /// `Removed` if the member was removed, `Configuration` if another member runs etcd or serves another cluster, or
+    /// any fatal error.
     pub(super) async fn publish(self) -> Result<Server, Error> {
         let (id, name) = (self.identity.member, self.config.member.name.clone());
         let publishing = async {
@@ -45,11 +46,15 @@ impl Server {
             publish::wait_until_voter(&self.raft).await;
             if self.raft.compare_checksums().await == Agreement::Outvoted {
                 // `failed` has the error.
-                std::future::pending().await
+                std::future::pending::<()>().await;
             }
+            self.founders.check(&self.views).await
         };
         tokio::select! {
-            () = publishing => {}
+            checked = publishing => if let Err(error) = checked {
+                self.stop().await;
+                return Err(error);
+            },
             error = self.failed() => {
                 // `stop` would flush the state to a disk that may have failed.
                 self.tasks.listeners.shutdown.cancel();

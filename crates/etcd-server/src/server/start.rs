@@ -10,7 +10,7 @@ use std::time::SystemTime;
 
 use etcd_api::{Authentication, MemberServices, Metrics};
 use etcd_audit::AuditLog;
-use etcd_bootstrap::{DataLoader, ETCD_VERSION, LoadedData, check_cluster_version};
+use etcd_bootstrap::{DataLoader, ETCD_VERSION, Import, LoadedData, check_cluster_version};
 use etcd_budget::Budget;
 use etcd_config::ServerConfig;
 use etcd_gateway::{Access, AppState, Gateway, Profiling};
@@ -62,7 +62,7 @@ impl Bound {
     /// Runs the other phases. Returns once the member serves clients.
     pub(crate) async fn start(self, process: Process) -> Result<Server, Error> {
         let Bound { config, listeners, parts, tenant_limits, dialers } = self;
-        let data = load(&config, &dialers).await?;
+        let data = load(&config, &dialers, &listeners.peers).await?;
         let is_restart = data.is_restart;
         let dialer = if is_restart { dialers.known } else { dialers.initial };
         let server = start_raft(config, data, parts, dialer).await?;
@@ -99,11 +99,18 @@ pub(crate) async fn bind(config: ServerConfig) -> Result<Bound, Error> {
     Ok(Bound { config, listeners, parts, tenant_limits, dialers })
 }
 
-async fn load(config: &ServerConfig, dialers: &Dialers) -> Result<LoadedData, Error> {
+async fn load(
+    config: &ServerConfig,
+    dialers: &Dialers,
+    peers: &PeerListener,
+) -> Result<LoadedData, Error> {
     let (budget, options) = (Budget::default(), memory::budget_options(&config.limits));
     let storage = memory::storage_options(&options);
     budget.configure(options);
     let loader = DataLoader::for_member(config, storage, budget, &dialers.known, &dialers.initial);
+    if let Some(import) = loader.prepare_import().await? {
+        peers.serve_during(Import::peer_routes(), import.finish()).await?;
+    }
     let data = loader.load().await?;
     settings::configure_state(config, &data.views);
     start_log::loaded(config, &data);
@@ -117,7 +124,7 @@ async fn start_raft(
     parts: Parts,
     dialer: Dialer,
 ) -> Result<Server, Error> {
-    let LoadedData { identity, initial_members, log, applier, views, paths, .. } = data;
+    let LoadedData { identity, initial_members, log, applier, views, paths, founders, .. } = data;
     let Parts { mut backup, audit, authentication, certificate_metrics, profiling } = parts;
     let Tracers { spans, recent } = spans::start(&config.tracing, &config.logging);
     let options = settings::raft_options(&config, identity, initial_members, log, &dialer);
@@ -150,6 +157,7 @@ async fn start_raft(
         config,
         identity,
         paths,
+        founders,
         raft,
         views,
         dialer,

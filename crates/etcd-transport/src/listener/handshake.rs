@@ -32,6 +32,7 @@ pub enum SanCheck {
 }
 
 /// Which connections one address accepts.
+#[derive(Clone)]
 pub(crate) struct AcceptPolicy {
     /// The listen URL for connections without TLS.
     pub(crate) plain: Option<Arc<str>>,

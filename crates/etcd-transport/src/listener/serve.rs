@@ -60,8 +60,9 @@ const UNLIMITED_STREAMS: u32 = i32::MAX.unsigned_abs();
 const MEMORY_PER_STREAM: usize = 8 << 10;
 
 /// One bound address.
+#[derive(Clone)]
 pub(crate) struct Listener {
-    pub(crate) acceptor: Acceptor,
+    pub(crate) acceptor: Arc<Acceptor>,
     pub(crate) policy: AcceptPolicy,
 }
 
@@ -73,6 +74,7 @@ pub(crate) struct Sockets {
 }
 
 /// The limits and timeouts of a listener's connections.
+#[derive(Clone)]
 pub(crate) struct Limits {
     header_read_timeout: Duration,
     max_concurrent_streams: u32,

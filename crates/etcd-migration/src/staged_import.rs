@@ -1,0 +1,90 @@
+//! An import between its conversion and its commit.
+
+use etcd_membership::Members;
+use etcd_proto::etcdserverpb::{AlarmMember, AlarmType};
+use etcd_storage::Table;
+use prost::Message as _;
+
+use crate::directory::paths::BACKUP_SUFFIX;
+use crate::directory::staging::Staging;
+use crate::import::cluster::Cluster;
+use crate::{Error, EtcdDirectory, EtcdVersion};
+
+/// A converted copy beside the unchanged files of an etcd. Dropping it removes the copy.
+#[derive(Debug)]
+pub struct StagedImport {
+    staging: Staging,
+    /// Keeps the database locked, so that no etcd starts on the old files.
+    directory: EtcdDirectory,
+    /// The cluster at the end of the log.
+    cluster: Cluster,
+    /// How much of the new state counts against the quota.
+    used_bytes: u64,
+}
+
+impl EtcdDirectory {
+    /// Converts the data to this server's format. The original files are renamed and kept.
+    ///
+    /// # Errors
+    /// As [`EtcdDirectory::stage`] and [`StagedImport::commit`].
+    pub fn import(self) -> Result<(), Error> {
+        self.stage()?.commit()
+    }
+
+    /// Makes a converted copy of the data.
+    ///
+    /// # Errors
+    /// The data are corrupt, a directory is not writable, or the disk is full. Nothing was changed.
+    pub fn stage(self) -> Result<StagedImport, Error> {
+        self.log_start();
+        let cluster = self.last_cluster()?;
+        let staging = Staging::begin(&self.paths)?;
+        let used_bytes = self.convert(&staging.state(), &staging.log())?;
+        Ok(StagedImport { staging, directory: self, cluster, used_bytes })
+    }
+}
+
+impl StagedImport {
+    /// The members at the end of the log.
+    pub fn members(&self) -> &Members {
+        &self.cluster.members
+    }
+
+    /// Checks that the converted data leave room under `--quota-backend-bytes`; a value below 1 is not checked.
+    /// Data with a `NOSPACE` alarm pass, since etcd took no writes either.
+    ///
+    /// # Errors
+    /// `Data` if the first write would raise that alarm.
+    pub fn check_quota(&self, quota_bytes: i64) -> Result<(), Error> {
+        if quota_bytes < 1 || self.used_bytes < quota_bytes.unsigned_abs() {
+            return Ok(());
+        }
+        let database = &self.directory.database;
+        for row in database.rows(Table::Alarm) {
+            if AlarmMember::decode(row?.0).is_ok_and(|it| it.alarm() == AlarmType::Nospace) {
+                return Ok(());
+            }
+        }
+        let reason = format!(
+            "its data take {} bytes, and the quota is {quota_bytes}, so the cluster would take no \
+             writes: raise --quota-backend-bytes",
+            self.used_bytes
+        );
+        Err(Error::data(database.path(), reason))
+    }
+
+    /// Puts the copy in the place of etcd's files, which are renamed and kept.
+    ///
+    /// # Errors
+    /// A file operation fails. The next [`EtcdDirectory::find`] finishes or discards the import.
+    pub fn commit(self) -> Result<(), Error> {
+        let paths = &self.directory.paths;
+        EtcdVersion::note_origin(&paths.member(), self.cluster.version.as_deref())?;
+        self.staging.commit()?;
+        tracing::info!(
+            snap = %paths.etcd_snap().display(), wal = %paths.etcd_wal().display(),
+            "the data of the etcd are imported; its own files are kept with the suffix \
+             {BACKUP_SUFFIX}: remove them when no rollback is needed");
+        Ok(())
+    }
+}
