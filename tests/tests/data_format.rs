@@ -43,7 +43,15 @@ const FORMAT_3: Written = Written {
     member: 0x2e12_59d4_15f2_a040,
 };
 
-/// The backup of that member, with its key file. It is not encrypted up to revision 21.
+/// Written by the release of commit 5bea5082, with a running checksum.
+const FORMAT_4: Written = Written {
+    fixture: "fixtures/data-format-4.tar.gz",
+    revision: 44,
+    hash: 3_674_660_832,
+    member: 0xbdae_9bbc_11dd_390d,
+};
+
+/// The backup of the member of format 3, with its key file. It is not encrypted up to revision 21.
 const ARCHIVE_FORMAT_1: &str = "fixtures/archive-format-1.tar.gz";
 
 /// Written by the release of commit 77cd4f6: 70 MB with updates, a deletion and a compaction.
@@ -104,6 +112,11 @@ fn data_of_format_2_open_whole() {
 #[test]
 fn data_of_format_3_open_whole() {
     check_opens_whole(&FORMAT_3);
+}
+
+#[test]
+fn data_of_format_4_open_whole() {
+    check_opens_whole(&FORMAT_4);
 }
 
 #[test]
