@@ -1,6 +1,7 @@
 //! A cluster runs on a file system without hard links or `fallocate`, such as vfat.
 
 use super::workload;
+use etcd_tests::cluster::eventually;
 use etcd_tests::faulty_disk::{Errno, FaultyDisk};
 use etcd_tests::{Cluster, ClusterConfig, Signal};
 use std::path::Path;
@@ -34,8 +35,9 @@ fn check(mut cluster: Cluster, directory: &Path) {
     cluster.wait_for_same_revision();
     let others = cluster.members.iter().enumerate().filter(|(index, _)| *index != lagging);
     let sent = |line: &String| line.contains("sent database snapshot");
-    let sends = others.filter(|(_, member)| member.process().lines().iter().any(sent)).count();
-    assert!(sends > 0, "the member must have needed a snapshot");
+    eventually(workload::TIMEOUT, "the snapshot that the member must have needed", || {
+        others.clone().find(|(_, member)| member.process().lines().iter().any(sent)).map(drop)
+    });
 
     for member in &mut cluster.members {
         member.stop(Signal::KILL);
