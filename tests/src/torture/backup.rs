@@ -14,6 +14,7 @@ use super::history::SharedHistory;
 use super::nemesis::Nemesis;
 use super::violation::{Property, Violation};
 use crate::backup::{Archive, BucketFault, BucketProxy, S3Server, State};
+use crate::cluster::eventually;
 use crate::{Client, Failure};
 
 /// Where the members reach the test's own network namespace.
@@ -40,10 +41,15 @@ impl BackupCheck {
             Archive::in_bucket(proxy.address).configure(member, "200ms");
             member.set_flag("--bcrypt-cost", "4");
         }
-        let (urls, history) = (nemesis.cluster.client_urls(), nemesis.history.clone());
-        let sampler = Some(thread::spawn(move || sample_until_closed(&urls, &history)));
         let archive = Archive::in_bucket(server.address);
-        BackupCheck { archive, proxy, sampler, samples: Vec::new(), _server: server }
+        BackupCheck { archive, proxy, sampler: None, samples: Vec::new(), _server: server }
+    }
+
+    /// Waits for the first base, since no earlier revision can be restored.
+    pub(super) fn start_sampling(&mut self, nemesis: &Nemesis) {
+        eventually(Archive::TIMEOUT, "the first base", || self.archive.ranges().pop());
+        let (urls, history) = (nemesis.cluster.client_urls(), nemesis.history.clone());
+        self.sampler = Some(thread::spawn(move || sample_until_closed(&urls, &history)));
     }
 
     /// To be called once the history is closed. Revokes the sampler's leases.

@@ -180,6 +180,7 @@ fn run_plan(
         growth::add_stopped(&mut nemesis.cluster, 0);
     }
     nemesis.recover()?;
+    backup.iter_mut().for_each(|backup| backup.start_sampling(nemesis));
     let before = Resources::of(nemesis.cluster.members[nemesis.leader()?].process());
     let mut gaps = BTreeMap::<Fault, Gaps>::new();
     let size = nemesis.cluster.members.len();
