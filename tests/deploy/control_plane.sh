@@ -1,10 +1,9 @@
-# Starts a Kubernetes control plane on this server, with stand-ins for its nodes, and defines what
-# the Kubernetes scenarios share.
+# Starts Kubernetes with one real node, whose control plane runs on this server, and defines what the
+# Kubernetes scenarios share. The node is 10.244.0.1, and this shell reaches all pods and Services.
+source $CHECK/scripts/node/runtime.sh
+source $CHECK/scripts/node/volumes.sh
 
-ip link add pods address 02:00:00:00:00:01 type bridge
-ip address add 10.244.0.1/16 dev pods
-ip link set pods up
-issue admin /O=system:masters/CN=admin IP:10.244.0.1
+issue admin /O=system:masters/CN=admin IP:10.244.0.1,IP:10.96.0.1,DNS:kubernetes.default.svc
 export KUBECONFIG=$PWD/kubeconfig
 kubectl config set-cluster check --server https://10.244.0.1:6443 --certificate-authority ca.crt
 kubectl config set-credentials admin --client-certificate admin/tls.crt --client-key admin/tls.key
@@ -13,28 +12,46 @@ kubectl config use-context check
 
 etcd --data-dir control-plane.etcd &> etcd.log &
 eventually etcdctl endpoint health
-# No controller would lift the taints of new nodes: the stand-in sends no heartbeats.
-kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 10.244.0.1 \
-  --tls-cert-file admin/tls.crt --tls-private-key-file admin/tls.key --client-ca-file ca.crt \
+# The controller for the life cycle of nodes would take a busy node for lost. Without it, nothing lifts a new node's taints.
+kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 10.244.0.1 --advertise-address 10.244.0.1 \
+  --tls-cert-file admin/tls.crt --tls-private-key-file admin/tls.key --client-ca-file ca.crt --authorization-mode RBAC \
   --service-account-issuer check --service-account-key-file admin/tls.crt \
   --service-account-signing-key-file admin/tls.key --service-cluster-ip-range 10.96.0.0/24 \
-  --disable-admission-plugins TaintNodesByCondition &> kube-apiserver.log &
+  --kubelet-preferred-address-types InternalIP --disable-admission-plugins TaintNodesByCondition \
+  --feature-gates MutatingAdmissionPolicy=true --runtime-config admissionregistration.k8s.io/v1beta1=true \
+  &> kube-apiserver.log &
 eventually kubectl get --raw /readyz
-kubectl create $(printf -- '--filename %s ' \
+kubectl create --filename $CHECK/scripts/node/cluster.yaml $(printf -- '--filename %s ' \
   $CHECK/definitions/*/*_{certificates,issuers,servicemonitors,prometheusrules}.yaml)
-kubectl wait --for condition=Established crd --all --timeout 5m
-options=(--kubeconfig kubeconfig --leader-elect=false --secure-port 0)
 start_controllers() {
-  kube-controller-manager "${options[@]}" --controllers '*,-node-lifecycle-controller' \
-    --pvclaimbinder-sync-period 1s &>> kube-controller-manager.log &
+  kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 --root-ca-file ca.crt \
+    --controllers '*,-node-lifecycle-controller' --pvclaimbinder-sync-period 1s --kube-api-qps 200 &>> kube-controller-manager.log &
   controllers=$!
 }
 stop_controllers() { kill $controllers; wait $controllers || true; }
 start_controllers
-kube-scheduler "${options[@]}" &> kube-scheduler.log &
-kubelet-stand-in --kubeconfig kubeconfig --image $CHECK/image --directory "$PWD/nodes" --bridge pods \
-  --certificate admin &> kubelet.log &
+kube-scheduler --config $CHECK/scripts/node/scheduler.yaml --secure-port 0 &> kube-scheduler.log &
+kubelet --kubeconfig kubeconfig --config $CHECK/scripts/node/kubelet.yaml --node-ip 10.244.0.1 &> kubelet.log &
+# Replies between pods on one bridge would bypass the translation of a Service's address, unless they go to the node.
+kube-proxy --kubeconfig kubeconfig --proxy-mode nftables --masquerade-all --conntrack-max-per-core 0 \
+  --oom-score-adj "$(< /proc/self/oom_score_adj)" &> kube-proxy.log &
+coredns -conf $CHECK/scripts/node/Corefile &> coredns.log &
+provision_volumes &> volumes.log &
+
+eventually kubectl wait --for condition=Established crd --all
+eventually kubectl wait --for condition=Ready node/node
+eventually prints 50m kubectl run probe --image none --dry-run=server --output jsonpath='{..requests.cpu}'
+eventually curl --silent --fail --max-time 5 --cacert ca.crt https://10.96.0.1/readyz
 say "Kubernetes $(kubectl get --raw /version | jq --raw-output .gitVersion) runs on this server"
+
+diagnose() {
+  local pod
+  kubectl get pods --request-timeout 10s --output wide || return
+  kubectl events --types Warning | tail --lines 10
+  for pod in $(kubectl get pods --output name); do
+    kubectl logs "$pod" --all-containers --prefix --tail 3 --request-timeout 10s || true
+  done
+}
 
 WAIT_SECONDS=300
 documented kubernetes/running-in-kubernetes-1
@@ -72,13 +89,13 @@ updated() { kubectl get statefulset "$STATEFULSET" --output json | jq '.status.u
 lose_data() {
   local pod volume process found
   for pod; do
-    volume=nodes/volumes/$(uids pvc "data-$pod") found=
+    volume=$(volume_of "data-$pod") found=()
     for process in /proc/[0-9]*; do
-      if [ "$process/root/var/lib/etcd" -ef "$volume" ]; then found=${process##*/}; fi
+      if [ "$process/root/var/lib/etcd" -ef "$volume" ]; then found+=("${process##*/}"); fi
     done
-    kill -STOP "$found"
-    rm --recursive "$volume/data"
-    kill -KILL "$found"
+    kill -STOP "${found[@]}"
+    find "$volume" -mindepth 1 -delete
+    kill -KILL "${found[@]}"
   done
 }
 

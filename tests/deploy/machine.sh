@@ -2,8 +2,8 @@
 # script in new PID, mount and network namespaces. Nothing outside is reachable, the system
 # directories that the documented commands change are private, and all processes end with the script.
 #
-# The working directory has bin (Kubernetes' and etcd's programs), image, deploy, scripts (this
-# directory), definitions (CRDs), blocks (the pages' commands) and covered.
+# The working directory has bin (Kubernetes' and etcd's programs), cni (its network plugins), image (the image's files),
+# image.tar, deploy, scripts (this directory), definitions (CRDs), blocks (the pages' commands) and covered.
 set -Eeuo pipefail
 [ $$ = 1 ] || { echo "run this with cargo xtask deploy-check --control-plane" >&2; exit 1; }
 
@@ -35,7 +35,9 @@ exec 3>&1 >commands.log 2>&1
 trap '((BASH_SUBSHELL)) || fail "${BASH_SOURCE[0]##*/}:$LINENO: $BASH_COMMAND"' ERR
 
 say() { echo "== $*"; printf '%4d s  %s\n' $SECONDS "$*" >&3; }
-fail() { tail --lines 30 commands.log >&3; say "FAILED: $*"; exit 1; }
+# A scenario redefines this to print what explains a failure.
+diagnose() { :; }
+fail() { tail --lines 30 "$COMMANDS_LOG" >&3; (diagnose) >&3 2>&1 || true; say "FAILED: $*"; exit 1; }
 
 # documented PAGE/HEADING-N: runs the n-th block of commands under that heading.
 documented() {

@@ -56,20 +56,15 @@ pub(crate) struct Options {
     /// Render with a kustomize built from source, even if kubectl is available.
     #[arg(long)]
     pub(crate) without_kubectl: bool,
-    /// Instead of the usual checks, run the commands of the manual, with a real Kubernetes control
-    /// plane.
+    /// Instead of the usual checks, run the commands of the manual, on a real Kubernetes node.
     #[arg(long)]
     pub(crate) control_plane: bool,
-    /// Run only these scenarios.
-    #[arg(long, requires = "control_plane", value_parser = scenarios::NAMES)]
+    /// Run only these files of tests/deploy/scenarios, such as `pods`.
+    #[arg(long, requires = "control_plane")]
     pub(crate) scenario: Vec<String>,
     /// Only write the manifests in deploy/kubernetes from the Helm chart.
     #[arg(long, conflicts_with = "control_plane")]
     pub(crate) render: bool,
-    /// A directory with prebuilt programs: helm, kubectl, kubeadm and those of the control plane.
-    /// Missing ones are built from source.
-    #[arg(long)]
-    pub(crate) programs: Option<PathBuf>,
 }
 
 /// All kustomizations that users can apply, relative to `deploy/`.
@@ -94,8 +89,12 @@ struct RunContext {
 /// Runs all checks and prints how long each took.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     if options.render {
-        let [helm] = kubernetes_programs::provide(checkout, options, [kubernetes_programs::HELM])?;
+        let helm = kubernetes_programs::helm(checkout)?;
         return chart::write_manifests(&checkout.root.join("deploy"), &helm);
+    }
+    require_root()?;
+    if options.control_plane {
+        return Timings::run_and_report(|timings| on_kubernetes(checkout, options, timings));
     }
     Timings::run_and_report(|timings| parts(checkout, options, timings))
 }
@@ -117,8 +116,18 @@ fn require_root() -> Result<()> {
     Ok(())
 }
 
+fn on_kubernetes(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Result<()> {
+    // Runs of different scenarios can overlap.
+    let name = format!("scenarios-{}", options.scenario.join("-"));
+    let scratch = checkout.target.join("deploy-check").join(name.trim_end_matches('-'));
+    clear(&scratch)?;
+    let server = timings.part("server", || server(checkout, options))?;
+    let image = timings.part("image", || Image::provide(checkout, &scratch, &server, options))?;
+    scenarios::run(checkout, &image, &scratch, &options.scenario, timings)?;
+    clear(&scratch)
+}
+
 fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Result<()> {
-    require_root()?;
     let work_directory = checkout.target.join("deploy-check");
     let scratch = work_directory.join("scratch");
     clear(&scratch)?;
@@ -127,10 +136,6 @@ fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Resul
     let server = timings.part("server", || server(checkout, options))?;
     let image = timings.part("image", || Image::provide(checkout, &scratch, &server, options))?;
     let context = RunContext { deploy, scratch, tools, image };
-    if options.control_plane {
-        scenarios::run(checkout, &context, options, timings)?;
-        return clear(&context.scratch);
-    }
     let rendered = timings.part("manifests", || manifests(&context))?;
     let [base, with_tls, with_secrets, ..] = &rendered;
     let required = timings.part("rules and dashboard", || metrics::read(&context.deploy))?;

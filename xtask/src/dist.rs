@@ -8,7 +8,7 @@ mod manuals;
 mod sbom;
 mod release;
 mod debian;
-mod oci;
+pub(crate) mod oci;
 
 use std::fs;
 use std::path::PathBuf;

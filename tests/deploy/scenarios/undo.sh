@@ -54,7 +54,7 @@ items:
           securityContext: {}
           containers:
             - name: web
-              image: etcd-rust
+              image: etcd-rust:$IMAGE_TAG
               command: [etcd, --data-dir=/data/etcd]
               volumeMounts: [{name: data, mountPath: /data}]
           volumes: [{name: data, emptyDir: {}}]

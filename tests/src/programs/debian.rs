@@ -8,21 +8,7 @@ use std::process::Command;
 use crate::programs::golang::target_folder;
 use crate::tier::Tier;
 
-/// Needs no root. If the machine's own sources lack the release, apt gets private sources and
-/// lists: those of Debian's mirrors, and then those of its archive.
-const UNPACK: &str = r#"
-mkdir -p lists/partial
-for setting in Etc::SourceList=sources.list Etc::SourceParts=none State::lists=lists Cache=.; do
-    echo "Dir::${setting%=*} \"$PWD/${setting#*=}\";"
-done > apt.conf
-keyring=/usr/share/keyrings/debian-archive-keyring.gpg
-apt-get download "$1/bookworm" || for host in deb.debian.org archive.debian.org; do
-    echo "deb [signed-by=$keyring] http://$host/debian bookworm main" > sources.list
-    apt-get -c apt.conf update || true
-    apt-get -c apt.conf download "$1/bookworm" && break
-done
-dpkg-deb --extract "$1"_*.deb .
-"#;
+const UNPACK: &str = include_str!("../../scripts/unpack_debian.sh");
 
 /// Returns the path of a package's program, which is unpacked once into this folder of the target
 /// directory.

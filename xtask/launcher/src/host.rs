@@ -25,12 +25,15 @@ const CLUSTER_TESTS: &[Prerequisite] = &[
     program("script", "bsdutils", "as a terminal"),
     program("mkfs.ext4", "e2fsprogs", "for small disks"),
     program("openssl", "openssl", "to make certificates"),
-    Prerequisite {
-        kind: Kind::File("/usr/share/keyrings/debian-archive-keyring.gpg"),
-        package: "debian-archive-keyring",
-        purpose: "to verify Debian's promtool and etcd 3.4",
-    },
+    DEBIAN_KEYRING,
 ];
+const DEBIAN_KEYRING: Prerequisite = Prerequisite {
+    kind: Kind::File("/usr/share/keyrings/debian-archive-keyring.gpg"),
+    package: "debian-archive-keyring",
+    purpose: "to verify the programs that come from Debian 12",
+};
+const AUTHORITIES: Prerequisite =
+    program("update-ca-certificates", "ca-certificates", "for the image");
 const PYTHON: Prerequisite =
     Prerequisite { kind: Kind::PythonVenv, package: "python3-venv", purpose: "for Python's tools" };
 const MANUAL: &[Prerequisite] = &[
@@ -38,16 +41,18 @@ const MANUAL: &[Prerequisite] = &[
     program("openssl", "openssl", "to make certificates"),
     program("jq", "jq", "to read responses"),
 ];
+const NODE: &[Prerequisite] = &[
+    AUTHORITIES,
+    DEBIAN_KEYRING,
+    program("nft", "nftables", "for the Services of a Kubernetes node"),
+];
 const SYSUSERS: Prerequisite = program("systemd-sysusers", "systemd", "to create the unit's user");
 const SUITES: &[Prerequisite] = &[
     PYTHON,
     program("etcdctl", "etcd-client", "to prepare servers, and for a suite's own use"),
     program("protoc", "protobuf-compiler", "to build the crate etcd-client"),
 ];
-const DIST: &[Prerequisite] = &[
-    program("dpkg-deb", "dpkg", "to make a package"),
-    program("update-ca-certificates", "ca-certificates", "for the image"),
-];
+const DIST: &[Prerequisite] = &[program("dpkg-deb", "dpkg", "to make a package"), AUTHORITIES];
 const DEBOOTSTRAP: Prerequisite = program("debootstrap", "debootstrap", "for a fresh Debian");
 const DIST_CHECK: &[Prerequisite] = &[
     DEBOOTSTRAP,
@@ -68,8 +73,8 @@ const GO_COMMANDS: &[&str] =
 
 /// The packages that commands need beside [`BASE`].
 const PACKAGES: &[(&str, &[&[Prerequisite]])] = &[
-    ("test --extended", &[CLUSTER_TESTS, MANUAL, &[PYTHON]]),
-    ("test --full", &[CLUSTER_TESTS, MANUAL, &[PYTHON]]),
+    ("test --extended", &[CLUSTER_TESTS, MANUAL, NODE, &[PYTHON]]),
+    ("test --full", &[CLUSTER_TESTS, MANUAL, NODE, &[PYTHON]]),
     ("test --full --release", &[SUITES, DIST, DIST_CHECK]),
     ("parity", &[CLUSTER_TESTS]),
     ("sweep", &[CLUSTER_TESTS]),
@@ -79,7 +84,7 @@ const PACKAGES: &[(&str, &[&[Prerequisite]])] = &[
     ("suites", &[SUITES]),
     ("manual-check", &[MANUAL]),
     ("deploy-check", &[&[CURL, PYTHON]]),
-    ("deploy-check --control-plane", &[MANUAL, &[SYSUSERS]]),
+    ("deploy-check --control-plane", &[MANUAL, NODE, &[SYSUSERS]]),
     ("dist", &[DIST]),
     ("dist-check", &[DIST_CHECK]),
     ("readme-check", &[&[DEBOOTSTRAP]]),

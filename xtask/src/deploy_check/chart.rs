@@ -1,6 +1,6 @@
 //! Renders the plain manifests from the Helm chart.
 //!
-//! Helm takes minutes to build. So each manifest opens with a checksum of the chart, Helm's
+//! Not every machine can fetch Helm. So each manifest opens with a checksum of the chart, Helm's
 //! arguments and its output, and the usual check needs only that.
 
 use std::fs;

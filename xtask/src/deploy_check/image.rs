@@ -36,7 +36,7 @@ pub(crate) const NSS_FILES: [(&str, &str); 3] = [
 
 /// An image's files and its runtime defaults.
 pub(crate) struct Image {
-    files: PathBuf,
+    pub(crate) files: PathBuf,
     /// The default user ID and group ID.
     pub(crate) user: (u32, u32),
     /// The working directory.

@@ -1,69 +1,90 @@
-//! Builds Kubernetes' programs, Helm and the kubelet's stand-in from `tests/go/kubernetes`.
+//! Fetches the programs of a Kubernetes node into the target directory. No service is installed.
 
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 
-use super::Options;
-use super::subprocess::{output, run_checked};
+use super::clear;
+use super::subprocess::run_checked;
 use crate::checkout::Checkout;
 
-pub(crate) const HELM: &str = "helm.sh/helm/v4/cmd/helm";
-/// The Go packages of all programs, Helm first.
-pub(crate) const ALL: [&str; 8] = [
-    HELM,
-    "k8s.io/kubernetes/cmd/kube-apiserver",
-    "k8s.io/kubernetes/cmd/kube-controller-manager",
-    "k8s.io/kubernetes/cmd/kube-scheduler",
-    "k8s.io/kubernetes/cmd/kubeadm",
-    "k8s.io/kubernetes/cmd/kubectl",
-    "./kubelet-stand-in",
-    "./envtest-check",
+/// Packages of conda-forge.
+const HELM: &[&str] = &["kubernetes-helm=4.2.0"];
+const KUBERNETES: &[&str] = &[
+    "kubernetes-server=1.34.3",
+    "kubernetes-node=1.34.3",
+    "kubernetes-client=1.34.3",
+    "coredns=1.8.4",
 ];
+/// Packages of Debian 12.
+const RUNTIME: &[&str] = &["containerd", "runc", "containernetworking-plugins"];
+const UNPACK: &str = include_str!("../../../tests/scripts/unpack_debian.sh");
 
-/// Returns the program of each package. Those that `--programs` lacks are built without
-/// optimization, which saves more time than it costs; Go skips what is up to date.
-pub(crate) fn provide<const N: usize>(
-    checkout: &Checkout,
-    options: &Options,
-    packages: [&str; N],
-) -> Result<[PathBuf; N]> {
-    if let Some(prebuilt) = &options.programs {
-        ensure!(prebuilt.is_dir(), "--programs: {} is not a directory", prebuilt.display());
-    }
-    // The final slash makes Go create a directory.
-    let built = checkout.target.join("deploy-check/kubernetes/");
-    let mut missing = Vec::new();
-    let programs = packages.map(|package| {
-        let name = package.rsplit('/').next().unwrap_or(package);
-        let prebuilt = options.programs.as_ref().map(|directory| directory.join(name));
-        prebuilt.filter(|program| program.is_file()).unwrap_or_else(|| {
-            missing.push(package);
-            built.join(name)
+pub(crate) fn helm(checkout: &Checkout) -> Result<PathBuf> {
+    Ok(conda(checkout, "helm", HELM)?.join("bin/helm"))
+}
+
+/// Makes hard links of the programs in `directory/bin`, and of the network plugins in `directory/cni`.
+pub(crate) fn link(checkout: &Checkout, directory: &Path) -> Result<()> {
+    let kubernetes = conda(checkout, "kubernetes", KUBERNETES)?;
+    let runtime = fetch_once(checkout, "runtime", RUNTIME, |prefix| {
+        clear(prefix)?;
+        RUNTIME.iter().try_for_each(|package| {
+            run_checked(Command::new("sh").args(["-ec", UNPACK, "sh", package]).current_dir(prefix))
         })
-    });
-    if !missing.is_empty() {
-        say!("Building {}", missing.join(", "));
-        let mut build = go(checkout);
-        build.args(["build", "-buildvcs=false", "-gcflags=all=-N -l -dwarf=false"]);
-        run_checked(build.arg(linker_flags(checkout)?).arg("-o").arg(&built).args(missing))?;
+    })?;
+    for (from, to) in [
+        (helm(checkout)?, "bin"),
+        (kubernetes.join("bin/."), "bin"),
+        (runtime.join("usr/bin/."), "bin"),
+        (runtime.join("usr/lib/cni"), "cni"),
+    ] {
+        let mut link = Command::new("cp");
+        link.args(["--recursive", "--link", "--dereference"]);
+        run_checked(link.arg(from).arg(directory.join(to)))?;
     }
-    Ok(programs)
+    Ok(())
 }
 
-/// Kubernetes' programs learn their version from the linker.
-fn linker_flags(checkout: &Checkout) -> Result<String> {
-    let version =
-        output(go(checkout).args(["list", "-m", "-f={{.Version}}", "k8s.io/kubernetes"]))?;
-    let version = version.trim();
-    let minor = version.split('.').nth(1).with_context(|| format!("{version} is no version"))?;
-    let set = "-X k8s.io/component-base/version";
-    Ok(format!("-ldflags=-s -w {set}.gitVersion={version} {set}.gitMajor=1 {set}.gitMinor={minor}"))
-}
-
-fn go(checkout: &Checkout) -> Command {
+/// Builds it without optimization, which saves more time than it costs.
+pub(crate) fn build_envtest_check(checkout: &Checkout, bin: &Path) -> Result<()> {
     let mut go = Command::new("go");
     go.current_dir(checkout.root.join("tests/go/kubernetes")).env("CGO_ENABLED", "0");
-    go
+    go.args(["build", "-buildvcs=false", "-gcflags=all=-N -l -dwarf=false", "-o"]);
+    run_checked(go.arg(bin).arg("./envtest-check"))
+}
+
+fn conda(checkout: &Checkout, name: &str, packages: &[&str]) -> Result<PathBuf> {
+    fetch_once(checkout, name, packages, |prefix| {
+        let mut create = Command::new("micromamba");
+        create.args(["create", "--yes", "--channel=conda-forge", "--prefix"]).arg(prefix);
+        run_checked(create.args(packages)).context("Kubernetes and Helm need micromamba")
+    })
+}
+
+/// Returns a directory that `fetch` has filled. It does so again if `packages` change.
+fn fetch_once(
+    checkout: &Checkout,
+    name: &str,
+    packages: &[&str],
+    fetch: impl FnOnce(&Path) -> Result<()>,
+) -> Result<PathBuf> {
+    let parent = checkout.target.join("deploy-check/node");
+    fs::create_dir_all(&parent)?;
+    let prefix = parent.join(name);
+    let lock = fs::File::create(prefix.with_extension("lock"))?;
+    lock.lock()?;
+    let marker = prefix.join("fetched");
+    let wanted = packages.join(", ");
+    if !fs::read_to_string(&marker).is_ok_and(|fetched| fetched == wanted) {
+        say!("Fetching {wanted}");
+        if prefix.exists() {
+            fs::remove_dir_all(&prefix)?;
+        }
+        fetch(&prefix)?;
+        fs::write(marker, wanted)?;
+    }
+    Ok(prefix)
 }

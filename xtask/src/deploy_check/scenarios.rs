@@ -3,61 +3,78 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 
+use super::image::Image;
 use super::subprocess::run_checked;
-use super::{Options, RunContext, chart, command_blocks, kubernetes_programs, tools};
+use super::{chart, command_blocks, kubernetes_programs, tools};
 use crate::checkout::Checkout;
+use crate::dist::oci;
 use crate::timings::Timings;
 
-/// The files of `tests/deploy/scenarios`, except the one that needs a release.
-pub(crate) const NAMES: [&str; 10] = [
-    "procedures",
-    "launchers",
-    "real_launchers",
-    "hosts",
-    "moving",
-    "helm",
-    "manifests",
-    "scaling",
-    "undo",
-    "backup",
-];
+/// The scenario that needs a release.
+const PACKAGES: &str = "packages";
+/// A scenario that sources one of these scripts runs a kubelet.
+const NODE_SCRIPTS: [&str; 2] = ["scripts/control_plane.sh", "scripts/node/runtime.sh"];
 /// Ends a scenario in which a documented loop never does.
 const TIMEOUT: &str = "30m";
 
-/// Runs the selected scenarios. If that is all of them, they must cover every block of commands.
+/// Runs the selected scenarios in `directory`. Without a selection all run, and must cover every
+/// block of commands.
 pub(crate) fn run(
     checkout: &Checkout,
-    context: &RunContext,
-    options: &Options,
+    image: &Image,
+    directory: &Path,
+    selected: &[String],
     timings: &mut Timings,
 ) -> Result<()> {
-    let programs = timings.part("Kubernetes and Helm", || {
-        kubernetes_programs::provide(checkout, options, kubernetes_programs::ALL)
-    })?;
-    timings.part("chart", || chart::check_output(&context.deploy, &programs[0]))?;
-    let directory = context.scratch.join("scenarios");
-    lay_out(checkout, context, &programs, &directory)?;
-    let mut blocks = write_blocks(&context.deploy, &directory.join("blocks"))?;
-    let is_selected =
-        |name: &str| options.scenario.is_empty() || options.scenario.iter().any(|one| one == name);
-    if is_selected("procedures") || is_selected("backup") {
-        provide_s3_server(checkout, &directory.join("bin"))?;
+    let all = names(checkout)?;
+    for name in selected {
+        ensure!(all.contains(name), "there is no scenario {name}, only {all:?}");
     }
-    for name in NAMES.into_iter().filter(|name| is_selected(name)) {
-        timings.part(name, || run_scenario(&directory, name))?;
+    let names = if selected.is_empty() { &all } else { selected };
+    timings.part("programs", || lay_out(checkout, image, names, directory))?;
+    let deploy = checkout.root.join("deploy");
+    if selected.is_empty() {
+        timings.part("chart", || chart::check_output(&deploy, &directory.join("bin/helm")))?;
     }
-    if options.scenario.is_empty() {
+    let mut blocks = write_blocks(&deploy, &directory.join("blocks"))?;
+    let probe = run_checked(Command::new("bash").arg(directory.join("scripts/node/probe.sh")));
+    let mut has_run_all = selected.is_empty();
+    for name in names {
+        match &probe {
+            Err(reason) if needs_node(directory, name)? => {
+                say!("Left out: {name}. This machine cannot run a Kubernetes node: {reason}");
+                has_run_all = false;
+            }
+            _ => timings.part(name, || run_scenario(directory, name))?,
+        }
+    }
+    if has_run_all {
         for covered in fs::read_to_string(directory.join("covered"))?.lines() {
             blocks.remove(covered);
         }
         ensure!(blocks.is_empty(), "no scenario in tests/deploy covers the commands {blocks:?}");
     }
     Ok(())
+}
+
+fn names(checkout: &Checkout) -> Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(checkout.root.join("tests/deploy/scenarios"))? {
+        names.extend(entry?.file_name().to_string_lossy().strip_suffix(".sh").map(str::to_owned));
+    }
+    names.retain(|name| name != PACKAGES);
+    names.sort();
+    Ok(names)
+}
+
+fn needs_node(directory: &Path, name: &str) -> Result<bool> {
+    let text = fs::read_to_string(directory.join(format!("scripts/scenarios/{name}.sh")))?;
+    Ok(NODE_SCRIPTS.iter().any(|script| text.contains(script)))
 }
 
 /// Runs the procedures for hosts and the imitations of launchers, with `server` and the programs beside it.
@@ -89,28 +106,35 @@ pub(super) fn run_packages(checkout: &Checkout, dist: &Path, directory: &Path) -
     run_checked(copy.args(["--archive", "/var/lib/dpkg"]).args([dist, &deploy, directory]))?;
     let scripts = [checkout.root.join("tests/deploy"), directory.join("scripts")];
     run_checked(Command::new("cp").arg("--archive").args(scripts))?;
-    run_scenario(directory, "packages")
+    run_scenario(directory, PACKAGES)
 }
 
 /// Gathers all that the scenarios need. Their mounts may hide the originals.
-fn lay_out(
-    checkout: &Checkout,
-    context: &RunContext,
-    programs: &[PathBuf],
-    directory: &Path,
-) -> Result<()> {
-    context.image.root(&directory.join("image"))?;
-    fs::create_dir(directory.join("bin"))?;
-    fs::create_dir(directory.join("definitions"))?;
+fn lay_out(checkout: &Checkout, image: &Image, names: &[String], directory: &Path) -> Result<()> {
+    let chart = fs::read_to_string(checkout.root.join("deploy/helm/Chart.yaml"))?;
+    let tag = chart.lines().find_map(|line| line.strip_prefix("appVersion: "));
+    let tag = tag.context("the chart has no appVersion")?.trim_matches('"');
+    oci::test_image(&image.files, tag, &directory.join("image.tar"))?;
+    let bin = directory.join("bin");
+    fs::create_dir(&bin)?;
+    kubernetes_programs::link(checkout, directory)?;
+    fs::hard_link(tools::go_etcd(checkout)?, bin.join("go-etcd"))?;
+    fs::hard_link(tools::go_etcdutl(checkout)?, bin.join("go-etcdutl"))?;
+    let is_selected = |wanted: &str| names.iter().any(|name| name == wanted);
+    if is_selected("procedures") || is_selected("backup") {
+        provide_s3_server(checkout, &bin)?;
+    }
+    if is_selected("real_launchers") {
+        kubernetes_programs::build_envtest_check(checkout, &bin)?;
+    }
     let copy = |from: &Path, to: &str| {
         let mut copy = Command::new("cp");
         run_checked(copy.args(["--recursive", "--dereference"]).arg(from).arg(directory.join(to)))
     };
-    programs.iter().try_for_each(|program| copy(program, "bin"))?;
-    context.tools.definitions.iter().try_for_each(|crds| copy(crds, "definitions"))?;
-    copy(&context.tools.etcd, "bin/go-etcd")?;
-    copy(&tools::go_etcdutl(checkout)?, "bin/go-etcdutl")?;
-    copy(&context.deploy, "deploy")?;
+    fs::create_dir(directory.join("definitions"))?;
+    let definitions = tools::all_definitions(&checkout.target.join("deploy-check"))?;
+    definitions.iter().try_for_each(|crds| copy(crds, "definitions"))?;
+    copy(&checkout.root.join("deploy"), "deploy")?;
     copy(&checkout.root.join("tests/deploy"), "scripts")
 }
 
@@ -152,10 +176,13 @@ fn run_scenario(directory: &Path, name: &str) -> Result<()> {
     let mut command = Command::new("setpriv");
     command.env_clear().env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
     command.envs(std::env::var_os("ETCD_TEST_KEYS").map(|keys| ("KEYS", keys)));
+    if needs_node(directory, name)? {
+        command.args(["--pdeathsig=TERM", "bash", "scripts/node/cgroups.sh", "setpriv"]);
+    }
     // Each program dies with its parent, and the namespaces with the last of them.
     command.args(["--pdeathsig=KILL", "timeout", "--foreground", "--signal=KILL", TIMEOUT]);
     command.args(["setpriv", "--pdeathsig=KILL"]);
-    command.args(["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]);
+    command.args(["unshare", "--net", "--uts", "--ipc", "--pid", "--mount-proc", "--kill-child"]);
     command.args(["bash", "scripts/machine.sh", name]).current_dir(directory);
     let status = command.stdin(Stdio::null()).status().context("running setpriv")?;
     ensure!(status.success(), "{status}; the logs are in {}", directory.join(name).display());

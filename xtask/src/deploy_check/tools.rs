@@ -45,15 +45,12 @@ impl Tools {
         work_directory: &Path,
         options: &Options,
     ) -> Result<Tools> {
-        let definitions = CRD_MODULES
-            .iter()
-            .map(|(module, directory)| definitions(work_directory, module, directory));
         Ok(Tools {
             kustomize: kustomize(work_directory, options)?,
             python: python(work_directory)?,
-            definitions: definitions.collect::<Result<_>>()?,
+            definitions: all_definitions(work_directory)?,
             etcdctl: etcd(checkout, "3.7", "go.etcd.io/etcd/etcdctl/v3", "etcdctl-3.7.5")?,
-            etcd: etcd(checkout, "3.7", "go.etcd.io/etcd/server/v3", "etcd-3.7.5")?,
+            etcd: go_etcd(checkout)?,
         })
     }
 
@@ -97,6 +94,14 @@ fn python(work_directory: &Path) -> Result<PathBuf> {
     Ok(python)
 }
 
+/// Returns the directories with CRDs.
+pub(super) fn all_definitions(work_directory: &Path) -> Result<Vec<PathBuf>> {
+    // The extended tier runs two checks side by side.
+    let lock = fs::File::create(work_directory.join("definitions.lock"))?;
+    lock.lock()?;
+    CRD_MODULES.iter().map(|(module, path)| definitions(work_directory, module, path)).collect()
+}
+
 /// Downloads a module with Go, which verifies its checksum, and copies the CRDs out of it.
 fn definitions(work_directory: &Path, module: &str, directory: &str) -> Result<PathBuf> {
     let destination = work_directory.join("definitions").join(module.replace('/', "_"));
@@ -123,6 +128,10 @@ fn definitions(work_directory: &Path, module: &str, directory: &str) -> Result<P
     }
     fs::rename(&temporary, &destination)?;
     Ok(destination)
+}
+
+pub(super) fn go_etcd(checkout: &Checkout) -> Result<PathBuf> {
+    etcd(checkout, "3.7", "go.etcd.io/etcd/server/v3", "etcd-3.7.5")
 }
 
 /// etcd's own etcdutl, whose code launchers restore with.

@@ -22,6 +22,12 @@ const MEDIA_TYPE: &str = "application/vnd.oci.image";
 /// The public authorities. The machine's own bundle may have private ones too.
 const AUTHORITIES: &str = "/usr/share/ca-certificates/mozilla";
 
+#[derive(Clone, Copy)]
+enum Compression {
+    None,
+    Gzip,
+}
+
 /// Writes the image to the empty directory `layout`. Its tag is the version.
 pub(super) fn image(
     release: &Release<'_>,
@@ -36,17 +42,46 @@ pub(super) fn image(
     for name in ["LICENSE", sbom::LICENSES, sbom::FILE, SYSTEM_LICENSES] {
         own.copy(&documents.path(name), &format!("usr/share/doc/etcd-rust/{name}"))?;
     }
+    // The base has a fixed time, so that releases can share it.
+    let trees = [(base_layer(release.work)?, 0), (own, release.time)];
+    write(trees, Compression::Gzip, programs.architecture, &release.version, layout)
+}
+
+/// Writes an image for this machine to `archive`, as a layout in a tar file. It has `files` in place
+/// of a release's own layer.
+pub(crate) fn test_image(files: &Path, tag: &str, archive: &Path) -> Result<()> {
+    let work = FileTree::create(archive.with_extension("work"))?;
+    let layout = work.subtree("layout")?;
+    let trees = [(base_layer(&work)?, 0), (FileTree { root: files.to_owned() }, 0)];
+    let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+    write(trees, Compression::None, architecture, tag, &layout)?;
+    layout.tar(archive, 0)?;
+    Ok(fs::remove_dir_all(work.root)?)
+}
+
+/// Each tree becomes a layer, whose files have the time beside it.
+fn write(
+    trees: [(FileTree, u64); 2],
+    compression: Compression,
+    architecture: &str,
+    tag: &str,
+    layout: &FileTree,
+) -> Result<()> {
     layout.subtree("blobs/sha256")?;
     let (mut layers, mut diff_ids) = (Vec::new(), Vec::new());
-    // The base has a fixed time, so that releases can share it.
-    for (tree, time) in [(base_layer(release.work)?, 0), (own, release.time)] {
+    for (tree, time) in trees {
         tree.tar(&layout.path("layer"), time)?;
         diff_ids.push(digest(&layout.path("layer"))?);
-        layout.gzip("layer")?;
-        layers.push(store(layout, "layer.gz", "layer.v1.tar+gzip")?);
+        layers.push(match compression {
+            Compression::None => store(layout, "layer", "layer.v1.tar")?,
+            Compression::Gzip => {
+                layout.gzip("layer")?;
+                store(layout, "layer.gz", "layer.v1.tar+gzip")?
+            }
+        });
     }
     let config = json!({
-        "architecture": programs.architecture,
+        "architecture": architecture,
         "os": "linux",
         "config": {
             "Env": [format!("PATH={IMAGE_PATH}")],
@@ -65,8 +100,8 @@ pub(super) fn image(
     });
     layout.write("manifest", manifest.to_string())?;
     let mut manifest = store(layout, "manifest", "manifest.v1+json")?;
-    manifest["platform"] = json!({"architecture": programs.architecture, "os": "linux"});
-    manifest["annotations"] = json!({"org.opencontainers.image.ref.name": release.version});
+    manifest["platform"] = json!({"architecture": architecture, "os": "linux"});
+    manifest["annotations"] = json!({"org.opencontainers.image.ref.name": tag});
     layout.write("index.json", json!({"schemaVersion": 2, "manifests": [manifest]}).to_string())?;
     layout.write("oci-layout", r#"{"imageLayoutVersion":"1.0.0"}"#)
 }
