@@ -174,6 +174,12 @@
     - "durability::acknowledged_puts_survive_power_failures"
     - "etcd-tests::disks::volatile_disk::"
 
+- tier: extended
+  needs: micromamba on x86-64, root, and a kernel that can run a Kubernetes node (tests/deploy/node/probe.sh says what it lacks)
+  probe: command -v micromamba && test "$(uname -m)" = x86_64 && bash tests/deploy/node/probe.sh
+  tests:
+    - "pods"
+
 - tier: full
   needs: old releases of etcd or etcdctl
   tests:

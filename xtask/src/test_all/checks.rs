@@ -27,10 +27,10 @@ pub(super) fn lints(checkout: &Checkout, timings: &mut Timings) -> Result<()> {
 /// Returns the checks that run beside the tests of the extended tier.
 pub(super) fn jobs(checkout: &Checkout) -> Vec<Job> {
     let programs = checkout.target.join("debug");
-    let xtask = |arguments: &[&str]| {
+    let xtask = |name, arguments: &[&str]| {
         let mut command = Command::new(programs.join("xtask"));
         command.args(arguments).arg("--server").arg(programs.join("etcd-server"));
-        Job::check(arguments[0], command)
+        Job::check(name, command)
     };
     let cargo = |name, arguments: &[&str]| {
         let mut command = cargo::command(&checkout.root);
@@ -41,10 +41,11 @@ pub(super) fn jobs(checkout: &Checkout) -> Vec<Job> {
     proto.arg("--check").env("CARGO_MANIFEST_DIR", checkout.root.join("xtask/codegen"));
     let mut jobs = vec![
         cargo("doctests", &["test", "--workspace", "--doc", "--no-fail-fast"]),
-        xtask(&["manual-check"]),
+        xtask("manual-check", &["manual-check"]),
         // Building an image would compile everything again.
-        xtask(&["deploy-check", "--without-image"]),
-        xtask(&["codegen", "--check"]),
+        xtask("pods", &["deploy-check", "--without-image", "--control-plane", "--scenario=pods"]),
+        xtask("deploy-check", &["deploy-check", "--without-image"]),
+        xtask("codegen", &["codegen", "--check"]),
         Job::check("generated code", proto),
         cargo("rustdoc", &["doc", "--workspace", "--no-deps", "--lib", "--keep-going"]),
     ];

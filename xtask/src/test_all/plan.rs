@@ -46,8 +46,9 @@ impl Plan {
         let namespaces = Namespaces::probe();
         // Outside of a namespace, a probe could change the machine.
         let fails = |probe: &String| {
-            !namespaces.are_available
-                || subprocess::run_checked(namespaces.isolate("sh").args(["-c", probe])).is_err()
+            let mut shell = namespaces.isolate("sh");
+            shell.args(["-c", probe]).current_dir(&checkout.root);
+            !namespaces.are_available || subprocess::run_checked(&mut shell).is_err()
         };
         let groups = tiers.groups.iter().enumerate();
         let unmet = groups
