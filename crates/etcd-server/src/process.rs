@@ -8,7 +8,7 @@ use std::sync::Arc;
 use etcd_audit::AuditLog;
 use etcd_budget::{keep_a_blocking_thread, max_blocking_threads};
 use etcd_config::{Action, LogOutput, ServerConfig, Warning};
-use rustix::process::getpid;
+use rustix::process::{Signal, getpid};
 use signal_hook::consts::{SIGALRM, SIGINT, SIGTERM, SIGUSR1, SIGUSR2};
 use signal_hook::low_level::emulate_default_handler;
 use tokio::signal::unix::{SignalKind, signal};
@@ -17,6 +17,10 @@ use crate::logging::{self, FATAL};
 use crate::server::background::Process;
 use crate::server::start::bind;
 use crate::{Error, limits, start_log, systemd, version};
+
+/// Makes the member send its clients away, and keep voting. `etcdctl pod` sends it before it removes a member, since a
+/// removal fails the calls in flight. etcd crashes on this signal, so no script sends it.
+const DRAIN: SignalKind = SignalKind::from_raw(Signal::STKFLT.as_raw());
 
 /// Why the process exits.
 enum Exit {
@@ -108,8 +112,8 @@ fn start(config: ServerConfig, warnings: Vec<Warning>) -> ExitCode {
 
 /// Runs the member until a signal, a fatal error, or its removal.
 async fn serve(config: ServerConfig) -> Exit {
-    let signals = (signal(SignalKind::terminate()), signal(SignalKind::interrupt()));
-    let (Ok(mut terminate), Ok(mut interrupt)) = signals else {
+    let signals = [SignalKind::terminate(), SignalKind::interrupt(), DRAIN].map(signal);
+    let [Ok(mut terminate), Ok(mut interrupt), Ok(mut drain)] = signals else {
         return fail(&Error::Configuration("cannot listen for signals".to_owned()), None);
     };
     let mut received = async || {
@@ -130,8 +134,16 @@ async fn serve(config: ServerConfig) -> Exit {
         signal = received() => return Exit::Signal(signal),
     };
     systemd::notify_ready();
+    let stop_signal = async {
+        tokio::select! {
+            signal = received() => return signal,
+            _ = drain.recv() => tracing::info!("received signal; sending clients to other members"),
+        }
+        server.drain().await;
+        received().await
+    };
     tokio::select! {
-        signal = received() => {
+        signal = stop_signal => {
             server.stop().await;
             Exit::Signal(signal)
         }

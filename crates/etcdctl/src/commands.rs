@@ -31,6 +31,7 @@ mod auth_setup;
 mod auth;
 mod check;
 mod top;
+mod pod;
 
 use etcd_cli::{Action, ParsedArgs, Program};
 use futures_util::future::LocalBoxFuture;
@@ -84,6 +85,7 @@ const ROOT: Command = Command {
         OPTIONS,
         HELP,
         top::TOP,
+        pod::POD,
         Command::COMPLETE,
     ],
     ..Command::EMPTY

@@ -23,8 +23,6 @@ impl Server {
     /// entries again.
     pub async fn stop(self) {
         tracing::info!("closing etcd server");
-        // Only a leader expires leases, and that ends with the background tasks.
-        self.transfer_leadership().await;
         self.drain().await;
         self.stopping.stop();
         let _ = timeout(LOCK_RELEASE_TIMEOUT, self.stopping.released()).await;
@@ -71,8 +69,11 @@ impl Server {
         }
     }
 
-    /// Sends GOAWAY, ends the streams, and serves all requests that clients have sent before they knew.
-    async fn drain(&self) {
+    /// Transfers leadership, sends GOAWAY, ends the streams, and serves all requests that clients have sent before they
+    /// knew.
+    pub(crate) async fn drain(&self) {
+        // Only a leader expires leases, and that ends with the background tasks.
+        self.transfer_leadership().await;
         self.tasks.listeners.shutdown.cancel();
         self.stopping.drain();
         self.tasks.listeners.tasks.close();

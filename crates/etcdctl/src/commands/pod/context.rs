@@ -1,0 +1,49 @@
+//! What the chart tells a pod, by flags and by the server's variables.
+
+use std::env;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
+
+use etcd_cli::{Failure, ParsedArgs};
+
+use super::names::{Names, Pod};
+use super::peers::Peers;
+use super::volume::Volume;
+use crate::Result;
+use crate::settings::Settings;
+
+pub(super) struct Context {
+    /// The server and its arguments.
+    pub(super) command: Vec<OsString>,
+    pub(super) names: Names,
+    pub(super) own: Pod,
+    pub(super) peers: Peers,
+    pub(super) volume: Volume,
+}
+
+impl Context {
+    pub(super) async fn read(args: &ParsedArgs) -> Result<Context> {
+        let command = Vec::from_iter(args.raw_arguments.iter().cloned().map(OsString::from_vec));
+        if command.is_empty() {
+            return Err(Failure::bad_arguments("pod command needs the server's path"));
+        }
+        let variable = |name: &str| {
+            let missing = format!("{name} is not set: this command runs only in the chart's pods");
+            env::var(name).map_err(|_| Failure::bad_arguments(missing))
+        };
+        let scheme = |name| variable(name).map(|urls| urls.split(':').take(1).collect());
+        let names = Names {
+            statefulset: args.text("statefulset"),
+            domain: args.text("domain"),
+            replica_domain: args.text("replica-domain"),
+            peer_scheme: scheme("ETCD_INITIAL_ADVERTISE_PEER_URLS")?,
+            client_scheme: scheme("ETCD_ADVERTISE_CLIENT_URLS")?,
+        };
+        let own = names.pod_named(&variable("ETCD_NAME")?);
+        let own =
+            own.ok_or_else(|| Failure::bad_arguments("ETCD_NAME is no pod of --statefulset"))?;
+        let peers = Peers::new(names.clone(), own, Settings::read(args).await?.config)?;
+        let volume = Volume { data_dir: variable("ETCD_DATA_DIR")?.into() };
+        Ok(Context { command, names, own, peers, volume })
+    }
+}

@@ -1,0 +1,110 @@
+//! The names and URLs that the chart gives its pods.
+
+/// The most pods that the chart allows in each StatefulSet.
+const MAX_VOTERS: u32 = 7;
+const MAX_REPLICAS: u32 = 10;
+pub(super) const METRICS_PORT: u16 = 2381;
+
+/// A pod of the voters' StatefulSet, or of the read replicas'.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Pod {
+    pub(super) is_replica: bool,
+    pub(super) ordinal: u32,
+}
+
+impl Pod {
+    pub(super) fn voter(ordinal: u32) -> Pod {
+        Pod { is_replica: false, ordinal }
+    }
+
+    /// All pods that the voters' StatefulSet can have.
+    pub(super) fn voters() -> impl Iterator<Item = Pod> {
+        (0..MAX_VOTERS).map(Pod::voter)
+    }
+
+    pub(super) fn replicas() -> impl Iterator<Item = Pod> {
+        (0..MAX_REPLICAS).map(|ordinal| Pod { is_replica: true, ordinal })
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct Names {
+    pub(super) statefulset: String,
+    pub(super) domain: String,
+    pub(super) replica_domain: String,
+    pub(super) peer_scheme: String,
+    pub(super) client_scheme: String,
+}
+
+impl Names {
+    pub(super) fn statefulset(&self, is_replica: bool) -> String {
+        format!("{}{}", self.statefulset, if is_replica { "-replica" } else { "" })
+    }
+
+    pub(super) fn name(&self, pod: Pod) -> String {
+        format!("{}-{}", self.statefulset(pod.is_replica), pod.ordinal)
+    }
+
+    pub(super) fn claim(&self, pod: Pod) -> String {
+        format!("data-{}", self.name(pod))
+    }
+
+    pub(super) fn host(&self, pod: Pod) -> String {
+        let domain = if pod.is_replica { &self.replica_domain } else { &self.domain };
+        format!("{}.{domain}", self.name(pod))
+    }
+
+    pub(super) fn peer_url(&self, pod: Pod) -> String {
+        format!("{}://{}:2380", self.peer_scheme, self.host(pod))
+    }
+
+    pub(super) fn client_url(&self, pod: Pod) -> String {
+        format!("{}://{}:2379", self.client_scheme, self.host(pod))
+    }
+
+    pub(super) fn pod_named(&self, name: &str) -> Option<Pod> {
+        let ordinal = name.rsplit_once('-')?.1.parse().ok()?;
+        let pods = [false, true].map(|is_replica| Pod { is_replica, ordinal });
+        pods.into_iter().find(|pod| self.name(*pod) == name)
+    }
+
+    /// `None` for a member that runs elsewhere.
+    pub(super) fn pod_at(&self, peer_urls: &[String]) -> Option<Pod> {
+        peer_urls.iter().find_map(|url| {
+            let (host, _port) = url.split_once("://")?.1.rsplit_once(':')?;
+            self.pod_named(host.split_once('.')?.0).filter(|pod| self.host(*pod) == host)
+        })
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    pub(in super::super) fn names() -> Names {
+        Names {
+            statefulset: "etcd".to_owned(),
+            domain: "etcd-peers.shop.svc".to_owned(),
+            replica_domain: "etcd-replica-peers.shop.svc".to_owned(),
+            peer_scheme: "https".to_owned(),
+            client_scheme: "http".to_owned(),
+        }
+    }
+
+    #[test]
+    fn only_the_urls_of_this_release_belong_to_its_pods() {
+        let names = names();
+        for pod in Pod::voters().chain(Pod::replicas()) {
+            assert_eq!(names.pod_at(&[names.peer_url(pod)]), Some(pod));
+        }
+        for host in [
+            "etcd-4.etcd-peers.other.svc",
+            "etcd-04.etcd-peers.shop.svc",
+            "my-etcd-4.etcd-peers.shop.svc",
+            "etcd-replica-4.etcd-peers.shop.svc",
+            "192.0.2.4",
+        ] {
+            assert_eq!(names.pod_at(&[format!("https://{host}:2380")]), None, "{host}");
+        }
+    }
+}
