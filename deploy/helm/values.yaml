@@ -2,6 +2,12 @@
 # followed by -etcd unless it contains that word.
 fullnameOverride: ""
 clusterDomain: cluster.local
+# The members' host names, NAME-0.NAME-peers.NAMESPACE.svc and so on. They are part of the data, so
+# change them only to take over the volumes of another chart: see deploy/manual/bitnami.md.
+peers:
+  serviceSuffix: peers
+  # Whether they end with the clusterDomain.
+  fullyQualified: false
 
 image:
   repository: etcd-rust
@@ -11,10 +17,9 @@ image:
   # Names of secrets.
   pullSecrets: []
 
-# The number of members, 1 to 7. To change it later, see deploy/manual/kubernetes.md.
+# The number of members, 1 to 7. When you change it, members are added or removed.
 replicaCount: 3
-# Further members without a vote, 0 to 10, behind the Service NAME-replica. They start once you have
-# run sync_read_replicas, as that page describes.
+# Further members without a vote, 0 to 10, behind the Service NAME-replica.
 readReplicas: 0
 
 # How much history is kept. Set the retention to "0" for a Kubernetes API server, which compacts by
@@ -25,6 +30,9 @@ quotaBackendBytes: 2147483648
 logLevel: info
 # Any other setting, such as {name: ETCD_MAX_TXN_OPS, value: "256"}.
 extraEnvVars: []
+# For files that such a setting names.
+extraVolumes: []
+extraVolumeMounts: []
 
 persistence:
   # If false, a member loses its data with its pod.
@@ -32,13 +40,19 @@ persistence:
   # By default the cluster's default class.
   storageClass: ""
   # Five times the quota: files are rewritten, and the Raft log and a checkpoint need space too.
+  # To raise it later, see "Larger volumes" in deploy/manual/kubernetes.md.
   size: 10Gi
 
-# TLS with client certificates, for clients and peers.
 tls:
   enabled: false
-  # The secrets, each with tls.crt, tls.key and ca.crt. They must exist unless cert-manager creates
-  # them. By default NAME-server-tls, NAME-peer-tls and NAME-client-tls.
+  # What each port uses then: mutual (both sides have a certificate of the CA), server (only the
+  # member has one), auto (a self-signed one) or none. Peers cannot change from none, or to it.
+  clients: mutual
+  peers: mutual
+  # The entries of each secret. Only mutual needs the CA.
+  secretKeys: {cert: tls.crt, key: tls.key, ca: ca.crt}
+  # The secrets must exist unless cert-manager creates them.
+  # By default NAME-server-tls, NAME-peer-tls and NAME-client-tls.
   # That last one is root's, for the jobs alone: give each client an entry in `applications`.
   serverSecret: ""
   peerSecret: ""
@@ -54,8 +68,8 @@ tls:
 # etcdctl in the members and the jobs logs in as root.
 auth:
   enabled: false
-  # At installation a job creates that user and enables authentication. Turn it off if the volumes
-  # have the user already. Later changes, of the password too, need etcdctl.
+  # A job creates that user unless it exists, and enables authentication. To change the password or
+  # to disable authentication, use etcdctl.
   setupJob: true
   # Give either the password or a secret that holds it.
   rootPassword: ""
@@ -106,6 +120,9 @@ networkPolicy:
   # of the rule's `from`.
   extraClients: []
   prometheusNamespace: monitoring
+  # The members may reach these ports at any address. One must be that of the Kubernetes API server,
+  # as `kubectl get endpointslice kubernetes --namespace default` shows it.
+  apiServerPorts: [443, 6443, 8443, 16443]
 
 metrics:
   # For the ServiceMonitor and the PrometheusRule. kube-prometheus-stack selects them by the name of
@@ -149,7 +166,7 @@ snapshots:
   # The quota once for each schedule, and once more for the file that is being written.
   size: 10Gi
 
-# For the jobs that save and restore snapshots and enable authentication.
+# For the jobs that save and restore snapshots, enable authentication and test the release.
 jobResources:
   requests:
     cpu: 100m

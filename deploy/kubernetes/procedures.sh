@@ -51,7 +51,7 @@ stop_members() {
 peer_url() {
   local urls
   urls=$(kubectl get configmap "$STATEFULSET-bootstrap" --output jsonpath='{.data.ETCD_INITIAL_CLUSTER}') &&
-    sed "s/,.*//; s/.*=//; s|//[^.]*\.[^.]*|//$1.${1%-*}-peers|" <<<"$urls"
+    sed "s/,.*//; s/.*=//; s|//[^.]*\.$STATEFULSET|//$1.${1%-*}|" <<<"$urls"
 }
 
 # set_members INITIAL_CLUSTER [VARIABLE=VALUE]: what a member reads at its next start.
@@ -127,6 +127,39 @@ sync_read_replicas() {
   done
   retry record_members || return
   for ((n = 0; n < count; n++)); do retry serves "$set-$n" || return; done
+}
+
+# force_new_cluster POD: makes a cluster of that pod's data. Only once that serves, it deletes the other volumes.
+force_new_cluster() {
+  local count forced n url VIA=$1
+  count=$(replicas) && kubectl get pod "$1" && url=$(peer_url "$1") &&
+    forced=$(kubectl get configmap "$STATEFULSET-members" --ignore-not-found \
+      --output jsonpath='{.data.ETCD_FORCE_NEW_CLUSTER} {.data.ETCD_INITIAL_CLUSTER}') || return
+  # Otherwise an earlier call was interrupted.
+  if [ "$forced" != "true $1=$url" ]; then
+    for ((n = 0; n < count; n++)); do
+      ! serves "$STATEFULSET-$n" &>/dev/null || { echo "changed nothing: the cluster has a quorum" >&2; return 1; }
+    done
+  fi
+  set_members "$1=$url" ETCD_FORCE_NEW_CLUSTER=true &&
+    kubectl delete pod --selector "app.kubernetes.io/name=$STATEFULSET" && retry serves "$1" || return
+  for ((n = 0; n < count; n++)); do
+    [ "$STATEFULSET-$n" != "$1" ] || continue
+    kubectl delete pvc "data-$STATEFULSET-$n" --ignore-not-found --wait=false &&
+      kubectl delete pod "$STATEFULSET-$n" --ignore-not-found || return
+  done
+  # This also removes the flag.
+  retry record_members && retry all_serve
+}
+
+# grow_volumes SIZE: grows the claims, and deletes the StatefulSets without their pods, since their size cannot change.
+grow_volumes() {
+  local claim claims
+  claims=$(kubectl get pvc "data-$STATEFULSET-"{{0..6},replica-{0..9}} --ignore-not-found --output name) || return
+  for claim in $claims; do
+    kubectl patch "$claim" --patch "{\"spec\": {\"resources\": {\"requests\": {\"storage\": \"$1\"}}}}" || return
+  done
+  kubectl delete statefulset "$STATEFULSET" "$STATEFULSET-replica" --cascade=orphan --ignore-not-found
 }
 
 # suspend_snapshots true|false

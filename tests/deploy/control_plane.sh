@@ -56,13 +56,13 @@ diagnose() {
 WAIT_SECONDS=300
 documented kubernetes/running-in-kubernetes-1
 
-# Stands in for cert-manager: creates the secret of the Certificate $1.
+# certify CERTIFICATE [FURTHER_NAME]: stands in for cert-manager, and creates its secret.
 certify() {
   local secret name names
   eventually kubectl get certificate "$1"
   read -r secret name names < <(kubectl get certificate "$1" --output json | jq --raw-output \
     '.spec | [.secretName, .commonName, (["DNS:" + .dnsNames[]?, "IP:" + .ipAddresses[]?] | join(","))] | @tsv')
-  issue "$secret" "/CN=$name" "$names"
+  issue "$secret" "/CN=$name" "$names${2:+,$2}"
   kubectl create secret generic "$secret" --from-file "$secret"
 }
 
@@ -82,21 +82,49 @@ intact() {
   done
 }
 
-# Prints the number of pods that have the current template.
-updated() { kubectl get statefulset "$STATEFULSET" --output json | jq '.status.updatedReplicas // 0'; }
+# render VALUES...: adds to the values, and applies the rendered chart without Helm's view of the cluster, as Argo CD does.
+values=()
+render() {
+  values+=("$@")
+  helm template etcd deploy/helm --namespace etcd --skip-tests "${values[@]}" |
+    kubectl apply --filename - --prune --selector app.kubernetes.io/name=etcd \
+      --prune-allowlist apps/v1/StatefulSet --prune-allowlist core/v1/Service
+}
+
+# settled VOTERS [REPLICAS]: the cluster has just these members, and their pods are ready and up to date.
+settled() {
+  eventually is_settled "$1" "${2:-0}"
+  intact "$1"
+}
+is_settled() {
+  kubectl get statefulset,pod --selector "app.kubernetes.io/name in ($STATEFULSET, $STATEFULSET-replica)" --output json |
+    jq --exit-status --argjson count $(($1 + $2)) '
+      [.items[] | select(.kind == "Pod") | .metadata.deletionTimestamp == null and .status.containerStatuses[0].ready] ==
+        [range($count) | true]' &&
+    prints true eval "kubectl get statefulset --output json | jq 'all(.items[];
+      .status.observedGeneration == .metadata.generation and .status.updatedReplicas == .spec.replicas)'" &&
+    prints "$1" voters && prints $(($1 + $2)) eval 'ctl member list | wc --lines'
+}
+
+# logs POD TEXT: the log of that pod has the text.
+logs() { [[ $(kubectl logs "$1") = *"$2"* ]]; }
+
+# processes POD: prints the ids of its container's processes.
+processes() {
+  local volume process
+  volume=$(volume_of "data-$1") || return
+  for process in /proc/[0-9]*; do
+    if [ "$process/root/var/lib/etcd" -ef "$volume" ]; then echo "${process##*/}"; fi
+  done
+}
 
 # Kills the members of these pods, and empties their volumes.
 lose_data() {
-  local pod volume process found
-  for pod; do
-    volume=$(volume_of "data-$pod") found=()
-    for process in /proc/[0-9]*; do
-      if [ "$process/root/var/lib/etcd" -ef "$volume" ]; then found+=("${process##*/}"); fi
-    done
-    kill -STOP "${found[@]}"
-    find "$volume" -mindepth 1 -delete
-    kill -KILL "${found[@]}"
-  done
+  local pod found
+  found=$(for pod; do processes "$pod"; done)
+  kill -STOP $found
+  for pod; do find "$(volume_of "data-$pod")" -mindepth 1 -delete; done
+  kill -KILL $found
 }
 
 # Runs the procedures for a lost volume, a lost quorum and snapshots on three members.
@@ -108,12 +136,21 @@ check_recovery() {
   intact 3
   prints "$members" ctl member list
 
+  say "a cluster with a quorum is not forced"
+  refuses "has a quorum" force_new_cluster etcd-2
+  # A leader that has seen the others' ends could let them rejoin.
+  kill -STOP $(processes etcd-2)
   lose_data etcd-0 etcd-1
-  VIA=etcd-2 refuses Error ctl put no quorum
+  kill -KILL $(processes etcd-2)
+  eventually logs etcd-2 "serving peer traffic"
+  say "a survivor without data deletes nothing"
+  volume=$(uids pvc)
+  WAIT_SECONDS=10 refuses "gave up" force_new_cluster etcd-0
+  prints "$volume" uids pvc
   documented kubernetes/a-lost-quorum-1
   say "the survivor restarts without forcing another cluster"
   kubectl delete pod etcd-2
-  intact 3
+  settled 3
 
   documented kubernetes/snapshots-1
   ctl put later "than the snapshot"

@@ -19,7 +19,6 @@ mod certificates;
 mod pod;
 mod systemd_unit;
 mod notify_socket;
-mod stateful_set;
 mod static_pod;
 mod systemd_service;
 mod kubernetes_programs;
@@ -141,13 +140,9 @@ fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Resul
     let required = timings.part("rules and dashboard", || metrics::read(&context.deploy))?;
     timings.part("unit", || systemd_service::run(&context))?;
     timings.part("static pod", || static_pod::run(&context))?;
-    timings.part("stateful set", || stateful_set::run(&context, base).map(|_| ()))?;
-    let mut exposed = timings.part("stateful set with TLS", || {
-        stateful_set::check_same(with_tls, with_secrets)?;
-        stateful_set::run(&context, with_tls)
-    })?;
-    exposed.extend(metrics::of_backup(&context.deploy)?);
-    timings.part("metrics", || metrics::check(&required, &exposed))?;
+    chart::check_same_stateful_set(with_tls, with_secrets)?;
+    chart::check_dns_egress(base)?;
+    timings.part("metrics", || metrics::check(&required, &metrics::listed(&context.deploy)?))?;
     clear(&context.scratch)
 }
 

@@ -16,8 +16,45 @@ metadata:
     app.kubernetes.io/name: {{ include "etcd.name" $root }}
 {{- end -}}
 
+{{/* Takes the root context and server or peer. Returns none, auto, server or mutual. */}}
+{{- define "etcd.tlsMode" -}}
+{{- $tls := (first .).Values.tls -}}
+{{ ternary (get $tls (ternary "peers" "clients" (eq (last .) "peer")) | default "mutual") "none" $tls.enabled }}
+{{- end -}}
+
+{{/* Takes the same, or client. Returns true if the pods mount a secret for that role, and else nothing. */}}
+{{- define "etcd.hasSecret" -}}
+{{- $mode := include "etcd.tlsMode" . -}}
+{{ if or (eq $mode "mutual") (and (eq $mode "server") (ne (last .) "client")) }}true{{ end }}
+{{- end -}}
+
+{{/* Takes the same. */}}
 {{- define "etcd.scheme" -}}
-{{ ternary "https" "http" .Values.tls.enabled }}
+{{ ternary "http" "https" (eq (include "etcd.tlsMode" .) "none") }}
+{{- end -}}
+
+{{/* Takes the same, and cert, key or ca. */}}
+{{- define "etcd.tlsFile" -}}
+{{- $files := merge (dict) ((first .).Values.tls.secretKeys | default dict) (dict "cert" "tls.crt" "key" "tls.key" "ca" "ca.crt") -}}
+/etc/etcd/{{ index . 1 }}/{{ get $files (last .) }}
+{{- end -}}
+
+{{/* The headless Service of a StatefulSet. Takes the root context and the StatefulSet's suffix. */}}
+{{- define "etcd.headless" -}}
+{{ include "etcd.name" (first .) }}{{ last . }}-{{ ((first .).Values.peers).serviceSuffix | default "peers" }}
+{{- end -}}
+
+{{/* The DNS domain of a StatefulSet's pods. Takes the same, and optionally a text for the namespace. */}}
+{{- define "etcd.domain" -}}
+{{- $root := first . -}}
+{{ include "etcd.headless" (slice . 0 2) }}.{{ ternary (last .) $root.Release.Namespace (eq (len .) 3) }}.svc
+{{- if ($root.Values.peers).fullyQualified }}.{{ $root.Values.clusterDomain }}{{ end }}
+{{- end -}}
+
+{{/* Takes the root context and a voter's ordinal. */}}
+{{- define "etcd.peerUrl" -}}
+{{- $root := first . -}}
+{{ include "etcd.scheme" (list $root "peer") }}://{{ include "etcd.name" $root }}-{{ last . }}.{{ include "etcd.domain" (list $root "") }}:2380
 {{- end -}}
 
 {{/* Takes the root context and server, peer or client. */}}
@@ -37,13 +74,18 @@ metadata:
 {{/* The variables with which etcdctl authenticates. Takes the same. */}}
 {{- define "etcd.credentials" -}}
 {{- $root := first . -}}
-{{- if $root.Values.tls.enabled }}
+{{- $mode := include "etcd.tlsMode" . -}}
+{{- if eq $mode "mutual" }}
 - name: ETCDCTL_CACERT
-  value: /etc/etcd/{{ last . }}/ca.crt
+  value: {{ include "etcd.tlsFile" (append . "ca") }}
 - name: ETCDCTL_CERT
-  value: /etc/etcd/{{ last . }}/tls.crt
+  value: {{ include "etcd.tlsFile" (append . "cert") }}
 - name: ETCDCTL_KEY
-  value: /etc/etcd/{{ last . }}/tls.key
+  value: {{ include "etcd.tlsFile" (append . "key") }}
+{{- else if ne $mode "none" }}
+# There is no CA to check the members against.
+- name: ETCDCTL_INSECURE_SKIP_TLS_VERIFY
+  value: "true"
 {{- end }}
 {{- if $root.Values.auth.enabled }}
 - name: ETCDCTL_USER
@@ -59,7 +101,6 @@ metadata:
 {{/* The fields that all pods share. */}}
 {{- define "etcd.pod" -}}
 serviceAccountName: {{ include "etcd.name" . }}
-automountServiceAccountToken: false
 # A Service called etcd would add variables such as ETCD_PORT, which look like misspelt settings.
 enableServiceLinks: false
 securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
@@ -87,14 +128,51 @@ securityContext:
     drop: [ALL]
 {{- end -}}
 
-{{/* The fields of a job's container that runs etcdctl. */}}
+{{/* The URL of the Service for clients. */}}
+{{- define "etcd.clientUrl" -}}
+{{ include "etcd.scheme" (list . "server") }}://{{ include "etcd.name" . }}.{{ .Release.Namespace }}.svc
+{{- if (.Values.peers).fullyQualified }}.{{ .Values.clusterDomain }}{{ end }}:2379
+{{- end -}}
+
+{{/* The fields of a job's container that runs etcdctl. Takes the root context and the endpoints. */}}
 {{- define "etcd.client" -}}
-{{ include "etcd.container" . }}
-resources: {{- toYaml .Values.jobResources | nindent 2 }}
+{{- $root := first . -}}
+{{ include "etcd.container" $root }}
+resources: {{- toYaml $root.Values.jobResources | nindent 2 }}
 env:
   - name: ETCDCTL_ENDPOINTS
-    value: {{ include "etcd.scheme" . }}://{{ include "etcd.name" . }}.{{ .Release.Namespace }}.svc:2379
-  {{- with include "etcd.credentials" (list . "client") }}{{ trim . | nindent 2 }}{{ end }}
+    value: {{ last . }}
+  {{- with include "etcd.credentials" (list $root "client") }}{{ trim . | nindent 2 }}{{ end }}
+{{- end -}}
+
+{{/*
+The spec of a job that runs etcdctl until it succeeds. Takes the root context, the endpoints and the arguments.
+A finished job deletes itself, so that applying the manifests again runs it again.
+*/}}
+{{- define "etcd.job" -}}
+{{- $root := first . -}}
+{{- $name := include "etcd.name" $root -}}
+{{- $hasSecret := include "etcd.hasSecret" (list $root "client") -}}
+ttlSecondsAfterFinished: 60
+template:
+  metadata:
+    labels:
+      {{ $name }}-client: "true"
+  spec:
+    {{- include "etcd.pod" $root | nindent 4 }}
+    restartPolicy: OnFailure
+    containers:
+      - name: etcdctl
+        command: [/usr/local/bin/etcdctl, --command-timeout=30s, --dial-timeout=30s]
+        args: {{ last . | toJson }}
+        envFrom:
+          - configMapRef: {name: {{ $name }}-applications, optional: true}
+        {{- include "etcd.client" (slice . 0 2) | nindent 8 }}
+        {{- if $hasSecret }}
+        volumeMounts:
+          - {name: client-tls, mountPath: /etc/etcd/client, readOnly: true}
+    volumes: {{- include "etcd.tlsVolume" (list $root "client") | nindent 6 }}
+        {{- end }}
 {{- end -}}
 
 {{/* The spec of a claim. Takes values with a size and a storageClass. */}}
@@ -118,8 +196,8 @@ resources:
 {{- end -}}
 {{- if kindIs "map" $prefixes }}{{ $_ := set $applications $application $prefixes }}{{ end -}}
 {{- end -}}
-{{- if and $applications (not (and .Values.tls.enabled .Values.auth.enabled)) -}}
-{{- fail "applications need tls.enabled and auth.enabled" -}}
+{{- if and $applications (not (and (include "etcd.hasSecret" (list . "client")) .Values.auth.enabled)) -}}
+{{- fail "applications need tls.enabled with client certificates, and auth.enabled" -}}
 {{- end -}}
 {{- toJson $applications -}}
 {{- end -}}

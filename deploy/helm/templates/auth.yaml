@@ -12,14 +12,11 @@ kind: Secret
 data:
   {{ quote $.Values.auth.existingSecretPasswordKey }}: {{ b64enc . | quote }}
 {{- end }}
-{{- $arguments := list }}
-{{- if and .Release.IsInstall .Values.auth.setupJob }}
-{{- $arguments = list "--enable" }}
-{{- end }}
-{{- if or (ne $applications "{}") (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-applications")) }}
+{{- $arguments := ternary (list "--enable") list .Values.auth.setupJob }}
+{{- if include "etcd.hasSecret" (list . "client") }}
 {{- $arguments = append $arguments "--applications=$(APPLICATIONS)" }}
 ---
-# It stays when the last application is removed, so that the job deletes that role too.
+# It is there without applications too, so that the job deletes the role of the last one.
 apiVersion: v1
 kind: ConfigMap
 {{ include "etcd.metadata" (list . "-applications") }}
@@ -27,36 +24,18 @@ data:
   APPLICATIONS: {{ quote $applications }}
 {{- end }}
 {{- if $arguments }}
+{{- $spec := include "etcd.job" (list . (include "etcd.clientUrl" .) (concat (list "auth" "setup") $arguments)) }}
 ---
+# A job cannot be changed, so each task has its own name.
 apiVersion: batch/v1
 kind: Job
-{{ include "etcd.metadata" (list . "-auth") }}
+{{ include "etcd.metadata" (list . (print "-auth-" (print $spec $applications | sha256sum | trunc 8))) }}
   annotations:
     helm.sh/hook: post-install,post-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
+  # It fails until a member is ready.
   backoffLimit: 10
-  template:
-    metadata:
-      labels:
-        {{ $name }}-client: "true"
-    spec:
-      {{- include "etcd.pod" . | nindent 6 }}
-      # It fails until a member is ready.
-      restartPolicy: OnFailure
-      containers:
-        - name: auth
-          command: [/usr/local/bin/etcdctl, --command-timeout=30s, --dial-timeout=30s, auth, setup]
-          args: {{ toJson $arguments }}
-          envFrom:
-            - configMapRef: {name: {{ $name }}-applications, optional: true}
-          {{- include "etcd.client" . | nindent 10 }}
-          {{- if .Values.tls.enabled }}
-          volumeMounts:
-            - {name: client-tls, mountPath: /etc/etcd/client, readOnly: true}
-          {{- end }}
-      {{- if .Values.tls.enabled }}
-      volumes: {{- include "etcd.tlsVolume" (list . "client") | nindent 8 }}
-      {{- end }}
+  {{- $spec | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -1,7 +1,7 @@
 {{- $backup := include "etcd.backup" . | fromYaml -}}
 {{- if and $backup .Values.persistence.enabled }}
 {{- $name := include "etcd.name" . }}
-{{- $url := printf "%s://%s-0.%s-peers.%s.svc:2380" (include "etcd.scheme" .) $name $name .Release.Namespace }}
+{{- $url := include "etcd.peerUrl" (list . 0) }}
 ---
 # Never scheduled: the template of the job that restores the backup to the first member's
 # volume. It fails if the volume has data.

@@ -57,21 +57,19 @@ spec:
   commonName: {{ $name }}-{{ $role }}
   usages: [digital signature, key encipherment, server auth, client auth]
   dnsNames:
-    - "*.{{ $name }}-peers.{{ $domain }}"
-    - "*.{{ $name }}-peers.{{ $domain }}.{{ $.Values.clusterDomain }}"
-    {{- if $.Values.readReplicas }}
-    - "*.{{ $name }}-replica-peers.{{ $domain }}"
-    - "*.{{ $name }}-replica-peers.{{ $domain }}.{{ $.Values.clusterDomain }}"
+    {{- range $suffix := list "" "-replica" }}
+    - "*.{{ include "etcd.headless" (list $ $suffix) }}.{{ $domain }}"
+    - "*.{{ include "etcd.headless" (list $ $suffix) }}.{{ $domain }}.{{ $.Values.clusterDomain }}"
     {{- end }}
   {{- end }}
   {{- if eq $role "peer" }}
     # A member checks a peer's address against these names. A wildcard needs a reverse lookup, which
     # not every DNS server supports, so all members that the cluster may grow to are listed.
     {{- range until 7 }}
-    - {{ $name }}-{{ . }}.{{ $name }}-peers.{{ $domain }}
+    - {{ $name }}-{{ . }}.{{ include "etcd.domain" (list $ "") }}
     {{- end }}
     {{- range until (int $.Values.readReplicas) }}
-    - {{ $name }}-replica-{{ . }}.{{ $name }}-replica-peers.{{ $domain }}
+    - {{ $name }}-replica-{{ . }}.{{ include "etcd.domain" (list $ "-replica") }}
     {{- end }}
   {{- else if eq $role "server" }}
     - localhost

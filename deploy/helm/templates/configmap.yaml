@@ -1,9 +1,9 @@
 {{- $name := include "etcd.name" . -}}
 {{- $members := list -}}
 {{- range until (int .Values.replicaCount) -}}
-{{- $members = append $members (printf "%s-%d=%s://%s-%d.%s-peers.%s.svc:2380" $name . (include "etcd.scheme" $) $name . $name $.Release.Namespace) -}}
+{{- $members = append $members (printf "%s-%d=%s" $name . (include "etcd.peerUrl" (list $ .))) -}}
 {{- end -}}
-# The members of a new cluster. The ConfigMap {{ $name }}-members overrides it once it exists.
+# The members that the values ask for. The ConfigMap {{ $name }}-members overrides it if it exists.
 apiVersion: v1
 kind: ConfigMap
 {{ include "etcd.metadata" (list . "-bootstrap") }}

@@ -12,6 +12,7 @@ spec:
       ports:
         - port: peer
         - port: client
+        - port: metrics
     - from:
         - podSelector:
             matchLabels:
@@ -35,6 +36,12 @@ spec:
       ports:
         - port: peer
         - port: client
+        - port: metrics
+    # The Kubernetes API. No selector matches it, and policies see the port behind its Service.
+    - ports:
+        {{- range .Values.networkPolicy.apiServerPorts | default (list 443 6443 8443 16443) }}
+        - port: {{ . }}
+        {{- end }}
     {{- range (include "etcd.backup" . | fromYaml).egressPorts }}
     - ports:
         - port: {{ . }}

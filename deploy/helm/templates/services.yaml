@@ -3,11 +3,11 @@
 {{- $set := print $name $suffix }}
 {{- with $ }}
 ---
-# Gives each member a DNS name: {{ $set }}-0.{{ $set }}-peers and so on. The names must resolve before the
-# members are ready, because they need them to form the first quorum.
+# Gives each member a DNS name: {{ $set }}-0.{{ include "etcd.headless" (list . $suffix) }} and so on. The names must resolve before the
+# members are ready, because they need them to form a quorum.
 apiVersion: v1
 kind: Service
-{{ include "etcd.metadata" (list . (print $suffix "-peers")) }}
+{{ include "etcd.metadata" (list . (include "etcd.headless" (list . $suffix) | trimPrefix $name)) }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

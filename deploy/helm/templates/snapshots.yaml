@@ -37,21 +37,21 @@ spec:
             - name: snapshot
               # etcdctl replaces the file only when the new snapshot is complete.
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/{{ $file }}.db]
-              {{- include "etcd.client" $ | nindent 14 }}
+              {{- include "etcd.client" (list $ (include "etcd.clientUrl" $)) | nindent 14 }}
               volumeMounts:
                 - {name: snapshots, mountPath: /snapshots}
-                {{- if $.Values.tls.enabled }}
+                {{- if include "etcd.hasSecret" (list $ "client") }}
                 - {name: client-tls, mountPath: /etc/etcd/client, readOnly: true}
                 {{- end }}
           volumes:
             - name: snapshots
               persistentVolumeClaim:
                 claimName: {{ $claim }}
-            {{- if $.Values.tls.enabled }}{{ include "etcd.tlsVolume" (list $ "client") | nindent 12 }}{{ end }}
+            {{- if include "etcd.hasSecret" (list $ "client") }}{{ include "etcd.tlsVolume" (list $ "client") | nindent 12 }}{{ end }}
 {{- end }}
 {{- end }}
 {{- if .Values.persistence.enabled }}
-{{- $url := printf "%s://%s-0.%s-peers.%s.svc:2380" (include "etcd.scheme" .) $name $name .Release.Namespace }}
+{{- $url := include "etcd.peerUrl" (list . 0) }}
 ---
 # Never scheduled: the template of the job that restores the file $(SNAPSHOT) to the first member's
 # volume. It fails if the volume has data.

@@ -1,37 +1,29 @@
 {{- $name := include "etcd.name" . -}}
 {{- $backup := include "etcd.backup" . | fromYaml -}}
-{{- $scheme := include "etcd.scheme" . -}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
-{{- if ne (int .spec.replicas) (int $.Values.replicaCount) -}}
-{{- fail (printf "replicaCount is %v, but the StatefulSet has %v: add or remove members first, as deploy/manual/kubernetes.md describes" $.Values.replicaCount .spec.replicas) -}}
-{{- end -}}
-{{- if ne (toJson .spec | contains "ETCD_PEER_CERT_FILE") $.Values.tls.enabled -}}
-{{- fail "tls.enabled cannot change: the members' URLs are part of their data" -}}
-{{- end -}}
-{{- if and $.Values.auth.enabled $.Values.auth.setupJob (not (toJson .spec | contains "ETCDCTL_PASSWORD")) -}}
-{{- fail "only an installation enables authentication: set auth.setupJob=false, restart the members, and enable it with etcdctl" -}}
-{{- end -}}
-{{- end -}}
+{{- $peerScheme := include "etcd.scheme" (list . "peer") -}}
+{{- $clientScheme := include "etcd.scheme" (list . "server") -}}
+{{- $secrets := list -}}
+{{- range list "server" "peer" }}{{ if include "etcd.hasSecret" (list $ .) }}{{ $secrets = append $secrets . }}{{ end }}{{ end -}}
 {{- range $suffix := include "etcd.sets" . | fromJsonArray }}
 {{- $set := print $name $suffix }}
+{{- $host := print "$(ETCD_NAME)." (include "etcd.domain" (list $ $suffix "$(POD_NAMESPACE)")) }}
 {{- with $ }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 {{ include "etcd.metadata" (list . $suffix) }}
 spec:
-  serviceName: {{ $set }}-peers
+  serviceName: {{ include "etcd.headless" (list . $suffix) }}
   replicas: {{ if $suffix }}{{ .Values.readReplicas }}{{ else }}{{ .Values.replicaCount }}{{ end }}
   selector:
     matchLabels:
       app.kubernetes.io/name: {{ $set }}
   # A single member has no quorum and never becomes ready, so all must start in parallel.
   podManagementPolicy: Parallel
-  {{- if not $suffix }}
-  # With parallel pods, a rolling update may stop a member while another is down.
   updateStrategy:
-    type: OnDelete
-  {{- end }}
+    type: RollingUpdate
+    # With a partition, a pod that you delete gets the new template out of turn.
+    rollingUpdate: {partition: 0}
   # Keep the volumes when the StatefulSet is deleted or scaled down.
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: Retain
@@ -42,10 +34,10 @@ spec:
       annotations: {{- merge (dict "kubectl.kubernetes.io/default-container" "etcd") .Values.podAnnotations | toYaml | nindent 8 }}
     spec:
       {{- include "etcd.pod" . | nindent 6 }}
-      # On shutdown a member transfers leadership and closes its connections in a second or two, so
-      # it needs no preStop hook. The remaining time lets a slow disk flush. If the member is killed
-      # after that, it only has more log to replay.
-      terminationGracePeriodSeconds: 30
+      automountServiceAccountToken: true
+      # A deleted pod keeps its member running while the cluster needs it, up to a week. Otherwise it
+      # ends in seconds.
+      terminationGracePeriodSeconds: 604800
       affinity:
         podAntiAffinity:
           {{- if eq .Values.podAntiAffinityPreset "hard" }}
@@ -72,7 +64,15 @@ spec:
               app.kubernetes.io/name: {{ $set }}
       containers:
         - name: etcd
-          command: [/usr/local/bin/etcd]
+          # etcdctl runs the server, and adds and removes members as the StatefulSets grow and shrink.
+          command:
+            - /usr/local/bin/etcdctl
+            - pod
+            - --statefulset={{ $name }}
+            - --domain={{ include "etcd.domain" (list . "" "$(POD_NAMESPACE)") }}
+            - --replica-domain={{ include "etcd.domain" (list . "-replica" "$(POD_NAMESPACE)") }}
+            - --
+            - /usr/local/bin/etcd
           {{- include "etcd.container" . | nindent 10 }}
           # The list of members is not in the pod template, so scaling outdates no pod.
           envFrom:
@@ -99,16 +99,16 @@ spec:
             - name: ETCD_DATA_DIR
               value: /var/lib/etcd/data
             - name: ETCD_LISTEN_PEER_URLS
-              value: {{ $scheme }}://0.0.0.0:2380
+              value: {{ $peerScheme }}://0.0.0.0:2380
             - name: ETCD_LISTEN_CLIENT_URLS
-              value: {{ $scheme }}://0.0.0.0:2379
-            # For the probes and Prometheus. Plain HTTP even if the other listeners use TLS.
+              value: {{ $clientScheme }}://0.0.0.0:2379
+            # For the probes, the other pods and Prometheus. Plain HTTP even if the other listeners use TLS.
             - name: ETCD_LISTEN_METRICS_URLS
               value: http://0.0.0.0:2381
             - name: ETCD_INITIAL_ADVERTISE_PEER_URLS
-              value: {{ $scheme }}://$(ETCD_NAME).{{ $set }}-peers.$(POD_NAMESPACE).svc:2380
+              value: {{ $peerScheme }}://{{ $host }}:2380
             - name: ETCD_ADVERTISE_CLIENT_URLS
-              value: {{ $scheme }}://$(ETCD_NAME).{{ $set }}-peers.$(POD_NAMESPACE).svc:2379
+              value: {{ $clientScheme }}://{{ $host }}:2379
             - name: ETCD_INITIAL_CLUSTER_TOKEN
               value: {{ $name }}
             {{- if $suffix }}
@@ -134,21 +134,29 @@ spec:
               value: {{ ternary $retention (int64 $retention) (kindIs "string" $retention) | quote }}
             - name: ETCD_LOG_LEVEL
               value: {{ .Values.logLevel }}
-            {{- if .Values.tls.enabled }}
             {{- range $prefix, $role := dict "ETCD" "server" "ETCD_PEER" "peer" }}
+            {{- $mode := include "etcd.tlsMode" (list $ $role) }}
+            {{- if eq $mode "auto" }}
+            - name: {{ $prefix }}_AUTO_TLS
+              value: "true"
+            {{- else if ne $mode "none" }}
             - name: {{ $prefix }}_CERT_FILE
-              value: /etc/etcd/{{ $role }}/tls.crt
+              value: {{ include "etcd.tlsFile" (list $ $role "cert") }}
             - name: {{ $prefix }}_KEY_FILE
-              value: /etc/etcd/{{ $role }}/tls.key
+              value: {{ include "etcd.tlsFile" (list $ $role "key") }}
+            {{- end }}
+            {{- if eq $mode "mutual" }}
             - name: {{ $prefix }}_TRUSTED_CA_FILE
-              value: /etc/etcd/{{ $role }}/ca.crt
+              value: {{ include "etcd.tlsFile" (list $ $role "ca") }}
             - name: {{ $prefix }}_CLIENT_CERT_AUTH
               value: "true"
             {{- end }}
+            {{- end }}
+            {{- if eq (include "etcd.tlsMode" (list . "peer")) "mutual" }}
             {{- if not (toJson .Values.extraEnvVars | contains "ETCD_PEER_CERT_ALLOWED_") }}
             # The members share a certificate with this name. Clients of the same CA do not have it.
             - name: ETCD_PEER_CERT_ALLOWED_HOSTNAME
-              value: {{ $name }}-0.{{ $name }}-peers.$(POD_NAMESPACE).svc
+              value: {{ $name }}-0.{{ include "etcd.domain" (list . "" "$(POD_NAMESPACE)") }}
             {{- end }}
             {{- end }}
             {{- if $backup }}
@@ -161,7 +169,7 @@ spec:
             - name: ETCD_BACKUP_KEY_FILE
               value: /etc/etcd/backup/backup.key
             {{- end }}
-            # For `kubectl exec POD -- etcdctl`.
+            # For etcdctl, also in `kubectl exec POD -- etcdctl`.
             - name: ETCDCTL_ENDPOINTS
               value: $(ETCD_ADVERTISE_CLIENT_URLS)
             {{- with include "etcd.credentials" (list . "server") }}{{ trim . | nindent 12 }}{{ end }}
@@ -181,6 +189,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 60
+            terminationGracePeriodSeconds: 60
           # Checks that this member can read its own data. Quorum loss must not restart it.
           livenessProbe:
             httpGet:
@@ -189,6 +198,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 15
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60
           # Checks that the cluster serves requests through this member.
           readinessProbe:
             httpGet:
@@ -203,20 +213,20 @@ spec:
             {{- if $backup.keySecret }}
             - {name: backup-key, mountPath: /etc/etcd/backup, readOnly: true}
             {{- end }}
-            {{- if .Values.tls.enabled }}
-            - {name: server-tls, mountPath: /etc/etcd/server, readOnly: true}
-            - {name: peer-tls, mountPath: /etc/etcd/peer, readOnly: true}
+            {{- range $secrets }}
+            - {name: {{ . }}-tls, mountPath: /etc/etcd/{{ . }}, readOnly: true}
             {{- end }}
-      {{- if or .Values.tls.enabled $backup.keySecret (not .Values.persistence.enabled) }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      {{- if or $secrets $backup.keySecret .Values.extraVolumes (not .Values.persistence.enabled) }}
       volumes:
       {{- end }}
         {{- with $backup.keySecret }}
         - {name: backup-key, secret: {secretName: {{ quote . }}, defaultMode: 288}}
         {{- end }}
-        {{- if .Values.tls.enabled }}
-        {{- include "etcd.tlsVolume" (list . "server") | nindent 8 }}
-        {{- include "etcd.tlsVolume" (list . "peer") | nindent 8 }}
+        {{- range $secrets }}
+        {{- include "etcd.tlsVolume" (list $ .) | nindent 8 }}
         {{- end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   {{- if not .Values.persistence.enabled }}
         - name: data
           emptyDir: {}

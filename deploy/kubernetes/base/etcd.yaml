@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 68e94baa3b0ae0cb
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: d74a1c9ff7025965
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -21,6 +21,7 @@ spec:
       ports:
         - port: peer
         - port: client
+        - port: metrics
     - from:
         - podSelector:
             matchLabels:
@@ -45,6 +46,13 @@ spec:
       ports:
         - port: peer
         - port: client
+        - port: metrics
+    # The Kubernetes API. No selector matches it, and policies see the port behind its Service.
+    - ports:
+        - port: 443
+        - port: 6443
+        - port: 8443
+        - port: 16443
     # DNS at any address: a node-local cache runs in the node's network, where no selector matches.
     - ports:
         - port: 53
@@ -69,7 +77,7 @@ spec:
       app.kubernetes.io/name: etcd
 ---
 # Source: etcd/templates/serviceaccount.yaml
-# The members never call the Kubernetes API, so no token is mounted.
+# Only the members' pods mount its token.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -80,7 +88,7 @@ metadata:
 automountServiceAccountToken: false
 ---
 # Source: etcd/templates/configmap.yaml
-# The members of a new cluster. The ConfigMap etcd-members overrides it once it exists.
+# The members that the values ask for. The ConfigMap etcd-members overrides it if it exists.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -92,9 +100,44 @@ data:
   ETCD_INITIAL_CLUSTER: etcd-0=http://etcd-0.etcd-peers.etcd.svc:2380,etcd-1=http://etcd-1.etcd-peers.etcd.svc:2380,etcd-2=http://etcd-2.etcd-peers.etcd.svc:2380
   ETCD_INITIAL_CLUSTER_STATE: new
 ---
+# Source: etcd/templates/serviceaccount.yaml
+# A pod reads these to tell a restart from scaling down, and a new cluster from one that is down. It changes nothing.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: etcd
+  namespace: "etcd"
+  labels:
+    app.kubernetes.io/name: etcd
+rules:
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: [etcd, etcd-replica]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [pods]
+    resourceNames: [etcd-0, etcd-1, etcd-2, etcd-3, etcd-4, etcd-5, etcd-6, etcd-replica-0, etcd-replica-1, etcd-replica-2, etcd-replica-3, etcd-replica-4, etcd-replica-5, etcd-replica-6, etcd-replica-7, etcd-replica-8, etcd-replica-9]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    resourceNames: [data-etcd-0, data-etcd-1, data-etcd-2, data-etcd-3, data-etcd-4, data-etcd-5, data-etcd-6, data-etcd-replica-0, data-etcd-replica-1, data-etcd-replica-2, data-etcd-replica-3, data-etcd-replica-4, data-etcd-replica-5, data-etcd-replica-6, data-etcd-replica-7, data-etcd-replica-8, data-etcd-replica-9]
+    verbs: [get]
+---
+# Source: etcd/templates/serviceaccount.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: etcd
+  namespace: "etcd"
+  labels:
+    app.kubernetes.io/name: etcd
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: etcd}
+subjects:
+  - {kind: ServiceAccount, name: etcd, namespace: "etcd"}
+---
 # Source: etcd/templates/services.yaml
 # Gives each member a DNS name: etcd-0.etcd-peers and so on. The names must resolve before the
-# members are ready, because they need them to form the first quorum.
+# members are ready, because they need them to form a quorum.
 apiVersion: v1
 kind: Service
 metadata:
@@ -152,9 +195,10 @@ spec:
       app.kubernetes.io/name: etcd
   # A single member has no quorum and never becomes ready, so all must start in parallel.
   podManagementPolicy: Parallel
-  # With parallel pods, a rolling update may stop a member while another is down.
   updateStrategy:
-    type: OnDelete
+    type: RollingUpdate
+    # With a partition, a pod that you delete gets the new template out of turn.
+    rollingUpdate: {partition: 0}
   # Keep the volumes when the StatefulSet is deleted or scaled down.
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: Retain
@@ -167,7 +211,6 @@ spec:
         kubectl.kubernetes.io/default-container: etcd
     spec:
       serviceAccountName: etcd
-      automountServiceAccountToken: false
       # A Service called etcd would add variables such as ETCD_PORT, which look like misspelt settings.
       enableServiceLinks: false
       securityContext:
@@ -178,10 +221,10 @@ spec:
         runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
-      # On shutdown a member transfers leadership and closes its connections in a second or two, so
-      # it needs no preStop hook. The remaining time lets a slow disk flush. If the member is killed
-      # after that, it only has more log to replay.
-      terminationGracePeriodSeconds: 30
+      automountServiceAccountToken: true
+      # A deleted pod keeps its member running while the cluster needs it, up to a week. Otherwise it
+      # ends in seconds.
+      terminationGracePeriodSeconds: 604800
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -198,7 +241,15 @@ spec:
               app.kubernetes.io/name: etcd
       containers:
         - name: etcd
-          command: [/usr/local/bin/etcd]
+          # etcdctl runs the server, and adds and removes members as the StatefulSets grow and shrink.
+          command:
+            - /usr/local/bin/etcdctl
+            - pod
+            - --statefulset=etcd
+            - --domain=etcd-peers.$(POD_NAMESPACE).svc
+            - --replica-domain=etcd-replica-peers.$(POD_NAMESPACE).svc
+            - --
+            - /usr/local/bin/etcd
           image: etcd-rust:3.7.5-0.1.3
           imagePullPolicy: IfNotPresent
           securityContext:
@@ -230,7 +281,7 @@ spec:
               value: http://0.0.0.0:2380
             - name: ETCD_LISTEN_CLIENT_URLS
               value: http://0.0.0.0:2379
-            # For the probes and Prometheus. Plain HTTP even if the other listeners use TLS.
+            # For the probes, the other pods and Prometheus. Plain HTTP even if the other listeners use TLS.
             - name: ETCD_LISTEN_METRICS_URLS
               value: http://0.0.0.0:2381
             - name: ETCD_INITIAL_ADVERTISE_PEER_URLS
@@ -250,7 +301,7 @@ spec:
               value: "1h"
             - name: ETCD_LOG_LEVEL
               value: info
-            # For `kubectl exec POD -- etcdctl`.
+            # For etcdctl, also in `kubectl exec POD -- etcdctl`.
             - name: ETCDCTL_ENDPOINTS
               value: $(ETCD_ADVERTISE_CLIENT_URLS)
           ports:
@@ -268,6 +319,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 60
+            terminationGracePeriodSeconds: 60
           # Checks that this member can read its own data. Quorum loss must not restart it.
           livenessProbe:
             httpGet:
@@ -276,6 +328,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 15
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60
           # Checks that the cluster serves requests through this member.
           readinessProbe:
             httpGet:

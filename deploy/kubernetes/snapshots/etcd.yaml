@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 9972e54ac0dc386c
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: c44f35b654c39ee0
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1
@@ -40,7 +40,6 @@ spec:
             etcd-client: "true"
         spec:
           serviceAccountName: etcd
-          automountServiceAccountToken: false
           # A Service called etcd would add variables such as ETCD_PORT, which look like misspelt settings.
           enableServiceLinks: false
           securityContext:
@@ -113,7 +112,6 @@ spec:
             etcd-client: "true"
         spec:
           serviceAccountName: etcd
-          automountServiceAccountToken: false
           # A Service called etcd would add variables such as ETCD_PORT, which look like misspelt settings.
           enableServiceLinks: false
           securityContext:
@@ -186,7 +184,6 @@ spec:
             etcd-client: "true"
         spec:
           serviceAccountName: etcd
-          automountServiceAccountToken: false
           # A Service called etcd would add variables such as ETCD_PORT, which look like misspelt settings.
           enableServiceLinks: false
           securityContext:
@@ -254,7 +251,6 @@ spec:
       template:
         spec:
           serviceAccountName: etcd
-          automountServiceAccountToken: false
           # A Service called etcd would add variables such as ETCD_PORT, which look like misspelt settings.
           enableServiceLinks: false
           securityContext:

@@ -7,13 +7,12 @@ source $CHECK/scripts/control_plane.sh
 source $CHECK/scripts/s3.sh
 start_s3 10.244.0.1
 
-# The kubelet's stand-in serves no logs, and takes a set of variables only from a ConfigMap.
+# Keeps the jobs' logs, or pretends that they are gone.
 kubectl() {
   [ "$1" = logs ] || { command kubectl "$@"; return; }
-  cat "${LOGS:-nodes}/$(command kubectl get pod --selector "job-name=${2#job/}" --output jsonpath='{..metadata.name}').log"
+  [ -z "${NO_LOGS-}" ] && command kubectl "$@" | tee --append jobs.log
 }
-sed --in-place 's/- secretRef:/- configMapRef:/' deploy/helm/templates/{statefulset,backup}.yaml
-kubectl create configmap etcd-bucket --from-env-file <(cat s3.env; echo AWS_CA_BUNDLE=/etc/etcd/backup/ca.crt)
+kubectl create secret generic etcd-bucket --from-env-file <(cat s3.env; echo AWS_CA_BUNDLE=/etc/etcd/backup/ca.crt)
 
 documented continuous-backup/turn-it-on-1
 kubectl create secret generic etcd-backup-key --from-file backup.key --from-file ca.crt
@@ -26,7 +25,7 @@ END
 prints backup kubectl get serviceaccount etcd --output jsonpath='{.metadata.annotations.example\.com/role}'
 prints "true UTC" eval "backup_job | kubectl patch --local --filename - --patch {} \
   --output jsonpath='{.spec.template.metadata.labels.example\.com/identity} {..env[?(@.name==\"TZ\")].value}'"
-documented kubernetes/after-the-first-start-1
+retry all_serve
 backup() { kubectl exec etcd-0 -- etcdutl backup "$1" s3://bucket/prod "${@:2}"; }
 eventually backup verify --backup-key-file /etc/etcd/backup/backup.key
 intact 3
@@ -34,9 +33,8 @@ intact 3
 say "without the first job's log, a time deletes nothing"
 volumes=$(uids pvc) time=$(date +@%s.%N)
 ctl put tick 0
-LOGS=missing refuses "deleted nothing" restore_backup --to-time "$time"
+NO_LOGS=1 refuses "deleted nothing" restore_backup --to-time "$time"
 prints "$volumes" uids pvc
-rm nodes/etcd-restore-*.log
 
 say "an age means the same time in both jobs"
 timeline() { backup describe --write-out json | jq --exit-status --raw-output 'max_by(.completeUntil).timeline'; }
@@ -46,7 +44,7 @@ ctl put later "than that time"
 TIME=$((SECONDS - wanted))s documented kubernetes/continuous-backup-1
 intact 3
 prints "" ctl get later
-mapfile -t restored < <(grep --no-filename ^restored nodes/etcd-restore-*.log)
+mapfile -t restored < <(grep ^restored jobs.log)
 [ "${restored[0]}" = "${restored[1]}" ]
 
 say "a healthy backup gives the latest state, once it has only one timeline"
@@ -63,7 +61,7 @@ say "a backup that has ended deletes nothing"
 has_continued() { third=$(timeline) && [ "$third" != "$second" ]; }
 eventually has_continued
 kubectl set env statefulset/etcd ETCD_BACKUP_{URL,RETENTION,KEY_FILE}-
-restart_members
+settled 1
 ctl put only "on the volume"
 volumes=$(uids pvc)
 if restore_backup --timeline "$third" &> refusal; then fail "restore_backup succeeded"; fi

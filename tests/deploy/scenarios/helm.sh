@@ -12,10 +12,9 @@ refuses "called root" helm template etcd deploy/helm --set 'applications.root.re
 
 for role in server peer client app-shop app-reports; do certify etcd-$role; done &> cert-manager.log &
 documented kubernetes/installing-with-helm-1
-documented kubernetes/after-the-first-start-1
-intact 3
+settled 3
 prints "Authentication Status: true" eval 'ctl auth status | sed -n 1p'
-refuses "add or remove members first" helm upgrade etcd deploy/helm --reuse-values --set replicaCount=5
+refuses "Larger volumes" helm upgrade etcd deploy/helm --reuse-values --set persistence.size=20Gi
 refuses "cannot change" helm upgrade etcd deploy/helm --set tls.enabled=false
 
 say "an application gets only its prefixes"
@@ -36,29 +35,18 @@ refuses "permission denied" as shop get /shop/item
 helm upgrade etcd deploy/helm --reuse-values --set applications.reports=false
 refuses "permission denied" as reports get /shop/item
 
-say "a template that cannot start takes only one member"
-others=$(uids pod etcd-0 etcd-1)
-helm upgrade etcd deploy/helm --reuse-values --set-json 'extraEnvVars=[{"name":"ETCD_MAX_TXN_OPS","value":"many"}]'
-eventually prints 0 updated
-WAIT_SECONDS=10 refuses "gave up" restart_members
-eventually grep ETCD_MAX_TXN_OPS nodes/etcd-2.log
-helm upgrade etcd deploy/helm --reuse-values --set-json 'extraEnvVars=[]'
 documented kubernetes/updating-1
-eventually prints 0 updated
-WAIT_SECONDS=5 refuses "gave up" restart_members
-prints "$others" uids pod etcd-0 etcd-1
-kubectl delete pod etcd-2
-documented kubernetes/updating-2
-eventually prints 3 updated
-intact 3
-
+settled 3
 documented kubernetes/scaling-1
-documented kubernetes/scaling-2
-intact 5
-eventually prints 5 updated
-scale_members 3
-documented kubernetes/scaling-2
-intact 3
+settled 5
+helm upgrade etcd deploy/helm --reuse-values --set replicaCount=3
+settled 3
+
+pods=$(uids pod etcd-{0..2})
+documented kubernetes/larger-volumes-1
+settled 3
+prints "$pods" uids pod etcd-{0..2}
+eventually prints 20Gi kubectl get pvc data-etcd-2 --output jsonpath='{.status.capacity.storage}'
 
 check_recovery
 
@@ -66,7 +54,7 @@ say "a new installation continues with the data"
 helm get values etcd --output yaml > values.yaml
 helm uninstall etcd
 eventually prints "" kubectl get statefulset,pod --selector app.kubernetes.io/name=etcd --output name
-helm install etcd deploy/helm --values values.yaml --set auth.setupJob=false
-intact 3
+helm install etcd deploy/helm --values values.yaml
+settled 3
 documented kubernetes/uninstalling-1
 prints persistentvolumeclaim/etcd-snapshots kubectl get pvc --output name

@@ -1,17 +1,15 @@
-//! A temporary CA that issues certificates as cert-manager or kubeadm would.
+//! A temporary CA that issues certificates as kubeadm would.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa,
     KeyPair, KeyUsagePurpose,
 };
-use serde_json::Value;
 
 use super::client::Identity;
-use super::yaml_documents::strings;
 
 pub(crate) struct Authority(CertifiedIssuer<'static, KeyPair>);
 
@@ -31,40 +29,15 @@ impl Authority {
         Ok(Authority(CertifiedIssuer::self_signed(parameters, KeyPair::generate()?)?))
     }
 
-    /// Issues a certificate for the `spec` of a cert-manager Certificate.
-    pub(crate) fn issue(&self, spec: &Value) -> Result<Issued> {
-        let names = [strings(&spec["dnsNames"]), strings(&spec["ipAddresses"])].concat();
-        let name = spec["commonName"].as_str().unwrap_or_default();
-        self.sign(name, names, &strings(&spec["usages"]))
-    }
-
-    /// Issues a certificate for both server and client authentication, as kubeadm does.
+    /// Issues a certificate for both server and client authentication.
     pub(crate) fn issue_for(&self, name: &str, names: &[&str]) -> Result<Issued> {
-        let usages = ["digital signature", "key encipherment", "server auth", "client auth"];
-        let names = names.iter().map(|&name| name.to_owned()).collect();
-        self.sign(name, names, &usages.map(str::to_owned))
-    }
-
-    fn sign(&self, name: &str, names: Vec<String>, usages: &[String]) -> Result<Issued> {
+        let names = Vec::from_iter(names.iter().map(|&name| name.to_owned()));
         let mut parameters = CertificateParams::new(names)?;
         parameters.distinguished_name.push(DnType::CommonName, name);
-        for usage in usages {
-            match usage.as_str() {
-                "digital signature" => {
-                    parameters.key_usages.push(KeyUsagePurpose::DigitalSignature);
-                }
-                "key encipherment" => {
-                    parameters.key_usages.push(KeyUsagePurpose::KeyEncipherment);
-                }
-                "server auth" => {
-                    parameters.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
-                }
-                "client auth" => {
-                    parameters.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
-                }
-                other => bail!("usage {other:?} is not supported by this check"),
-            }
-        }
+        parameters.key_usages =
+            vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
+        parameters.extended_key_usages =
+            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         parameters.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate()?;
         let certificate = parameters.signed_by(&key, &self.0)?;

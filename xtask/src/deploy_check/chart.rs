@@ -11,6 +11,7 @@ use anyhow::{Context, Result, ensure};
 use sha1::{Digest, Sha1};
 
 use super::subprocess::output;
+use super::yaml_documents::Documents;
 
 const RENDER: &str = "`cargo xtask deploy-check --render`";
 /// Each manifest, relative to `deploy/`, with its arguments of `helm template`.
@@ -49,6 +50,24 @@ pub(crate) fn check_checksums(deploy: &Path) -> Result<()> {
     compare(deploy, |arguments, body| with_header(deploy, arguments, body))
 }
 
+pub(crate) fn check_same_stateful_set(one: &Documents, other: &Documents) -> Result<()> {
+    let same = one.only("StatefulSet")? == other.only("StatefulSet")?;
+    ensure!(same, "tls-secret and tls-cert-manager render different StatefulSets");
+    Ok(())
+}
+
+/// Fails if the NetworkPolicy keeps the pods from a DNS cache on their node, which no selector matches.
+pub(crate) fn check_dns_egress(documents: &Documents) -> Result<()> {
+    let rules = documents.only("NetworkPolicy")?["spec"]["egress"].as_array().into_iter().flatten();
+    let to_anywhere = rules.filter(|rule| rule["to"].is_null());
+    let ports: Vec<_> = to_anywhere.filter_map(|rule| rule["ports"].as_array()).flatten().collect();
+    for protocol in ["UDP", "TCP"] {
+        let is_open = ports.iter().any(|port| port["port"] == 53 && port["protocol"] == protocol);
+        ensure!(is_open, "the NetworkPolicy blocks node-local DNS over {protocol}");
+    }
+    Ok(())
+}
+
 /// Compares each manifest with what `expected` makes of its arguments and its text after the header.
 fn compare(deploy: &Path, expected: impl Fn(&str, &str) -> Result<String>) -> Result<()> {
     for (file, arguments) in MANIFESTS {
@@ -64,7 +83,9 @@ fn compare(deploy: &Path, expected: impl Fn(&str, &str) -> Result<String>) -> Re
 
 fn render(deploy: &Path, helm: &Path, arguments: &str) -> Result<String> {
     let mut template = Command::new(helm);
-    template.args(["template", "--namespace", "etcd", "etcd"]).arg(deploy.join("helm"));
+    template
+        .args(["template", "--namespace", "etcd", "--skip-tests", "etcd"])
+        .arg(deploy.join("helm"));
     let text = output(template.args(arguments.split_whitespace()))?;
     // Helm's versions differ in the empty lines between documents.
     let body: String = text.split_inclusive('\n').filter(|line| *line != "\n").collect();

@@ -66,10 +66,20 @@ pub(crate) fn read(deploy: &Path) -> Result<RequiredMetrics> {
     Ok(required)
 }
 
-/// The pods of the manifests have no backup. The member from which the manual's list is generated has.
-pub(crate) fn of_backup(deploy: &Path) -> Result<Vec<String>> {
+/// The metrics in the manual's list, which is generated from a running member.
+pub(crate) fn listed(deploy: &Path) -> Result<BTreeSet<String>> {
     let page = fs::read_to_string(deploy.join("manual/metrics.md")).context("metrics.md")?;
-    Ok(page.split('`').filter(|it| it.starts_with("etcd_backup_")).map(str::to_owned).collect())
+    Ok(series(&page))
+}
+
+fn series(page: &str) -> BTreeSet<String> {
+    let rows = page.lines().filter_map(|row| row.strip_prefix("| `")?.split_once('`'));
+    let names = rows.flat_map(|(name, rest)| {
+        let is_histogram = rest.starts_with(" | histogram");
+        let suffixes = if is_histogram { &["_bucket", "_sum", "_count"][..] } else { &[""] };
+        suffixes.iter().map(move |suffix| format!("{name}{suffix}"))
+    });
+    names.collect()
 }
 
 fn users(required: &RequiredMetrics) -> BTreeSet<&String> {
@@ -168,13 +178,6 @@ impl ExprVisitor for Selectors {
     }
 }
 
-/// Returns the names of all series in a `/metrics` response.
-pub(crate) fn exposed(body: &str) -> BTreeSet<String> {
-    let series = body.lines().filter(|line| !line.starts_with('#'));
-    let names = series.filter_map(|line| line.split(['{', ' ']).next());
-    names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
-}
-
 /// Fails if a required metric is not exposed.
 pub(crate) fn check(required: &RequiredMetrics, exposed: &BTreeSet<String>) -> Result<()> {
     let missing: Vec<String> = required
@@ -219,8 +222,8 @@ mod tests {
     #[test]
     fn a_missing_metric_is_reported_with_its_users() {
         let mut required = RequiredMetrics::new();
-        require(&mut required, "panel \"a\"", "here + there + up").unwrap();
-        let exposed = exposed("# TYPE here gauge\nhere{a=\"b\"} 1\nelsewhere 2\n");
+        require(&mut required, "panel \"a\"", "here + there + took_bucket + up").unwrap();
+        let exposed = series("| `here` | gauge | see `there` |\n| `took` | histogram | |\n");
         expect![[r#"
             no member exposes these metrics:
             there (panel "a")"#]]

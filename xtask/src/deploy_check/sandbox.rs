@@ -92,15 +92,6 @@ impl SandboxedProcess {
         Ok(())
     }
 
-    /// Waits until the process exits with an error, and returns its log.
-    pub(crate) fn wait_for_failure(mut self, timeout: Duration) -> Result<String> {
-        let status = self.wait_for_exit(timeout)?;
-        if status.success() {
-            bail!("the member exited successfully but should have failed. {}", self.log_tail());
-        }
-        fs::read_to_string(&self.log).context("reading the log")
-    }
-
     /// Returns the log's path and last lines, for an error message.
     pub(crate) fn log_tail(&self) -> String {
         let text = fs::read(&self.log).unwrap_or_default();

@@ -12,6 +12,7 @@ use super::image::Image;
 use super::subprocess::run_checked;
 use super::{chart, command_blocks, kubernetes_programs, tools};
 use crate::checkout::Checkout;
+use crate::compatibility::RELEASES;
 use crate::dist::oci;
 use crate::timings::Timings;
 
@@ -19,6 +20,8 @@ use crate::timings::Timings;
 const PACKAGES: &str = "packages";
 /// A scenario that sources one of these scripts runs a kubelet.
 const NODE_SCRIPTS: [&str; 2] = ["scripts/control_plane.sh", "scripts/node/runtime.sh"];
+/// The last release with chart 0.1.
+const FIRST_CHART: &str = RELEASES[3];
 /// Ends a scenario in which a documented loop never does.
 const TIMEOUT: &str = "30m";
 
@@ -121,8 +124,16 @@ fn lay_out(checkout: &Checkout, image: &Image, names: &[String], directory: &Pat
     fs::hard_link(tools::go_etcd(checkout)?, bin.join("go-etcd"))?;
     fs::hard_link(tools::go_etcdutl(checkout)?, bin.join("go-etcdutl"))?;
     let is_selected = |wanted: &str| names.iter().any(|name| name == wanted);
-    if is_selected("procedures") || is_selected("backup") {
+    if ["procedures", "backup", "values"].into_iter().any(is_selected) {
         provide_s3_server(checkout, &bin)?;
+    }
+    if is_selected("values") {
+        fs::hard_link(tools::steady(checkout)?, bin.join("steady"))?;
+    }
+    if is_selected("released_chart") {
+        let mut archive = Command::new("git");
+        archive.current_dir(&checkout.root).args(["archive", "--output"]);
+        run_checked(archive.arg(directory.join("released.tar")).args([FIRST_CHART, "deploy"]))?;
     }
     if is_selected("real_launchers") {
         kubernetes_programs::build_envtest_check(checkout, &bin)?;
@@ -175,7 +186,9 @@ fn write_blocks(deploy: &Path, directory: &Path) -> Result<BTreeSet<String>> {
 fn run_scenario(directory: &Path, name: &str) -> Result<()> {
     let mut command = Command::new("setpriv");
     command.env_clear().env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
-    command.envs(std::env::var_os("ETCD_TEST_KEYS").map(|keys| ("KEYS", keys)));
+    for name in ["KEYS", "SEED", "ROUNDS"] {
+        command.envs(std::env::var_os(format!("ETCD_TEST_{name}")).map(|value| (name, value)));
+    }
     if needs_node(directory, name)? {
         command.args(["--pdeathsig=TERM", "bash", "scripts/node/cgroups.sh", "setpriv"]);
     }

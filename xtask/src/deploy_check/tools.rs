@@ -139,6 +139,11 @@ pub(super) fn go_etcdutl(checkout: &Checkout) -> Result<PathBuf> {
     etcd(checkout, "3.7", "go.etcd.io/etcd/etcdutl/v3", "etcdutl-3.7.5")
 }
 
+/// A client of etcd's Go library that reports each failed call.
+pub(super) fn steady(checkout: &Checkout) -> Result<PathBuf> {
+    etcd(checkout, "3.7", "./steady", "steady-3.7.5")
+}
+
 /// Builds one of etcd's programs with the versions that a module in `tests/go` pins. The cluster
 /// tests use the same output directory.
 fn etcd(checkout: &Checkout, module: &str, package: &str, name: &str) -> Result<PathBuf> {

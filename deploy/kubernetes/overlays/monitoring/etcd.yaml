@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: ac4e795961a6c642
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 7eb85e50b2eb8092
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1

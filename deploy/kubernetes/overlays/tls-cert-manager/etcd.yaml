@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: ecb3cd9251ff9276
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 2c8afc911917aa8e
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1
@@ -36,6 +36,8 @@ spec:
   dnsNames:
     - "*.etcd-peers.etcd.svc"
     - "*.etcd-peers.etcd.svc.cluster.local"
+    - "*.etcd-replica-peers.etcd.svc"
+    - "*.etcd-replica-peers.etcd.svc.cluster.local"
     - localhost
     - etcd
     - etcd.etcd
@@ -67,6 +69,8 @@ spec:
   dnsNames:
     - "*.etcd-peers.etcd.svc"
     - "*.etcd-peers.etcd.svc.cluster.local"
+    - "*.etcd-replica-peers.etcd.svc"
+    - "*.etcd-replica-peers.etcd.svc.cluster.local"
     # A member checks a peer's address against these names. A wildcard needs a reverse lookup, which
     # not every DNS server supports, so all members that the cluster may grow to are listed.
     - etcd-0.etcd-peers.etcd.svc

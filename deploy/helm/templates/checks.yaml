@@ -1,0 +1,31 @@
+{{- /*
+Helm can see the running StatefulSet, so it refuses these changes before it applies anything. Where the chart is only
+rendered, the API server refuses another volume, and the pods refuse other peer URLs.
+*/ -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "etcd.name" .) -}}
+{{- $text := toJson .spec -}}
+{{- $page := "see deploy/manual/kubernetes.md" -}}
+{{- if not ($text | contains "/usr/local/bin/etcd") -}}
+{{- fail "the StatefulSet is not of this chart: see deploy/manual/bitnami.md" -}}
+{{- end -}}
+{{- if not ($text | contains (print (include "etcd.scheme" (list $ "peer")) "://0.0.0.0:2380")) -}}
+{{- fail "TLS between the members cannot change: their URLs are part of their data" -}}
+{{- end -}}
+{{- range .spec.volumeClaimTemplates -}}
+{{- /* The API server rewrites a size that has a fraction, or that a larger unit can express. */ -}}
+{{- $size := .spec.resources.requests.storage -}}
+{{- $unit := regexFind "[A-Za-z]+$" $size -}}
+{{- if and (regexMatch (print "^[0-9]+" $unit "$") $.Values.persistence.size) (ne $size $.Values.persistence.size) -}}
+{{- fail (printf "persistence.size is %s, but the StatefulSet has %s: %s, \"Larger volumes\"" $.Values.persistence.size $size $page) -}}
+{{- end -}}
+{{- end -}}
+{{- /* Pods of chart 0.1 end at once when they are deleted. */ -}}
+{{- if not ($text | contains "--statefulset=") -}}
+{{- if gt (int .spec.replicas) (int $.Values.replicaCount) -}}
+{{- fail (printf "update the chart with replicaCount=%v first, and scale down afterwards" .spec.replicas) -}}
+{{- end -}}
+{{- if lt (int .status.readyReplicas) (int .spec.replicas) -}}
+{{- fail (printf "a member is not ready, and this update would restart another one: %s, \"From chart 0.1\"" $page) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
