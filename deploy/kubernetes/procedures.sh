@@ -141,8 +141,10 @@ force_new_cluster() {
       ! serves "$STATEFULSET-$n" &>/dev/null || { echo "changed nothing: the cluster has a quorum" >&2; return 1; }
     done
   fi
-  set_members "$1=$url" ETCD_FORCE_NEW_CLUSTER=true &&
-    kubectl delete pod --selector "app.kubernetes.io/name=$STATEFULSET" && retry serves "$1" || return
+  serves "$1" &>/dev/null || {
+    set_members "$1=$url" ETCD_FORCE_NEW_CLUSTER=true &&
+      kubectl delete pod --selector "app.kubernetes.io/name=$STATEFULSET" && retry serves "$1"
+  } || return
   for ((n = 0; n < count; n++)); do
     [ "$STATEFULSET-$n" != "$1" ] || continue
     kubectl delete pvc "data-$STATEFULSET-$n" --ignore-not-found --wait=false &&

@@ -142,7 +142,6 @@ check_recovery() {
   kill -STOP $(processes etcd-2)
   lose_data etcd-0 etcd-1
   kill -KILL $(processes etcd-2)
-  eventually logs etcd-2 "serving peer traffic"
   say "a survivor without data deletes nothing"
   volume=$(uids pvc)
   WAIT_SECONDS=10 refuses "gave up" force_new_cluster etcd-0

@@ -80,9 +80,10 @@ async fn pod(args: &ParsedArgs) -> Result {
             },
         };
         let mut server = Server::start(&context.command, &current.variables())?;
+        let mut has_served = false;
         let end = tokio::select! {
             status = server.exited() => End::Exited(status?),
-            () = look_after(&context) => End::Removed,
+            () = look_after(&context, &mut has_served) => End::Removed,
             () = &mut terminated => End::Terminated,
         };
         match end {
@@ -91,6 +92,10 @@ async fn pod(args: &ParsedArgs) -> Result {
                 return server.stop().await;
             }
             End::Removed => server.stop().await?,
+            // The kubelet reports a crash, and starts the container again.
+            End::Exited(status) if has_served || status.code().is_none() => {
+                return exit_like(status);
+            }
             End::Exited(_) if joining::is_removed(&context).await => {}
             End::Exited(status) => match Start::with_current_members(&context).await {
                 // The server refuses to join with another list than the cluster's.
@@ -106,7 +111,7 @@ async fn pod(args: &ParsedArgs) -> Result {
 }
 
 /// Removes surplus members while this one is ready. Completes if it turns out that this one was removed.
-async fn look_after(context: &Context) {
+async fn look_after(context: &Context, has_served: &mut bool) {
     let (mut surplus, mut progress) = (Surplus::default(), Progress::default());
     loop {
         if context.peers.health(context.own).await != Health::Ready {
@@ -116,6 +121,7 @@ async fn look_after(context: &Context) {
             sleep(UNREADY_INTERVAL).await;
             continue;
         }
+        *has_served = true;
         if let Err(failure) = context.volume.mark_founding(false) {
             progress.report(failure.message);
         }

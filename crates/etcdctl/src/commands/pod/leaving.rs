@@ -14,7 +14,8 @@ use super::server::Server;
 use super::surplus::Surplus;
 use crate::Result;
 
-/// A member that has not been ready for so long is of no use to its cluster.
+/// A member that has not been ready for so long, and in so many checks, is of no use to its cluster.
+const UNREADY_CHECKS: u32 = 3;
 const UNREADY_TIME: Duration = Duration::from_secs(10);
 /// If the Kubernetes API does not say within this time why the container stops, it is restarted.
 const API_TIME: Duration = Duration::from_secs(20);
@@ -122,7 +123,7 @@ pub(super) async fn wait_for_turn(context: &Context, server: &mut Server) -> Res
     let Context { names, own, peers, .. } = context;
     let mut situation = Situation { own: own.ordinal, ..Situation::default() };
     let (mut progress, mut surplus) = (Progress::default(), Surplus::default());
-    let (start, mut last_ready) = (Instant::now(), Instant::now());
+    let (start, mut last_ready, mut failed_checks) = (Instant::now(), Instant::now(), 0);
     while !own.is_replica && !server.has_exited()? {
         // The pods come before their health, so that a pod that was just replaced does not count as ready.
         match situation.read_kubernetes(names).await {
@@ -144,10 +145,12 @@ pub(super) async fn wait_for_turn(context: &Context, server: &mut Server) -> Res
         });
         let mut members = survey.members.iter().flatten();
         situation.is_learner = members.any(|it| it.is_learner && it.pod == Some(*own));
+        failed_checks += 1;
         if situation.ready.contains(&own.ordinal) {
-            last_ready = Instant::now();
+            (last_ready, failed_checks) = (Instant::now(), 0);
         }
-        situation.is_unwell = last_ready.elapsed() >= UNREADY_TIME;
+        situation.is_unwell =
+            failed_checks >= UNREADY_CHECKS && last_ready.elapsed() >= UNREADY_TIME;
         match situation.next(names) {
             Step::Stop => break,
             Step::Drain => {
