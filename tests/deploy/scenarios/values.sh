@@ -84,15 +84,19 @@ kill -STOP $stopped
 kubectl rollout restart statefulset/etcd
 eventually logs etcd-2 "etcd-0 is not ready"
 VIA=etcd-2 eventually ctl put while "it waits"
-kill -CONT $stopped
+say "a shorter grace period ends the wait"
+timeout 5m kubectl delete pod etcd-2 --grace-period=1
+kill -CONT $stopped || true
 settled 3
 
 say "a member whose pod is down is removed too"
 render --set replicaCount=4
 settled 4
-kill -STOP $(processes etcd-3)
+stopped=$(processes etcd-3)
+kill -STOP $stopped
 render --set replicaCount=3
-kubectl delete pod etcd-3 --grace-period=1 --ignore-not-found
+eventually prints 3 voters
+kill -KILL $stopped || true
 settled 3
 
 if [ -e $CHECK/bin/weed ]; then

@@ -139,9 +139,9 @@ async fn look_after(context: &Context, has_served: &mut bool) {
 async fn deleted_before_start(context: &Context) {
     let mut progress = Progress::default();
     loop {
-        match kubernetes::is_terminating(&context.names.name(context.own)).await {
-            Ok(true) => return,
-            Ok(false) => return pending().await,
+        match kubernetes::grace_period(&context.names.name(context.own)).await {
+            Ok(Some(_)) => return,
+            Ok(None) => return pending().await,
             Err(error) => progress.report(format!("cannot read this pod: {error}")),
         }
         sleep(IDLE_INTERVAL).await;

@@ -39,9 +39,11 @@ pub(super) async fn statefulset(name: &str) -> Result<Option<StatefulSet>, Error
     Ok(Some(StatefulSet { replicas, peer_scheme: scheme.map(str::to_owned) }))
 }
 
-/// Whether a pod was deleted, and still exists.
-pub(super) async fn is_terminating(pod: &str) -> Result<bool, Error> {
-    Ok(get("api/v1", "pods", pod).await?.is_some_and(|pod| is_deleted(&pod)))
+/// The grace period of a pod that was deleted, and still exists.
+pub(super) async fn grace_period(pod: &str) -> Result<Option<Duration>, Error> {
+    let pod = get("api/v1", "pods", pod).await?.filter(is_deleted);
+    let seconds = pod.map(|pod| pod["metadata"]["deletionGracePeriodSeconds"].as_u64());
+    Ok(seconds.map(|seconds| Duration::from_secs(seconds.unwrap_or(0))))
 }
 
 pub(super) async fn has_claim(name: &str) -> Result<bool, Error> {

@@ -10,7 +10,7 @@ use super::context::Context;
 use super::kubernetes::{self, Error};
 use super::names::{Names, Pod};
 use super::progress::{INTERVAL, Progress};
-use super::server::Server;
+use super::server::{STOP_TIMEOUT, Server};
 use super::surplus::Surplus;
 use crate::Result;
 
@@ -100,21 +100,21 @@ impl Situation {
         }
     }
 
-    /// Returns whether this pod was deleted while its StatefulSet wants pods. Otherwise the kubelet restarts the
-    /// container or shuts the node down, or the whole cluster stops.
-    async fn read_kubernetes(&mut self, names: &Names) -> Result<bool, Error> {
+    /// Returns the grace period if this pod was deleted while its StatefulSet wants pods. Otherwise the kubelet restarts
+    /// the container or shuts the node down, or the whole cluster stops.
+    async fn read_kubernetes(&mut self, names: &Names) -> Result<Option<Duration>, Error> {
         let set = kubernetes::statefulset(&names.statefulset).await?;
-        let Some(set) = set.filter(|set| set.replicas > 0) else { return Ok(false) };
+        let Some(set) = set.filter(|set| set.replicas > 0) else { return Ok(None) };
         let mut terminating = BTreeSet::new();
-        for pod in Pod::voters().filter(|pod| pod.ordinal >= self.own) {
-            if kubernetes::is_terminating(&names.name(pod)).await? {
+        for pod in Pod::voters().filter(|pod| pod.ordinal > self.own) {
+            if kubernetes::grace_period(&names.name(pod)).await?.is_some() {
                 terminating.insert(pod.ordinal);
             }
         }
-        let is_deleted = terminating.remove(&self.own);
+        let grace_period = kubernetes::grace_period(&names.name(Pod::voter(self.own))).await?;
         (self.size, self.terminating) = (set.replicas, terminating);
         self.changes_urls = set.peer_scheme.is_some_and(|scheme| scheme != names.peer_scheme);
-        Ok(is_deleted)
+        Ok(grace_period)
     }
 }
 
@@ -127,8 +127,9 @@ pub(super) async fn wait_for_turn(context: &Context, server: &mut Server) -> Res
     while !own.is_replica && !server.has_exited()? {
         // The pods come before their health, so that a pod that was just replaced does not count as ready.
         match situation.read_kubernetes(names).await {
-            Ok(true) => {}
-            Ok(false) | Err(Error::Denied(_)) => break,
+            // A second deletion can shorten the grace period, but the kubelet keeps to the first.
+            Ok(Some(grace_period)) if start.elapsed() + STOP_TIMEOUT < grace_period => {}
+            Ok(_) | Err(Error::Denied(_)) => break,
             Err(_) if situation.size > 0 => {}
             Err(error) if start.elapsed() < API_TIME => {
                 progress.report(format!("waiting to stop: {error}"));

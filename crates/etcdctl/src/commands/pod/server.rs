@@ -14,7 +14,7 @@ use crate::Result;
 use crate::log::log;
 
 /// A member stops in a second or two, and the rest lets a slow disk flush. If it is killed, it has more log to replay.
-const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct Server {
     child: Child,
