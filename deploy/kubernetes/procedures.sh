@@ -143,7 +143,7 @@ force_new_cluster() {
   fi
   serves "$1" &>/dev/null || {
     set_members "$1=$url" ETCD_FORCE_NEW_CLUSTER=true &&
-      kubectl delete pod --selector "app.kubernetes.io/name=$STATEFULSET" && retry serves "$1"
+      kubectl delete pod --selector "app.kubernetes.io/name=$STATEFULSET" --grace-period 30 && retry serves "$1"
   } || return
   for ((n = 0; n < count; n++)); do
     [ "$STATEFULSET-$n" != "$1" ] || continue
