@@ -36,6 +36,8 @@ pub struct Import {
     /// The members at the end of the log.
     members: Members,
     needs_quorum: bool,
+    /// Whether this member's stored peer URLs may lead nowhere, so that it must probe them like a peer's.
+    probes_itself: bool,
     dialer: Dialer,
 }
 
@@ -68,7 +70,9 @@ impl Import {
         let staged = staged.await?;
         let members = staged.members().clone();
         // As in etcd, the flag has no effect once there are data, so it may be out of date.
-        if let Some(stored) = members.get(own).filter(|it| !rejoin::is_own(it, clustering)) {
+        let differing = members.get(own).filter(|it| !rejoin::is_own(it, clustering));
+        let probes_itself = differing.is_some() && members.voters().count() > 1;
+        if let Some(stored) = differing {
             tracing::warn!(
                 stored_peer_urls = stored.peer_urls.join(","),
                 "the stored peer URLs of this member differ from --initial-advertise-peer-urls; \
@@ -77,7 +81,14 @@ impl Import {
             );
         }
         let needs_quorum = !force_new_cluster;
-        Ok(Some(Import { staged, own, members, needs_quorum, dialer: dialer.clone() }))
+        Ok(Some(Import {
+            staged,
+            own,
+            members,
+            needs_quorum,
+            probes_itself,
+            dialer: dialer.clone(),
+        }))
     }
 
     /// The routes that the peer listener must serve during [`Import::finish`]. They respond to the probe as a running
@@ -110,7 +121,8 @@ impl Import {
         let mut probes = FuturesUnordered::new();
         // The URLs whose latest probe has not found this server, with the reason.
         let mut missing: BTreeMap<&str, String> = BTreeMap::new();
-        for url in others(&self.members, self.own).into_iter().flat_map(|it| &it.peer_urls) {
+        let probed = self.members.iter().filter(|it| it.id != self.own || self.probes_itself);
+        for url in probed.flat_map(|it| &it.peer_urls) {
             missing.insert(url, format!("{url}: no answer yet"));
             probes.push(self.probe(url, Duration::ZERO));
         }
@@ -144,7 +156,7 @@ impl Import {
     fn has_quorum(&self, missing: &BTreeMap<&str, String>) -> bool {
         let absent = self.members.voters().filter(|voter| {
             let has_responded = voter.peer_urls.iter().any(|it| !missing.contains_key(it.as_str()));
-            voter.id != self.own && has_served(voter) && !has_responded
+            has_served(voter) && !has_responded
         });
         absent.count() <= self.members.voters().count().saturating_sub(1) / 2
     }
