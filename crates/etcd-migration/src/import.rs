@@ -5,6 +5,7 @@ mod password;
 mod entry;
 pub(crate) mod cluster;
 pub(crate) mod state;
+pub(crate) mod quota;
 pub(crate) mod inspection;
 
 use std::fs::{self, File};

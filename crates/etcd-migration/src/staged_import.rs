@@ -1,13 +1,11 @@
 //! An import between its conversion and its commit.
 
 use etcd_membership::Members;
-use etcd_proto::etcdserverpb::{AlarmMember, AlarmType};
-use etcd_storage::Table;
-use prost::Message as _;
 
 use crate::directory::paths::BACKUP_SUFFIX;
 use crate::directory::staging::Staging;
 use crate::import::cluster::Cluster;
+use crate::import::quota::Usage;
 use crate::{Error, EtcdDirectory, EtcdVersion};
 
 /// A converted copy beside the unchanged files of an etcd. Dropping it removes the copy.
@@ -18,8 +16,7 @@ pub struct StagedImport {
     directory: EtcdDirectory,
     /// The cluster at the end of the log.
     cluster: Cluster,
-    /// How much of the new state counts against the quota.
-    used_bytes: u64,
+    usage: Usage,
 }
 
 impl EtcdDirectory {
@@ -40,7 +37,8 @@ impl EtcdDirectory {
         let cluster = self.last_cluster()?;
         let staging = Staging::begin(&self.paths)?;
         let used_bytes = self.convert(&staging.state(), &staging.log())?;
-        Ok(StagedImport { staging, directory: self, cluster, used_bytes })
+        let usage = Usage::new(&self.database, used_bytes)?;
+        Ok(StagedImport { staging, directory: self, cluster, usage })
     }
 }
 
@@ -56,21 +54,7 @@ impl StagedImport {
     /// # Errors
     /// `Data` if the first write would raise that alarm.
     pub fn check_quota(&self, quota_bytes: i64) -> Result<(), Error> {
-        if quota_bytes < 1 || self.used_bytes < quota_bytes.unsigned_abs() {
-            return Ok(());
-        }
-        let database = &self.directory.database;
-        for row in database.rows(Table::Alarm) {
-            if AlarmMember::decode(row?.0).is_ok_and(|it| it.alarm() == AlarmType::Nospace) {
-                return Ok(());
-            }
-        }
-        let reason = format!(
-            "its data take {} bytes, and the quota is {quota_bytes}, so the cluster would take no \
-             writes: raise --quota-backend-bytes",
-            self.used_bytes
-        );
-        Err(Error::data(database.path(), reason))
+        self.usage.check(quota_bytes)
     }
 
     /// Puts the copy in the place of etcd's files, which are renamed and kept.

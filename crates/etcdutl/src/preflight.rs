@@ -1,6 +1,7 @@
 //! The command `preflight`: would this server start in the place of an etcd?
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Instant;
 
@@ -8,6 +9,7 @@ use chrono::{DateTime, Utc};
 use etcd_auth::{Jwt, JwtOptions};
 use etcd_cli::{Failure, ParsedArgs, size};
 use etcd_config::{Action, AuthToken, ServerConfig, TlsSettings, Url, WarningLevel};
+use etcd_membership::PeerUrls;
 use etcd_migration::{DataPaths, Inspection};
 use etcd_transport::Tls;
 
@@ -103,19 +105,22 @@ impl Checks {
         None
     }
 
-    fn data(&mut self, ServerConfig { member, tuning, .. }: &ServerConfig) {
+    fn data(&mut self, ServerConfig { member, clustering, tuning, .. }: &ServerConfig) {
         let paths =
             DataPaths { data_dir: member.data_dir.clone(), wal_dir: member.wal_dir.clone() };
         let started = Instant::now();
-        let Inspection { cluster_version, members, database_bytes, log_bytes, .. } =
-            match Inspection::of(&paths, tuning.max_learners) {
-                Ok(found) => found,
-                Err(error) => return self.add("data", Err(error.to_string())),
-            };
+        let found = match Inspection::of(&paths, tuning.max_learners) {
+            Ok(found) => found,
+            Err(error) => return self.add("data", Err(error.to_string())),
+        };
+        let Inspection { ref cluster_version, members, database_bytes, log_bytes, .. } = found;
         let bytes = database_bytes + log_bytes;
         let seconds = started.elapsed().as_secs() + bytes.div_ceil(IMPORT_BYTES_PER_SECOND);
         let version = cluster_version.as_deref().unwrap_or("unknown");
         self.add("data", Ok(format!("{}, cluster version {version}", size(bytes))));
+        self.add("quota", quota(&found, member.quota_backend_bytes));
+        self.peer_urls(&found, &clustering.initial_advertise_peer_urls);
+        self.permissions(&found, &paths);
         self.add("free space", free_space(&paths.member(), bytes));
         if let Some(wal_dir) = &paths.wal_dir {
             self.add("free space", free_space(wal_dir, log_bytes));
@@ -135,6 +140,52 @@ impl Checks {
         }
         self.note("the cluster will report version 3.7, and have no file member/snap/db; the manual lists all differences");
     }
+
+    fn peer_urls(&mut self, found: &Inspection, advertised: &[Url]) {
+        let advertised: Vec<&str> = advertised.iter().map(Url::as_str).collect();
+        let stored = found.peer_urls.join(",");
+        if PeerUrls::parse(&found.peer_urls).ok() == PeerUrls::parse(&advertised).ok() {
+            return self.add("peer URLs", Ok(format!("{stored}, as stored")));
+        }
+        let difference = format!(
+            "the data have {stored}, and --initial-advertise-peer-urls has {}",
+            advertised.join(",")
+        );
+        if found.members == 1 {
+            return self.note(&format!("{difference}: that matters once you add a member"));
+        }
+        let reason = format!(
+            "{difference}. Members dial the stored URLs: put them into the flag if they stay \
+             reachable, or else change them with `etcdctl member update`"
+        );
+        self.add("peer URLs", Err(reason));
+    }
+
+    fn permissions(&mut self, found: &Inspection, paths: &DataPaths) {
+        let user = rustix::process::getuid().as_raw();
+        let outcome = match found.check_permissions() {
+            Ok(()) => Ok(format!("user {user} may write to the data")),
+            Err(error) => Err(format!("for user {user}: {error}")),
+        };
+        self.add("permissions", outcome);
+        let owner = fs::metadata(paths.member()).map_or(user, |it| it.uid());
+        if owner != user {
+            self.note(&format!(
+                "the data belong to user {owner}: run this as the user that will run the member"
+            ));
+        }
+    }
+}
+
+fn quota(found: &Inspection, quota_bytes: i64) -> Result<String, String> {
+    found.check_quota(quota_bytes).map_err(|error| format!("{error}, or defragment etcd"))?;
+    Ok(match u64::try_from(quota_bytes) {
+        Ok(quota) if found.database_bytes < quota => {
+            format!("{} of {}", size(found.database_bytes), size(quota))
+        }
+        Ok(_) => "it is used up, and etcd's NOSPACE alarm will stay".to_owned(),
+        Err(_) => "none".to_owned(),
+    })
 }
 
 fn processor() -> Result<String, String> {

@@ -1,10 +1,10 @@
-//! No member gives up etcd's files before it knows that the move can succeed.
+//! No member gives up etcd's files before it knows that the move can succeed, and `etcdutl preflight` tells beforehand.
 
 use crate::takeover::mount_points::Mount;
 use crate::takeover::rejection;
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::cluster::eventually;
-use etcd_tests::operator::{TIMEOUT, assert_refuses, etcdutl, succeed};
+use etcd_tests::operator::{TIMEOUT, assert_fails, assert_refuses, command, etcdutl, succeed};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Cluster, ClusterConfig, Member, Signal, ports};
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -29,6 +29,12 @@ fn stopped_etcd(size: usize, prepare: impl FnOnce(&Cluster)) -> Cluster {
     }
     cluster.members.iter_mut().for_each(|member| member.set_data_dir(exported(member)));
     cluster
+}
+
+fn preflight(member: &Member) -> Command {
+    let mut preflight = command("preflight --");
+    preflight.args(&member.arguments);
+    preflight
 }
 
 #[track_caller]
@@ -87,6 +93,8 @@ fn members_at_other_peer_urls_leave_the_data_to_etcd() {
         let url = format!("http://127.0.0.1:{}", ports::free());
         member.set_flag("--listen-peer-urls", &url);
         member.set_flag("--initial-advertise-peer-urls", &url);
+        let reason = format!("FAIL  peer URLs: the data have {},", member.peer_url);
+        assert_fails(&mut preflight(member), &reason);
         member.start();
         member.process().wait_for_line("differ from --initial-advertise-peer-urls", TIMEOUT);
         member.process().wait_for_line(WAITING, TIMEOUT);
@@ -106,6 +114,42 @@ fn members_at_other_peer_urls_leave_the_data_to_etcd() {
     assert_serve_the_key(&cluster.members);
 }
 
+/// The moved member reaches the other one, which would then be left alone with etcd's data.
+#[test]
+fn a_member_that_has_left_its_stored_url_is_no_part_of_the_quorum() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = stopped_etcd(2, |_| ());
+    let [other, moved] = &mut cluster.members[..] else { panic!("there are two members") };
+    other.start();
+    other.process().wait_for_line(WAITING, TIMEOUT);
+    let url = format!("http://127.0.0.1:{}", ports::free());
+    moved.set_flag("--listen-peer-urls", &url);
+    moved.set_flag("--initial-advertise-peer-urls", &url);
+    moved.start();
+    let other_address = other.peer_url.trim_start_matches("http://");
+    eventually(TIMEOUT, "a member that waits only for itself", || {
+        assert_not_imported(moved);
+        let mut lines = moved.process().lines().into_iter();
+        lines.find(|line| line.contains(WAITING) && !line.contains(other_address))
+    });
+}
+
+#[test]
+fn a_lone_member_needs_no_peer_url() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = stopped_etcd(1, |_| ());
+    let url = format!("http://127.0.0.1:{}", ports::free());
+    cluster.members[0].set_flag("--listen-peer-urls", &url);
+    cluster.members[0].set_flag("--initial-advertise-peer-urls", &url);
+    assert!(succeed(&mut preflight(&cluster.members[0])).contains("once you add a member"));
+    cluster.start_all();
+    assert_serve_the_key(&cluster.members);
+}
+
 #[test]
 fn a_member_over_its_quota_keeps_the_others_from_importing() {
     if !server_is_ours() {
@@ -114,12 +158,17 @@ fn a_member_over_its_quota_keeps_the_others_from_importing() {
     let mut cluster = stopped_etcd(2, |_| ());
     cluster.members[0].start();
     cluster.members[1].set_flag("--quota-backend-bytes", SMALL_QUOTA);
+    assert_fails(&mut preflight(&cluster.members[1]), "FAIL  quota");
     assert_refuses(&mut cluster.members[1], None, "raise --quota-backend-bytes");
     cluster.members[0].process().wait_for_line(WAITING, TIMEOUT);
     cluster.members[0].kill();
     cluster.members.iter().for_each(assert_not_imported);
 
-    cluster.members[1].set_flag("--quota-backend-bytes", "0");
+    // The import accepts the smallest quota that preflight does.
+    let database = cluster.members[1].data_dir.join("member/snap/db");
+    let quota = database.metadata().expect("a database").len() + 1;
+    cluster.members[1].set_flag("--quota-backend-bytes", &quota.to_string());
+    succeed(&mut preflight(&cluster.members[1]));
     cluster.start_all();
     assert_serve_the_key(&cluster.members);
 }
@@ -136,6 +185,7 @@ fn data_with_an_alarm_are_imported_over_the_quota() {
         cluster.members[0].client().alarm(request).expect("an alarm");
     });
     cluster.members[0].set_flag("--quota-backend-bytes", SMALL_QUOTA);
+    assert!(succeed(&mut preflight(&cluster.members[0])).contains("NOSPACE alarm will stay"));
     cluster.start_all();
     assert_serve_the_key(&cluster.members);
 }
@@ -174,6 +224,13 @@ fn a_wal_volume_of_another_user_is_refused() {
     chown(&wal, Some(0), Some(0)).expect("this is root");
     succeed(Command::new("chmod").arg("755").arg(&wal));
     let _mount = Mount::bind(&wal, &cluster.home.path().join("volume"));
+    assert!(succeed(&mut preflight(member)).contains("the data belong to user 65534"));
+    // The user may have no access to the program's directory.
+    let script =
+        r#"exec setpriv --reuid 65534 --regid 65534 --clear-groups /proc/self/fd/9 "$@" 9< "$0""#;
+    let (as_root, mut as_user) = (preflight(member), Command::new("sh"));
+    as_user.args(["-c", script]).arg(as_root.get_program()).args(as_root.get_args());
+    assert_fails(&mut as_user, "member/wal: the import must write there");
     assert_refuses(member, None, "the import must write there");
     assert_not_imported(member);
 }

@@ -33,9 +33,8 @@ impl Staging {
     /// Makes empty directories, and removes what an interrupted conversion left.
     pub(crate) fn begin(paths: &DataPaths) -> Result<Staging, Error> {
         ensure_names_are_free(paths)?;
-        let changed = [paths.member(), paths.etcd_snap(), paths.etcd_wal()];
-        for directory in changed.iter().filter(|directory| directory.exists()) {
-            ensure_writable(directory)?;
+        for directory in changed_directories(paths) {
+            ensure_writable(&directory)?;
         }
         let staging = Staging { paths: paths.clone() };
         staging.remove()?;
@@ -110,6 +109,11 @@ pub(crate) fn ensure_names_are_free(paths: &DataPaths) -> Result<(), Error> {
     }
     ensure_absent(&paths.state())?;
     paths.log_files()?.iter().try_for_each(|name| ensure_absent(&paths.log().join(name)))
+}
+
+/// The directories of etcd in which an import creates or renames files.
+pub(crate) fn changed_directories(paths: &DataPaths) -> impl Iterator<Item = PathBuf> {
+    [paths.member(), paths.etcd_snap(), paths.etcd_wal()].into_iter().filter(|it| it.exists())
 }
 
 /// Fails if no file can be made in a directory. The renames in it would fail only after the commit point.

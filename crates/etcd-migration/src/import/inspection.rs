@@ -1,8 +1,11 @@
 //! Tells whether the directory of an etcd can be imported, while that etcd may run.
 
+use rustix::fs::Access;
+
 use crate::database::Database;
 use crate::directory::guard;
 use crate::directory::staging;
+use crate::import::quota::Usage;
 use crate::{DataPaths, Error, EtcdDirectory};
 
 /// A read that overlaps a write of etcd can look like damage, so it is repeated.
@@ -20,6 +23,10 @@ pub struct Inspection {
     pub database_bytes: u64,
     /// The size of the entries that go into the new log.
     pub log_bytes: u64,
+    /// The peer URLs at which the others dial this member. Empty if the data do not list it.
+    pub peer_urls: Vec<String>,
+    usage: Usage,
+    paths: DataPaths,
 }
 
 impl Inspection {
@@ -45,13 +52,39 @@ impl Inspection {
             let wal = etcd_wal::Wal::inspect(&paths.etcd_wal())?;
             let etcd = EtcdDirectory::read(paths, max_learners, database, wal)?;
             staging::ensure_names_are_free(paths)?;
+            let own = etcd.members().get(etcd.identity().member);
             Ok(Inspection {
                 cluster_version: etcd.cluster_version().map(str::to_owned),
                 members: etcd.members().len(),
                 database_bytes,
                 log_bytes: etcd.check_entries()?,
+                peer_urls: own.map(|member| member.peer_urls.clone()).unwrap_or_default(),
+                usage: Usage::new(&etcd.database, database_bytes)?,
+                paths: paths.clone(),
             })
         };
         (1..ATTEMPTS).fold(attempt(), |outcome, _| outcome.or_else(|_| attempt()))
+    }
+
+    /// Like [`StagedImport::check_quota`](crate::StagedImport::check_quota), but it counts the whole database, as
+    /// etcd does. The import does not count free pages, so it may accept what this refuses.
+    ///
+    /// # Errors
+    /// `Data` if the database has reached the quota without an alarm.
+    pub fn check_quota(&self, quota_bytes: i64) -> Result<(), Error> {
+        self.usage.check(quota_bytes)
+    }
+
+    /// Checks, without a write, that this process's user may lock and rename etcd's files.
+    ///
+    /// # Errors
+    /// `Data` with the first path that is not writable.
+    pub fn check_permissions(&self) -> Result<(), Error> {
+        for path in staging::changed_directories(&self.paths).chain([self.paths.etcd_database()]) {
+            rustix::fs::access(&path, Access::WRITE_OK).map_err(|error| {
+                Error::data(&path, format!("the import must write there: {error}"))
+            })?;
+        }
+        Ok(())
     }
 }
