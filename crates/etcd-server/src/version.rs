@@ -5,7 +5,11 @@ use etcd_bootstrap::ETCD_VERSION;
 /// The version of this server itself.
 pub(crate) const BUILD_VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// etcd's first line, then the version of this server.
+/// etcd's first line, the version of this server, and both as the names of the packages have them.
+/// Kubespray restarts a member at each run unless this text contains the version in the archive's name.
 pub(crate) fn text() -> String {
-    format!("etcd Version: {ETCD_VERSION}\netcd-server Version: {BUILD_VERSION} (Rust)\n")
+    format!(
+        "etcd Version: {ETCD_VERSION}\netcd-server Version: {BUILD_VERSION} (Rust)\n\
+         Package: {ETCD_VERSION}-{BUILD_VERSION}\n"
+    )
 }

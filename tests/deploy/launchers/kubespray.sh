@@ -5,8 +5,13 @@ issue kubespray-admin /CN=etcd-admin-m1
 client kubespray-admin
 for n in 1 2; do issue $(root $n)$pki /CN=etcd-member-m$n IP:10.0.0.$n,IP:127.0.0.1; done
 
-# The playbook fails without this line, and restarts the member unless it has `etcd_version`.
-etcd --version | grep --extended-regexp '^etcd Version: 3\.7\.[0-9]+$'
+# Like the archive of `dist`, this one unpacks to a directory with the programs' two versions in its name.
+archive=etcd-v$(etcd --version | awk '/ Version: / {print $3}' | paste --serial --delimiters -)-linux-$(dpkg --print-architecture)
+mkdir $archive
+ln --symbolic $(command -v etcd etcdctl etcdutl) $archive
+tar --create --file $archive.tar $archive
+source $CHECK/scripts/launchers/kubespray_download.sh
+kubespray_installs $archive.tar
 
 # service N STATE CLUSTER: returns when the member has notified systemd.
 service() {

@@ -13,6 +13,9 @@ systemctl enable --now etcd
 prints "etcd-rust: /usr/bin/etcdctl" dpkg --search "$(command -v etcdctl)"
 eventually etcdctl put greeting hello
 
+source $CHECK/scripts/launchers/kubespray_download.sh
+kubespray_installs target/dist/etcd-v*-"$(dpkg --print-architecture)".tar.gz
+
 # An archive stands for the registry.
 version=$(dpkg-query --show --showformat '${Version}' etcd-rust)
 skopeo() {
