@@ -98,6 +98,10 @@ cp peer/ca.crt /opt/etcd/ssl/peer-ca.pem
 cp peer/tls/tls.crt /opt/etcd/ssl/peer.pem
 cp peer/tls/tls.key /opt/etcd/ssl/peer-key.pem
 documented install/systemd-1
+echo "# adjusted" >> /etc/etcd/etcd.conf
+documented install/systemd-1
+grep adjusted /etc/etcd/etcd.conf
+documented install/systemd-2
 cluster=$(source deploy/systemd/etcd.conf && echo "$ETCD_INITIAL_CLUSTER")
 set_flags etcd02 https://10.0.52.14:{2380,2379}
 etcd "${usual_flags[@]}" "${tls[@]}" \
@@ -157,5 +161,8 @@ mkdir --parents /var/lib/etcd
 mv m2.etcd /var/lib/etcd/default
 documented upgrade/back-to-0-1-2-1
 [ ! -e /var/lib/etcd/default/member/snap ]
+install -D backup.db /var/lib/etcd/default/member/snap/db
+documented upgrade/back-to-0-1-2-1
+[ -f /var/lib/etcd/default/member/snap/db ]
 mv m1.etcd DIRECTORY
 documented upgrade/back-to-0-1-0-1

@@ -40,6 +40,9 @@ again() {
   [ "$(cat $HOSTS/$1/pid $HOSTS/$1/etc/etcd.conf; ls --inode $HOSTS/$1/data)" = "$before" ] || fail "$2 is not safe to paste twice"
 }
 
+# pasted BLOCK: runs it as a terminal does, which goes on after an error.
+pasted() { setsid --wait bash --norc -i < $CHECK/blocks/$1 || true; }
+
 add() {
   local NAME=$1 IP=10.0.0.${1#m}
   documented operate/add-a-member-1
@@ -61,11 +64,22 @@ damage() {
 }
 
 documented install/make-certificates-1
+say "a host without an address gets no settings"
+cp --recursive m1 $HOSTS/m1/m1
+on m1 eval "$(declare -f pasted); unset IP; pasted install/configure-each-host-1"
+[ ! -e $HOSTS/m1/etc/etcd.conf ]
+rm --recursive $HOSTS/m1/m1
 for host in m1 m2 m3; do configure $host; done
 for host in m1 m2 m3; do on $host documented install/start-1; done
 documented install/connect-1
+again m1 install/configure-each-host-1
+again m1 install/start-1
+say "a client without root's certificate does not lock itself out"
+ETCDCTL_CERT=m1/server.crt ETCDCTL_KEY=m1/server.key pasted security/add-a-user-1
+prints "" etcdctl user list
 checked security/add-a-user-1
 checked security/add-a-user-2
+pasted security/add-a-user-1
 as_app() { ETCDCTL_CERT=app.crt ETCDCTL_KEY=app.key etcdctl "$@"; }
 intact m1 m2 m3
 checked monitor/monitor-1
@@ -89,7 +103,7 @@ lose m3
 eventually doctor_shows doctor/etcdctl-doctor-2
 for host in m1 m2 m3; do on $host documented backup/restore-1; done
 for host in m1 m2 m3; do
-  cp backup.db $HOSTS/$host
+  cp $SNAPSHOT $HOSTS/$host/backup.db
   on $host documented backup/restore-2
   shows backup/restore-1
 done
