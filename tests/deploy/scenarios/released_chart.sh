@@ -38,3 +38,8 @@ retry record_members
 add_member etcd-0
 add_member etcd-1
 settled 3
+
+say "the way back"
+helm rollback etcd 1
+record_members && restart_members
+settled 3
