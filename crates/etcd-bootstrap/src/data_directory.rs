@@ -178,7 +178,7 @@ fn ensure_not_damaged(member: &Path) -> Result<(), Error> {
 }
 
 /// The directory to which damaged data are moved.
-fn damaged_copy(paths: &DataPaths) -> PathBuf {
+pub fn damaged_copy(paths: &DataPaths) -> PathBuf {
     paths.data_dir.join("member.damaged")
 }
 

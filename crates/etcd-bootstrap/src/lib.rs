@@ -26,7 +26,7 @@ mod import;
 mod data_loader;
 
 pub use blocking::blocking;
-pub use data_directory::mark_damaged;
+pub use data_directory::{damaged_copy, mark_damaged};
 pub use data_loader::{DataLoader, LoadedData};
 pub use error::Error;
 pub use file_permissions::warn_if_not_private;

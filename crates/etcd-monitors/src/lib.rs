@@ -11,6 +11,7 @@ pub mod corruption;
 pub mod damage;
 pub mod disk_space;
 pub mod file_maintenance;
+pub mod kept_data;
 pub mod limits_file;
 pub mod member_metrics;
 pub mod memory;

@@ -31,7 +31,7 @@ pub fn register(state: &AppState, role: Role, clustering: &Clustering) {
             is(Agreement::Agreed),
         );
         let help = "Whether another member has different data, and no majority has this member's.";
-        gauge("checksum_disputed", help, Some(raft.is_disputed().into()));
+        gauge("checksum_disputed", help, Some(raft.agreement().has_difference().into()));
         let free = raft.free_bytes().map(|bytes| bytes as f64);
         gauge("disk_free_bytes", "Free space on the fuller of this member's disks.", free);
         let writing = Some(raft.log_write_time().as_secs_f64());

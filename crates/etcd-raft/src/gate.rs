@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::{Code, Status};
 
-use crate::gate::comparisons::{Comparison, Comparisons};
+use crate::gate::comparisons::Comparisons;
 use crate::gate::handshake::Handshake;
 use crate::log::status_record::{Addresses, StatusRecord, encode};
 use crate::log::store::LogView;
@@ -42,7 +42,7 @@ pub(crate) struct Gate {
     record: watch::Sender<StatusRecord>,
     /// Whether the member was removed, or its data must not be used.
     is_closed: AtomicBool,
-    /// Whether a voter has another state, and no majority has confirmed this one.
+    /// Whether no majority can have this member's state.
     is_disputed: AtomicBool,
     /// Set when the task that compares checksums starts.
     comparisons: OnceLock<Comparisons>,
@@ -126,9 +126,9 @@ impl Gate {
         self.comparisons.get()
     }
 
-    /// Whether the last comparison has [confirmed](Comparison::is_confirmed) this member's state.
+    /// See [`Comparisons::is_confirmed`].
     pub(crate) fn is_confirmed(&self) -> bool {
-        self.comparisons().map_or(Comparison::NONE, Comparisons::latest).is_confirmed
+        self.comparisons().is_some_and(Comparisons::is_confirmed)
     }
 
     /// Changes the status by an event.

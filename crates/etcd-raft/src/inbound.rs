@@ -208,14 +208,9 @@ impl<M: StateMachine> Shared<M> {
         })
     }
 
-    /// Refuses a snapshot while the disk is full or hangs, too many arrive, or it would decide a dispute. That spares its
-    /// sender the checkpoint.
-    fn admit_snapshot(&self, is_confirmed: bool) -> Result<OwnedSemaphorePermit, Status> {
+    /// Refuses a snapshot while the disk is full or hangs, or too many arrive. That spares its sender the checkpoint.
+    fn admit_snapshot(&self) -> Result<OwnedSemaphorePermit, Status> {
         let MessageHandler { peers, log, .. } = &*self.handler;
-        if peers.gate().is_disputed() && !is_confirmed {
-            let reason = "the member has other data, and no majority has confirmed the leader's";
-            return Err(Status::failed_precondition(reason));
-        }
         if peers.disk_spaces().own() == DiskSpace::Full {
             return Err(Status::resource_exhausted("the member's disk is full"));
         }
@@ -300,7 +295,7 @@ impl<M: StateMachine> Peer for PeerService<M> {
         let shared = self.shared()?;
         let sender = shared.check_metadata(&request)?;
         let is_confirmed = is_confirmed(&request);
-        let _permit = shared.admit_snapshot(is_confirmed)?;
+        let _permit = shared.admit_snapshot()?;
         let (chunks, tasks) = (request.into_inner(), &shared.handler.tasks);
         let receiving = snapshot::receive(&shared.storage, &shared.metrics, chunks, tasks);
         shared.install_snapshot(sender, is_confirmed, receiving).await.map(Response::new)
@@ -318,7 +313,7 @@ impl<M: StateMachine> Snapshots for PeerService<M> {
         let shared = self.shared()?;
         let sender = shared.check_metadata(&request)?;
         let is_confirmed = is_confirmed(&request);
-        let permit = shared.admit_snapshot(is_confirmed)?;
+        let permit = shared.admit_snapshot()?;
         let (sent, responses) = transfer::outgoing();
         let duplex = Duplex::new(sent, request.into_inner());
         // A complete snapshot is installed even if the connection breaks.

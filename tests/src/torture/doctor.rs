@@ -24,7 +24,9 @@ pub(super) fn consult(cluster: &Cluster) -> Result<(), Violation> {
             etcdctl.run(&command.split(' ').collect::<Vec<_>>(), "");
         }
     }
-    if findings.is_empty() { check_hashes(cluster, &report) } else { Ok(()) }
+    // Data that were kept aside stay after each recovery, and say nothing against the current ones.
+    let is_healthy = findings.iter().all(|finding| finding["kind"] == "kept-data");
+    if is_healthy { check_hashes(cluster, &report) } else { Ok(()) }
 }
 
 /// Members that were compacted at the same revision must have the same hash.

@@ -1,8 +1,7 @@
-//! Members that have different data under the same ids do not serve them.
+//! Members that have different data under the same ids are repaired if a majority decides, and reported if none does.
 
 use std::fs;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use super::recovery::{self, TIMEOUT, Writes};
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};
@@ -10,7 +9,9 @@ use etcd_tests::client::Consistency::{Linearizable, Serializable};
 use etcd_tests::cluster::eventually;
 use etcd_tests::data_directory::{self, DataCopy};
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Etcdutl, Member, Release, Signal, operator};
+use etcd_tests::{
+    Cluster, ClusterConfig, Etcdctl, Etcdutl, Member, Release, Scrape, Signal, operator,
+};
 
 const DIFFERS: &str = "the data of this member differ";
 
@@ -40,6 +41,34 @@ fn doctor(members: &[Member]) -> String {
     let urls: Vec<_> = members.iter().map(|member| &member.client_url).collect();
     let output = Etcdctl::ours().with_endpoints(&urls).run(&["doctor", "--interval=300ms"], "");
     String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+fn wait_for_difference(members: &[Member]) {
+    let is_reported =
+        |it: &Member| Scrape::of(&it.client_url).value("etcd_member_checksum_disputed") == 1.0;
+    eventually(TIMEOUT, "the difference", || members.iter().all(is_reported).then_some(()));
+}
+
+#[track_caller]
+fn wait_for_findings(members: &[Member], parts: &[&str]) {
+    eventually(TIMEOUT, &format!("{parts:?}"), || {
+        let text = doctor(members);
+        parts.iter().all(|part| text.contains(part)).then_some(())
+    });
+}
+
+/// Does what doctor says: makes the chosen member the leader, and lets the others rejoin one at a time.
+fn choose(cluster: &mut Cluster, chosen: usize) {
+    for other in (0..3).filter(|index| *index != chosen) {
+        recovery::lead(cluster, chosen);
+        let member = &mut cluster.members[other];
+        member.kill();
+        member.delete_data();
+        member.set_flag("--initial-cluster-state", "existing");
+        member.start_serving();
+        member.process().wait_for_line(recovery::CAUGHT_UP, TIMEOUT);
+    }
+    recovery::supervise_until_serving(&mut cluster.members);
 }
 
 /// Checks that each member has the value "right", and that only those at `replaced` have given up their data.
@@ -80,33 +109,29 @@ fn a_member_that_was_restored_with_another_value_lease_or_user_gets_the_data_of_
 }
 
 #[test]
-fn without_a_majority_the_cluster_raises_corrupt_until_there_is_one() {
+fn three_different_members_raise_corrupt_until_one_is_chosen() {
     if !server_is_ours() {
         return;
     }
     let mut cluster = Cluster::prepare(&recovery::config(3));
-    let [right, wrong] = ["right", "wrong"].map(|value| snapshot(&cluster, value, "get key"));
-    for (member, file) in cluster.members.iter().zip([&right, &wrong, &right]) {
-        data_directory::restore(member, file);
+    for (member, value) in cluster.members.iter().zip(["right", "wrong", "worse"]) {
+        data_directory::restore(member, &snapshot(&cluster, value, "get key"));
     }
-    cluster.members[..2].iter_mut().for_each(Member::start);
-    for member in &cluster.members[..2] {
+    cluster.members.iter_mut().for_each(Member::start);
+    for member in &cluster.members {
         member.wait_until_ready();
-        let refused = member.client().get("key", Serializable).expect_err("it may be wrong");
-        assert_eq!(refused.message, "etcdserver: corrupt cluster");
+        eventually(TIMEOUT, "a refusal", || {
+            let refused = member.client().get("key", Serializable).err();
+            refused.filter(|it| it.message == "etcdserver: corrupt cluster")
+        });
         eventually(TIMEOUT, "the alarm", || has_alarm(member).filter(|is_raised| *is_raised));
     }
     let key = r#""key": 5 bytes from revision 2 on m1; 5 bytes from revision 2 on m2"#;
-    eventually(TIMEOUT, "the finding", || {
-        let text = doctor(&cluster.members[..2]);
-        let parts = ["different-data: ", key, "Once a majority", "etcdctl snapshot save m1.db"];
-        parts.iter().all(|part| text.contains(part)).then_some(())
-    });
+    let parts = ["different-data: ", key, "etcdctl snapshot save m1.db", "etcdctl move-leader"];
+    wait_for_findings(&cluster.members, &parts);
 
-    recovery::supervise_until_serving(&mut cluster.members);
-    let client = cluster.members[1].client();
-    let read = eventually(TIMEOUT, "a read", || client.get("key", Linearizable).ok());
-    assert_eq!(read.expect("the key").value, "right");
+    choose(&mut cluster, 0);
+    assert_all_are_right(&cluster, &[]);
     assert_eq!(has_alarm(&cluster.members[0]), Some(false));
 }
 
@@ -143,10 +168,8 @@ fn after_a_move_from_etcd_the_leader_that_lacks_a_key_does_not_outvote_the_other
     cluster.members[..2].iter_mut().for_each(Member::start);
     cluster.members[..2].iter().for_each(Member::wait_until_ready);
     recovery::lead(&cluster, 0);
-    let client = cluster.members[0].client();
-    eventually(TIMEOUT, "the dispute", || {
-        client.put("busy", "").err().filter(|it| it.message == "etcdserver: corrupt cluster")
-    });
+    wait_for_difference(&cluster.members[..2]);
+    recovery::supervise_until_serving(&mut cluster.members[..2]);
     // After a restart the leader has no checksums from before the dispute.
     cluster.members[0].stop(Signal::TERM);
     cluster.members[0].start_serving();
@@ -160,11 +183,9 @@ fn after_a_move_from_etcd_the_leader_that_lacks_a_key_does_not_outvote_the_other
     assert_all_are_right(&cluster, &[0]);
 }
 
-#[test]
-fn a_disputed_leader_does_not_overwrite_a_member_with_its_snapshot() {
-    if !server_is_ours() {
-        return;
-    }
+/// Restores the value "wrong" on the first member and "right" on the others. The first two then serve, led by the
+/// first, until the third needs a snapshot.
+fn odd_leader_and_late_member() -> Cluster {
     let config =
         recovery::config(3).flag("--snapshot-count=5").flag("--snapshot-catchup-entries=2");
     let mut cluster = Cluster::prepare(&config);
@@ -175,42 +196,64 @@ fn a_disputed_leader_does_not_overwrite_a_member_with_its_snapshot() {
     cluster.members[..2].iter_mut().for_each(Member::start);
     cluster.members[..2].iter().for_each(Member::wait_until_ready);
     recovery::lead(&cluster, 0);
-    // Each list of the alarms is an entry. After some snapshots the log has lost its beginning.
+    wait_for_difference(&cluster.members[..2]);
+    // After some snapshots the log has lost its beginning.
     let has_purged = |member: &Member| {
-        member.process().lines().iter().filter(|it| it.contains("saved snapshot to disk")).count()
-            > 2
+        let lines = member.process().lines();
+        member.client().put("a", "").is_ok()
+            && lines.iter().filter(|it| it.contains("saved snapshot to disk")).count() > 2
     };
-    eventually(TIMEOUT, "the alarm, and purged logs", || {
-        (has_alarm(&cluster.members[0])? && cluster.members[..2].iter().all(has_purged))
-            .then_some(())
+    eventually(TIMEOUT, "purged logs", || {
+        cluster.members[..2].iter().all(has_purged).then_some(())
     });
+    cluster
+}
 
+#[test]
+fn a_member_that_needs_a_snapshot_outvotes_an_odd_leader_first() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = odd_leader_and_late_member();
+    recovery::lead(&cluster, 0);
     cluster.members[2].start();
-    let has_logged =
-        |member: &Member, part| member.process().find_line(part, Duration::ZERO).is_some();
-    eventually(TIMEOUT, "a refusal of the snapshot", || {
-        assert!(
-            !has_logged(&cluster.members[2], "applied snapshot"),
-            "the third member was overwritten"
-        );
-        cluster.members.iter().any(|it| has_logged(it, "gets none while members")).then_some(())
-    });
-    assert!(cluster.members.iter().all(|member| !member.process().has_exited()));
-
-    // The operator chooses the second member, as the manual says.
-    cluster.members[0].kill();
-    cluster.members[1].stop(Signal::TERM);
-    recovery::supervise_until_serving(&mut cluster.members[1..]);
-    cluster.members[0].delete_data();
-    cluster.members[0].set_flag("--initial-cluster-state", "existing");
+    cluster.members[0].process().wait_for_line(DIFFERS, TIMEOUT);
+    eventually(TIMEOUT, "its exit", || cluster.members[0].process().has_exited().then_some(()));
     recovery::supervise_until_serving(&mut cluster.members);
-    assert_all_are_right(&cluster, &[]);
+    assert_all_are_right(&cluster, &[0]);
+    wait_for_findings(
+        &cluster.members,
+        &["kept-data: m1 has kept its earlier data in member.damaged"],
+    );
+}
 
-    // No majority had confirmed the snapshot that the third member got, so it has kept what it had.
+#[test]
+fn a_copy_stops_nobody_and_its_earlier_data_are_kept_aside() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = odd_leader_and_late_member();
+    // The quorum needs the third member, and only the first has a snapshot for it.
+    cluster.members[1].kill();
+    cluster.members[2].start_serving();
+    recovery::supervise_until_serving(&mut cluster.members);
+    wait_for_difference(&cluster.members);
+    for (member, value) in cluster.members.iter().zip(["wrong", "right", "wrong"]) {
+        let read = eventually(TIMEOUT, "a read", || member.client().get("key", Linearizable).ok());
+        assert_eq!(read.expect("the key").value, value, "{}", member.name);
+    }
+    let key = r#""key": 5 bytes from revision 2 on m1, m3; 5 bytes from revision 2 on m2"#;
+    let kept = "kept-data: m3 has kept its earlier data in member/state.kept";
+    wait_for_findings(&cluster.members, &["different-data: ", key, kept]);
+
     let (old, file) = (cluster.home.path().join("old"), cluster.home.path().join("old.db"));
     fs::create_dir_all(old.join("member/log")).expect("a directory");
     let kept = cluster.members[2].data_dir.join("member/state.kept");
     fs::rename(kept, old.join("member/state")).expect("the kept state");
+    eventually(TIMEOUT, "the end of the finding", || {
+        let text = doctor(&cluster.members);
+        (text.contains("different-data: ") && !text.contains("kept-data")).then_some(())
+    });
     operator::succeed(operator::command("salvage").arg(&old).arg("--to").arg(&file));
     let mut single = Member::standalone(&old);
     let mut restore = operator::bootstrap("snapshot restore", &single);
@@ -218,6 +261,9 @@ fn a_disputed_leader_does_not_overwrite_a_member_with_its_snapshot() {
     let client = single.start_serving();
     assert_eq!(client.get("key", Linearizable).expect("a read").expect("the key").value, "right");
     assert_eq!(client.get("a", Linearizable), Ok(None), "it is the state before the snapshot");
+
+    choose(&mut cluster, 1);
+    assert_all_are_right(&cluster, &[]);
 }
 
 /// The first two members use the term again in which the third was copied. Their log ends after its log, or before.

@@ -13,7 +13,6 @@ const CHECKSUM: &[u8] = b"Checksum";
 /// The bits of `reject_hint` in the request, and in the response. Release 0.1.3 neither sets nor reads them.
 const NEEDS_RESTART: u64 = 1;
 const IS_COPY: u64 = 2;
-const IS_HASHING: u64 = 4;
 
 /// The request.
 #[derive(Debug, Clone, Copy)]
@@ -27,12 +26,10 @@ pub(crate) struct ChecksumRequest {
 /// The response.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ChecksumResponse {
-    /// After the requested entry, or after the last applied one if that is earlier.
+    /// After the requested entry, or else after the last applied one.
     pub(crate) checksum: Option<Checksum>,
     /// Whether the state came with a snapshot, and has not been confirmed since.
     pub(crate) is_copy: bool,
-    /// Whether the member is hashing its state, or is about to.
-    pub(crate) is_hashing: bool,
     /// The term in which the member leads.
     pub(crate) led_term: Option<u64>,
     /// The end of its log, read after `led_term`.
@@ -63,8 +60,7 @@ impl ChecksumResponse {
             context: context.unwrap_or_default(),
             term: self.led_term.unwrap_or(0),
             commit: self.last_index,
-            reject_hint: u64::from(self.is_copy) * IS_COPY
-                + u64::from(self.is_hashing) * IS_HASHING,
+            reject_hint: u64::from(self.is_copy) * IS_COPY,
             ..ping_request()
         }
     }
@@ -73,7 +69,6 @@ impl ChecksumResponse {
         ChecksumResponse {
             checksum: Checksum::from_bytes(&message.context),
             is_copy: message.reject_hint & IS_COPY != 0,
-            is_hashing: message.reject_hint & IS_HASHING != 0,
             led_term: Some(message.term).filter(|term| *term > 0),
             last_index: message.commit,
         }

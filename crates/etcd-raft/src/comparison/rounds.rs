@@ -15,7 +15,7 @@ use crate::member_change::reconfiguration::Context;
 use crate::openraft_types::{Vote, addresses};
 use crate::outbound::Purpose;
 use crate::proposer::forwarding::ForwardResult;
-use crate::state_machine::checksum::{Checksum, Covers, RESTART_ENTRY};
+use crate::state_machine::checksum::{Checksum, RESTART_ENTRY};
 use crate::tasks::Tasks;
 use crate::{RunningChecksum, StateMachine, proposer};
 
@@ -47,8 +47,6 @@ struct Responses {
     reports: Vec<Report>,
     voters: usize,
     has_heard_leader: bool,
-    /// Whether this member or a voter is hashing its state.
-    is_hashing: bool,
 }
 
 impl<M: StateMachine> Rounds<M> {
@@ -59,22 +57,20 @@ impl<M: StateMachine> Rounds<M> {
             peers.gate().wait_for(|status| status.may_follow()).await;
             let begun = Some(Instant::now());
             self.restart_if_needed(&mut restarted).await;
-            let is_hashing = self.checksum.is_hashing();
             let own = self.checksum.latest();
-            let (found, has_heard_leader) = match self.round(own, is_hashing).await {
+            let (found, has_heard_leader) = match self.round(own).await {
                 Ok(responses) => (self.conclude(own, &responses), responses.has_heard_leader),
                 Err(reason) => (self.fail(own, &reason), true),
             };
-            let Comparison { agreement, is_pending, .. } = found;
+            let agreement = found.agreement;
             log_change(self.comparisons.latest().agreement, agreement, own.index);
-            peers.gate().set_disputed(agreement.is_dispute());
-            peers.priorities().set_outnumbered(agreement == Agreement::Outnumbered);
+            peers
+                .gate()
+                .set_disputed(matches!(agreement, Agreement::Disputed | Agreement::Outvoted));
             results.send_replace(Comparison { begun, ..found });
             let is_settled = has_heard_leader && agreement == Agreement::Agreed;
-            let interval =
-                if is_pending { timing.heartbeat_interval } else { timing.comparison_interval() };
             let pause = async {
-                sleep(interval).await;
+                sleep(timing.comparison_interval()).await;
                 // An idle cluster sends nothing.
                 applied.wait_for(|it| !is_settled || it.index > own.index).await.is_ok()
             };
@@ -111,7 +107,7 @@ impl<M: StateMachine> Rounds<M> {
     ///
     /// # Errors
     /// Why this member must give up its data.
-    async fn round(&self, own: Checksum, is_hashing: bool) -> Result<Responses, String> {
+    async fn round(&self, own: Checksum) -> Result<Responses, String> {
         let (member, leader) = (self.context.member.0, self.leader.id());
         let mut others = self.context.servers.with(|metrics| {
             let mut members = addresses(&metrics.membership_config);
@@ -121,10 +117,13 @@ impl<M: StateMachine> Rounds<M> {
         let (voters, has_heard_leader) = (others.len(), leader == Some(member));
         let report = Report { checksum: own, is_copy: self.checksum.is_copy() };
         let reports = Vec::from_iter(others.remove(&member).map(|_| report));
-        let mut heard = Responses { reports, voters, has_heard_leader, is_hashing };
+        let mut heard = Responses { reports, voters, has_heard_leader };
         let ask = async |(id, urls): (u64, Vec<String>)| {
             let needs_restart = leader == Some(id) && self.checksum.needs_restart();
-            (id, self.ask(id, &urls, ChecksumRequest { index: own.index, needs_restart }).await)
+            (
+                id,
+                self.ask(id, &urls, own, ChecksumRequest { index: own.index, needs_restart }).await,
+            )
         };
         let mut pending: FuturesUnordered<_> = others.into_iter().map(ask).collect();
         loop {
@@ -137,9 +136,8 @@ impl<M: StateMachine> Rounds<M> {
             }
             let Some((id, response)) = pending.next().await else { return Ok(heard) };
             let Some(response) = response else { continue };
-            let ChecksumResponse { checksum, is_copy, is_hashing, led_term, last_index } = response;
+            let ChecksumResponse { checksum, is_copy, led_term, last_index } = response;
             heard.has_heard_leader |= leader == Some(id);
-            heard.is_hashing |= is_hashing && own.covers == Covers::State;
             heard.reports.extend(checksum.map(|checksum| Report { checksum, is_copy }));
             if let Some(term) = led_term
                 && let Some(reason) = self.contradiction(own, id, term, last_index).await
@@ -150,26 +148,28 @@ impl<M: StateMachine> Rounds<M> {
     }
 
     fn conclude(&self, own: Checksum, responses: &Responses) -> Comparison {
-        let Responses { reports, voters, is_hashing, .. } = responses;
-        let last = self.comparisons.latest().agreement;
-        let agreement = match tally(own, reports, *voters) {
-            // A dispute does not end because the other side is silent.
-            Agreement::Unknown if last.is_dispute() => last,
-            found => found,
-        };
+        let Responses { reports, voters, .. } = responses;
         let is_confirmed = is_confirmed(own, reports, *voters);
         if is_confirmed {
             self.checksum.confirm(own);
         }
-        let is_pending = *is_hashing && !is_confirmed;
-        Comparison { index: own.index, agreement, is_confirmed, is_pending, ..Comparison::NONE }
+        // A difference does not end because the other side is silent.
+        let agreement = match (self.comparisons.latest().agreement, tally(own, reports, *voters)) {
+            (Agreement::Disputed, _) | (_, Agreement::Disputed) if !is_confirmed => {
+                Agreement::Disputed
+            }
+            (Agreement::Undecided, _) if !is_confirmed => Agreement::Undecided,
+            (_, found) => found,
+        };
+        Comparison { index: own.index, begun: None, agreement, is_confirmed }
     }
 
-    /// Asks again for a while if the voter has not applied the requested entry yet.
+    /// Asks again for a while if the voter has not applied the requested entry yet, unless it differs already.
     async fn ask(
         &self,
         id: u64,
         urls: &[String],
+        own: Checksum,
         request: ChecksumRequest,
     ) -> Option<ChecksumResponse> {
         let Context { peers, timing, .. } = &self.context;
@@ -178,8 +178,9 @@ impl<M: StateMachine> Rounds<M> {
         loop {
             let response = timeout(timing.max_wait(), connection.call(request.to_wire()));
             let response = ChecksumResponse::from_wire(&response.await.ok()?.ok()?);
+            let is_early = |theirs: Checksum| theirs.index < index && !theirs.differs_from(own);
             // A leader that lacks the entry would never apply it.
-            let is_behind = response.checksum.is_some_and(|theirs| theirs.index < index)
+            let is_behind = response.checksum.is_some_and(is_early)
                 && (response.led_term.is_none() || response.last_index >= index);
             if !is_behind || start.elapsed() >= timing.leader_timeout() {
                 return Some(response);
@@ -223,22 +224,20 @@ impl<M: StateMachine> Rounds<M> {
 }
 
 fn log_change(before: Agreement, now: Agreement, index: u64) {
-    match (before, now) {
-        (Agreement::Disputed | Agreement::Outnumbered, Agreement::Agreed) => {
-            tracing::info!(
-                index,
-                "a majority has confirmed the data of this member; serving again"
-            );
+    match now {
+        _ if now == before => {}
+        Agreement::Agreed if before.has_difference() => {
+            tracing::info!(index, "a majority has confirmed the data of this member");
         }
-        (Agreement::Unknown | Agreement::Agreed, Agreement::Disputed) => tracing::error!(
+        Agreement::Undecided => tracing::error!(
+            index,
+            "members have different data, and too few can be compared to tell which are right; all keep \
+             serving their own: start the members that are down, and run `etcdctl doctor`"
+        ),
+        Agreement::Disputed => tracing::error!(
             index,
             "members have different data, and no majority agrees; this member serves no keys until \
-             one does: start the members that are down, or recover from the one whose data are wanted"
-        ),
-        (_, Agreement::Outnumbered) if before != now => tracing::error!(
-            index,
-            "the majority has other data, but only with copies of them; this member keeps its data, and \
-             serves no keys: run `etcdctl doctor`, and choose the data that are wanted"
+             one does: run `etcdctl doctor`, and choose the data that are wanted"
         ),
         _ => {}
     }

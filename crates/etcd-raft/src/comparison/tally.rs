@@ -1,5 +1,7 @@
 //! What a member concludes from the checksums of the voters.
 
+use std::convert::identity;
+
 use crate::Agreement;
 use crate::state_machine::checksum::Checksum;
 
@@ -11,19 +13,25 @@ pub(crate) struct Report {
     pub(crate) is_copy: bool,
 }
 
-/// `reports` has one for each voter that has a checksum, this member included if it votes.
+/// `reports` has one for each voter that has a checksum, this member included if it votes. Only states that are no
+/// copies count against `own`, so a member whose state a majority has is never stopped.
 pub(crate) fn tally(own: Checksum, reports: &[Report], voters: usize) -> Agreement {
-    let checksums = reports.iter().map(|it| it.checksum);
-    let mut others = checksums.filter(|other| other.is_comparable(own) && *other != own);
-    let has_majority = |checksum| holders(checksum, reports).count() > voters / 2;
-    if has_majority(own) {
+    let differing = || reports.iter().filter(|it| it.checksum.differs_from(own));
+    let witnesses = || differing().filter(|it| !it.is_copy).map(|it| it.checksum);
+    let have_majority = |view: fn(Checksum) -> Checksum| {
+        let others = || witnesses().map(view).filter(|it| it.differs_from(view(own)));
+        others().any(|one| others().filter(|other| *other == one).count() > voters / 2)
+    };
+    if is_confirmed(own, reports, voters) {
         Agreement::Agreed
-    } else if others.clone().any(|other| has_independent_majority(other, reports, voters)) {
+    } else if have_majority(identity) || have_majority(Checksum::at_start) {
         Agreement::Outvoted
-    } else if others.clone().any(has_majority) {
-        Agreement::Outnumbered
-    } else if others.next().is_some() {
+    } else if witnesses().count() >= voters.div_ceil(2).max(1) {
         Agreement::Disputed
+    } else if differing().next().is_some() {
+        Agreement::Undecided
+    } else if holders(own, reports).count() > voters / 2 {
+        Agreement::Agreed
     } else {
         Agreement::Unknown
     }
@@ -31,11 +39,8 @@ pub(crate) fn tally(own: Checksum, reports: &[Report], voters: usize) -> Agreeme
 
 /// Whether no other state can be the better one. Copies count only if all voters agree.
 pub(crate) fn is_confirmed(own: Checksum, reports: &[Report], voters: usize) -> bool {
-    has_independent_majority(own, reports, voters) || holders(own, reports).count() >= voters.max(1)
-}
-
-fn has_independent_majority(checksum: Checksum, reports: &[Report], voters: usize) -> bool {
-    holders(checksum, reports).filter(|it| !it.is_copy).count() > voters / 2
+    holders(own, reports).filter(|it| !it.is_copy).count() > voters / 2
+        || holders(own, reports).count() >= voters.max(1)
 }
 
 fn holders(checksum: Checksum, reports: &[Report]) -> impl Iterator<Item = &Report> {
@@ -48,7 +53,8 @@ mod tests {
     use crate::Agreement::*;
     use crate::state_machine::checksum::Covers;
 
-    const OWN: Checksum = Checksum { covers: Covers::State, start: 0, index: 9, sum: 1 };
+    const OWN: Checksum =
+        Checksum { covers: Covers::State, start: 0, first_sum: 0, index: 9, sum: 1 };
 
     /// A negative sum stands for a copy.
     fn reports(sums: &[i64]) -> Vec<Report> {
@@ -64,13 +70,31 @@ mod tests {
     fn only_a_majority_of_all_voters_decides() {
         assert_eq!([of(&[1], 1), of(&[1, 1, 2], 3)], [Agreed; 2]);
         assert_eq!([of(&[2], 1), of(&[1, 2, 2], 3)], [Outvoted; 2]);
-        assert_eq!([of(&[1, 2], 2), of(&[1, 2, 3], 3), of(&[1, 2, 2], 5)], [Disputed; 3]);
+        assert_eq!([of(&[1, 2], 2), of(&[1, 2, 3], 3), of(&[1, 2, 2, 3], 5)], [Disputed; 3]);
         assert_eq!([of(&[1], 3), of(&[1, 1], 4)], [Unknown; 2]);
     }
 
     #[test]
-    fn a_copy_serves_with_its_original_but_outvotes_nobody() {
-        assert_eq!([of(&[1, -1, 2], 3), of(&[1, 2, -2], 3)], [Agreed, Outnumbered]);
+    fn a_state_that_a_majority_may_have_is_not_stopped() {
+        assert_eq!([of(&[1, 2], 3), of(&[1, 1, 2, 2], 5)], [Undecided; 2]);
+    }
+
+    #[test]
+    fn a_member_that_is_far_behind_decides_by_its_first_sum() {
+        let other = Checksum { first_sum: 5, sum: 2, ..OWN };
+        let with_third = |checksum, is_copy| {
+            let [own, other] = [OWN, other].map(|checksum| Report { checksum, is_copy: false });
+            tally(OWN, &[own, other, Report { checksum, is_copy }], 3)
+        };
+        assert_eq!(with_third(Checksum { index: 3, ..other }, false), Outvoted);
+        assert_eq!(with_third(Checksum { index: 3, ..other }, true), Undecided);
+        assert_eq!(with_third(Checksum { index: 3, ..OWN }, false), Undecided);
+    }
+
+    #[test]
+    fn a_copy_is_no_witness() {
+        assert_eq!([of(&[1, -1, 2], 3), of(&[1, 2, -2], 3)], [Undecided; 2]);
+        assert_eq!(of(&[1, -1], 3), Agreed);
         let confirms = |sums: &[i64]| is_confirmed(OWN, &reports(sums), 3);
         assert!(confirms(&[1, 1]) && confirms(&[1, -1, -1]));
         assert!(!confirms(&[1, -1]) && !confirms(&[1, -1, 2]));
@@ -80,7 +104,7 @@ mod tests {
     fn checksums_of_other_entries_do_not_count() {
         let other = Checksum { sum: 2, ..OWN };
         for other in [
-            Checksum { start: 4, ..other },
+            Checksum { start: 4, first_sum: 5, ..other },
             Checksum { index: 8, ..other },
             Checksum { covers: Covers::OnlyEntries, ..other },
         ] {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
@@ -16,18 +17,18 @@ pub enum Agreement {
     Unknown,
     /// A majority has the same one.
     Agreed,
-    /// A voter has another one, and neither has a majority. The state must not be served.
+    /// So many voters have other ones that no majority can have this one. The state must not be served.
     Disputed,
-    /// A majority has another one, and none of it counts only as a copy. The member fails with
-    /// [`Error::Damaged`](crate::Error::Damaged).
+    /// A majority without copies has another one. The member fails with [`Error::Damaged`](crate::Error::Damaged).
     Outvoted,
-    /// A majority has another one, but only with copies of a state. The member keeps its state, and must not serve it.
-    Outnumbered,
+    /// A voter has another one, but a majority may have this one: the remaining voters are down, are too far behind, or
+    /// have copied their states. The member keeps serving, and an operator should be told.
+    Undecided,
 }
 
 impl Agreement {
-    /// Whether the member knows of a different state, and must not serve its own.
-    pub(crate) fn is_dispute(self) -> bool {
+    /// Whether the member knows of a different state, and no majority has confirmed its own.
+    pub fn has_difference(self) -> bool {
         !matches!(self, Agreement::Unknown | Agreement::Agreed)
     }
 }
@@ -42,18 +43,11 @@ pub(crate) struct Comparison {
     pub(crate) agreement: Agreement,
     /// Whether a majority without copies has this member's checksum, or all voters have it.
     pub(crate) is_confirmed: bool,
-    /// Whether the result may change soon, since a member is still hashing its state.
-    pub(crate) is_pending: bool,
 }
 
 impl Comparison {
-    pub(crate) const NONE: Comparison = Comparison {
-        index: 0,
-        begun: None,
-        agreement: Agreement::Unknown,
-        is_confirmed: false,
-        is_pending: false,
-    };
+    pub(crate) const NONE: Comparison =
+        Comparison { index: 0, begun: None, agreement: Agreement::Unknown, is_confirmed: false };
 }
 
 /// The handle of the task that compares. Without that task no call waits. Cheap to clone.
@@ -63,12 +57,19 @@ pub(crate) struct Comparisons {
     pub(crate) wanted: Arc<Notify>,
     /// One more than the highest index at which a member has said that its checksum does not cover its state.
     uncovered_end: Arc<AtomicU64>,
+    /// When a round was last asked for that has not ended in time.
+    outdated_before: Arc<Mutex<Option<Instant>>>,
     latest: watch::Receiver<Comparison>,
 }
 
 impl Comparisons {
     pub(crate) fn new(latest: watch::Receiver<Comparison>) -> Comparisons {
-        Comparisons { wanted: Arc::default(), uncovered_end: Arc::default(), latest }
+        Comparisons {
+            wanted: Arc::default(),
+            uncovered_end: Arc::default(),
+            outdated_before: Arc::default(),
+            latest,
+        }
     }
 
     pub(crate) fn latest(&self) -> Comparison {
@@ -82,17 +83,27 @@ impl Comparisons {
         self.latest().agreement
     }
 
-    /// The result of a new round, or else the last one: the quorum may depend on the caller.
-    pub(crate) async fn fresh(&self, timing: Timing) -> Comparison {
+    /// The result of a new round, or else the last one. It waits long only if it knows of a difference, since the
+    /// quorum may depend on the caller.
+    pub(crate) async fn fresh(&self, timing: Timing) -> Agreement {
         let now = Some(Instant::now());
         self.wanted.notify_one();
-        drop(timeout(timing.election_timeout, self.wait_for(|it| it.begun >= now)).await);
-        drop(timeout(timing.max_wait(), self.wait_for(|it| !it.is_pending)).await);
-        self.latest()
+        let has_difference = self.latest().agreement.has_difference();
+        let limit = if has_difference { timing.max_wait() } else { timing.election_timeout };
+        if timeout(limit, self.wait_for(|it| it.begun >= now)).await.is_err() {
+            *self.outdated_before.lock() = now;
+        }
+        self.latest().agreement
+    }
+
+    /// Whether the last round has confirmed this member's state, and no later one is overdue.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        let latest = self.latest();
+        latest.is_confirmed && latest.begun >= *self.outdated_before.lock()
     }
 
     /// Completes when the last result satisfies a condition.
-    pub(crate) async fn wait_for(&self, condition: impl FnMut(&Comparison) -> bool) {
+    async fn wait_for(&self, condition: impl FnMut(&Comparison) -> bool) {
         // An error means that there is no task.
         drop(self.latest.clone().wait_for(condition).await);
     }

@@ -9,7 +9,7 @@ use crate::{Position, StateMachine};
 /// `snapshot` is the position of the snapshot, and `is_confirmed` what its sender has said of its own state.
 ///
 /// # Errors
-/// This member is in a dispute, and cannot keep its state.
+/// This member knows of a difference, and cannot keep its state.
 pub(super) async fn keep_if_in_doubt<M: StateMachine>(
     handler: &MessageHandler<M>,
     storage: &Storage,
@@ -17,32 +17,36 @@ pub(super) async fn keep_if_in_doubt<M: StateMachine>(
     is_confirmed: bool,
 ) -> Result<(), Status> {
     let Some(checksum) = &handler.checksum else { return Ok(()) };
-    let (index, is_disputed) = (handler.applied.borrow().index, handler.peers.gate().is_disputed());
-    if index == 0 || index >= snapshot.index || is_confirmed && !is_disputed {
+    let index = handler.applied.borrow().index;
+    let comparisons = handler.peers.gate().comparisons();
+    let has_difference = comparisons.is_some_and(|it| it.latest().agreement.has_difference());
+    if index == 0 || index >= snapshot.index || is_confirmed && !has_difference {
         return Ok(());
     }
-    let (storage, is_copy) = (storage.clone(), checksum.is_copy());
-    let (path, free_bytes) = (storage.kept_copy(), handler.peers.disk_spaces().free_bytes());
+    // A copy is still with its original.
+    let must_keep = has_difference && !checksum.is_copy();
+    let (storage, free_bytes) = (storage.clone(), handler.peers.disk_spaces().free_bytes());
+    let path = storage.kept_copy();
     let keeping = handler.tasks.run_blocking(move || {
-        // What this member had before it became a copy is worth more.
-        if is_copy && storage.kept_copy().exists() {
-            return Ok(());
+        if !must_keep && storage.kept_copy().exists() {
+            return Err("earlier data are kept there already".to_owned());
         }
         // The next snapshot must still fit.
-        if !is_disputed && free_bytes.is_some_and(|free| free < storage.sizes().total) {
+        if !must_keep && free_bytes.is_some_and(|free| free < storage.sizes().total) {
             return Err("the disk has too little space".to_owned());
         }
         storage.keep_copy().map_err(|error| error.to_string())
     });
+    let kept = path.display();
     match keeping.await? {
         Ok(()) => tracing::warn!(
-            kept = %path.display(),
+            %kept,
             "a snapshot replaces data that could not be compared with it; the earlier data are kept aside"
         ),
-        Err(error) if is_disputed => {
+        Err(error) if must_keep => {
             return Err(Status::resource_exhausted(format!("cannot keep disputed data: {error}")));
         }
-        Err(error) => tracing::warn!(error, "cannot keep the data that a snapshot replaces"),
+        Err(error) => tracing::warn!(%kept, error, "cannot keep the data that a snapshot replaces"),
     }
     Ok(())
 }

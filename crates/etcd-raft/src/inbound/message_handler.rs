@@ -110,9 +110,6 @@ impl<M: StateMachine> MessageHandler<M> {
             comparisons.report_uncovered(index);
         }
         let own = self.checksum.as_ref();
-        // The entry at which the sender has started again may be in the log, and not applied yet.
-        let is_due = |own: &RunningChecksum| own.needs_restart() && self.log.last().index >= index;
-        let is_hashing = own.is_some_and(|own| is_due(own) || own.is_hashing());
         let checksum = own.and_then(|own| own.up_to(index));
         // It is read after the checksum, which a snapshot may have just replaced.
         let is_copy = own.is_some_and(RunningChecksum::is_copy);
@@ -122,7 +119,7 @@ impl<M: StateMachine> MessageHandler<M> {
         // A log that is closed has no last entry.
         let last_index = self.log.last().index;
         let led_term = led_term.filter(|_| last_index > 0);
-        ChecksumResponse { checksum, is_copy, is_hashing, led_term, last_index }.to_wire()
+        ChecksumResponse { checksum, is_copy, led_term, last_index }.to_wire()
     }
 
     async fn report(&self) -> Result<Message, Status> {

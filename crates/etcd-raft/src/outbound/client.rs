@@ -155,21 +155,14 @@ impl Network {
     }
 }
 
-/// Returns the snapshot once this member has compared its state. In a dispute a copy would only strengthen one side, and
-/// replace what the receiver has. So this drops the snapshot then, and fails when the dispute has ended.
-async fn unless_disputed(
-    snapshot: Snapshot,
-    peers: &Peers,
-    receiver: MemberId,
-) -> Result<Snapshot, StreamingError<TypeConfig>> {
-    let Some(comparisons) = peers.gate().comparisons() else { return Ok(snapshot) };
-    if !comparisons.fresh(peers.timing()).await.agreement.is_dispute() {
-        return Ok(snapshot);
+/// Compares this member's state before it is sent. The receiver may be the voter that outvotes it.
+async fn check_state(peers: &Peers) -> Result<(), StreamingError<TypeConfig>> {
+    match peers.gate().comparisons() {
+        Some(comparisons) if comparisons.fresh(peers.timing()).await == Agreement::Outvoted => Err(
+            StreamingError::Unreachable(Unreachable::from_string("the majority has other data")),
+        ),
+        _ => Ok(()),
     }
-    drop(snapshot);
-    tracing::warn!(peer = %receiver, "a member needs a snapshot, but gets none while members have different data");
-    comparisons.wait_for(|it| it.agreement == Agreement::Agreed).await;
-    Err(StreamingError::Unreachable(Unreachable::from_string("the data were disputed until now")))
 }
 
 fn rpc_error(error: CallError) -> RPCError<TypeConfig> {
@@ -287,10 +280,10 @@ impl RaftNetworkV2<TypeConfig> for Network {
             };
         }
         let mut cancel = pin!(cancel);
-        let snapshot = tokio::select! {
+        tokio::select! {
             closed = &mut cancel => return Err(StreamingError::Closed(closed)),
-            snapshot = unless_disputed(snapshot, &self.peers, self.route.to) => snapshot?,
-        };
+            checked = check_state(&self.peers) => checked?,
+        }
         let started = Instant::now();
         let tasks = &self.peers.shared.tasks;
         let sending = transfer::send(&self.storage, &vote, &self.route, &self.connect, tasks);

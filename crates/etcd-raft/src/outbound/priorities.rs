@@ -1,7 +1,7 @@
 //! The leader priorities of the members. Each tells its own in its responses to heartbeats.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -13,23 +13,16 @@ const TAG: u8 = 2;
 
 pub(crate) struct Priorities {
     own: AtomicU32,
-    /// While the majority has other data, this member must not lead.
-    is_outnumbered: AtomicBool,
     others: Mutex<BTreeMap<u64, u32>>,
 }
 
 impl Priorities {
     pub(crate) fn new() -> Priorities {
-        let own = AtomicU32::new(DEFAULT);
-        Priorities { own, is_outnumbered: AtomicBool::default(), others: Mutex::default() }
+        Priorities { own: AtomicU32::new(DEFAULT), others: Mutex::default() }
     }
 
     pub(crate) fn own(&self) -> u32 {
-        if self.is_outnumbered.load(Relaxed) { 0 } else { self.own.load(Relaxed) }
-    }
-
-    pub(crate) fn set_outnumbered(&self, is_outnumbered: bool) {
-        self.is_outnumbered.store(is_outnumbered, Relaxed);
+        self.own.load(Relaxed)
     }
 
     pub(crate) fn set_own(&self, priority: u32) {

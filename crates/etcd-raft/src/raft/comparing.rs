@@ -16,7 +16,7 @@ impl<R: Send + 'static> Raft<R> {
         self.shared.comparisons.latest().agreement
     }
 
-    /// Whether a voter has another state than this member, and no majority has confirmed this one. Takes no lock.
+    /// Whether this member must not serve its state, since no majority can have it. Takes no lock.
     pub fn is_disputed(&self) -> bool {
         self.shared.peers.gate().is_disputed()
     }

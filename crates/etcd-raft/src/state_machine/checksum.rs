@@ -15,7 +15,7 @@ use crate::{Applied, Entry, Error, Payload};
 /// read nor update it.
 const CHECKSUM: &[u8] = b"checksum";
 /// The length of an encoded checksum.
-const CHECKSUM_BYTES: usize = 25;
+const CHECKSUM_BYTES: usize = 33;
 /// The data of an entry without commands, at which all members start their checksums again. It is a batch whose time is
 /// zero, which changes nothing in any release.
 pub(crate) const RESTART_ENTRY: &[u8] = &[0x10, 0];
@@ -39,6 +39,8 @@ pub(crate) struct Checksum {
     pub(crate) covers: Covers,
     /// The last entry that has no hash in the sum.
     pub(crate) start: u64,
+    /// The sum at `start`. With it, members compare their states however far one of them is behind.
+    pub(crate) first_sum: u64,
     pub(crate) index: u64,
     pub(crate) sum: u64,
 }
@@ -46,19 +48,28 @@ pub(crate) struct Checksum {
 impl Checksum {
     fn empty(index: u64) -> Checksum {
         let covers = if index == 0 { Covers::State } else { Covers::OnlyEntries };
-        Checksum { covers, start: index, index, sum: 0 }
+        Checksum { covers, start: index, first_sum: 0, index, sum: 0 }
     }
 
-    /// Whether equal states have equal sums.
-    pub(crate) fn is_comparable(self, other: Checksum) -> bool {
-        Checksum { sum: other.sum, ..self } == other
+    /// The checksum as it was at its start.
+    pub(crate) fn at_start(self) -> Checksum {
+        Checksum { index: self.start, sum: self.first_sum, ..self }
+    }
+
+    /// Whether the two states were different at one entry: at the start of both checksums, or at the index of both.
+    pub(crate) fn differs_from(self, other: Checksum) -> bool {
+        (self.covers, self.start) == (other.covers, other.start)
+            && (self.first_sum != other.first_sum
+                || self.index == other.index && self.sum != other.sum)
     }
 
     pub(crate) fn to_bytes(self) -> [u8; CHECKSUM_BYTES] {
         let mut bytes = [0; CHECKSUM_BYTES];
         let mut rest = &mut bytes[..];
         rest.put_u8(self.covers as u8);
-        [self.start, self.index, self.sum].into_iter().for_each(|number| rest.put_u64(number));
+        for number in [self.start, self.first_sum, self.index, self.sum] {
+            rest.put_u64(number);
+        }
         bytes
     }
 
@@ -67,7 +78,13 @@ impl Checksum {
         let tag = bytes.try_get_u8().ok()?;
         let covers = Some(Covers::State).filter(|covers| *covers as u8 == tag)?;
         let mut number = || bytes.try_get_u64().ok();
-        Some(Checksum { covers, start: number()?, index: number()?, sum: number()? })
+        Some(Checksum {
+            covers,
+            start: number()?,
+            first_sum: number()?,
+            index: number()?,
+            sum: number()?,
+        })
     }
 }
 
@@ -171,7 +188,7 @@ impl RunningChecksum {
         let latest = self.latest();
         if latest == Checksum::empty(latest.index) {
             let sum = hash_state()?.into();
-            self.0.lock().reset(Checksum { covers: Covers::State, sum, ..latest });
+            self.0.lock().reset(Checksum { covers: Covers::State, first_sum: sum, sum, ..latest });
         }
         Ok(())
     }
@@ -219,11 +236,10 @@ impl RunningChecksum {
         self.0.lock().latest
     }
 
-    /// The checksum after the entry at `index`, or the latest one if that is earlier. `None` if it is too old, or does
-    /// not cover the state.
+    /// The checksum after the entry at `index`, or else the latest one. `None` if it does not cover the state.
     pub(crate) fn up_to(&self, index: u64) -> Option<Checksum> {
         let recent = self.0.lock();
-        recent.at(index.min(recent.latest.index)).filter(|it| it.covers == Covers::State)
+        Some(recent.at(index).unwrap_or(recent.latest)).filter(|it| it.covers == Covers::State)
     }
 
     /// Names the member that runs on the state. A state without an owner is its own.
@@ -255,11 +271,6 @@ impl RunningChecksum {
         (recent.latest.covers, recent.hashing) == (Covers::OnlyEntries, Hashing::None)
     }
 
-    /// Whether the hash of the state is being computed.
-    pub(crate) fn is_hashing(&self) -> bool {
-        self.0.lock().hashing == Hashing::Running
-    }
-
     pub(crate) fn is_hashing_since(&self, start: u64) -> bool {
         let recent = self.0.lock();
         (recent.latest.start, recent.hashing) == (start, Hashing::Running)
@@ -269,8 +280,9 @@ impl RunningChecksum {
     pub(crate) fn add_state(&self, start: u64, hash: u32) {
         let recent = &mut *self.0.lock();
         if recent.advance_hashing(start, Hashing::Running, Hashing::None) {
-            let sum = recent.latest.sum.wrapping_add(hash.into());
-            recent.latest = Checksum { covers: Covers::State, sum, ..recent.latest };
+            let first_sum = hash.into();
+            let sum = recent.latest.sum.wrapping_add(first_sum);
+            recent.latest = Checksum { covers: Covers::State, first_sum, sum, ..recent.latest };
         }
     }
 
@@ -316,7 +328,8 @@ mod tests {
             checksum.up_to(10).expect("it covers the state")
         });
         assert_eq!(early, late);
-        assert!(odd.is_comparable(early) && odd != early);
+        assert!(odd.differs_from(early) && odd.differs_from(early.at_start()));
+        assert!(!late.differs_from(early.at_start()));
     }
 
     #[test]
@@ -325,11 +338,15 @@ mod tests {
         add(&checksum, 1..=2, 0);
         let second = checksum.latest();
         add(&checksum, 3..=last, 0);
-        assert_eq!((checksum.up_to(1), checksum.up_to(2)), (None, Some(second)));
-        assert_eq!(checksum.up_to(last + 1), Some(checksum.latest()));
+        assert_eq!(checksum.up_to(2), Some(second));
+        assert_eq!([1, last + 1].map(|index| checksum.up_to(index)), [Some(checksum.latest()); 2]);
         assert_eq!(Checksum::from_bytes(&second.to_bytes()), Some(second));
         for tag in [1, 2, 4] {
-            assert_eq!(Checksum::from_bytes(&[tag; 25]), None, "that of another release");
+            assert_eq!(
+                Checksum::from_bytes(&[tag; CHECKSUM_BYTES]),
+                None,
+                "that of another release"
+            );
         }
     }
 }

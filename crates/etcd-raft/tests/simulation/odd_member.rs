@@ -1,11 +1,12 @@
 //! One member loses a write that all had. Then members are absent, and need snapshots.
 //!
-//! The write is never gone from all members, and no member that has it is outvoted. The members that have it serve by
-//! themselves, unless one of them needs a snapshot before the three were compared: then an operator can still choose.
+//! The write is never gone from all members, and the members that had it are never stopped. The odd member is repaired,
+//! unless a good one needs a snapshot before the three were compared. Then all serve, and an operator can still choose.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use etcd_membership::MemberId;
 use etcd_raft::Agreement;
 use etcd_storage::{Batch, Storage, StorageOptions, Table};
 use rand::seq::IteratorRandom as _;
@@ -17,12 +18,12 @@ use crate::hash_chain::{HIDDEN_WRITE, PRECIOUS, VISIBLE_WRITE, precious};
 use crate::member::{Member, deadline};
 use crate::nemesis::choose;
 use crate::process::{Simulator, run_new_seeds, setting};
-use crate::scenarios::PAIR;
+use crate::scenarios::{PAIR, check};
 
 const CONFIG: Config = Config { members: 3, snapshot_entries: 20, ..PAIR };
 /// So many writes purge the entries that an absent member lacks.
 const MANY_WRITES: u32 = 30;
-/// After so long with all members, one that is still behind waits for a snapshot.
+/// After so long with all members, a difference that is left will stay.
 const PATIENCE: Duration = Duration::from_secs(5);
 const LIMIT: Duration = Duration::from_secs(30);
 
@@ -37,16 +38,22 @@ enum Moment {
     BeforeUpgrade,
 }
 
+/// What the odd member is at first.
+#[derive(Debug, Clone, Copy)]
+enum Role {
+    Leader,
+    Follower,
+    Learner,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Outcome {
     /// All members serve the write.
     Repaired,
-    /// The others serve the write. The odd member keeps its data, and refuses clients.
-    Outnumbered,
-    /// A good member gets no snapshot, since the other two differ.
+    /// A good member has got a snapshot, so only two states are left to compare. Both are served, and reported.
     Undecided,
-    /// A good member has become a copy of the odd one. Each member that has the write refuses clients.
-    Copied,
+    /// Both good members have got the odd one's snapshot, each while the other was absent.
+    KeptAside,
 }
 
 struct Scenario {
@@ -70,19 +77,53 @@ fn a_write_that_a_majority_has_is_never_lost() {
     }
 }
 
+/// One good member has hashed its state, but is then too far behind for any entry at which the three could compare.
+#[test]
+fn a_member_that_needs_a_snapshot_outvotes_the_odd_one_first() {
+    check(6, async {
+        let scenario =
+            Scenario::new(Moment::BeforeMove, choose([Role::Leader, Role::Follower])).await;
+        let Scenario { cluster, odd, good, .. } = &scenario;
+        cluster.checker().lock().has_difference = true;
+        delete_row(&scenario.member(*odd), Table::Meta, PRECIOUS);
+        scenario.stop_before_change(Vec::from_iter(cluster.ids())).await;
+        cluster.start(*odd).await;
+        for id in good {
+            cluster.crash(good.clone(), Crash::Kill).await;
+            cluster.start(*id).await;
+            let is_undecided = || scenario.member(*id).raft.agreement() == Agreement::Undecided;
+            eventually("the difference is found", is_undecided).await;
+            cluster.assert_serves(*id).await;
+            scenario.member(*id).storage.flush().expect("a writable state");
+        }
+        scenario.write(2 * MANY_WRITES).await;
+        assert_eq!(scenario.settle().await, Outcome::Repaired);
+        assert!(!cluster.checker().lock().snapshot_receivers.is_disjoint(good));
+    });
+}
+
 async fn run() {
-    let scenario = Scenario::new().await;
+    let moment = choose([Moment::Running, Moment::BeforeMove, Moment::BeforeUpgrade]);
+    let role = match rand::random_range(0..8) {
+        0 => Role::Learner,
+        1..=4 => Role::Leader,
+        _ => Role::Follower,
+    };
+    let scenario = Scenario::new(moment, role).await;
     scenario.plant().await;
     for _ in 0..rand::random_range(0..=3) {
         scenario.absence().await;
     }
     let outcome = scenario.settle().await;
-    match outcome {
-        Outcome::Repaired | Outcome::Outnumbered => scenario.assert_good_members_serve().await,
-        Outcome::Undecided => scenario.choose_good_members().await,
-        Outcome::Copied => scenario.assert_write_is_kept(),
+    for id in scenario.cluster.ids() {
+        scenario.cluster.assert_serves(id).await;
     }
-    tracing::info!(moment = ?scenario.moment, ?outcome, "ended");
+    scenario.assert_write_is_kept();
+    let holders = scenario.running().into_iter().filter(has_write).count();
+    if outcome == Outcome::Undecided {
+        scenario.choose_write().await;
+    }
+    tracing::info!(?moment, ?outcome, holders, "ended");
 }
 
 fn delete_row(member: &Member, table: Table, key: &[u8]) {
@@ -102,14 +143,13 @@ fn has_kept_write(member: &Member) -> bool {
 
 impl Scenario {
     /// Starts a cluster in which all members have the write.
-    async fn new() -> Scenario {
+    async fn new(moment: Moment, role: Role) -> Scenario {
         let cluster = Cluster::new(CONFIG).await;
-        let odd = match rand::random_range(0..8) {
-            0 => cluster.add(true).await,
-            1..=4 => cluster.leader(),
-            _ => cluster.leader() % 3 + 1,
+        let odd = match role {
+            Role::Leader => cluster.leader(),
+            Role::Follower => cluster.leader() % 3 + 1,
+            Role::Learner => cluster.add(true).await,
         };
-        let moment = choose([Moment::Running, Moment::BeforeMove, Moment::BeforeUpgrade]);
         let is_visible = moment == Moment::Running || rand::random();
         let write = if is_visible { VISIBLE_WRITE } else { HIDDEN_WRITE };
         tracing::info!(odd, ?moment, is_visible);
@@ -182,22 +222,21 @@ impl Scenario {
         self.write(choose([0, 2, 2, MANY_WRITES])).await;
     }
 
-    /// Writes as far as servers would: a disputed member refuses clients, and without a majority an alarm stops all.
+    /// Writes through any members that take requests.
     async fn write(&self, count: u32) {
         for _ in 0..count {
             self.supervise().await;
-            let running = self.running();
-            if running.iter().all(|member| member.raft.agreement() != Agreement::Disputed) {
-                let serving = running.iter().filter(|member| !member.raft.is_disputed());
-                serving.choose(&mut rand::rng()).inspect(|member| member.spawn(Member::write));
-            }
-            drop(running);
+            let serving = self.running().into_iter().filter(|member| !member.raft.is_disputed());
+            serving.choose(&mut rand::rng()).inspect(|member| member.spawn(Member::write));
             sleep(Duration::from_millis(30)).await;
         }
     }
 
-    /// Lets outvoted members rejoin without their data.
+    /// Checks that no good member refuses clients. Lets outvoted members rejoin without their data.
     async fn supervise(&self) {
+        for member in self.running().iter().filter(|member| self.good.contains(&member.id)) {
+            assert!(!member.raft.is_disputed(), "liveness: the odd member stops {}", member.id);
+        }
         for id in self.cluster.ids().into_iter().filter(|id| self.cluster.has_exited(*id)) {
             assert!(
                 !has_write(&self.member(id)),
@@ -232,43 +271,33 @@ impl Scenario {
 
     /// `None` for a state that must not last.
     fn outcome(&self) -> Option<Outcome> {
-        let (all, odd) = (self.running(), self.member(self.odd));
-        let good = || all.iter().filter(|member| self.good.contains(&member.id));
-        let serves = |it: &Member| has_write(it) && it.raft.agreement() == Agreement::Agreed;
-        let committed = self.cluster.checker().lock().committed();
-        let is_behind = |member: &Member| member.raft.status().applied.index < committed;
-        let has_copy = !self.cluster.checker().lock().snapshot_receivers.is_disjoint(&self.good);
-        if all.iter().all(serves) {
-            Some(Outcome::Repaired)
-        } else if !self.cluster.voters().contains(&self.odd) {
-            None
-        } else if has_copy && good().all(serves) && odd.raft.is_disputed() {
-            Some(Outcome::Outnumbered)
-        } else if good().all(has_write) {
-            let is_disputed = self.member(self.cluster.leader()).raft.is_disputed();
-            (is_disputed && good().any(is_behind)).then_some(Outcome::Undecided)
-        } else {
-            let mut holders = all.iter().filter(|member| has_write(member));
-            holders.all(|member| member.raft.is_disputed()).then_some(Outcome::Copied)
+        let all = self.running();
+        let all_find = |agreement| all.iter().all(|member| member.raft.agreement() == agreement);
+        let copies =
+            self.cluster.checker().lock().snapshot_receivers.intersection(&self.good).count();
+        match all.iter().filter(|member| has_write(member)).count() {
+            holders if holders == all.len() => {
+                all_find(Agreement::Agreed).then_some(Outcome::Repaired)
+            }
+            _ if !self.cluster.voters().contains(&self.odd) => None,
+            0 => (copies == 2 && all_find(Agreement::Agreed)).then_some(Outcome::KeptAside),
+            _ => (copies > 0 && all_find(Agreement::Undecided)).then_some(Outcome::Undecided),
         }
     }
 
-    async fn assert_good_members_serve(&self) {
-        for id in &self.good {
-            self.cluster.assert_serves(*id).await;
-            let member = self.member(*id);
-            assert!(has_write(&member) && !member.raft.is_disputed(), "{id} does not serve it");
+    /// Does what doctor says: makes a member with the write the leader, and lets the others rejoin one at a time.
+    async fn choose_write(&self) {
+        let cluster = &self.cluster;
+        let (holders, others): (Vec<_>, Vec<_>) =
+            cluster.ids().into_iter().partition(|id| has_write(&self.member(*id)));
+        let chosen = MemberId(choose(holders));
+        let transferred =
+            self.member(cluster.leader()).raft.transfer_leader(chosen, deadline()).await;
+        assert_eq!(transferred, Ok(()));
+        for id in others {
+            cluster.wipe_and_start(id, Flags::Existing).await;
+            cluster.assert_serves(id).await;
         }
-    }
-
-    /// Does what the manual says: stops the odd member, restarts the others, and lets the odd one rejoin.
-    async fn choose_good_members(&self) {
-        self.cluster.crash(self.cluster.ids(), Crash::Kill).await;
-        for id in &self.good {
-            self.cluster.start(*id).await;
-        }
-        self.assert_good_members_serve().await;
-        self.cluster.wipe_and_start(self.odd, Flags::Existing).await;
         assert_eq!(self.settle().await, Outcome::Repaired);
     }
 

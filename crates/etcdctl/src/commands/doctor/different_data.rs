@@ -1,10 +1,11 @@
-//! The findings about members whose data differ: which keys differ, and how to choose.
+//! The findings about members whose data differ: which keys differ, how to choose, and what was kept aside.
 
 use etcd_cli::{quote, shell_word};
 
 use super::finding::Finding;
 use super::key_differences::{KeyDifferences, Versions, content};
-use super::survey::{Health, Survey};
+use super::survey::{Health, Member, Survey};
+use crate::client::metrics::label;
 
 pub(super) const REJOIN: &str = "While the others serve: stop it, move its data away, and start it with --initial-cluster-state=existing.";
 
@@ -14,11 +15,8 @@ pub(super) fn disputed(survey: &Survey, stopped: Option<String>) -> Finding {
     let mut finding = with_keys(Finding::new("different-data", message), &survey.key_differences);
     if let Some(names) = stopped {
         finding = finding.note(&format!(
-            "First start {names} with its own data. Once a majority agrees, the others get its data, and the alarm ends by itself."
+            "First start {names} with its own data. Once a majority agrees, the others get its data by themselves."
         ));
-        finding = finding.note(
-            "A member that needs a snapshot gets none during the dispute, and cannot decide it.",
-        );
     }
     with_choice(finding, survey)
 }
@@ -35,6 +33,7 @@ pub(super) fn uncompared(survey: &Survey) -> Option<Finding> {
         };
         let finding = with_keys(Finding::new("different-keys", message), &survey.key_differences);
         with_choice(finding, survey)
+            .note("A member that runs etcd must be removed and added again instead.")
     })
 }
 
@@ -80,8 +79,23 @@ fn with_choice(finding: Finding, survey: &Survey) -> Finding {
         finding = finding.run(format!("ETCDCTL_ENDPOINTS={urls} etcdctl snapshot save {file}"));
     }
     finding
-        .note("If a majority that serves has the data that you want, mend each other member.")
+        .note("If the chosen member does not lead, make it the leader, since the others will copy the leader:")
+        .run("etcdctl move-leader CHOSEN_ID")
+        .note("Then mend each member that has other data, one at a time.")
         .note(REJOIN)
-        .note("Otherwise stop all members, move their data away, and restore the chosen file on each, with that member's flags:")
-        .note("etcdutl snapshot restore FILE --data-dir DIR --name NAME --initial-cluster MEMBERS --initial-advertise-peer-urls URL")
+}
+
+/// The findings about the directories in which a member has kept its earlier data.
+pub(super) fn kept(member: &Member) -> impl Iterator<Item = Finding> {
+    let series = member.last.metrics.series("etcd_member_kept_data").filter(|(_, it)| *it > 0.0);
+    series.filter_map(|(labels, _)| label(labels, "directory")).map(move |directory| {
+        let predicate = format!("has kept its earlier data in {}", directory.escape_debug());
+        let cause = match directory {
+            "member.damaged" => "They were damaged, or differed from the majority's. Check its disk. Until they are gone, it cannot recover again.",
+            _ => "A snapshot that no majority had confirmed has replaced them, so they may have keys that the cluster lacks.",
+        };
+        Finding::about(member, "kept-data", &predicate).note(cause).note(
+            "If keys are missing, take them from there: see \"Data that were kept aside\" in the manual. Then delete that directory from its data directory.",
+        )
+    })
 }

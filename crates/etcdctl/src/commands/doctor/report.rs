@@ -17,7 +17,7 @@ pub(super) fn text(survey: &Survey, findings: &[Finding]) -> String {
         }
         _ if !survey.has_quorum => "The cluster has no quorum.\n".to_owned(),
         _ if survey.is_disputed() => {
-            "The cluster has a quorum, but members refuse requests for keys.\n".to_owned()
+            "The cluster has a quorum, but its members have different data.\n".to_owned()
         }
         _ if unreachable > 0 => format!(
             "The cluster has a quorum, but {unreachable} of {voters} voters cannot be checked from here.\n"

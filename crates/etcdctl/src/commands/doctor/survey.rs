@@ -173,7 +173,7 @@ impl Survey {
         }
     }
 
-    /// Whether members refuse requests, since their checksums differ.
+    /// Whether members have found that their checksums differ.
     pub(super) fn is_disputed(&self) -> bool {
         self.members.iter().any(|it| it.last.is_set("etcd_member_checksum_disputed"))
     }

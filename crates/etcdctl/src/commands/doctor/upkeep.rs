@@ -39,6 +39,7 @@ pub(super) fn check(survey: &Survey, max_history: u64) -> Vec<Finding> {
     findings.extend(space(survey).or_else(|| history(survey, max_history)));
     for member in &survey.members {
         findings.extend(damage(survey, member));
+        findings.extend(different_data::kept(member));
         let checks = [full_disk, slow_disk, certificates];
         findings.extend(checks.iter().filter_map(|check| check(member)));
         findings.extend(clock(survey, member));
