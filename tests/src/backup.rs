@@ -7,7 +7,7 @@ mod archive;
 mod azurite;
 mod alerts;
 
-pub use alerts::{firing_alerts, firing_alerts_named, install_promtool};
+pub use alerts::{firing_alerts, firing_alerts_if, firing_alerts_named, install_promtool};
 pub use archive::Archive;
 pub use azurite::Azurite;
 pub use bucket_proxy::{BucketFault, BucketProxy};

@@ -63,7 +63,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.instance }} has other data than another member'
-          description: 'No majority agrees on the data. Run etcdctl doctor before anything else.'
+          description: 'The members cannot tell which data are right, and clients may read either. Run etcdctl doctor before anything else.'
           runbook_url: 'deploy/manual/operate.md#different-data'
       - alert: EtcdMemberBehind
         expr: 'etcd_server_proposals_applied_total < ignoring (instance, pod) group_left max without (instance, pod) (etcd_server_proposals_applied_total offset 5m)'
@@ -179,6 +179,23 @@ groups:
           summary: '{{ $labels.instance }} has values that it cannot read'
           description: 'It cannot recover them from other members. Its log names the keys.'
           runbook_url: 'deploy/manual/operate.md#corrupt-data'
+      - alert: EtcdDataKeptAside
+        expr: 'etcd_member_kept_data > 0'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} has kept its earlier data in {{ $labels.directory }}'
+          description: 'It has taken the data of another member. Check that no key is missing, and delete that directory.'
+          runbook_url: 'deploy/manual/operate.md#data-that-were-kept-aside'
+      - alert: EtcdAuditLinesDropped
+        expr: 'increase(etcd_audit_dropped_lines_total[15m]) > 0'
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The audit log of {{ $labels.instance }} has lost lines'
+          description: 'Its file cannot be written, or is too slow. The requests were served all the same.'
+          runbook_url: 'deploy/manual/history.md#the-audit-log'
       - alert: EtcdDiskNearlyFull
         expr: 'etcd_member_disk_free_bytes < 256 * 1024 * 1024'
         for: 5m

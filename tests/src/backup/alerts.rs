@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::programs::debian;
 use crate::{Member, Scrape};
@@ -35,12 +35,28 @@ pub fn firing_alerts_named(
         let scrape = Scrape::of(&member.client_url);
         let wanted = prefixes.iter().flat_map(|prefix| scrape.with_prefix(prefix));
         input.extend(wanted.map(|(series, value)| {
-            let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
-            let step = if GROWING.contains(&name) && value >= 2.0 { 60 } else { 0 };
-            let series = format!("{name}{{job=\"etcd\",instance=\"m{number}\",{labels}");
-            json!({"series": series, "values": format!("{value}+{step}x60")})
+            let is_growing = GROWING.iter().any(|name| series.starts_with(name)) && value >= 2.0;
+            let step = if is_growing { 60 } else { 0 };
+            input_series(series, number, &format!("{value}+{step}x60"))
         }));
     }
+    evaluate(pattern, &input)
+}
+
+/// The alerts that fire if a metric of the member takes these values for an hour. `values` has promtool's syntax, with
+/// one value a minute.
+pub fn firing_alerts_if(member: &Member, metric: &str, values: &str) -> BTreeSet<String> {
+    let scrape = Scrape::of(&member.client_url);
+    let input = scrape.with_prefix(metric).map(|(series, _)| input_series(series, 0, values));
+    evaluate("Etcd.*", &Vec::from_iter(input))
+}
+
+fn input_series(series: &str, member: usize, values: &str) -> Value {
+    let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
+    json!({"series": format!("{name}{{job=\"etcd\",instance=\"m{member}\",{labels}"), "values": values})
+}
+
+fn evaluate(pattern: &str, input: &[Value]) -> BTreeSet<String> {
     let expr = format!(r#"ALERTS{{alertstate="firing",alertname=~"{pattern}"}}"#);
     let none = json!([{"expr": expr, "eval_time": "1h", "exp_samples": []}]);
     let test = json!([{"interval": "1m", "input_series": input, "promql_expr_test": none}]);

@@ -3,11 +3,11 @@
 use std::fs;
 
 use etcd_test_certificates::{Authority, Flaw};
-use etcd_tests::backup::firing_alerts_named;
+use etcd_tests::backup::{firing_alerts_if, firing_alerts_named};
 use etcd_tests::cluster::eventually;
 use etcd_tests::operator::TIMEOUT;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Fixture, SmallDisk, ports};
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Fixture, Scrape, SmallDisk, ports};
 
 use super::visit::{Doctor, advice};
 
@@ -42,6 +42,49 @@ fn alerts_fire_while_a_follower_s_disk_is_full() {
     wait_for(&["EtcdDiskFull", "EtcdDiskNearlyFull", "EtcdMemberBehind"]);
     fs::remove_file(ballast).expect("a file");
     wait_for(&[]);
+}
+
+#[test]
+fn alerts_fire_for_the_metrics_of_other_faults() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = fixture.member(&["--audit-log=/dev/null"]);
+    member.start_serving();
+    for (alert, metric, healthy, faulty) in [
+        ("EtcdMembersDiffer", "etcd_member_checksum_disputed", "0x60", "1x60"),
+        ("EtcdDiskHangs", "etcd_member_log_write_seconds", "1x60", "0+60x60"),
+        ("EtcdStorageErrors", "etcd_rocksdb_background_errors_total", "0x9 1x50", "0x54 1x5"),
+        ("EtcdMemoryShort", "etcd_budget_waiting", "0x54 1x5", "1x60"),
+        ("EtcdDataKeptAside", "etcd_member_kept_data", "1x50 0x9", "1x60"),
+        ("EtcdAuditLinesDropped", "etcd_audit_dropped_lines_total", "0x9 1x50", "0x54 1x5"),
+    ] {
+        let firing = |values| Vec::from_iter(firing_alerts_if(&member, metric, values));
+        assert_eq!(firing(faulty), [alert]);
+        assert_eq!(firing(healthy), [""; 0], "{metric}");
+    }
+}
+
+/// The alert `EtcdCallsFail` would count them.
+#[test]
+fn the_doctor_cancels_no_call() {
+    if !server_is_ours() {
+        return;
+    }
+    let cluster = Cluster::start(&ClusterConfig::loopback(3).flag("--election-timeout=5000"));
+    let etcdctl = Etcdctl::ours().with_endpoints(&cluster.client_urls()).with_long_timeouts();
+    for _ in 0..5 {
+        let output = etcdctl.run(&["doctor", "--interval=1ms"], "");
+        assert!(String::from_utf8_lossy(&output.stdout).contains("voters"), "{output:?}");
+    }
+    for member in &cluster.members {
+        let scrape = Scrape::of(&member.client_url);
+        let calls = scrape.with_prefix("grpc_server_handled_total");
+        let lists = calls.filter(|(series, count)| series.contains("MemberList") && *count > 0.0);
+        let lists = Vec::from_iter(lists);
+        assert!(matches!(lists[..], [(series, _)] if series.contains(r#"code="OK""#)), "{lists:?}");
+    }
 }
 
 #[test]

@@ -59,6 +59,33 @@ fn a_start_on_an_empty_volume_does_not_cost_a_member_its_vote() {
 }
 
 #[test]
+fn the_logs_name_the_member_that_has_lost_data_and_not_its_peers() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&recovery::config(3));
+    recovery::lead(&cluster, 0);
+    let (id, _) = eventually(TIMEOUT, "an id", || cluster.members[1].role().ok());
+    // Without the third member the second cannot rejoin.
+    cluster.members[2].kill();
+    Writes::through(&cluster.members[0], "key/", 1);
+    growth::set_joining_flags(&mut cluster, 1);
+    let member = &mut cluster.members[1];
+    member.kill();
+    member.delete_data();
+    member.start();
+    member.process().wait_for_line(CANNOT_REJOIN, TIMEOUT);
+    let refusals = eventually(TIMEOUT, "a refusal in a log", || {
+        let lines = cluster.members[..2].iter().flat_map(|member| member.process().lines());
+        let refusals = Vec::from_iter(lines.filter(|line| line.contains("has not rejoined yet")));
+        (!refusals.is_empty()).then_some(refusals)
+    });
+    for line in refusals {
+        assert!(line.contains(&format!("member {id:x} has lost data")), "{line}");
+    }
+}
+
+#[test]
 fn a_wiped_member_with_state_new_and_silent_peers_elects_no_stale_member() {
     if !server_is_ours() {
         return;
