@@ -1,11 +1,14 @@
 //! The commands `backup describe`, `verify`, `restore` and `run`.
 
+use std::time::Duration;
+
 use etcd_backup::{Archive, Moment, Schedule, Target, Timeline, TimelineId};
 use etcd_cli::{Failure, Format, ParsedArgs, print_error, shell_word, size, time};
 use etcd_follow::{RestoreOptions, RestoreOutput, Restored};
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 
+use crate::report::Recovered;
 use crate::{arguments, follow};
 
 /// Says what an archive can restore.
@@ -16,10 +19,12 @@ pub(crate) fn describe(parsed: &ParsedArgs) -> Result<String, Failure> {
     Ok(if is_json { as_json(&timelines) } else { as_text(&timelines) })
 }
 
-/// The timelines at a URL.
-pub(crate) fn timelines(url: &str) -> Result<Vec<Timeline>, Failure> {
+/// The timelines at a URL, if they can be read within `limit`.
+pub(crate) fn timelines(url: &str, limit: Duration) -> Result<Vec<Timeline>, Failure> {
     let archive = with_retries(Archive::open(url, None).map_err(Failure::bad_arguments)?);
-    block_on(Timeline::describe(&archive, None))
+    let describing =
+        async { tokio::time::timeout(limit, Timeline::describe(&archive, None)).await };
+    block_on(describing)?.map_err(Failure::error)
 }
 
 /// Reads a whole archive, and fails if it has a problem.
@@ -57,7 +62,7 @@ pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
 }
 
 /// Restores a state of an archive.
-pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
+pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
     let (path, is_dry) = (|flag| arguments::path(parsed, flag), parsed.is_true("dry-run"));
     let mut options = RestoreOptions::default();
     options.output = match (path("data-dir"), path("to-snapshot")) {
@@ -76,7 +81,8 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
     let verb = if is_dry { "would restore" } else { "restored" };
     let (moment, timeline, revision) = (done.moment, done.timeline, done.revision);
     let paths = String::from_iter(done.paths.iter().map(|path| format!("{}\n", path.display())));
-    Ok(format!("{verb} {moment} of timeline {timeline} as revision {revision}\n{paths}"))
+    let output = format!("{verb} {moment} of timeline {timeline} as revision {revision}\n{paths}");
+    Ok(Recovered { output, revision: Some(moment.revision) })
 }
 
 /// An age means another time on each host, and a revision does not name later leases, users or roles.

@@ -1,11 +1,17 @@
-//! The command `compare`: which of the copies that are left has the most writes.
+//! Which of the copies that are left has the most writes: the command `compare`, and the last step of a recovery.
 
-use std::path::Path;
+use std::env;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use etcd_cli::{Failure, ParsedArgs, time};
+use etcd_cli::{Failure, ParsedArgs, print_error, time};
 use etcd_migration::{DataPaths, SnapshotRestore};
 
+use crate::report::Recovered;
 use crate::{arguments, backup, snapshot};
+
+/// How long a finished recovery waits for a backup that it only compares with.
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(15);
 
 const SEVERAL_TIMELINES: &str = "The backup has several timelines. They can be of different clusters, or have \
     different writes under the same revisions, so compare their times too.\n";
@@ -59,18 +65,59 @@ pub(crate) fn compare(parsed: &ParsedArgs) -> Result<String, Failure> {
     }
 }
 
+/// Runs a recovery, and then says on stderr whether the member's data or backup have more. It knows those from the
+/// member's variables. An earlier state may be wanted, so this never fails the recovery.
+pub(crate) fn after(
+    recover: fn(&ParsedArgs) -> Result<Recovered, Failure>,
+    parsed: &ParsedArgs,
+) -> Result<String, Failure> {
+    let is_source = |text: &str| parsed.arguments.iter().any(|it| Path::new(it) == Path::new(text));
+    let variable = |name| env::var(name).ok().filter(|it| !it.is_empty() && !is_source(it));
+    let wal_dir = variable("ETCD_WAL_DIR").map(PathBuf::from);
+    let paths = variable("ETCD_DATA_DIR").map(|it| DataPaths { data_dir: it.into(), wal_dir });
+    // Before the recovery, which may write there.
+    let paths = paths.filter(|paths| paths.state().is_dir());
+    let Recovered { output, revision } = recover(parsed)?;
+    let Some(own) = revision else { return Ok(output) };
+    let data =
+        paths.map(|it| (it.data_dir.display().to_string(), data_directory(&it).map(|it| vec![it])));
+    let backup =
+        variable("ETCD_BACKUP_URL").map(|url| (url.clone(), timelines(&url, BACKUP_TIMEOUT)));
+    let mut sources = Vec::new();
+    for (name, found) in data.into_iter().chain(backup) {
+        match found {
+            Ok(found) => sources.extend(found),
+            Err(failure) => {
+                print_error(&format!("not compared with {name}: {}\n", failure.message))
+            }
+        }
+    }
+    match sources.iter().max_by_key(|source| (source.revision, source.kind)) {
+        Some(Source { revision, name, advice, .. }) if *revision > own => print_error(&format!(
+            "This copy ends at revision {own}, but another one has more. Revision {revision}: {name}\n\
+             To keep those writes, {advice}\n"
+        )),
+        Some(_) => {
+            print_error(&format!("No copy that was compared has more than revision {own}.\n"))
+        }
+        None => {}
+    }
+    Ok(output)
+}
+
 fn read(parsed: &ParsedArgs, argument: &str) -> Result<Vec<Source>, Failure> {
     let path = arguments::snapshot_source(argument);
     if argument.contains("://") || path.is_dir() && !path.join("member").exists() {
-        return timelines(argument);
+        return timelines(argument, Duration::MAX);
     }
-    let source =
-        if path.is_dir() { data_directory(parsed, path) } else { snapshot_file(parsed, path) };
+    let paths =
+        DataPaths { data_dir: path.to_owned(), wal_dir: arguments::path(parsed, "wal-dir") };
+    let source = if path.is_dir() { data_directory(&paths) } else { snapshot_file(parsed, path) };
     Ok(vec![source?])
 }
 
-fn timelines(url: &str) -> Result<Vec<Source>, Failure> {
-    let sources = backup::timelines(url)?.into_iter().filter_map(|timeline| {
+fn timelines(url: &str, limit: Duration) -> Result<Vec<Source>, Failure> {
+    let sources = backup::timelines(url, limit)?.into_iter().filter_map(|timeline| {
         let (id, complete) = (timeline.id, time::format(timeline.complete_micros));
         Some(Source {
             revision: timeline.end()?.revision,
@@ -85,9 +132,9 @@ fn timelines(url: &str) -> Result<Vec<Source>, Failure> {
 
 fn snapshot_file(parsed: &ParsedArgs, path: &Path) -> Result<Source, Failure> {
     snapshot::check_digest(path)?;
-    let mut restore = SnapshotRestore::open(path, parsed.time_limit("timeout"))?;
+    let restore = SnapshotRestore::open(path, parsed.time_limit("timeout"))?;
     Ok(Source {
-        revision: restore.bump_revision(0)?.from,
+        revision: restore.revision()?,
         kind: Kind::Snapshot,
         name: format!("the snapshot {}", path.display()),
         advice: format!("restore the snapshot {}", path.display()),
@@ -95,10 +142,9 @@ fn snapshot_file(parsed: &ParsedArgs, path: &Path) -> Result<Source, Failure> {
 }
 
 /// A salvage reads every byte and applies the whole log, so it measures intact data too.
-fn data_directory(parsed: &ParsedArgs, path: &Path) -> Result<Source, Failure> {
-    let paths =
-        DataPaths { data_dir: path.to_owned(), wal_dir: arguments::path(parsed, "wal-dir") };
-    let (report, path) = (etcd_migration::try_salvage(&paths)?, path.display());
+fn data_directory(paths: &DataPaths) -> Result<Source, Failure> {
+    let report = etcd_migration::try_salvage(paths)?;
+    let path = paths.data_dir.display();
     let lost = report.lost_values.len();
     Ok(match report.findings.is_empty() && lost == 0 {
         true => Source {

@@ -49,15 +49,15 @@ fn run(args: &[String]) -> Result<String, Failure> {
         Dispatch::Run(task, parsed) => (task, parsed),
     };
     match task {
-        Task::SnapshotRestore => snapshot::restore(&parsed),
+        Task::SnapshotRestore => compare::after(snapshot::restore, &parsed),
         Task::SnapshotStatus => snapshot::status(&parsed),
         Task::BackupDescribe => backup::describe(&parsed),
         Task::BackupVerify => backup::verify(&parsed),
-        Task::BackupRestore => backup::restore(&parsed),
+        Task::BackupRestore => compare::after(backup::restore, &parsed),
         Task::BackupRun => backup::run(&parsed),
         Task::Compare => compare::compare(&parsed),
         Task::HashKv => hash_kv::hash_kv(&parsed),
-        Task::Salvage => salvage::salvage(&parsed),
+        Task::Salvage => compare::after(salvage::salvage, &parsed),
         Task::Verify => salvage::verify(&parsed),
         Task::Decompress => data_dir::decompress(&parsed),
         Task::Defrag => data_dir::defrag(&parsed),

@@ -3,6 +3,13 @@
 use etcd_cli::{Failure, Format, table};
 use serde::Serialize;
 
+/// The result of a restore or a salvage.
+pub(crate) struct Recovered {
+    pub(crate) output: String,
+    /// The last revision that it has recovered, before any bump. `None` if that cannot be read.
+    pub(crate) revision: Option<i64>,
+}
+
 /// A result that can be printed in each format.
 pub(crate) trait Report: Serialize {
     /// The names of the columns with their values.

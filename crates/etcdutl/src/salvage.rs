@@ -6,6 +6,7 @@ use etcd_cli::{Failure, ParsedArgs};
 use etcd_migration::{DamageReport, DataPaths};
 
 use crate::arguments::path;
+use crate::report::Recovered;
 
 /// Lists the damage of a data directory, and fails if there is any.
 pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
@@ -18,14 +19,15 @@ pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
 }
 
 /// Writes a snapshot, and lists what it lacks.
-pub(crate) fn salvage(parsed: &ParsedArgs) -> Result<String, Failure> {
+pub(crate) fn salvage(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
     let target = parsed.text("to");
     let report = etcd_migration::salvage(&paths(parsed), Path::new(&target))?;
     let (lines, revision) = (lines(&report), report.revision);
-    Ok(format!(
+    let output = format!(
         "{lines}Snapshot saved at {target}; restore it with --bump-revision and --mark-compacted\n\
          It has the writes up to revision {revision}. `etcdutl compare` says whether a backup has more.\n"
-    ))
+    );
+    Ok(Recovered { output, revision: Some(revision) })
 }
 
 fn paths(parsed: &ParsedArgs) -> DataPaths {

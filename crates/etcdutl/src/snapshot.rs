@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::arguments::{snapshot_source, warn_without_log};
 use crate::log;
-use crate::report::{Report, print};
+use crate::report::{Recovered, Report, print};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -68,7 +68,7 @@ pub(crate) fn status(parsed: &ParsedArgs) -> Result<String, Failure> {
 }
 
 /// Makes a member's data directory from a snapshot.
-pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
+pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
     let [snapshot] = &parsed.arguments[..] else {
         return Err(Failure::bad_arguments("snapshot restore requires exactly one argument"));
     };
@@ -100,7 +100,7 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
         SnapshotRestore::open(snapshot, timeout)?
     };
     log::info("Trimming membership information from the backend...", &[]);
-    if bump > 0 {
+    let revision = if bump > 0 {
         let revision = restore.bump_revision(bump)?;
         let fields = [
             ("latest-revision", json!(revision.from)),
@@ -109,7 +109,10 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
         ];
         log::info("bumping latest revision", &fields);
         log::info("marking revision compacted", &[("revision", json!(revision.to))]);
-    }
+        Some(revision.from)
+    } else {
+        restore.revision().ok()
+    };
     for added in member.members.iter() {
         let fields = [
             ("cluster-id", json!(member.cluster.to_string())),
@@ -122,7 +125,7 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
     }
     restore.write(&paths, &member)?;
     log::info("restored snapshot", &fields);
-    Ok(String::new())
+    Ok(Recovered { output: String::new(), revision })
 }
 
 /// Derives the restored member and its cluster from the flags.

@@ -179,6 +179,46 @@ fn the_advice_ends_with_the_newest_state_of_any_copies() {
 }
 
 #[test]
+fn a_restore_and_a_salvage_name_the_copy_that_has_more() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut site = Site::start(1);
+    let earlier = site.put("k1");
+    let snapshot = site.path("snapshot");
+    site.cluster.members[0].client().save_snapshot(&snapshot).expect("a snapshot");
+    site.cluster.members[0].stop(Signal::TERM);
+    copy(&site.path("m1.etcd"), &site.path("old"));
+    copy(&site.path("archive"), &site.path("old-archive"));
+    site.cluster.members[0].start_serving();
+    let newest = site.put("k2");
+    site.cluster.members[0].kill();
+
+    let says = |words: &str, variable: &str, value: &str| {
+        let mut command = command(words);
+        command.current_dir(site.cluster.home.path()).env(variable, site.path(value));
+        let output = command.output().expect("it runs");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    let more = format!("ends at revision {earlier}, but another one has more. Revision {newest}:");
+    let from_archive = format!("backup restore {} --dry-run", site.path("old-archive").display());
+    for (words, variable, value, expected) in [
+        ("snapshot restore snapshot --data-dir a", "ETCD_DATA_DIR", "m1.etcd", &*more),
+        ("snapshot restore snapshot --data-dir b", "ETCD_BACKUP_URL", "archive", &more),
+        ("snapshot restore snapshot --data-dir c", "ETCD_BACKUP_URL", "gone", "not compared with"),
+        (&from_archive, "ETCD_DATA_DIR", "m1.etcd", &more),
+        ("salvage old --to d", "ETCD_BACKUP_URL", "archive", &more),
+        ("salvage m1.etcd --to e", "ETCD_BACKUP_URL", "old-archive", "No copy that was compared"),
+    ] {
+        let said = says(words, variable, value);
+        assert!(said.contains(expected), "{words} with {value}: {said}");
+    }
+    let said = says("snapshot restore snapshot --data-dir f", "ETCD_DATA_DIR", "f");
+    assert!(!said.contains("compared"), "its own output is no other copy: {said}");
+}
+
+#[test]
 fn a_survivor_that_is_behind_the_backup_is_pointed_out_before_and_after_it_is_forced() {
     if !server_is_ours() {
         return;

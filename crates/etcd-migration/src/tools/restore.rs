@@ -116,16 +116,24 @@ impl SnapshotRestore {
         }
     }
 
+    /// The last revision of the snapshot.
+    ///
+    /// # Errors
+    /// The snapshot is corrupt.
+    pub fn revision(&self) -> Result<i64, Error> {
+        let last = changes(&self.database).last().transpose()?;
+        let last = last.map_or(0, |change| change.revision.0);
+        // The last changes may have been deletions that a compaction removed.
+        Ok(last.max(compact_revision(&self.database)?.unwrap_or_default()))
+    }
+
     /// Raises the last revision, so that clients that have seen later ones than the snapshot's
     /// never see one twice.
     ///
     /// # Errors
     /// The snapshot is corrupt, or the revision would overflow.
     pub fn bump_revision(&mut self, amount: u64) -> Result<BumpedRevision, Error> {
-        let last = changes(&self.database).last().transpose()?;
-        let last = last.map_or(0, |change| change.revision.0);
-        // The last changes may have been deletions that a compaction removed.
-        let from = last.max(compact_revision(&self.database)?.unwrap_or_default());
+        let from = self.revision()?;
         let to = from.checked_add_unsigned(amount).ok_or_else(|| {
             let reason = format!("its revision {from} cannot be raised by {amount}");
             Error::data(self.database.path(), reason)
