@@ -46,6 +46,8 @@ pasted() { setsid --wait bash --norc -i < $CHECK/blocks/$1 || true; }
 add() {
   local NAME=$1 IP=10.0.0.${1#m}
   documented operate/add-a-member-1
+  # A second paste ends, and leaves the file alone.
+  documented operate/add-a-member-1
   shows operate/add-a-member-1 join.env
   cp join.env $HOSTS/$1
   on $1 documented operate/add-a-member-2
@@ -166,6 +168,7 @@ intact m1 m2 m3
 
 lose m2
 on m2 documented operate/lost-data-1
+again m2 operate/lost-data-1
 intact m1 m2 m3
 eventually shows operate/lost-data-1 $HOSTS/m2/log
 
@@ -176,6 +179,9 @@ eventually shows troubleshoot/no-leader-1 $HOSTS/m2/log
 for host in m1 m2 m3; do on $host documented operate/a-lost-quorum-1; done
 on m2 documented operate/compare-the-copies-1
 shows operate/compare-the-copies-1
+say "the settings of the backup start no stopped member"
+on m1 documented continuous-backup/turn-it-on-2
+on m1 is_stopped
 on m2 documented operate/a-lost-quorum-2
 IP=10.0.0.2 checked operate/a-lost-quorum-3 2
 intact m2
