@@ -45,6 +45,7 @@ mod reads;
 mod reconfiguration;
 mod restarts;
 mod restore;
+mod reverse_proxies;
 mod slowness;
 mod snapshot;
 mod spans;

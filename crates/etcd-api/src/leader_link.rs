@@ -8,6 +8,7 @@ use etcd_apply::{Reply, Views};
 use etcd_membership::{ClusterId, Member, MemberId};
 use etcd_proto::leasepb::leader_client::LeaderClient;
 use etcd_raft::{Connect, Identity, Raft};
+use etcd_transport::Dialer;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::transport::Channel;
@@ -142,7 +143,10 @@ impl LeaderLink {
             Ok(response) => Some(response.into_inner()),
             Err(status) => {
                 tracing::debug!(%status, leader = %leader.id, "the leader did not respond");
-                if status.code() == tonic::Code::Unavailable {
+                // A connection to a proxy may have missed its upgrade while the leader was down.
+                if status.code() == tonic::Code::Unavailable
+                    || !Dialer::is_grpc_response(status.metadata())
+                {
                     self.connection.lock().take();
                 }
                 None

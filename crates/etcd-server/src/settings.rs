@@ -150,7 +150,7 @@ pub(crate) fn features(member: &Member) -> Vec<Feature> {
 }
 
 fn connect(dialer: Dialer) -> Connect {
-    Arc::new(move |urls| dialer.channel(urls).map_err(|error| error.to_string()))
+    Arc::new(move |urls| dialer.peer_channel(urls).map_err(|error| error.to_string()))
 }
 
 /// Converts a limit to `usize`, saturating at `usize::MAX`.

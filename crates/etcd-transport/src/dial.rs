@@ -15,10 +15,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use http::Uri;
+use http::{HeaderMap, Uri};
 use hyper_util::rt::TokioIo;
 use tokio::time::timeout;
+use tokio_util::either::Either;
 use tonic::Status;
+use tonic::metadata::MetadataMap;
 use tonic::transport::{Channel, Endpoint};
 use tower::Service;
 
@@ -29,6 +31,7 @@ use crate::error::{REFUSED, reason, with_sources};
 use crate::http2::flow_control::{CONNECTION_WINDOW, STREAM_WINDOW};
 use crate::socket::Socket;
 use crate::tls::failure;
+use crate::upgrade::{self, Upgrade, Upgraded};
 use crate::{ClientTls, Error};
 
 /// The options of a [`Dialer`].
@@ -131,7 +134,23 @@ impl Dialer {
     /// # Panics
     /// Outside a Tokio runtime.
     pub fn channel<S: AsRef<str>>(&self, urls: &[S]) -> Result<Channel, Error> {
-        let targets = self.targets(urls)?;
+        self.channel_to(self.targets(urls)?, Protocol::Http2)
+    }
+
+    /// Like [`Dialer::channel`], to a [`PeerListener`](crate::PeerListener). Each connection starts as HTTP/1.1 and is
+    /// upgraded to HTTP/2, so that it also passes a reverse proxy that cannot carry gRPC. If the other side does not
+    /// upgrade, as an earlier release or a proxy for gRPC, the channel connects again with plain HTTP/2.
+    ///
+    /// # Errors
+    /// Fails like [`Dialer::channel`].
+    ///
+    /// # Panics
+    /// Outside a Tokio runtime.
+    pub fn peer_channel<S: AsRef<str>>(&self, urls: &[S]) -> Result<Channel, Error> {
+        self.channel_to(self.targets(urls)?, Protocol::Http1)
+    }
+
+    fn channel_to(&self, targets: Vec<Address>, starts_with: Protocol) -> Result<Channel, Error> {
         let first = &targets[0];
         // The endpoint's scheme stays `http`, as the connector handles TLS instead of tonic.
         let scheme = match first.security {
@@ -156,6 +175,7 @@ impl Dialer {
         Ok(endpoint.connect_with_connector_lazy(Connector {
             dialer: self.clone(),
             targets: Arc::new(targets),
+            starts_with,
             last_good: Arc::new(AtomicUsize::new(0)),
         }))
     }
@@ -179,6 +199,13 @@ impl Dialer {
             source = error.source();
         }
         false
+    }
+
+    /// Whether a response or a status with this metadata is of a gRPC server. tonic also returns a proxy's error
+    /// page as a response.
+    pub fn is_grpc_response(metadata: &MetadataMap) -> bool {
+        let kind = metadata.get("content-type");
+        kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
     }
 
     /// Parses the URLs of a member, which must have at least one.
@@ -211,10 +238,14 @@ impl Dialer {
         target: &Address,
         protocol: Protocol,
     ) -> Result<Stream, Error> {
-        let limit = self.options.connect_timeout.saturating_add(self.extra_setup_time);
+        let limit = self.setup_timeout();
         let connected =
             timeout(limit, Box::pin(self.connect_without_timeout(target, protocol))).await;
         connected.unwrap_or_else(|_| Err(failed(target, format!("no connection within {limit:?}"))))
+    }
+
+    fn setup_timeout(&self) -> Duration {
+        self.options.connect_timeout.saturating_add(self.extra_setup_time)
     }
 
     async fn connect_without_timeout(
@@ -290,8 +321,32 @@ impl Dialer {
     }
 }
 
+impl Upgrade {
+    /// Connects to the first of a member's URLs that can be reached, and asks for the upgrade. Returns
+    /// the headers of the response and the connection, or `None` if the member does not switch. The
+    /// caller must limit the wait for the response.
+    ///
+    /// # Errors
+    /// A URL is invalid, or none can be reached.
+    pub async fn dial(
+        self,
+        dialer: &Dialer,
+        urls: &[String],
+        headers: HeaderMap,
+    ) -> Result<Option<(HeaderMap, Upgraded)>, Error> {
+        let mut errors = Vec::new();
+        for target in dialer.targets(urls)? {
+            match dialer.connect(&target, Protocol::Http1).await {
+                Ok(stream) => return Ok(self.request(stream, &target.authority(), headers).await),
+                Err(error) => errors.push(error),
+            }
+        }
+        Err(Error::DialAll(errors))
+    }
+}
+
 /// The protocol of a connection, which TLS announces with ALPN.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Protocol {
     Http1,
     Http2,
@@ -307,20 +362,43 @@ struct Connector {
     dialer: Dialer,
     /// Invariant: not empty.
     targets: Arc<Vec<Address>>,
+    starts_with: Protocol,
     /// The index of the target that worked last.
     last_good: Arc<AtomicUsize>,
 }
 
 impl Connector {
-    async fn connect(self) -> Result<Stream, Error> {
+    async fn connect(self) -> Result<Either<Upgraded, Stream>, Error> {
+        if self.starts_with == Protocol::Http1 {
+            match self.upgrade().await {
+                Ok(Some(upgraded)) => return Ok(Either::Left(upgraded)),
+                Err(error) if error.is_refused() => return Err(error),
+                // A proxy for HTTP/2 may fail the TLS handshake of HTTP/1.1.
+                Ok(None) | Err(_) => {}
+            }
+        }
+        Ok(Either::Right(self.dial(Protocol::Http2).await?.0))
+    }
+
+    /// Returns `None` if the other side does not switch to HTTP/2 in time.
+    async fn upgrade(&self) -> Result<Option<Upgraded>, Error> {
+        let (stream, target) = self.dial(Protocol::Http1).await?;
+        let host = target.authority();
+        let request = upgrade::HTTP2.request(stream, &host, HeaderMap::new());
+        let response = timeout(self.dialer.setup_timeout(), request).await;
+        Ok(response.ok().flatten().map(|(_, upgraded)| upgraded))
+    }
+
+    /// Connects to the first target that can be reached.
+    async fn dial(&self, protocol: Protocol) -> Result<(Stream, &Address), Error> {
         let start = self.last_good.load(Ordering::Relaxed);
         let mut errors = Vec::new();
         for step in 0..self.targets.len() {
             let at = (start + step) % self.targets.len();
-            match self.dialer.connect(&self.targets[at], Protocol::Http2).await {
+            match self.dialer.connect(&self.targets[at], protocol).await {
                 Ok(stream) => {
                     self.last_good.store(at, Ordering::Relaxed);
-                    return Ok(stream);
+                    return Ok((stream, &self.targets[at]));
                 }
                 Err(error) => errors.push(error),
             }
@@ -330,7 +408,7 @@ impl Connector {
 }
 
 impl Service<Uri> for Connector {
-    type Response = TokioIo<Stream>;
+    type Response = TokioIo<Either<Upgraded, Stream>>;
     type Error = Error;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Error>> + Send>>;
 

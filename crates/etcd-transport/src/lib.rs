@@ -24,9 +24,9 @@ mod tls;
 mod socket;
 mod admission;
 mod http2;
+mod upgrade;
 mod listener;
 mod dial;
-mod upgrade;
 mod relay;
 mod deprecated;
 #[cfg(any(test, fuzzing))]

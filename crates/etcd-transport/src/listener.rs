@@ -130,7 +130,8 @@ impl PeerListener {
         }
     }
 
-    /// Serves as [`ClientListener::serve`] does.
+    /// Serves as [`ClientListener::serve`] does, and also the upgraded connections of
+    /// [`Dialer::peer_channel`](crate::Dialer::peer_channel).
     pub async fn serve(self, grpc: impl RequestHandler, http: Router, shutdown: CancellationToken) {
         self.0.serve(Routers::new(grpc, http), shutdown).await;
     }

@@ -6,15 +6,16 @@ use axum::routing::get;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, FutureExt as _};
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use http_body_util::Empty;
 use hyper::client::conn::http1;
+use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::Error;
-use crate::dial::{Dialer, Protocol};
+/// How a connection to a peer listener switches to HTTP/2. Proxies do not pass the standard `h2c` on.
+pub(crate) const HTTP2: Upgrade = Upgrade { path: "/http2", protocol: "etcd-http2/1" };
 
 /// The bytes of a connection after the upgrade.
 pub type Upgraded = TokioIo<hyper::upgrade::Upgraded>;
@@ -24,7 +25,7 @@ pub type PendingUpgrade = BoxFuture<'static, Option<Upgraded>>;
 
 /// Takes the upgrade of a request; `None` if its connection cannot be upgraded.
 pub fn pending_upgrade(request: &mut Parts) -> Option<PendingUpgrade> {
-    let upgrade = request.extensions.remove::<hyper::upgrade::OnUpgrade>()?;
+    let upgrade = request.extensions.remove::<OnUpgrade>()?;
     Some(upgrade.map(|io| io.ok().map(TokioIo::new)).boxed())
 }
 
@@ -57,26 +58,15 @@ impl Upgrade {
         Router::new().route(self.path, get(handler))
     }
 
-    /// Connects to the first of a member's URLs that can be reached, and asks for the upgrade. Returns
-    /// the headers of the response and the connection, or `None` if the member does not switch. The
-    /// caller must limit the wait for the response.
-    ///
-    /// # Errors
-    /// A URL is invalid, or none can be reached.
-    pub async fn dial(
-        self,
-        dialer: &Dialer,
-        urls: &[String],
-        headers: HeaderMap,
-    ) -> Result<Option<(HeaderMap, Upgraded)>, Error> {
-        let mut errors = Vec::new();
-        for target in dialer.targets(urls)? {
-            match dialer.connect(&target, Protocol::Http1).await {
-                Ok(stream) => return Ok(self.request(stream, &target.authority(), headers).await),
-                Err(error) => errors.push(error),
-            }
+    /// Takes the upgrade of a request that asks for this protocol, and returns it with the response.
+    pub(crate) fn accept<B>(self, request: &mut Request<B>) -> Option<(OnUpgrade, Response<()>)> {
+        if request.uri().path() != self.path || !self.is_named_in(request.headers()) {
+            return None;
         }
-        Err(Error::DialAll(errors))
+        let mut response = Response::new(());
+        *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
+        *response.headers_mut() = self.add_to(HeaderMap::new());
+        Some((request.extensions_mut().remove()?, response))
     }
 
     /// As [`Upgrade::dial`], on a connection that is open already.

@@ -27,6 +27,8 @@ pub enum Traffic {
     DroppedBothWays,
     /// It pauses before each write, in both directions.
     Delayed,
+    /// It closes new connections that begin with HTTP/2, as a reverse proxy for HTTP/1.1 and its upgrades.
+    Http1Only,
 }
 
 /// One proxy for each member, at the peer URL that the member advertises.
@@ -64,11 +66,13 @@ async fn forward(
     direction: Direction,
 ) -> io::Result<()> {
     let mut bytes = vec![0; 64 << 10];
+    let mut is_first = direction == Direction::ToMember;
     loop {
         let count = from.read(&mut bytes).await?;
         let held = traffic.wait_for(|traffic| *traffic != Traffic::Held).await;
         let current = *held.map_err(io::Error::other)?;
-        if count == 0 {
+        let is_http2 = std::mem::take(&mut is_first) && bytes.starts_with(b"PRI ");
+        if count == 0 || is_http2 && current == Traffic::Http1Only {
             return to.shutdown().await;
         }
         if current == Traffic::Delayed {

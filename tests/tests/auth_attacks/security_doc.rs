@@ -80,7 +80,8 @@ fn declared() -> BTreeSet<String> {
         declared.extend(paths.map(str::to_owned));
     }
     let framing = include_str!("../../../crates/etcd-raft/src/peer_stream/framing.rs");
-    let upgrades = framing.split("Upgrade { path:").skip(1);
+    let http2 = include_str!("../../../crates/etcd-transport/src/upgrade.rs");
+    let upgrades = [framing, http2].into_iter().flat_map(|it| it.split("Upgrade { path:").skip(1));
     declared.extend(upgrades.filter_map(|rest| rest.split('"').nth(1)).map(str::to_owned));
     declared
 }

@@ -123,6 +123,12 @@ impl Connector {
         let channel = (self.grpc)(urls).map_err(Status::unavailable)?;
         let response = client(channel).messages(request).await?;
         let (metadata, incoming, _) = response.into_parts();
+        if !Dialer::is_grpc_response(&metadata) {
+            return Err(Status::unavailable(
+                "a proxy responds instead of the member: the member is down, or the proxy passes \
+                 neither upgrades nor gRPC",
+            ));
+        }
         Ok((MessageStream::grpc(outgoing, incoming), metadata))
     }
 }

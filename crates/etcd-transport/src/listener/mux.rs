@@ -9,6 +9,8 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, Request, Response, Version, header};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as HttpBody, Incoming};
+use hyper::upgrade::OnUpgrade;
+use parking_lot::Mutex;
 use tonic::body::Body;
 use tower::Service;
 
@@ -17,6 +19,7 @@ use crate::admission::Account;
 use crate::http2::header_memory::large_headers;
 use crate::http2::stalled_streams::ObservedBody;
 use crate::listener::half_close::HalfClose;
+use crate::upgrade;
 
 /// The services of one listener.
 ///
@@ -64,6 +67,8 @@ pub(crate) struct Mux {
     pub(crate) connection: Connection,
     pub(crate) account: Arc<Account>,
     pub(crate) half_close: Arc<HalfClose>,
+    /// Gets the connection's upgrade to HTTP/2; `None` if the listener offers none.
+    pub(crate) upgrade: Option<Arc<Mutex<Option<OnUpgrade>>>>,
 }
 
 impl hyper::service::Service<Request<Incoming>> for Mux {
@@ -89,6 +94,12 @@ impl Mux {
         request.extensions_mut().insert(self.connection.clone());
         if is_grpc(request.version(), request.headers()) {
             return (self.routers.grpc)(request);
+        }
+        if let Some(slot) = &self.upgrade
+            && let Some((upgrade, response)) = upgrade::HTTP2.accept(&mut request)
+        {
+            *slot.lock() = Some(upgrade);
+            return Box::pin(std::future::ready(Ok(response.map(|()| Body::empty()))));
         }
         let is_get = matches!(*request.method(), Method::GET | Method::HEAD);
         let hold = (is_get && request.version() < Version::HTTP_2).then(|| self.half_close.hold());

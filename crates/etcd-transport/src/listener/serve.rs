@@ -8,6 +8,7 @@ use std::time::Duration;
 use etcd_budget::{Budget, Options, Pool};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -163,6 +164,7 @@ fn http1_buffer_bytes(budget: &Budget) -> usize {
 /// What the tasks of a listener share.
 struct Shared {
     limits: Limits,
+    role: Role,
     rejected: Arc<RejectedConnections>,
     routers: Arc<Routers>,
     /// `None` for the connections of other members.
@@ -190,6 +192,7 @@ pub(crate) async fn serve(
     let threads = Handle::current().metrics().num_workers();
     let shared = Arc::new(Shared {
         limits,
+        role,
         rejected: RejectedConnections::new(role),
         routers,
         scheduler: (role != Role::Peer).then(|| Scheduler::new(threads)),
@@ -335,8 +338,8 @@ async fn serve_connection(
     }
 }
 
-/// Serves HTTP until the connection ends or is upgraded. An upgraded one, such as a WebSocket, keeps its
-/// permit.
+/// Serves HTTP until the connection ends or is upgraded to another protocol. An upgraded one, such as a
+/// WebSocket, keeps its permit.
 async fn serve_http<S>(
     stream: S,
     socket_of: fn(&S) -> &Socket,
@@ -347,18 +350,39 @@ async fn serve_http<S>(
 ) where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let remote = connection.remote;
     account.set_connection(connection.clone(), shared.limits.max_streams());
     let stream = WriteTimeout::new(stream, socket_of, Arc::clone(&account));
-    let stream = PrefaceTimeout::new(stream, shared.limits.header_read_timeout, permit);
+    let limit = shared.limits.header_read_timeout;
+    let stream = PrefaceTimeout::new(stream, limit, permit);
+    if let Some(upgrade) = serve_requests(stream, &connection, shared, &account).await
+        && let Ok(upgraded) = upgrade.await
+    {
+        let stream = PrefaceTimeout::new(TokioIo::new(upgraded), limit, ());
+        Box::pin(serve_requests(stream, &connection, shared, &account)).await;
+    }
+}
+
+/// Serves the requests of a stream. Returns its upgrade if a peer has asked for HTTP/2.
+async fn serve_requests(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    connection: &Connection,
+    shared: &Shared,
+    account: &Arc<Account>,
+) -> Option<OnUpgrade> {
     let half_close = Arc::new(HalfClose::default());
     let stream = half_close.wrap(stream);
     let (io, flusher) =
-        coalesce(h2_compat(stream, Arc::clone(&account)), account.write_buffer_bytes());
-    let new_requests = NewRequests::new(Arc::clone(&account));
-    let http = shared.limits.http(&connection, new_requests.clone());
-    let routers = Arc::clone(&shared.routers);
-    let mux = Mux { routers, connection, account: Arc::clone(&account), half_close };
+        coalesce(h2_compat(stream, Arc::clone(account)), account.write_buffer_bytes());
+    let new_requests = NewRequests::new(Arc::clone(account));
+    let http = shared.limits.http(connection, new_requests.clone());
+    let upgrade = (shared.role == Role::Peer).then(Arc::default);
+    let mux = Mux {
+        routers: Arc::clone(&shared.routers),
+        connection: connection.clone(),
+        account: Arc::clone(account),
+        half_close,
+        upgrade: upgrade.clone(),
+    };
     let served = pin!(http.serve_connection_with_upgrades(TokioIo::new(io), mux));
     let time_slice = TimeSlice::new(shared.scheduler.clone());
     let mut driver = ConnectionDriver::new(served, new_requests, flusher, time_slice);
@@ -378,6 +402,8 @@ async fn serve_http<S>(
     };
     if let Err(error) = ended {
         // Clients disconnect all the time.
+        let remote = connection.remote;
         tracing::debug!("remote-addr" = %remote, error = with_sources(&*error), "connection ended");
     }
+    upgrade.and_then(|slot| slot.lock().take())
 }
