@@ -13,9 +13,8 @@ use crate::retention::absent_followers::AbsentFollowers;
 use crate::retention::lagging_followers::LaggingFollowers;
 use crate::state_machine::adapter::OpenRaft;
 
-/// The log keeps `catch_up_entries` entries for slow followers. An entry has many commands, so if these entries exceed
-/// this size, the log keeps only this size, or `catch_up_entries` commands if those take more. Only if the state is over
-/// twice this size does a leader keep further entries for a follower that lacks them.
+/// Every member keeps `catch_up_entries` entries for slow followers, but at most this size, since its next start reads
+/// them. Only a leader keeps more, and only for a follower that lacks them.
 const CATCH_UP_BYTES: u64 = 64 << 20;
 /// A long log is purged this often without a new snapshot: the disk may have filled, or the follower may be back or removed.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
@@ -53,7 +52,7 @@ pub(crate) async fn purge_log<M: StateMachine>(
         }
         let Some(snapshot) = last else { continue };
         let by_count = snapshot.index.saturating_sub(catch_up_entries);
-        let by_bytes = log.first_to_keep(CATCH_UP_BYTES, catch_up_entries).min(snapshot.index + 1);
+        let by_bytes = log.first_to_keep(CATCH_UP_BYTES, 0).min(snapshot.index + 1);
         let first_kept = metrics.with(|metrics| {
             log.retention_pins().first_kept(by_count.max(by_bytes), |member, took| {
                 if peers.disconnected_for(member) > took {
@@ -63,7 +62,10 @@ pub(crate) async fn purge_log<M: StateMachine>(
                 Some(matched.map_or(0, |log_id| log_id.index))
             })
         });
-        let missed = first_missed(&log, &mut absent, lacking(&metrics, first_kept));
+        let affordable = first_affordable(&log, by_count, catch_up_entries);
+        // A position counts from 1, and so has the index of the next entry.
+        let first = log.purged().index;
+        let missed = absent.first_needed(lacking(&metrics, first_kept), first, affordable);
         let Some(upto) = missed.unwrap_or(first_kept).min(first_kept).checked_sub(1) else {
             continue;
         };
@@ -76,17 +78,14 @@ pub(crate) async fn purge_log<M: StateMachine>(
     }
 }
 
-/// The oldest entry that one of these followers needs, if the entries from there on are cheaper than a snapshot. The
-/// snapshot of a small state is always cheap.
-fn first_missed(
-    log: &LogStore,
-    absent: &mut AbsentFollowers,
-    followers: Vec<(u64, Option<u64>)>,
-) -> Option<u64> {
-    let bytes =
-        Some(log.retention_pins().state_bytes() / 2).filter(|half| *half > CATCH_UP_BYTES)?;
-    // A position counts from 1, and so has the index of the next entry.
-    absent.first_needed(followers, log.purged().index, log.first_to_keep(bytes, 0))
+/// The oldest entry that a leader keeps for a follower that lacks it. Like etcd it keeps `commands`, which do not reach
+/// back beyond the entry `by_count`. It keeps more while they are cheaper than the snapshot of a large state.
+fn first_affordable(log: &LogStore, by_count: u64, commands: u64) -> u64 {
+    let first = log.first_to_keep(CATCH_UP_BYTES, commands).max(by_count);
+    match log.retention_pins().state_bytes() / 2 {
+        half if half > CATCH_UP_BYTES => first.min(log.first_to_keep(half, 0)),
+        _ => first,
+    }
 }
 
 /// The members that lack the entry at `index`, with their last indexes. Empty unless this member leads.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// So many bytes of entries are kept after a snapshot of any size.
+/// So many bytes of entries are kept after a snapshot of any size, if the disk has room for them.
 const MIN_LIMIT_BYTES: u64 = 1 << 30;
 /// A member that has installed a snapshot may acknowledge nothing for this long, or for as long as the snapshot took.
 const MIN_STALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -105,9 +105,11 @@ impl RetentionPins {
     /// must leave as much free space as they take. If more are appended, the member gets another snapshot, of which
     /// it has most files.
     fn limit(&self) -> u64 {
-        let Shared { state_bytes, free_bytes, .. } = &*self.shared;
-        let bytes = state_bytes.load(Ordering::Relaxed).min(free_bytes.load(Ordering::Relaxed));
-        bytes.max(MIN_LIMIT_BYTES)
+        let bytes = self.state_bytes().max(MIN_LIMIT_BYTES);
+        match self.shared.free_bytes.load(Ordering::Relaxed) {
+            0 => MIN_LIMIT_BYTES,
+            free => bytes.min(free.max(MIN_SHARE_BYTES)),
+        }
     }
 
     /// The bytes of entries that were appended since the start.

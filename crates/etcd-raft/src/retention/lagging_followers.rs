@@ -74,4 +74,16 @@ mod tests {
         pins.record_appended(2 << 30);
         assert_eq!(overdue_after(1, &[(1, 10), (2, 13)]).await, [2]);
     }
+
+    #[test]
+    fn a_slow_follower_gets_at_most_half_of_a_small_disk() {
+        let (mut followers, pins) =
+            (LaggingFollowers::new(Duration::MAX), RetentionPins::default());
+        let overdue_at = (1..400_u64).find(|kept_mib| {
+            pins.record_appended(1 << 20);
+            pins.set_free_bytes((400 - kept_mib) << 20);
+            followers.overdue([(1, Some(*kept_mib))], &pins) == [1]
+        });
+        assert_eq!(overdue_at, Some(201));
+    }
 }
