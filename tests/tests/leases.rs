@@ -2,6 +2,8 @@
 
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
+use etcd_tests::peer_latency::{Link, PeerLatency};
+use etcd_tests::process::server_is_ours;
 use etcd_tests::{
     Call, Client, Cluster, ClusterConfig, Etcdctl, Member, Network, Outcome, RawClient, Signal,
     Slowdown, wire,
@@ -182,6 +184,43 @@ fn leases_survive_a_quorum_loss_longer_than_their_ttl() {
         let renewed = eventually(ELECTION_TIME, "a renewal", || client.keep_alive(lease).ok());
         assert_eq!(renewed, TTL, "lease {lease} is gone");
     }
+}
+
+/// etcd lets the lease expire.
+#[test]
+fn a_lease_survives_a_pause_of_the_only_member() {
+    const TTL: i64 = 3;
+    if !server_is_ours() {
+        return;
+    }
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
+    let (member, client) = (&cluster.members[0], cluster.members[0].client());
+    let lease = client.grant(0, TTL).expect("a lease");
+    member.process().pause();
+    // The pause outlasts the lease.
+    std::thread::sleep(seconds(TTL + 1));
+    member.process().signal(Signal::CONT);
+    assert_eq!(eventually(seconds(30), "a renewal", || client.keep_alive(lease).ok()), TTL);
+}
+
+/// The round trip rises slowly, so that responses keep arriving, and then falls at once.
+#[test]
+fn spikes_of_latency_keep_no_lease_alive() {
+    const TTL: i64 = 8;
+    const STEP: Duration = Duration::from_millis(200);
+    const STEPS_BETWEEN_SPIKES: u32 = 28;
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).concurrent());
+    let latency = PeerLatency::between(&mut cluster, Duration::ZERO);
+    cluster.start_all();
+    let client = cluster.members[cluster.leader()].client();
+    put_keys(&client, client.grant(0, TTL).expect("a lease"), &["lock"]);
+    let start = Instant::now();
+    eventually(seconds(TTL * 10), "the expiry of a lease", || {
+        let step = start.elapsed().div_duration_f64(STEP) as u32 % STEPS_BETWEEN_SPIKES;
+        let round_trip = if step < 18 { STEP * step.min(12) } else { Duration::ZERO };
+        latency.set(Link { round_trip, ..Link::default() });
+        client.get("lock", Consistency::Serializable).ok()?.is_none().then_some(())
+    });
 }
 
 #[test]

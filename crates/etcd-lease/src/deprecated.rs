@@ -1,4 +1,6 @@
-//! Earlier names of public items.
+//! Earlier names of public items, and functions that only released programs call.
+
+use std::time::Duration;
 
 use crate::{Clock, Leadership, Lessor, Metrics, PendingRevocation};
 
@@ -27,6 +29,20 @@ impl Lessor {
     #[deprecated(note = "renamed to `promote`")]
     pub fn lead(&self, leadership: Leadership) {
         self.promote(leadership);
+    }
+
+    /// Notes that a quorum which was asked `ago` has confirmed this member as the leader of the term.
+    /// If that is more than the extension after the last confirmation, all expiries restart.
+    #[deprecated(note = "it takes changes of latency for a lost quorum; use `set_quorum_silences`")]
+    pub fn confirm(&self, term: u64, ago: Duration) {
+        let now = self.shared.clock.now();
+        let at = now.before(ago);
+        let old_queues = self.shared.state.lock().restart_if(term, now, |leader| {
+            let is_late = at > leader.confirmed.after(leader.extension);
+            leader.confirmed = leader.confirmed.max(at);
+            is_late
+        });
+        drop(old_queues);
     }
 
     /// The earlier name of [`Lessor::demote`].

@@ -24,7 +24,7 @@ const STEP: usize = 1024;
 /// when they expire.
 #[derive(Debug, Clone)]
 pub struct Lessor {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 /// The arguments of a promotion.
@@ -115,6 +115,7 @@ impl Lessor {
             term,
             base: now.after(extension),
             extension,
+            silences: 0,
             confirmed: now,
             checkpoint_interval,
             all_queued: false,
@@ -123,18 +124,16 @@ impl Lessor {
         drop(old_queues);
     }
 
-    /// Must be called when a quorum has confirmed that this member is the leader of the term; `ago`
-    /// is how long ago it was asked. If there was no quorum for longer than the extension, clients
-    /// could not renew their leases. Then all expiries restart, as after a promotion.
-    pub fn confirm(&self, term: u64, ago: Duration) {
+    /// Takes a number that starts at zero in each term, and grows whenever the leader of `term` has
+    /// no quorum. If it has grown, clients could not renew their leases. Then all expiries restart,
+    /// as after a promotion.
+    pub fn set_quorum_silences(&self, term: u64, silences: u64) {
         let now = self.shared.clock.now();
-        let mut state = self.shared.state.lock();
-        if state.promoted_term() != Some(term) {
-            return;
-        }
-        let Some(leader) = state.confirm(now.before(ago), now) else { return };
-        let old_queues = state.promote(leader);
-        drop(state);
+        let old_queues = self.shared.state.lock().restart_if(term, now, |leader| {
+            let has_grown = silences > leader.silences;
+            leader.silences = leader.silences.max(silences);
+            has_grown
+        });
         drop(old_queues);
     }
 

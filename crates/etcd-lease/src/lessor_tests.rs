@@ -326,7 +326,24 @@ fn a_lease_granted_in_the_leaders_own_term_is_not_extended() {
 }
 
 #[test]
-fn expiries_start_anew_after_a_long_time_without_a_quorum() {
+fn expiries_start_anew_once_for_each_silence_of_the_quorum() {
+    let mut harness = Harness::leading();
+    harness.grant(7, 2);
+    harness.wait(2.5);
+    harness.lessor.set_quorum_silences(1, 0);
+    harness.lessor.set_quorum_silences(2, 1);
+    assert_eq!(harness.due(), [7], "that was another term");
+    harness.lessor.set_quorum_silences(1, 2);
+    assert_eq!((harness.remaining(7), harness.due()), (3, vec![]));
+    harness.wait(3.0);
+    harness.lessor.set_quorum_silences(1, 1);
+    harness.lessor.set_quorum_silences(1, 2);
+    assert_eq!(harness.due(), [7]);
+}
+
+#[test]
+#[expect(deprecated, reason = "released programs call it")]
+fn expiries_start_anew_after_a_long_time_without_a_confirmation() {
     let mut harness = Harness::leading();
     let seconds = Duration::from_secs_f64;
     harness.grant(7, 2);

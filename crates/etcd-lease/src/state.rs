@@ -65,7 +65,9 @@ pub(crate) struct LeaderState {
     pub(crate) base: Timestamp,
     /// How long after the promotion `base` is.
     pub(crate) extension: Duration,
-    /// When a quorum last confirmed that this member is the leader.
+    /// The highest count of the quorum's silences that was reported in this term.
+    pub(crate) silences: u64,
+    /// When a quorum last confirmed this member. Only the deprecated `Lessor::confirm` uses it.
     pub(crate) confirmed: Timestamp,
     /// How often the remaining time to live of a long lease is replicated; `None` for never.
     pub(crate) checkpoint_interval: Option<Duration>,
@@ -167,17 +169,22 @@ impl State {
         }
     }
 
-    /// Records when a quorum confirmed that this member is the leader. If there was no quorum for
-    /// longer than the extension, clients could not renew their leases: then returns the new state
-    /// with which the expiries have to restart.
+    /// Restarts all expiries as after a promotion, if this member leads in `term` and `is_due` says so. That function
+    /// may also update the state of the leader.
     #[must_use]
-    pub(crate) fn confirm(&mut self, at: Timestamp, now: Timestamp) -> Option<LeaderState> {
-        self.leader()?;
-        let leader = self.leader.as_mut()?;
-        let is_late = at > leader.confirmed.after(leader.extension);
-        leader.confirmed = leader.confirmed.max(at);
-        let base = now.after(leader.extension);
-        is_late.then_some(LeaderState { base, all_queued: false, ..*leader })
+    pub(crate) fn restart_if(
+        &mut self,
+        term: u64,
+        now: Timestamp,
+        is_due: impl FnOnce(&mut LeaderState) -> bool,
+    ) -> Option<OldQueues> {
+        let leader = self.leader.as_mut().filter(|it| it.term == term && term == self.term)?;
+        if !is_due(leader) {
+            return None;
+        }
+        let leader =
+            LeaderState { base: now.after(leader.extension), all_queued: false, ..*leader };
+        Some(self.promote(leader))
     }
 
     /// When a lease expires; `None` if this member is not the leader.
@@ -345,6 +352,7 @@ mod tests {
             term: 1,
             base: at(0),
             extension: Duration::ZERO,
+            silences: 0,
             confirmed: at(0),
             checkpoint_interval: None,
             all_queued: true,

@@ -123,7 +123,7 @@ impl Peers {
             member,
             version,
             connector,
-            confirmations: Confirmations::default(),
+            confirmations: Confirmations::new(timing.election_timeout),
             timing,
             led_term: AtomicU64::new(0),
             metrics,

@@ -35,7 +35,7 @@ const CHECKPOINT_BATCHES_IN_ROUND: usize = 500;
 
 /// Revokes leases when they expire, whenever this member leads. Runs until it is dropped.
 pub(crate) async fn expire_leases(expiry: Arc<Expiry>) {
-    // The lessor must hear of the quorum several times in each election timeout.
+    // After a lost quorum, the renewal of a lease that has expired meanwhile waits for the next poll.
     let polls_in_round = (REVOKE_INTERVAL * 4).div_duration_f64(expiry.leases.election_timeout());
     let steady_interval = REVOKE_INTERVAL.div_f64(polls_in_round.ceil().clamp(1.0, 10.0));
     let mut next = Instant::now();
@@ -148,13 +148,12 @@ impl Expiry {
         if due.ids.is_empty() {
             return due;
         }
-        let (lessor, requested) = (&self.views.lessor, Instant::now());
+        let lessor = &self.views.lessor;
         if !self.lease_leader.is_confirmed(term).await {
             lessor.put_back(&due.ids);
             return Due::default();
         }
-        // After a long time without a confirmation this restarts their time to live.
-        lessor.confirm(term, requested.elapsed());
+        self.lease_leader.restart_after_silence(term);
         Due { term, ids: lessor.expired(due) }
     }
 

@@ -66,14 +66,15 @@ impl LeaseLeader {
         Some(status.term)
     }
 
-    /// Like [`LeaseLeader::primary_term`], for a caller that polls. It also restarts the clocks if no
-    /// quorum has confirmed this member for too long.
+    /// Like [`LeaseLeader::primary_term`], for a caller that polls. It also restarts the clocks if
+    /// the quorum was lost.
     pub(crate) fn poll_primary(&self) -> Option<u64> {
-        let term = self.primary_term()?;
-        if let Some(confirmed) = self.raft.leader_confirmed() {
-            self.views.lessor.confirm(term, confirmed.elapsed());
-        }
-        Some(term)
+        self.primary_term().inspect(|term| self.restart_after_silence(*term))
+    }
+
+    /// Restarts the clocks if Raft has lost its quorum since the last call, as clients could not renew then.
+    pub(crate) fn restart_after_silence(&self, term: u64) {
+        self.views.lessor.set_quorum_silences(term, self.raft.quorum_silences(term));
     }
 
     /// Whether a quorum confirms, after this call, that this member leads in `term`.

@@ -228,7 +228,7 @@ async fn grant_and_expire(harness: &Harness, leases: i64) {
     let has_time = |id| lessor.time_to_live(id).expect("the lease exists").left_seconds >= 0;
     let expired = async {
         while (1..=leases).any(has_time) {
-            // The clocks restart unless a quorum has confirmed the leader lately.
+            // A pause of the process restarts the clocks, which must not happen after this wait.
             harness.api.clone().services().lease.expiry.lease_leader.clone().poll_primary();
             tokio::time::sleep(Duration::from_millis(50)).await;
         }

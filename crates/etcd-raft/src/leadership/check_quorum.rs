@@ -33,6 +33,8 @@ pub(crate) async fn run<M: StateMachine>(
         .wait_for(|it| (it.state == ServerState::Leader).then_some((it.id, it.vote.leader_id.term)))
         .await
     {
+        // Without this call the time until the next one would count as a pause of the process.
+        leader.quorum_silences(term);
         let responded = leader.quorum_responded();
         liveness.confirmed(responded);
         let is_unchanged = last.replace((term, responded)) == Some((term, responded));

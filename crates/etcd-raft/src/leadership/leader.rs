@@ -161,6 +161,14 @@ impl LeaderWatch {
         self.metrics.with(|metrics| self.confirmations.received(metrics))
     }
 
+    /// See [`Confirmations::silences`]. This member must have led in `term`.
+    pub(crate) fn quorum_silences(&self, term: u64) -> u64 {
+        let (own, voters) = self.metrics.with(|metrics| {
+            (metrics.id, metrics.membership_config.membership().get_joint_config().to_vec())
+        });
+        self.confirmations.silences(term, own, voters)
+    }
+
     /// How long a follower took for its last responses to this leader.
     pub(crate) fn response_time(&self, member: MemberId) -> Duration {
         self.confirmations.response_time(member.0)

@@ -43,4 +43,11 @@ impl<R: Send + 'static> Raft<R> {
     pub fn leader_confirmed(&self) -> Option<Instant> {
         self.shared.leader.metrics.with(|metrics| self.shared.peers.confirmations().sent(metrics))
     }
+
+    /// A number that grows whenever this member, as the leader of `term`, loses its quorum: no response of a quorum
+    /// arrives for an election timeout, or the process is paused for that long. Responses that arrive steadily keep the
+    /// quorum, however late they are. The number is zero at the start of each term.
+    pub fn quorum_silences(&self, term: u64) -> u64 {
+        self.shared.leader.quorum_silences(term)
+    }
 }
