@@ -1,9 +1,10 @@
 # A namespace and a custom resource definition are deleted, and undo brings them back.
 source $CHECK/scripts/control_plane.sh
 
-# Prints these objects, except for what undo or their controllers change.
+# Prints these objects, except for what undo, their controllers or the kubelet change.
 stored() {
-  kubectl get "$@" --output json | jq --sort-keys 'del(.. | .resourceVersion?, .managedFields?, .status?.conditions?)'
+  kubectl get "$@" --output json |
+    jq --sort-keys 'del(.. | .resourceVersion?, .managedFields?, (.status? | .conditions?, .containerStatuses?, .podIP?, .podIPs?))'
 }
 objects() { stored deployment,replicaset,pod,service,secret,configmap,serviceaccount,widget --namespace "$1"; }
 widgets() { stored crd widgets.example.com && stored widget --all-namespaces; }
@@ -11,8 +12,6 @@ phase() { kubectl get namespace prod --output jsonpath='{.status.phase}'; }
 now() { date --utc +%FT%T.%6NZ; }
 # puts_since TIME KEY: prints their revisions.
 puts_since() { etcdctl history "$2" | awk -F ', ' -v time="$1" '$2 >= time && $5 == "PUT" {print $1}'; }
-# The kubelet's stand-in ignores a pod that comes back, and so never confirms its deletion.
-delete_pods() { kubectl delete pod --all --namespace prod --force; }
 
 kubectl create --filename - <<END
 apiVersion: apiextensions.k8s.io/v1
@@ -82,7 +81,6 @@ say "after too late a revision, the namespace vanishes again"
 stop_controllers
 DELETED=${puts[1]} documented history/a-kubernetes-namespace-2 <<< y
 prints Terminating phase
-delete_pods
 start_controllers
 documented history/a-kubernetes-namespace-1
 
@@ -99,7 +97,6 @@ prints Active phase
 diff <(echo "$before") <(stored namespace prod && objects prod)
 diff <(echo "$other") <(objects prod-eu)
 eventually prints prod/web kubectl get ipaddress "$address" --output jsonpath='{.spec.parentRef.namespace}/{.spec.parentRef.name}'
-delete_pods
 eventually kubectl exec deployment/web --namespace prod -- etcdctl endpoint health
 
 say "an earlier time brings back what was deleted before the namespace"
