@@ -1,13 +1,13 @@
 # Runs a command in new control groups, which it sees as the roots of their hierarchies, and removes them afterwards.
 # A kubelet in there cannot see or change the machine's other groups.
 set -eu
-root=/sys/fs/cgroup groups=()
+root=/sys/fs/cgroup leaf=etcd-node-$(< /proc/sys/kernel/random/uuid) groups=()
 if [ -e $root/cgroup.controllers ]; then
   # In version 2, a group with processes, such as the caller's, cannot give controllers to its children.
-  groups=($root/etcd-node-$$)
+  groups=($root/$leaf)
 else
   while IFS=: read -r _ name path; do
-    [ -z "$name" ] || groups+=("$root/${name#name=}${path%/}/etcd-node-$$")
+    [ -z "$name" ] || groups+=("$root/${name#name=}${path%/}/$leaf")
   done < /proc/self/cgroup
 fi
 
