@@ -1,8 +1,7 @@
 # Prepares this machine for a kubelet: containerd with this server's image, and a network for pods without a route out.
 source $CHECK/scripts/node/mount_cgroups.sh
 
-hostname node
-echo "10.244.0.1 node" >> /etc/hosts
+hostname "${NODE_NAME:-node}"
 # The logs of the containers stay with those of the scenario.
 mkdir log
 mount --bind log /var/log
@@ -18,6 +17,7 @@ done
 ip link add pods address 02:00:00:00:00:01 type bridge
 ip address add 10.244.0.1/16 dev pods
 ip link set pods up
+echo 1 > /proc/sys/net/ipv4/ip_forward
 ip route add 10.96.0.0/24 dev pods
 
 # import_image NAME ROOT [COMMAND]: makes an image of the files in the directory ROOT. NAME has a tag.

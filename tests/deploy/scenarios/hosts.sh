@@ -1,5 +1,5 @@
-# The commands for kubeadm, systemd and moving from etcd. This machine has all addresses that they name.
-for address in 10.0.0.{1,2,3} 10.0.52.{13,14,6} 192.0.2.10; do ip address add $address/32 dev lo; done
+# The commands for systemd and for moving from etcd. This machine has all addresses that they name.
+for address in 10.0.0.{1,2,3} 10.0.52.{13,14,6}; do ip address add $address/32 dev lo; done
 mkdir target
 ln --symbolic $CHECK/image/usr/local/bin target/release
 
@@ -18,63 +18,14 @@ for block in install-the-package-1 the-image-1; do skipped install/$block "dist-
 for block in $CHECK/blocks/performance/*; do skipped "performance/${block##*/}" "it is a measurement"; done
 for block in the-gateway-1 the-grpc-proxy-1; do skipped proxies/$block "the proxies have their own tests"; done
 
-# kubeadm
+# Exporting
 
-# Runs only the phases of `kubeadm init` that concern etcd. With a version, kubeadm looks none up.
-kubeadm() {
-  local phase
-  cat >> deploy/kubeadm/cluster-configuration.yaml <<END
-kubernetesVersion: $(command kubeadm version --output short)
----
-apiVersion: kubeadm.k8s.io/v1beta4
-kind: InitConfiguration
-localAPIEndpoint: {advertiseAddress: 192.0.2.10}
-nodeRegistration: {name: control-plane-1}
-END
-  for phase in "certs all" "etcd local"; do command kubeadm "$1" phase $phase "${@:2}"; done
-}
-
-# static_pod [PROGRAM]: runs the manifest's command until the manifest is gone.
-static_pod() {
-  local manifest=/etc/kubernetes/manifests/etcd.yaml words
-  mapfile -t words < <(kubectl label --local --filename $manifest a=b --output json |
-    jq --raw-output '.spec.containers[0].command[]')
-  (exec -a "${words[0]}" "${1:-${words[0]}}" "${words[@]:1}") &>> static-pod.log &
-  while [ -e $manifest ]; do sleep 0.1; done
-  kill $!
-  wait
-}
-
-pki=/etc/kubernetes/pki
-client=(--endpoints https://127.0.0.1:2379 --cacert $pki/etcd/ca.crt
-  --cert $pki/apiserver-etcd-client.crt --key $pki/apiserver-etcd-client.key)
-documented kubernetes/kubeadm-1
-static_pod &
-put new "${client[@]}"
-mv /etc/kubernetes/manifests/etcd.yaml .
-wait
-rm --recursive /var/lib/etcd
-sed --in-place 's|image: .*|image: registry.k8s.io/etcd:3.7.5-0|' etcd.yaml
-mv etcd.yaml /etc/kubernetes/manifests
-static_pod go-etcd &
-put "from etcd" "${client[@]}"
-documented migrate/kubeadm-1
-grep 'image: etcd-rust:' /etc/kubernetes/manifests/etcd.yaml
-diff --ignore-matching-lines ' image: ' /root/etcd.yaml.before /etc/kubernetes/manifests/etcd.yaml
-static_pod &
-has "from etcd" "${client[@]}"
-[ -d /var/lib/etcd/member/wal.etcd ]
-put "for etcd" "${client[@]}"
-touch /etc/kubernetes/manifests/kube-apiserver.yaml
-documented migrate/kubeadm-2
-for program in go-etcd etcd; do
-  static_pod $program &
-  has "for etcd" "${client[@]}"
-  mv /etc/kubernetes/manifests/etcd.yaml .
-  wait
-  mv etcd.yaml /etc/kubernetes/manifests
-done
-
+go-etcd --data-dir /var/lib/etcd &> exported.log &
+put "from etcd"
+stop_servers
+etcd --data-dir /var/lib/etcd &>> exported.log &
+put "for etcd"
+stop_servers
 documented migrate/export-1
 go-etcd --data-dir /var/lib/etcd.back &> back.log &
 has "for etcd"

@@ -1,3 +1,3 @@
-# The launchers that can run here themselves.
+# envtest, which can run here itself. kubeadm has its own scenarios.
 source $CHECK/scripts/launchers/common.sh
-for script in envtest kubeadm; do source $CHECK/scripts/launchers/$script.sh; done
+source $CHECK/scripts/launchers/envtest.sh

@@ -19,7 +19,7 @@ use crate::timings::Timings;
 /// The scenario that needs a release.
 const PACKAGES: &str = "packages";
 /// A scenario that sources one of these scripts runs a kubelet.
-const NODE_SCRIPTS: [&str; 2] = ["scripts/control_plane.sh", "scripts/node/runtime.sh"];
+const NODE_SCRIPTS: [&str; 2] = ["scripts/control_plane.sh", "scripts/kubeadm_hosts.sh"];
 /// The last release with chart 0.1.
 const FIRST_CHART: &str = RELEASES[3];
 /// Ends a scenario in which a documented loop never does.
