@@ -140,7 +140,10 @@ async fn serve(config: ServerConfig) -> Exit {
             _ = drain.recv() => tracing::info!("received signal; sending clients to other members"),
         }
         server.drain().await;
-        received().await
+        tokio::select! {
+            signal = received() => signal,
+            never = server.refuse_leadership() => match never {},
+        }
     };
     tokio::select! {
         signal = stop_signal => {

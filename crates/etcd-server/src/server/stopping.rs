@@ -1,5 +1,6 @@
 //! Stops a member so that its clients get no error.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use etcd_bootstrap::blocking;
@@ -49,6 +50,16 @@ impl Server {
         })
         .await;
         tracing::info!("closed etcd server");
+    }
+
+    /// Hands leadership on whenever a drained member wins an election, since it expires no leases.
+    pub(crate) async fn refuse_leadership(&self) -> Infallible {
+        loop {
+            sleep(self.raft.election_timeout()).await;
+            if self.raft.status().is_leader() {
+                self.transfer_leadership().await;
+            }
+        }
     }
 
     async fn transfer_leadership(&self) {

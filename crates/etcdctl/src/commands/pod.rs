@@ -48,6 +48,7 @@ pub(super) const POD: Command = Command {
         Flag::new("statefulset", Kind::Text, "", "the name of the voters' StatefulSet"),
         Flag::new("domain", Kind::Text, "", "the DNS domain of its pods"),
         Flag::new("replica-domain", Kind::Text, "", "the DNS domain of the read replicas' pods"),
+        Flag::new("password-file", Kind::Text, "", "the user's password, read at each login"),
     ],
     ..Command::EMPTY
 };

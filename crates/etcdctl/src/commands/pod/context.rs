@@ -42,7 +42,8 @@ impl Context {
         let own = names.pod_named(&variable("ETCD_NAME")?);
         let own =
             own.ok_or_else(|| Failure::bad_arguments("ETCD_NAME is no pod of --statefulset"))?;
-        let peers = Peers::new(names.clone(), own, Settings::read(args).await?.config)?;
+        let config = Settings::read(args).await?.config;
+        let peers = Peers::new(names.clone(), own, config, args.text("password-file").into())?;
         let volume = Volume { data_dir: variable("ETCD_DATA_DIR")?.into() };
         Ok(Context { command, names, own, peers, volume })
     }

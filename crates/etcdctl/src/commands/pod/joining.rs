@@ -84,7 +84,8 @@ pub(super) async fn found_or_join(context: &Context) -> Result<Start> {
 /// Whether a cluster with a quorum does not have this pod as a member.
 pub(super) async fn is_removed(context: &Context) -> bool {
     let survey = context.peers.survey().await;
-    if survey.members.is_none() || survey.lists(context.own) {
+    let is_ready = survey.ready().any(|pod| pod == context.own);
+    if is_ready || survey.members.is_none() || survey.lists(context.own) {
         return false;
     }
     let Ok(client) = context.peers.client(&survey).await else { return false };

@@ -17,14 +17,12 @@ use crate::Result;
 /// A member that has not been ready for so long, and in so many checks, is of no use to its cluster.
 const UNREADY_CHECKS: u32 = 3;
 const UNREADY_TIME: Duration = Duration::from_secs(10);
-/// If the Kubernetes API does not say within this time why the container stops, it is restarted.
-const API_TIME: Duration = Duration::from_secs(20);
 
 /// What a deleted pod of the voters' StatefulSet knows. Pods are given by their ordinals.
 #[derive(Default)]
 struct Situation {
     own: u32,
-    /// The size of the StatefulSet, which is not 0.
+    /// The size of the StatefulSet, or 0 until the Kubernetes API has answered.
     size: u32,
     /// Whether the StatefulSet's template has other peer URLs.
     changes_urls: bool,
@@ -53,6 +51,11 @@ impl Situation {
         let is_voter = others.remove(&self.own);
         let name = |ordinal: &u32| names.name(Pod::voter(*ordinal));
         match self.own < self.size {
+            // This may be scaling down, or one of several deletions.
+            _ if self.size == 0 && is_voter && !others.is_empty() && !self.is_unwell => {
+                Step::Wait("the Kubernetes API must say why".to_owned())
+            }
+            _ if self.size == 0 => Step::Stop,
             true if is_voter => self.restart(&others, name),
             // A learner may be promoted at any moment.
             false if self.is_learner || is_voter && self.is_drained => {
@@ -105,6 +108,9 @@ impl Situation {
     async fn read_kubernetes(&mut self, names: &Names) -> Result<Option<Duration>, Error> {
         let set = kubernetes::statefulset(&names.statefulset).await?;
         let Some(set) = set.filter(|set| set.replicas > 0) else { return Ok(None) };
+        if kubernetes::is_namespace_deleted().await? {
+            return Ok(None);
+        }
         let mut terminating = BTreeSet::new();
         for pod in Pod::voters().filter(|pod| pod.ordinal > self.own) {
             if kubernetes::grace_period(&names.name(pod)).await?.is_some() {
@@ -122,21 +128,16 @@ impl Situation {
 pub(super) async fn wait_for_turn(context: &Context, server: &mut Server) -> Result {
     let Context { names, own, peers, .. } = context;
     let mut situation = Situation { own: own.ordinal, ..Situation::default() };
-    let (mut progress, mut surplus) = (Progress::default(), Surplus::default());
+    let (mut progress, mut api_errors) = (Progress::default(), Progress::default());
+    let mut surplus = Surplus::default();
     let (start, mut last_ready, mut failed_checks) = (Instant::now(), Instant::now(), 0);
     while !own.is_replica && !server.has_exited()? {
         // The pods come before their health, so that a pod that was just replaced does not count as ready.
         match situation.read_kubernetes(names).await {
             // A second deletion can shorten the grace period, but the kubelet keeps to the first.
             Ok(Some(grace_period)) if start.elapsed() + STOP_TIMEOUT < grace_period => {}
-            Ok(_) | Err(Error::Denied(_)) => break,
-            Err(_) if situation.size > 0 => {}
-            Err(error) if start.elapsed() < API_TIME => {
-                progress.report(format!("waiting to stop: {error}"));
-                sleep(INTERVAL).await;
-                continue;
-            }
-            Err(_) => break,
+            Ok(_) | Err(Error::NoAccount(_)) => break,
+            Err(error) => api_errors.report(format!("cannot read this pod: {error}")),
         }
         let survey = peers.survey().await;
         situation.ready = survey.ready().map(|pod| pod.ordinal).collect();
@@ -250,6 +251,14 @@ mod tests {
         check(situation("t--", 0, 3), "etcd-1 joins first");
         check(Situation { is_drained: true, ..situation("ru-", 1, 3) }, "etcd-2 joins first");
         check(situation("rt", 1, 2), "Stop");
+    }
+
+    #[test]
+    fn without_the_kubernetes_api_only_a_member_stops_that_no_other_needs() {
+        check(situation("rrr", 2, 0), "must say why");
+        check(situation("r", 0, 0), "Stop");
+        check(situation("rr-", 2, 0), "Stop");
+        check(Situation { is_unwell: true, ..situation("rru", 2, 0) }, "Stop");
     }
 
     #[test]

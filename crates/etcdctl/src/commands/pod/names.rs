@@ -68,13 +68,19 @@ impl Names {
         pods.into_iter().find(|pod| self.name(*pod) == name)
     }
 
-    /// `None` for a member that runs elsewhere.
+    /// `None` for a member that runs elsewhere. A host name may have the cluster's domain or not.
     pub(super) fn pod_at(&self, peer_urls: &[String]) -> Option<Pod> {
         peer_urls.iter().find_map(|url| {
             let (host, _port) = url.split_once("://")?.1.rsplit_once(':')?;
-            self.pod_named(host.split_once('.')?.0).filter(|pod| self.host(*pod) == host)
+            self.pod_named(host.split_once('.')?.0)
+                .filter(|pod| in_cluster(&self.host(*pod)) == in_cluster(host))
         })
     }
+}
+
+/// The pod, the Service, the namespace and `svc`.
+fn in_cluster(host: &str) -> Vec<&str> {
+    host.split('.').take(4).collect()
 }
 
 #[cfg(test)]
@@ -97,6 +103,8 @@ pub(super) mod tests {
         for pod in Pod::voters().chain(Pod::replicas()) {
             assert_eq!(names.pod_at(&[names.peer_url(pod)]), Some(pod));
         }
+        let qualified = "https://etcd-4.etcd-peers.shop.svc.cluster.local:2380".to_owned();
+        assert_eq!(names.pod_at(&[qualified]), Some(Pod::voter(4)));
         for host in [
             "etcd-4.etcd-peers.other.svc",
             "etcd-04.etcd-peers.shop.svc",

@@ -1,9 +1,9 @@
 //! Asks the release's pods about themselves and their cluster. Only a change of the members needs a login.
 
 use std::collections::BTreeMap;
-use std::env;
 use std::path::PathBuf;
 use std::time::Duration;
+use std::{env, fs};
 
 use etcd_cli::Failure;
 use etcd_transport::{DialOptions, Dialer, ServerVerification, Tls};
@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::names::{METRICS_PORT, Names, Pod};
 use crate::Result;
 use crate::client::Client;
-use crate::client::config::Config;
+use crate::client::config::{Config, Credentials};
 
 /// As long as the chart's readiness probe waits.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -50,11 +50,18 @@ pub(super) struct Peers {
     own: Pod,
     dialer: Dialer,
     client: Config,
+    /// The kubelet updates it when the secret changes, unlike the variable. It may not exist.
+    password_file: PathBuf,
 }
 
 impl Peers {
     /// Reaches peer ports with the certificate that the server's variables name.
-    pub(super) fn new(names: Names, own: Pod, client: Config) -> Result<Peers> {
+    pub(super) fn new(
+        names: Names,
+        own: Pod,
+        client: Config,
+        password_file: PathBuf,
+    ) -> Result<Peers> {
         let file = |name| env::var_os(name).filter(|it| !it.is_empty()).map(PathBuf::from);
         let mut tls = Tls {
             cert_file: file("ETCD_PEER_CERT_FILE"),
@@ -71,7 +78,7 @@ impl Peers {
         let tls = (names.peer_scheme == "https").then(|| tls.client()).transpose();
         let tls = tls.map_err(Failure::bad_arguments)?;
         let dialer = Dialer::new(DialOptions { tls, ..DialOptions::default() });
-        Ok(Peers { names, own, dialer, client })
+        Ok(Peers { names, own, dialer, client, password_file })
     }
 
     pub(super) async fn health(&self, pod: Pod) -> Health {
@@ -111,7 +118,12 @@ impl Peers {
     pub(super) async fn client(&self, survey: &Survey) -> Result<Client> {
         let pod = survey.ready().next().ok_or_else(|| Failure::error("no member is ready"))?;
         let dial_timeout = Some(TIMEOUT);
-        let config = self.client.only(&self.names.client_url(pod));
+        let mut config = self.client.only(&self.names.client_url(pod));
+        if let Credentials::Password { password, .. } = &mut config.credentials
+            && let Ok(current) = fs::read_to_string(&self.password_file)
+        {
+            *password = current;
+        }
         Client::connect(Config { dial_timeout, command_timeout: TIMEOUT, ..config }).await
     }
 }
