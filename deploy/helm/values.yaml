@@ -35,7 +35,8 @@ extraVolumes: []
 extraVolumeMounts: []
 
 persistence:
-  # If false, a member loses its data with its pod.
+  # If false, a member loses its data with its pod. An update then empties a cluster of one, and stops
+  # a cluster of two.
   enabled: true
   # By default the cluster's default class.
   storageClass: ""

@@ -131,21 +131,22 @@ sync_read_replicas() {
 
 # force_new_cluster POD: makes a cluster of that pod's data. Only once that serves, it deletes the other volumes.
 force_new_cluster() {
-  local count forced n url VIA=$1
-  count=$(replicas) && kubectl get pod "$1" && url=$(peer_url "$1") &&
+  local forced n ready url VIA=$1
+  kubectl get pod "$1" && url=$(peer_url "$1") &&
+    ready=$(kubectl get pod "$STATEFULSET-"{0..6} --ignore-not-found --output jsonpath='{..containerStatuses[*].ready}') &&
     forced=$(kubectl get configmap "$STATEFULSET-members" --ignore-not-found \
       --output jsonpath='{.data.ETCD_FORCE_NEW_CLUSTER} {.data.ETCD_INITIAL_CLUSTER}') || return
   # Otherwise an earlier call was interrupted.
   if [ "$forced" != "true $1=$url" ]; then
-    for ((n = 0; n < count; n++)); do
-      ! serves "$STATEFULSET-$n" &>/dev/null || { echo "changed nothing: the cluster has a quorum" >&2; return 1; }
-    done
+    # A member serves without being ready after an alarm, and is ready without serving etcdctl after a change of the password.
+    for n in {0..6}; do ! serves "$STATEFULSET-$n" &>/dev/null || ready=true; done
+    [[ $ready != *true* ]] || { echo "changed nothing: a member is ready or serves, so the cluster has a quorum" >&2; return 1; }
   fi
   serves "$1" &>/dev/null || {
     set_members "$1=$url" ETCD_FORCE_NEW_CLUSTER=true &&
       kubectl delete pod --selector "app.kubernetes.io/name=$STATEFULSET" --grace-period 30 && retry serves "$1"
   } || return
-  for ((n = 0; n < count; n++)); do
+  for n in {0..6}; do
     [ "$STATEFULSET-$n" != "$1" ] || continue
     kubectl delete pvc "data-$STATEFULSET-$n" --ignore-not-found --wait=false &&
       kubectl delete pod "$STATEFULSET-$n" --ignore-not-found || return
@@ -229,8 +230,10 @@ restore() { try_restore "$@" && replace_volumes "$@"; }
 
 # replace_volumes COMMAND...: deletes all members' volumes, and fills the first one's by the job that it prints.
 replace_volumes() {
+  local url
   VIA=$STATEFULSET-0
-  stop_members &&
+  # If this is interrupted, the pods must not found an empty cluster.
+  url=$(peer_url "$VIA") && set_members "$VIA=$url" && stop_members &&
     kubectl delete pvc "data-$STATEFULSET-"{0..6} --ignore-not-found &&
     kubectl get statefulset "$STATEFULSET" --output jsonpath='{.spec.volumeClaimTemplates[0]}' |
     kubectl patch --local --filename - --patch "{\"metadata\": {\"name\": \"data-$VIA\"}}" --output yaml |

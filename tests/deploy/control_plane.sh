@@ -102,7 +102,7 @@ is_settled() {
       [.items[] | select(.kind == "Pod") | .metadata.deletionTimestamp == null and .status.containerStatuses[0].ready] ==
         [range($count) | true]' &&
     prints true eval "kubectl get statefulset --output json | jq 'all(.items[];
-      .status.observedGeneration == .metadata.generation and .status.updatedReplicas == .spec.replicas)'" &&
+      .status.observedGeneration == .metadata.generation and (.status.updatedReplicas // 0) == .spec.replicas)'" &&
     prints "$1" voters && prints $(($1 + $2)) eval 'ctl member list | wc --lines'
 }
 
@@ -138,10 +138,12 @@ check_recovery() {
 
   say "a cluster with a quorum is not forced"
   refuses "has a quorum" force_new_cluster etcd-2
+  refuses "has a quorum" eval 'serves() { false; }; force_new_cluster etcd-2'
   # A leader that has seen the others' ends could let them rejoin.
   kill -STOP $(processes etcd-2)
   lose_data etcd-0 etcd-1
   kill -KILL $(processes etcd-2)
+  eventually prints "false false false" kubectl get pod etcd-{0..2} --output jsonpath='{..containerStatuses[*].ready}'
   say "a survivor without data deletes nothing"
   volume=$(uids pvc)
   WAIT_SECONDS=10 refuses "gave up" force_new_cluster etcd-0

@@ -71,7 +71,11 @@ metadata:
     defaultMode: 288
 {{- end -}}
 
-{{/* The variables with which etcdctl authenticates. Takes the same. */}}
+{{- define "etcd.authSecret" -}}
+{{ .Values.auth.existingSecret | default (print (include "etcd.name" .) "-auth") }}
+{{- end -}}
+
+{{/* The variables with which etcdctl authenticates. Takes the root context and server or client. */}}
 {{- define "etcd.credentials" -}}
 {{- $root := first . -}}
 {{- $mode := include "etcd.tlsMode" . -}}
@@ -93,7 +97,7 @@ metadata:
 - name: ETCDCTL_PASSWORD
   valueFrom:
     secretKeyRef:
-      name: {{ $root.Values.auth.existingSecret | default (print (include "etcd.name" $root) "-auth") }}
+      name: {{ include "etcd.authSecret" $root }}
       key: {{ $root.Values.auth.existingSecretPasswordKey | quote }}
 {{- end }}
 {{- end -}}

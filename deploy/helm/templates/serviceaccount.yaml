@@ -18,6 +18,10 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 {{ include "etcd.metadata" (list . "") }}
 rules:
+  - apiGroups: [""]
+    resources: [namespaces]
+    resourceNames: [{{ quote .Release.Namespace }}]
+    verbs: [get]
   - apiGroups: [apps]
     resources: [statefulsets]
     resourceNames: [{{ $name }}, {{ $name }}-replica]

@@ -71,6 +71,9 @@ spec:
             - --statefulset={{ $name }}
             - --domain={{ include "etcd.domain" (list . "" "$(POD_NAMESPACE)") }}
             - --replica-domain={{ include "etcd.domain" (list . "-replica" "$(POD_NAMESPACE)") }}
+            {{- if .Values.auth.enabled }}
+            - --password-file=/etc/etcd/root/password
+            {{- end }}
             - --
             - /usr/local/bin/etcd
           {{- include "etcd.container" . | nindent 10 }}
@@ -216,8 +219,11 @@ spec:
             {{- range $secrets }}
             - {name: {{ . }}-tls, mountPath: /etc/etcd/{{ . }}, readOnly: true}
             {{- end }}
+            {{- if .Values.auth.enabled }}
+            - {name: root-password, mountPath: /etc/etcd/root, readOnly: true}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
-      {{- if or $secrets $backup.keySecret .Values.extraVolumes (not .Values.persistence.enabled) }}
+      {{- if or $secrets .Values.auth.enabled $backup.keySecret .Values.extraVolumes (not .Values.persistence.enabled) }}
       volumes:
       {{- end }}
         {{- with $backup.keySecret }}
@@ -225,6 +231,13 @@ spec:
         {{- end }}
         {{- range $secrets }}
         {{- include "etcd.tlsVolume" (list $ .) | nindent 8 }}
+        {{- end }}
+        {{- if .Values.auth.enabled }}
+        - name: root-password
+          secret:
+            secretName: {{ include "etcd.authSecret" . }}
+            items: [{key: {{ quote .Values.auth.existingSecretPasswordKey }}, path: password}]
+            defaultMode: 288
         {{- end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   {{- if not .Values.persistence.enabled }}

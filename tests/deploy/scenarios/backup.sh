@@ -61,7 +61,7 @@ say "a backup that has ended deletes nothing"
 has_continued() { third=$(timeline) && [ "$third" != "$second" ]; }
 eventually has_continued
 kubectl set env statefulset/etcd ETCD_BACKUP_{URL,RETENTION,KEY_FILE}-
-settled 1
+eventually is_settled 1 0
 ctl put only "on the volume"
 volumes=$(uids pvc)
 if restore_backup --timeline "$third" &> refusal; then fail "restore_backup succeeded"; fi

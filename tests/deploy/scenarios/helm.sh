@@ -57,4 +57,5 @@ eventually prints "" kubectl get statefulset,pod --selector app.kubernetes.io/na
 helm install etcd deploy/helm --values values.yaml
 settled 3
 documented kubernetes/uninstalling-1
+documented kubernetes/uninstalling-2
 prints persistentvolumeclaim/etcd-snapshots kubectl get pvc --output name
