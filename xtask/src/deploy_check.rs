@@ -37,7 +37,6 @@ use crate::checkout::Checkout;
 use crate::timings::Timings;
 use crate::{server_build, subprocess};
 use image::Image;
-pub(crate) use image::{IMAGE_PATH, NSS_FILES};
 use tools::Tools;
 use yaml_documents::Documents;
 

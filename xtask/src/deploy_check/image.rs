@@ -12,26 +12,19 @@ use super::dockerfile::Dockerfile;
 use super::subprocess::{output, run_checked};
 use super::{Options, clear};
 use crate::checkout::Checkout;
+use crate::dist::oci::NSS_FILES;
 
 /// Container engines, in order of preference.
 const ENGINES: [&str; 2] = ["docker", "podman"];
 const TAG: &str = "etcd-rust:deploy-check";
 /// The ports of etcd's own images.
 const PORTS: [&str; 2] = ["2379", "2380"];
-/// The search path of the image.
-pub(crate) const IMAGE_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// Each program, and the argument with which it prints its version.
 const PROGRAMS: [(&str, &str); 4] = [
     ("etcd", "--version"),
     ("etcd-server", "--version"),
     ("etcdctl", "version"),
     ("etcdutl", "version"),
-];
-/// Substitutes for the base image's user, group and name service files.
-pub(crate) const NSS_FILES: [(&str, &str); 3] = [
-    ("etc/passwd", "root:x:0:0:root:/root:/sbin/nologin\nnonroot:x:65532:65532::/home/nonroot:\n"),
-    ("etc/group", "root:x:0:\nnonroot:x:65532:\n"),
-    ("etc/nsswitch.conf", "hosts: files dns\n"),
 ];
 
 /// An image's files and its runtime defaults.

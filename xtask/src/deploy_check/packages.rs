@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::image::{IMAGE_PATH, RootFs, check_programs};
+use super::image::{RootFs, check_programs};
 use super::network::Network;
 use super::notify_socket::NotifySocket;
 use super::sandbox::{LaunchSpec, Role, SandboxedProcess};
@@ -18,6 +18,7 @@ use super::systemd_unit::{Unit, environment};
 use super::{clear, scenarios};
 use crate::checkout::Checkout;
 use crate::debootstrap::Debootstrap;
+use crate::dist::oci::IMAGE_PATH;
 use crate::subprocess::{output, run_checked};
 use crate::timings::Timings;
 

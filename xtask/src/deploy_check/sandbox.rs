@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::image::IMAGE_PATH;
+use crate::dist::oci::IMAGE_PATH;
 use crate::rocksdb::tail;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

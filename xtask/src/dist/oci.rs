@@ -15,9 +15,16 @@ use super::file_tree::FileTree;
 use super::programs::Programs;
 use super::release::{Release, SYSTEM_LICENSES};
 use super::sbom;
-use crate::deploy_check::{IMAGE_PATH, NSS_FILES};
 use crate::subprocess::output;
 
+/// The search path of the image.
+pub(crate) const IMAGE_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/// Substitutes for the base image's user, group and name service files.
+pub(crate) const NSS_FILES: [(&str, &str); 3] = [
+    ("etc/passwd", "root:x:0:0:root:/root:/sbin/nologin\nnonroot:x:65532:65532::/home/nonroot:\n"),
+    ("etc/group", "root:x:0:\nnonroot:x:65532:\n"),
+    ("etc/nsswitch.conf", "hosts: files dns\n"),
+];
 const MEDIA_TYPE: &str = "application/vnd.oci.image";
 /// The public authorities. The machine's own bundle may have private ones too.
 const AUTHORITIES: &str = "/usr/share/ca-certificates/mozilla";
