@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: d74a1c9ff7025965
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: aa517dd5ccb35dc5
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -110,6 +110,10 @@ metadata:
   labels:
     app.kubernetes.io/name: etcd
 rules:
+  - apiGroups: [""]
+    resources: [namespaces]
+    resourceNames: ["etcd"]
+    verbs: [get]
   - apiGroups: [apps]
     resources: [statefulsets]
     resourceNames: [etcd, etcd-replica]

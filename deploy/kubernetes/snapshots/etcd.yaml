@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: c44f35b654c39ee0
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 8429edc4118d8859
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 7eb85e50b2eb8092
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 8cff45a2faa5aa7d
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1
@@ -87,8 +87,8 @@ spec:
         severity: critical
     - alert: EtcdMembersDiffer
       annotations:
-        description: No majority agrees on the data. Run etcdctl doctor before anything
-          else.
+        description: The members cannot tell which data are right, and clients may read
+          either. Run etcdctl doctor before anything else.
         runbook_url: deploy/manual/operate.md#different-data
         summary: '{{ $labels.instance }} has other data than another member'
       expr: etcd_member_checksum_disputed > 0
@@ -216,6 +216,26 @@ spec:
       for: 1m
       labels:
         severity: critical
+    - alert: EtcdDataKeptAside
+      annotations:
+        description: It has taken the data of another member. Check that no key is missing,
+          and delete that directory.
+        runbook_url: deploy/manual/operate.md#data-that-were-kept-aside
+        summary: '{{ $labels.instance }} has kept its earlier data in {{ $labels.directory
+          }}'
+      expr: etcd_member_kept_data > 0
+      for: 5m
+      labels:
+        severity: warning
+    - alert: EtcdAuditLinesDropped
+      annotations:
+        description: Its file cannot be written, or is too slow. The requests were served
+          all the same.
+        runbook_url: deploy/manual/history.md#the-audit-log
+        summary: The audit log of {{ $labels.instance }} has lost lines
+      expr: increase(etcd_audit_dropped_lines_total[15m]) > 0
+      labels:
+        severity: warning
     - alert: EtcdDiskNearlyFull
       annotations:
         description: Delete other files on that disk, or enlarge it. The member needs

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 2c8afc911917aa8e
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: b10e83598f5f1172
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

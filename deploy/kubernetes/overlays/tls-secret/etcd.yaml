@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: fd5140d301e2bb9f
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 0526417afed165e3
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -110,6 +110,10 @@ metadata:
   labels:
     app.kubernetes.io/name: etcd
 rules:
+  - apiGroups: [""]
+    resources: [namespaces]
+    resourceNames: ["etcd"]
+    verbs: [get]
   - apiGroups: [apps]
     resources: [statefulsets]
     resourceNames: [etcd, etcd-replica]
