@@ -1,0 +1,6 @@
+replicaCount: 1
+auth:
+  client: {}
+  peer: {}
+disasterRecovery: {enabled: false}
+persistentVolumeClaimRetentionPolicy: {}
