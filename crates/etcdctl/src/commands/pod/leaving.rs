@@ -263,6 +263,9 @@ mod tests {
 
     #[test]
     fn a_change_of_the_peer_urls_stops_no_member() {
-        check(Situation { changes_urls: true, ..situation("rrt", 2, 3) }, "undo that change");
+        check(
+            Situation { changes_urls: true, ..situation("rrt", 2, 3) },
+            "cannot be turned on or off",
+        );
     }
 }
