@@ -6,6 +6,7 @@ source released/deploy/kubernetes/procedures.sh
 
 helm install etcd released/deploy/helm --set "image.tag=$IMAGE_TAG"
 retry all_serve && record_members
+kubectl wait --for jsonpath={.status.readyReplicas}=3 statefulset/etcd --timeout 5m
 intact 3
 members=$(ctl member list)
 refuses "scale down afterwards" helm upgrade etcd deploy/helm --reuse-values --set replicaCount=1
