@@ -10,11 +10,11 @@ render --set peers.fullyQualified=true
 settled 3
 [ ! -e "$(volume_of data-etcd-2)/data.removed" ]
 
-say "without the RoleBinding, scaling down waits"
+say "without the RoleBinding, scaling down keeps the quorum"
 kubectl delete rolebinding etcd
 eventually prints no eval 'kubectl auth can-i get pod/etcd-0 --as system:serviceaccount:etcd:etcd || true'
 kubectl scale statefulset etcd --replicas 1
-for pod in etcd-1 etcd-2; do eventually logs $pod "the Kubernetes API must say why"; done
+eventually logs etcd-1 "etcd-2 does not answer"
 prints 3 voters
 
 say "it goes on with the RoleBinding, although the password has changed since the pods' start"

@@ -17,6 +17,8 @@ use crate::Result;
 /// A member that has not been ready for so long, and in so many checks, is of no use to its cluster.
 const UNREADY_CHECKS: u32 = 3;
 const UNREADY_TIME: Duration = Duration::from_secs(10);
+/// Longer than a check takes when nothing answers.
+const HEAD_START: Duration = Duration::from_secs(30);
 
 /// What a deleted pod of the voters' StatefulSet knows. Pods are given by their ordinals.
 #[derive(Default)]
@@ -30,6 +32,10 @@ struct Situation {
     voters: Option<BTreeSet<u32>>,
     is_learner: bool,
     ready: BTreeSet<u32>,
+    /// The pods that answer at their peer port.
+    running: BTreeSet<u32>,
+    /// Since the kubelet's signal.
+    waited: Duration,
     /// The deleted pods with a higher ordinal.
     terminating: BTreeSet<u32>,
     /// Whether this member has not been ready for a while.
@@ -51,10 +57,7 @@ impl Situation {
         let is_voter = others.remove(&self.own);
         let name = |ordinal: &u32| names.name(Pod::voter(*ordinal));
         match self.own < self.size {
-            // This may be scaling down, or one of several deletions.
-            _ if self.size == 0 && is_voter && !others.is_empty() && !self.is_unwell => {
-                Step::Wait("the Kubernetes API must say why".to_owned())
-            }
+            _ if self.size == 0 && is_voter && !self.is_unwell => self.stop_unasked(&others, name),
             _ if self.size == 0 => Step::Stop,
             true if is_voter => self.restart(&others, name),
             // A learner may be promoted at any moment.
@@ -63,6 +66,21 @@ impl Situation {
             }
             false if is_voter => self.leave(&others, name),
             _ => Step::Stop,
+        }
+    }
+
+    /// Without the Kubernetes API, other pods may be ending too. So the higher ones get a head start, and a member stops
+    /// only while all others run. A rollback of the chart takes the API away, and closes the metrics ports.
+    fn stop_unasked(&self, others: &BTreeSet<u32>, name: impl Fn(&u32) -> String) -> Step {
+        let turn = others.range(self.own..).fold(HEAD_START, |turn, _| turn + HEAD_START);
+        if others.is_empty() {
+            Step::Stop
+        } else if self.waited < turn {
+            Step::Wait("the Kubernetes API does not say why".to_owned())
+        } else if let Some(silent) = others.difference(&self.running).next() {
+            Step::Wait(format!("{} does not answer, nor does the Kubernetes API", name(silent)))
+        } else {
+            Step::Stop
         }
     }
 
@@ -141,6 +159,8 @@ pub(super) async fn wait_for_turn(context: &Context, server: &mut Server) -> Res
         }
         let survey = peers.survey().await;
         situation.ready = survey.ready().map(|pod| pod.ordinal).collect();
+        situation.running = survey.running.iter().map(|pod| pod.ordinal).collect();
+        situation.waited = start.elapsed();
         situation.voters = survey.members.as_ref().map(|members| {
             let pods = members.iter().filter(|it| !it.is_learner).filter_map(|it| it.pod);
             pods.filter(|pod| !pod.is_replica).map(|pod| pod.ordinal).collect()
@@ -254,8 +274,17 @@ mod tests {
     }
 
     #[test]
-    fn without_the_kubernetes_api_only_a_member_stops_that_no_other_needs() {
-        check(situation("rrr", 2, 0), "must say why");
+    fn without_the_kubernetes_api_members_stop_in_turn_and_only_while_all_others_run() {
+        let after = |seconds, own, running: &[u32]| Situation {
+            waited: Duration::from_secs(seconds),
+            running: running.iter().copied().collect(),
+            ..situation("rrr", own, 0)
+        };
+        check(after(29, 2, &[0, 1, 2]), "does not say why");
+        check(after(30, 2, &[0, 1, 2]), "Stop");
+        check(after(59, 1, &[0, 1, 2]), "does not say why");
+        check(after(60, 1, &[0, 1, 2]), "Stop");
+        check(after(600, 1, &[0, 1]), "etcd-2 does not answer");
         check(situation("r", 0, 0), "Stop");
         check(situation("rr-", 2, 0), "Stop");
         check(Situation { is_unwell: true, ..situation("rru", 2, 0) }, "Stop");

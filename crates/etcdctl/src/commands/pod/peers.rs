@@ -41,6 +41,8 @@ pub(super) struct Member {
 /// What the pods of the voters' StatefulSet have answered.
 pub(super) struct Survey {
     pub(super) health: BTreeMap<Pod, Health>,
+    /// Those that list their members.
+    pub(super) running: Vec<Pod>,
     /// As a ready member lists them, or else any. `None` if no member answers.
     pub(super) members: Option<Vec<Member>>,
 }
@@ -109,9 +111,11 @@ impl Peers {
         let ask = async |pod| (pod, tokio::join!(self.health(pod), self.members(pod)));
         let answers = join_all(Pod::voters().map(ask)).await;
         let health = answers.iter().map(|(pod, (health, _))| (*pod, *health)).collect();
+        let running = answers.iter().filter(|(_, (_, list))| list.is_some());
+        let running = running.map(|(pod, _)| *pod).collect();
         let lists = answers.into_iter().filter_map(|(_, (health, list))| Some((health, list?)));
         let members = lists.min_by_key(|(health, _)| *health != Health::Ready);
-        Survey { health, members: members.map(|(_, list)| list) }
+        Survey { health, running, members: members.map(|(_, list)| list) }
     }
 
     /// Logs in at a ready voter.
