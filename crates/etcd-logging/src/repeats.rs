@@ -61,6 +61,7 @@ const RECURRING: &[(&str, Option<&str>, u64)] = &[
     ("request stats", Some("response type"), 10),
     ("sending database snapshot", Some("peer"), 10),
     ("serving /health false", Some("alarm"), 1),
+    ("this leader has not applied entries", None, 3),
     ("this leader's disk hangs", None, 3),
     ("waiting for ReadIndex response took too long", None, 1),
 ];

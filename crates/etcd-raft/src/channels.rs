@@ -1,6 +1,5 @@
 //! The channels to the tasks of a member's consensus.
 
-use crate::leadership::unreachable_leader::UnreachableReports;
 use crate::member_change::reconfiguration::MemberChanges;
 use crate::proposer::Submissions;
 use crate::read_index::ReadRequests;
@@ -11,5 +10,4 @@ pub(crate) struct Channels {
     pub(crate) submissions: Submissions,
     pub(crate) reads: ReadRequests,
     pub(crate) member_changes: MemberChanges,
-    pub(crate) unreachable_reports: UnreachableReports,
 }

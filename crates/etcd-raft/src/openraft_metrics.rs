@@ -6,9 +6,9 @@ use openraft::{OptionalSend, RaftMetrics};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use crate::StateMachine;
-use crate::openraft_types::{MetricsReceiver, TypeConfig};
+use crate::openraft_types::{MetricsReceiver, TypeConfig, Vote};
 use crate::state_machine::adapter::OpenRaft;
+use crate::{StateMachine, leadership};
 
 /// All metrics. They change several times with every entry, so a task that waits for changes is woken as often.
 pub(crate) type OpenRaftMetrics = Latest<RaftMetrics<TypeConfig>>;
@@ -27,6 +27,16 @@ pub(crate) struct Latest<T: OptionalSend + Sync> {
 /// Raft has stopped, and publishes no more metrics.
 #[derive(Debug)]
 pub(crate) struct Ended;
+
+impl From<Vote> for leadership::Vote {
+    fn from(Vote { leader_id, committed }: Vote) -> leadership::Vote {
+        leadership::Vote {
+            term: leader_id.term,
+            candidate: leader_id.voted_for,
+            has_won: committed,
+        }
+    }
+}
 
 impl OpenRaftMetrics {
     pub(crate) fn of<M: StateMachine>(raft: &OpenRaft<M>) -> OpenRaftMetrics {

@@ -1,7 +1,6 @@
 //! What this member sends to the others: entries, heartbeats, votes and snapshots.
 
 mod acknowledged_log;
-pub(crate) mod confirmations;
 pub(crate) mod priorities;
 mod thrifty;
 mod append_stream;
@@ -9,7 +8,7 @@ mod heartbeats;
 mod client;
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -17,14 +16,15 @@ use etcd_budget::Budget;
 use etcd_membership::{ClusterId, MemberId};
 use futures_util::future::join_all;
 use futures_util::stream::AbortHandle;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::Metrics;
 use crate::disk_space::DiskSpaces;
 use crate::gate::Gate;
+use crate::leadership::{Leadership, Peer, Response};
 use crate::outbound::acknowledged_log::AcknowledgedLog;
-use crate::outbound::confirmations::Confirmations;
 use crate::outbound::priorities::Priorities;
 use crate::peer_stream::connection::PeerConnection;
 use crate::peer_stream::connection_driver::{ConnectionOptions, RequestHandler};
@@ -66,7 +66,9 @@ struct Shared {
     member: MemberId,
     version: &'static str,
     connector: Connector,
-    confirmations: Confirmations,
+    /// Messages and queries go to it directly, so that no append wakes its task.
+    leadership: Mutex<Leadership>,
+    leadership_news: Notify,
     timing: Timing,
     /// The term in which this member leads, or zero.
     led_term: AtomicU64,
@@ -81,8 +83,6 @@ struct Shared {
     known: Mutex<KnownPeers>,
     /// The round trip of the latest heartbeat to any member.
     round_trip: Mutex<Duration>,
-    pre_votes: AtomicU64,
-    has_seen_longer_log: AtomicBool,
     gate: Arc<Gate>,
 }
 
@@ -123,7 +123,8 @@ impl Peers {
             member,
             version,
             connector,
-            confirmations: Confirmations::new(timing.election_timeout),
+            leadership: Mutex::new(Leadership::new(timing, Instant::now())),
+            leadership_news: Notify::new(),
             timing,
             led_term: AtomicU64::new(0),
             metrics,
@@ -135,11 +136,13 @@ impl Peers {
             handler: Arc::default(),
             known: Mutex::default(),
             round_trip: Mutex::default(),
-            pre_votes: AtomicU64::new(0),
-            has_seen_longer_log: AtomicBool::default(),
             gate: Arc::new(gate),
         };
         Peers { shared: Arc::new(shared) }
+    }
+
+    pub(crate) fn member(&self) -> MemberId {
+        self.shared.member
     }
 
     pub(crate) fn budget(&self) -> &Budget {
@@ -239,15 +242,12 @@ impl Peers {
         self.shared.known.lock().appends.remove(&member);
     }
 
-    /// Must be called when this member leads in `term`.
-    pub(crate) fn lead(&self, term: u64) {
-        self.shared.led_term.store(term, Ordering::Relaxed);
-    }
-
-    /// Must be called when this member stops leading.
-    pub(crate) fn stop_leading(&self) {
-        self.lead(0);
-        self.shared.known.lock().appends.clear();
+    /// Sets the term in which this member leads. The end of a term fails its streams of entries.
+    pub(crate) fn set_led_term(&self, term: Option<u64>) {
+        let before = self.shared.led_term.swap(term.unwrap_or(0), Ordering::Relaxed);
+        if before != 0 && term.is_none() {
+            self.shared.known.lock().appends.clear();
+        }
     }
 
     fn leads_in(&self, term: u64) -> bool {
@@ -258,8 +258,40 @@ impl Peers {
         self.shared.timing
     }
 
-    pub(crate) fn confirmations(&self) -> &Confirmations {
-        &self.shared.confirmations
+    /// The state machine that decides who leads. No other lock may be taken while it is held.
+    pub(crate) fn leadership(&self) -> MutexGuard<'_, Leadership> {
+        self.shared.leadership.lock()
+    }
+
+    /// Notes a message of the leader of `term`.
+    pub(crate) fn record_heartbeat(&self, leader: u64, term: u64) {
+        if self.leadership().heard(Instant::now(), leader, term) {
+            self.shared.leadership_news.notify_one();
+        }
+    }
+
+    fn record_response(&self, response: Response) {
+        if self.leadership().responded(Instant::now(), response) {
+            self.shared.leadership_news.notify_one();
+        }
+    }
+
+    /// Completes, for one caller, after a leader or a follower has ended its silence.
+    pub(crate) async fn leadership_news(&self) {
+        self.shared.leadership_news.notified().await;
+    }
+
+    /// What the connections show of a member.
+    pub(crate) fn peer(&self, member: u64) -> Peer {
+        let known = self.shared.known.lock();
+        let connection = known.connections.get(&(member, Purpose::Control));
+        Peer {
+            matched: 0,
+            priority: self.priorities().of(member),
+            has_disk_space: self.disk_spaces().may_lead(member),
+            connected_since: connection.and_then(PeerConnection::connected_since),
+            is_reachable: connection.is_some_and(PeerConnection::is_connected),
+        }
     }
 
     /// The streams of other members on which this one may call them.
@@ -287,18 +319,8 @@ impl Peers {
         *self.shared.round_trip.lock()
     }
 
-    /// The number of pre-votes that this member has asked for.
-    pub(crate) fn pre_votes(&self) -> u64 {
-        self.shared.pre_votes.load(Ordering::Relaxed)
-    }
-
     pub(crate) fn cluster(&self) -> ClusterId {
         self.shared.cluster
-    }
-
-    /// Whether a member with a longer log has responded to a vote request since the last call.
-    pub(crate) fn take_longer_log(&self) -> bool {
-        self.shared.has_seen_longer_log.swap(false, Ordering::Relaxed)
     }
 
     /// Whether a member still owes its response to this one's latest request for a vote.
@@ -324,7 +346,7 @@ impl Peers {
     pub(crate) fn is_connected_since(&self, member: u64, moment: Instant) -> bool {
         let known = self.shared.known.lock();
         let connection = known.connections.get(&(member, Purpose::Control));
-        connection.is_some_and(|connection| connection.is_connected_since(moment))
+        connection.and_then(PeerConnection::connected_since).is_some_and(|since| since < moment)
     }
 
     /// How long the connection for heartbeats to this member has been down.

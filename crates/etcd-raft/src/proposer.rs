@@ -26,7 +26,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use crate::disk_space::{DiskSpace, DiskSpaces};
-use crate::leadership::leader::{Leader, LeaderWatch};
+use crate::leader_watch::{Leader, LeaderWatch};
 use crate::openraft_types::{Commands, Term};
 use crate::outbound::{Peers, Purpose};
 use crate::peer_stream::call::CallError;
@@ -334,7 +334,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
         let request = forwarding::request(commands, local.len(), is_bound.then_some(term));
         let response = connection.call(request);
         let mut watch = self.leader.clone();
-        let leader = leader.clone();
+        let (leader, peers) = (leader.clone(), self.peers.clone());
         self.window.send();
         self.in_flight.push(Box::pin(async move {
             let result = tokio::select! {
@@ -344,7 +344,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
                     Ok(response) => ForwardResult::from_wire(&response),
                     Err(CallError::Refused(_) | CallError::NotSent(_)) => ForwardResult::Refused,
                     Err(CallError::Lost(_)) => {
-                        watch.disconnected(member);
+                        peers.leadership().disconnected(Instant::now(), member);
                         ForwardResult::Unknown
                     }
                 }),

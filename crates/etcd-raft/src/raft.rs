@@ -28,9 +28,7 @@ use crate::first_error::FirstError;
 use crate::gate::Gate;
 use crate::gate::comparisons::Comparisons;
 use crate::inbound::PeerService;
-use crate::leadership::leader::LeaderWatch;
-use crate::leadership::leader_loss::LeaderLoss;
-use crate::leadership::transfer::{Fallback, transfer_leader};
+use crate::leader_watch::LeaderWatch;
 use crate::log::status_record::{StatusRecord, load_addresses};
 use crate::log::store::LogView;
 use crate::member_change::reconfiguration::Context;
@@ -46,10 +44,9 @@ use crate::retention::purge_log;
 use crate::state_machine::adapter::{MachineRunner, OpenRaft, PublishedState, StateMachineAdapter};
 use crate::state_machine::waiters::Waiters;
 use crate::tasks::{BlockingExecutor, Failure, Tasks, Thread};
-use crate::timing::Timing;
 use crate::{
     Applied, DiskSpace, Error, Hooks, LogStats, Membership, Metrics, Position, ProposeError,
-    ReadError, StateMachine, Status, TransferError,
+    ReadError, StateMachine, Status,
 };
 
 pub use members::Progress;
@@ -105,7 +102,6 @@ struct Inner<R> {
     waiters: Arc<Waiters<R>>,
     peers: Peers,
     leader: LeaderWatch,
-    leader_loss: LeaderLoss,
     comparisons: Comparisons,
     applied: watch::Receiver<Position>,
     members: watch::Receiver<Arc<Members>>,
@@ -132,14 +128,6 @@ struct Parts<R> {
 
 /// Calls of openraft, for any state machine.
 trait Core: Send + Sync {
-    fn transfer_leader<'c>(
-        &'c self,
-        leader: &'c LeaderWatch,
-        target: MemberId,
-        fallback: Fallback,
-        timing: Timing,
-        tasks: &'c Tasks,
-    ) -> BoxFuture<'c, Result<(), TransferError>>;
     fn confirm_leader<'c>(&'c self, peers: &'c Peers) -> BoxFuture<'c, Option<Position>>;
     fn upgrade_route(&self) -> Router;
     fn shutdown(&self) -> BoxFuture<'_, ()>;
@@ -151,17 +139,6 @@ struct CoreOf<M: StateMachine> {
 }
 
 impl<M: StateMachine> Core for CoreOf<M> {
-    fn transfer_leader<'c>(
-        &'c self,
-        leader: &'c LeaderWatch,
-        target: MemberId,
-        fallback: Fallback,
-        timing: Timing,
-        tasks: &'c Tasks,
-    ) -> BoxFuture<'c, Result<(), TransferError>> {
-        Box::pin(transfer_leader(&self.raft, leader, target, fallback, timing, tasks))
-    }
-
     fn confirm_leader<'c>(&'c self, peers: &'c Peers) -> BoxFuture<'c, Option<Position>> {
         Box::pin(confirm_leader(&self.raft, peers))
     }
@@ -297,7 +274,7 @@ impl<R: Send + 'static> Raft<R> {
         let started = start_tasks(context.clone(), &waiters, log.clone(), &tasks);
         let files = (storage, metrics.clone());
         let service = peer_service(peers.cluster(), files, log.clone(), context, &started, &tasks);
-        let StartedTasks { leader, leader_loss, comparisons, channels, .. } = started;
+        let StartedTasks { leader, comparisons, channels } = started;
         let handle = Inner {
             member,
             election_timeout: timing.election_timeout,
@@ -305,7 +282,6 @@ impl<R: Send + 'static> Raft<R> {
             waiters,
             peers,
             leader,
-            leader_loss,
             comparisons,
             applied,
             members,
@@ -485,7 +461,9 @@ impl<R: Send + 'static> Raft<R> {
         let own = shared.member.0;
         match shared.leader.id() {
             None => false,
-            Some(leader) if leader != own => shared.leader.is_connected_since(leader, moment),
+            Some(leader) if leader != own => {
+                shared.peers.leadership().is_connected_since(leader, moment)
+            }
             Some(_) => {
                 let members: Vec<u64> = shared
                     .leader
@@ -535,7 +513,7 @@ impl<R: Send + 'static> Raft<R> {
     /// Completes when there has been no leader for long: at three samples in a row, one in each election timeout, as
     /// etcd checks it for streams that require a leader. Never completes once the member stops.
     pub fn leader_lost(&self) -> impl Future<Output = ()> + Send + use<R> {
-        self.shared.leader_loss.detected()
+        self.shared.leader.lost()
     }
 
     /// Sets the free space of this member's disks. At the start it is `Enough`.

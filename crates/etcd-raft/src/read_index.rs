@@ -10,7 +10,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::{mpsc, watch};
 
-use crate::leadership::leader::{Leader, LeaderWatch};
+use crate::leader_watch::{Leader, LeaderWatch};
 use crate::outbound::{Peers, Purpose};
 use crate::read_index::leader_confirmation::confirm_leader;
 use crate::state_machine::adapter::OpenRaft;

@@ -6,6 +6,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
+/// The shortest pause between two attempts to connect to a member.
+pub(crate) const MIN_PAUSE: Duration = Duration::from_millis(100);
 /// The most times that a timeout doubles.
 const MAX_DOUBLINGS: u32 = 3;
 /// A name lookup, a sidecar or a TLS handshake may take this long, whatever the election timeout (etcd: 10 s).
@@ -49,13 +51,55 @@ impl Timing {
         timeout + self.heartbeat_margin()..timeout + timeout * backoff(failed_elections)
     }
 
+    /// The timeout of a follower by its place among the followers of a silent leader: just over one election timeout for
+    /// the first, and under two for the last. The first is earlier than random timeouts would be, and the distance to
+    /// the next avoids split votes.
+    pub(crate) fn turn(self, place: u32, followers: u32) -> Range<Duration> {
+        let (timeout, margin) = (self.election_timeout, self.heartbeat_margin() / 2);
+        let start = timeout + margin + timeout * place / followers;
+        start..start + margin / followers
+    }
+
+    /// How long a starting member listens to the others before it campaigns. A leader dials a member that is down at the
+    /// first heartbeat after each pause.
+    pub(crate) fn listen_time(self) -> Duration {
+        MIN_PAUSE + self.heartbeat_interval * 2
+    }
+
+    /// How much longer a member waits that has seen a longer log. Openraft refuses its campaign without adopting its
+    /// term, so the other member needs two campaigns in a row: one to learn the term, one to win.
+    pub(crate) fn longer_log_timeout(self) -> Duration {
+        self.election_timeout * 3
+    }
+
+    /// How long after its last heartbeat a leader has failed whose port refuses connections.
+    pub(crate) fn leader_failed_after(self) -> Duration {
+        self.heartbeat_interval * 2
+    }
+
+    /// When another follower agrees with that. The last heartbeat may have reached it later.
+    pub(crate) fn heartbeat_overdue_after(self) -> Duration {
+        self.heartbeat_interval * 3 / 2
+    }
+
+    /// How long a leader may take to apply an entry that a voter has applied within `others_took`, after so many
+    /// hand-overs for applies that ended after all. The first comes before the writes at other members time out.
+    pub(crate) fn apply_timeout(self, others_took: Duration, hand_overs: u32) -> Duration {
+        self.leader_timeout() * backoff(hand_overs) + others_took * 2
+    }
+
+    /// A leader that stays for this long has proved itself, and earlier hand-overs are forgotten.
+    pub(crate) fn long_tenure(self) -> Duration {
+        self.election_timeout * 3600
+    }
+
     /// How much longer a candidate waits for a vote that is pending, after so many failed elections.
     pub(crate) fn pending_vote_timeout(self, failed_elections: u32) -> Duration {
         self.election_timeout * backoff(failed_elections)
     }
 
     /// How much later a heartbeat may have reached another follower.
-    pub(crate) fn heartbeat_margin(self) -> Duration {
+    fn heartbeat_margin(self) -> Duration {
         self.heartbeat_interval.min(self.election_timeout / 4)
     }
 
@@ -111,5 +155,26 @@ impl Timing {
     /// Bounds work that goes on while others are tried: an attempt to connect, a vote, the confirmation of a read.
     pub(crate) fn max_wait(self) -> Duration {
         SLOW_HANDSHAKE + self.election_timeout * 10
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn turns_do_not_overlap_and_lie_between_one_and_two_election_timeouts() {
+        let election_timeout = Duration::from_secs(1);
+        let timing =
+            Timing { heartbeat_interval: election_timeout / 5, election_timeout, pre_vote: true };
+        for followers in 1..=8 {
+            let mut end = election_timeout;
+            for place in 0..followers {
+                let timeout = timing.turn(place, followers);
+                assert!(end < timeout.start, "{place} of {followers}: {timeout:?}");
+                end = timeout.end;
+            }
+            assert!(end <= election_timeout * 2, "{followers}: {end:?}");
+        }
     }
 }

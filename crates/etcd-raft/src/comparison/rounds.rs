@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::message::{ChecksumRequest, ChecksumResponse};
 use super::tally::{Report, is_confirmed, tally};
 use crate::gate::comparisons::{Agreement, Comparison, Comparisons};
-use crate::leadership::leader::{Leader, LeaderWatch};
+use crate::leader_watch::{Leader, LeaderWatch};
 use crate::member_change::reconfiguration::Context;
 use crate::openraft_types::{Vote, addresses};
 use crate::outbound::Purpose;

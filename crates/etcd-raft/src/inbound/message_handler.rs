@@ -14,8 +14,7 @@ use tonic::Status;
 
 use crate::channels::Channels;
 use crate::comparison::message::{ChecksumRequest, ChecksumResponse};
-use crate::leadership::leader::LeaderWatch;
-use crate::leadership::leader_liveness::LeaderLiveness;
+use crate::leader_watch::LeaderWatch;
 use crate::log::store::LogView;
 use crate::member_change::reconfiguration;
 use crate::member_change::report::{self, ReportResponse};
@@ -45,7 +44,6 @@ pub(crate) struct MessageHandler<M: StateMachine> {
     pub(crate) applied: watch::Receiver<Position>,
     pub(crate) checksum: Option<RunningChecksum>,
     pub(crate) leader: LeaderWatch,
-    pub(crate) liveness: LeaderLiveness,
     pub(crate) peers: Peers,
     pub(crate) timing: Timing,
     pub(crate) log: LogView,
@@ -94,8 +92,7 @@ impl<M: StateMachine> MessageHandler<M> {
             }
             MessageType::MsgGreeting => {
                 if message.reject {
-                    // If the queue is full, the follower reports again.
-                    let _ = self.channels.unreachable_reports.try_send(from);
+                    self.leader.report_unreachable(from);
                 }
                 ChecksumRequest::from_wire(&message)
                     .map_or_else(ping_request, |it| self.checksum(it))
@@ -180,7 +177,10 @@ impl<M: StateMachine> MessageHandler<M> {
             gate.check_may_follow()
                 .inspect_err(|_| tracing::warn!("{}", self.out_of_range(entry)))?;
         }
-        Ok(self.append_response(MessageType::MsgHeartbeatResp, &result, self.fitness(committed)))
+        let fitness = self.fitness(committed);
+        let response = self.append_response(MessageType::MsgHeartbeatResp, &result, fitness);
+        // The leader compares its own progress with the applied index.
+        Ok(Message { commit: self.applied.borrow().index, ..response })
     }
 
     /// Tells the leader that this member lacks disk space, or else its priority: 0 while it could not lead.
@@ -190,7 +190,9 @@ impl<M: StateMachine> MessageHandler<M> {
             return lack_of_space;
         }
         let backlog = committed.index.saturating_sub(self.applied.borrow().index);
-        let is_fit = backlog <= MAX_LEADER_BACKLOG && self.peers.gate().status().may_campaign();
+        let is_fit = backlog <= MAX_LEADER_BACKLOG
+            && self.peers.gate().status().may_campaign()
+            && !self.peers.leadership().is_apply_stalled();
         Priorities::to_wire(if is_fit { self.peers.priorities().own() } else { 0 })
     }
 
@@ -237,7 +239,7 @@ MemberId(vote.leader_id.voted_for))))
         // The leader is alive now, however long this member's disk takes. A leader of an earlier term is outdated.
         let sender = request.vote.leader_id;
         if sender.term >= self.leader.servers.with(|metrics| metrics.vote.leader_id.term) {
-            self.liveness.heartbeat(sender.voted_for, sender.term);
+            self.peers.record_heartbeat(sender.voted_for, sender.term);
         }
         self.raft.append_entries(request).await.map_err(stopped)
     }

@@ -1,126 +1,40 @@
-//! When this member last heard from a leader.
+//! When this member last heard from a leader. Openraft keeps naming a silent leader until another one is elected.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// Whether the leader is alive, by its messages. Openraft keeps naming a silent leader until another one is
-/// elected. Cheap to clone.
-#[derive(Clone)]
-pub(crate) struct LeaderLiveness {
-    shared: Arc<Shared>,
-}
-
-struct Shared {
+pub(super) struct LeaderLiveness {
     /// A leader that is silent for longer than this is lost.
     timeout: Duration,
-    last: Mutex<Option<LastHeartbeat>>,
-    /// When a quorum last confirmed this member as the leader.
-    confirmed: Mutex<Option<Instant>>,
-    epoch_started: Notify,
+    last: Option<LastHeartbeat>,
 }
 
 /// The latest message of a leader.
 #[derive(Debug, Clone, Copy)]
-struct LastHeartbeat {
-    leader: u64,
-    term: u64,
-    at: Instant,
+pub(super) struct LastHeartbeat {
+    pub(super) leader: u64,
+    pub(super) term: u64,
+    pub(super) at: Instant,
     /// A new epoch starts with each leader, with each term, and after each silence.
-    epoch: u64,
+    pub(super) epoch: u64,
     /// When a connection to this leader was last found broken.
     disconnected_at: Option<Instant>,
 }
 
 impl LeaderLiveness {
-    pub(crate) fn new(timeout: Duration) -> LeaderLiveness {
-        let (last, confirmed, epoch_started) = Default::default();
-        LeaderLiveness { shared: Arc::new(Shared { timeout, last, confirmed, epoch_started }) }
+    pub(super) fn new(timeout: Duration) -> LeaderLiveness {
+        LeaderLiveness { timeout, last: None }
     }
 
-    /// Notes a message of the leader of this term.
-    pub(crate) fn heartbeat(&self, leader: u64, term: u64) {
-        if self.shared.heartbeat(leader, term, Instant::now()) {
-            self.shared.epoch_started.notify_one();
-        }
-    }
-
-    /// Notes when a quorum confirmed this member as the leader, if one has.
-    pub(crate) fn confirmed(&self, at: Option<Instant>) {
-        let mut confirmed = self.shared.confirmed.lock();
-        *confirmed = at.max(*confirmed);
-    }
-
-    /// Whether any leader, this member included, was alive within the timeout.
-    pub(crate) fn had_recent_leader(&self) -> bool {
-        let last = self.last_heartbeat().max(*self.shared.confirmed.lock());
-        last.is_some_and(|last| self.is_recent(last, Instant::now()))
-    }
-
-    /// Notes that a connection to this member broke.
-    pub(crate) fn disconnected(&self, member: u64) {
-        if let Some(last) = self.shared.last.lock().as_mut()
-            && last.leader == member
-        {
-            last.disconnected_at = Some(Instant::now());
-        }
-    }
-
-    /// Completes after an epoch has started, for one caller.
-    pub(crate) async fn epoch_started(&self) {
-        self.shared.epoch_started.notified().await;
-    }
-
-    /// The epoch of the leader of this term, if it is alive.
-    pub(crate) fn epoch(&self, leader: u64, term: u64) -> Option<u64> {
-        let last = (*self.shared.last.lock())?;
-        let is_same = last.leader == leader && last.term == term;
-        (is_same && self.is_recent(last.at, Instant::now())).then_some(last.epoch)
-    }
-
-    /// The leader of `term` or a later one that has sent a message within `time`.
-    pub(crate) fn heard_within(&self, time: Duration, term: u64) -> Option<u64> {
-        let last = (*self.shared.last.lock())?;
-        (last.term >= term && last.at.elapsed() < time).then_some(last.leader)
-    }
-
-    /// When a leader last sent a message.
-    pub(crate) fn last_heartbeat(&self) -> Option<Instant> {
-        self.shared.last.lock().map(|last| last.at)
-    }
-
-    /// Whether this leader counted as alive at `moment` or later.
-    pub(crate) fn was_alive_since(&self, leader: u64, moment: Instant) -> bool {
-        let last = *self.shared.last.lock();
-        last.is_some_and(|last| last.leader == leader && self.is_recent(last.at, moment))
-    }
-
-    /// Whether no connection to this leader was found broken since then.
-    pub(crate) fn is_connected_since(&self, leader: u64, moment: Instant) -> bool {
-        self.shared.last.lock().is_some_and(|last| {
-            last.leader == leader && last.disconnected_at.is_none_or(|at| at < moment)
-        })
-    }
-
-    /// Whether a leader that was heard or confirmed at `at` still counted as alive at `moment`.
-    pub(crate) fn is_recent(&self, at: Instant, moment: Instant) -> bool {
-        moment.saturating_duration_since(at) <= self.shared.timeout
-    }
-}
-
-impl Shared {
-    /// Returns whether an epoch starts.
-    fn heartbeat(&self, leader: u64, term: u64, now: Instant) -> bool {
-        let mut last = self.last.lock();
-        let previous = *last;
+    /// Notes a message of the leader of this term. Returns whether an epoch starts.
+    pub(super) fn heartbeat(&mut self, now: Instant, leader: u64, term: u64) -> bool {
+        let previous = self.last;
         if previous.is_some_and(|previous| previous.term > term) {
             return false;
         }
-        let was_silent = previous.is_some_and(|previous| now - previous.at > self.timeout);
-        if let Some(last) = last.as_mut()
+        let was_silent = previous.is_some_and(|previous| !self.is_recent(previous.at, now));
+        if let Some(last) = &mut self.last
             && (last.leader, last.term, was_silent) == (leader, term, false)
         {
             last.at = now;
@@ -133,8 +47,37 @@ impl Shared {
             _ => None,
         };
         let epoch = previous.map_or(0, |previous| previous.epoch) + 1;
-        *last = Some(LastHeartbeat { leader, term, at: now, epoch, disconnected_at });
+        self.last = Some(LastHeartbeat { leader, term, at: now, epoch, disconnected_at });
         true
+    }
+
+    pub(super) fn disconnected(&mut self, now: Instant, member: u64) {
+        if let Some(last) = self.last.as_mut().filter(|last| last.leader == member) {
+            last.disconnected_at = Some(now);
+        }
+    }
+
+    pub(super) fn last(&self) -> Option<LastHeartbeat> {
+        self.last
+    }
+
+    pub(super) fn last_heartbeat(&self) -> Option<Instant> {
+        self.last.map(|last| last.at)
+    }
+
+    pub(super) fn last_heartbeat_of(&self, leader: u64) -> Option<Instant> {
+        self.last.filter(|last| last.leader == leader).map(|last| last.at)
+    }
+
+    pub(super) fn is_connected_since(&self, leader: u64, moment: Instant) -> bool {
+        self.last.is_some_and(|last| {
+            last.leader == leader && last.disconnected_at.is_none_or(|at| at < moment)
+        })
+    }
+
+    /// Whether a leader that was heard or confirmed at `at` still counted as alive at `moment`.
+    pub(super) fn is_recent(&self, at: Instant, moment: Instant) -> bool {
+        moment.saturating_duration_since(at) <= self.timeout
     }
 }
 
@@ -144,61 +87,31 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(2);
 
-    #[tokio::test(start_paused = true)]
-    async fn a_silent_leader_is_lost_and_its_return_starts_an_epoch() {
-        let liveness = LeaderLiveness::new(TIMEOUT);
-        assert_eq!(liveness.epoch(1, 5), None);
-        liveness.heartbeat(1, 5);
-        assert_eq!(liveness.epoch(1, 5), Some(1));
-        tokio::time::advance(TIMEOUT).await;
-        liveness.heartbeat(1, 5);
-        tokio::time::advance(TIMEOUT).await;
-        assert_eq!(liveness.epoch(1, 5), Some(1), "its heartbeat came in time");
-        tokio::time::advance(Duration::from_millis(1)).await;
-        assert_eq!(liveness.epoch(1, 5), None);
-        liveness.heartbeat(1, 5);
-        assert_eq!(liveness.epoch(1, 5), Some(2));
+    #[test]
+    fn an_epoch_starts_after_a_silence_and_with_each_term() {
+        let (start, mut liveness) = (Instant::now(), LeaderLiveness::new(TIMEOUT));
+        assert!(liveness.heartbeat(start, 1, 5));
+        assert!(!liveness.heartbeat(start + TIMEOUT, 1, 5));
+        let late = start + TIMEOUT * 2 + Duration::from_millis(1);
+        assert!(liveness.heartbeat(late, 1, 5) && liveness.heartbeat(late, 1, 6));
+        assert_eq!(liveness.last().map(|last| last.epoch), Some(3));
+        assert!(!liveness.heartbeat(late, 2, 5), "an outdated leader");
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn a_new_term_or_leader_starts_an_epoch() {
-        let liveness = LeaderLiveness::new(TIMEOUT);
-        liveness.heartbeat(1, 5);
-        liveness.heartbeat(1, 6);
-        assert_eq!((liveness.epoch(1, 5), liveness.epoch(1, 6)), (None, Some(2)));
-        liveness.heartbeat(2, 7);
-        assert_eq!((liveness.epoch(1, 6), liveness.epoch(2, 7)), (None, Some(3)));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_leader_is_connected_until_it_is_silent_or_a_connection_breaks() {
-        let liveness = LeaderLiveness::new(TIMEOUT);
-        let start = Instant::now();
-        liveness.heartbeat(1, 5);
+    #[test]
+    fn a_leader_is_connected_until_it_is_silent_or_a_connection_breaks() {
+        let (start, mut liveness) = (Instant::now(), LeaderLiveness::new(TIMEOUT));
+        liveness.heartbeat(start, 1, 5);
         assert!(liveness.is_connected_since(1, start));
-        tokio::time::advance(TIMEOUT * 2).await;
-        liveness.heartbeat(1, 5);
+        liveness.heartbeat(start + TIMEOUT * 2, 1, 5);
         assert!(!liveness.is_connected_since(1, start), "it was silent meanwhile");
-        tokio::time::advance(TIMEOUT).await;
-        let later = Instant::now();
-        liveness.heartbeat(1, 5);
-        assert!(liveness.is_connected_since(1, later));
-        liveness.disconnected(2);
+        let later = start + TIMEOUT * 3;
+        liveness.heartbeat(later, 1, 5);
+        liveness.disconnected(later, 2);
         assert!(liveness.is_connected_since(1, later), "another member's connection");
-        liveness.disconnected(1);
+        liveness.disconnected(later, 1);
         assert!(!liveness.is_connected_since(1, later));
-        liveness.heartbeat(2, 6);
+        liveness.heartbeat(later, 2, 6);
         assert!(liveness.is_connected_since(2, start), "no connection to the new leader broke");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_lost_leader_was_alive_until_the_timeout() {
-        let liveness = LeaderLiveness::new(TIMEOUT);
-        liveness.heartbeat(1, 5);
-        let timeout = Instant::now() + TIMEOUT;
-        tokio::time::advance(TIMEOUT * 4).await;
-        assert!(liveness.was_alive_since(1, timeout));
-        assert!(!liveness.was_alive_since(1, timeout + Duration::from_millis(1)));
-        assert!(!liveness.was_alive_since(2, timeout));
     }
 }

@@ -1,13 +1,10 @@
 //! Promotes the learners that were added for it. The mark is in the membership, so any leader does.
 
-use std::time::Duration;
-
 use etcd_membership::{Change, MemberId};
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
-use crate::leadership::keeping_up::KeepingUp;
-use crate::leadership::leader::LeaderWatch;
+use crate::leader_watch::LeaderWatch;
 use crate::member_change::encoding::{ChangeRequest, ChangeResult};
 use crate::member_change::reconfiguration::{MemberChanges, PendingChange};
 use crate::openraft_types::StoredMembership;
@@ -17,22 +14,14 @@ use crate::outbound::Peers;
 const STABLE_TIMEOUTS: u32 = 5;
 
 /// Runs until raft stops.
-pub(crate) async fn run(
-    leader: LeaderWatch,
-    peers: Peers,
-    changes: MemberChanges,
-    election_timeout: Duration,
-) {
-    let mut servers = leader.servers.clone();
+pub(crate) async fn run(leader: LeaderWatch, peers: Peers, changes: MemberChanges) {
+    let (mut servers, election_timeout) = (leader.servers, peers.timing().election_timeout);
     while servers.wait_for(|it| marked(&it.membership_config).pop()).await.is_ok() {
-        let mut members = KeepingUp::new(leader.clone(), peers.clone(), election_timeout);
-        while let learners @ [_, ..] = &servers.with(|it| marked(&it.membership_config))[..] {
-            members.sample().await;
-            if let Some(id) = learners.iter().find(|id| members.has_kept_up(**id, STABLE_TIMEOUTS))
-            {
-                // The sample must not get old behind other changes. The next one decides again.
-                let _ = timeout(election_timeout, promote(&changes, MemberId(*id))).await;
-            }
+        sleep(election_timeout / 4).await;
+        let mut learners = servers.with(|it| marked(&it.membership_config)).into_iter();
+        if let Some(id) = learners.find(|id| peers.leadership().has_kept_up(*id, STABLE_TIMEOUTS)) {
+            // The finding must not get old behind other changes. The next one decides again.
+            let _ = timeout(election_timeout, promote(&changes, MemberId(id))).await;
         }
     }
 }

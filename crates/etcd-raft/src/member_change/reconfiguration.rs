@@ -13,8 +13,8 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use crate::gate::Gate;
-use crate::leadership::leader::{Leader, LeaderWatch};
-use crate::leadership::transfer::{Fallback, transfer_leader};
+use crate::leader_watch::{Leader, LeaderWatch};
+use crate::leadership::Fallback;
 use crate::member_change::encoding::{
     ChangeRequest, ChangeResult, request_from_wire, result_to_wire,
 };
@@ -97,7 +97,6 @@ impl<M: StateMachine> Clone for Context<M> {
 pub(crate) struct Reconfiguration<M: StateMachine> {
     context: Context<M>,
     leader: LeaderWatch,
-    tasks: Tasks,
     changes: mpsc::Receiver<PendingChange>,
     catch_up_round: Option<CatchUpRound>,
 }
@@ -115,10 +114,7 @@ impl<M: StateMachine> Reconfiguration<M> {
     pub(crate) fn start(context: Context<M>, leader: LeaderWatch, tasks: &Tasks) -> MemberChanges {
         let (sender, changes) = mpsc::channel(QUEUE);
         tasks.spawn(update_peers(leader.clone(), context.peers.clone()));
-        let (tasks, spawner) = (tasks.clone(), tasks);
-        let reconfiguration =
-            Reconfiguration { context, leader, tasks, changes, catch_up_round: None };
-        spawner.spawn(reconfiguration.run());
+        tasks.spawn(Reconfiguration { context, leader, changes, catch_up_round: None }.run());
         sender
     }
 
@@ -310,20 +306,9 @@ impl<M: StateMachine> Reconfiguration<M> {
 
     /// Transfers leadership before this member is removed, so that the cluster is never without a leader.
     async fn transfer_leadership(&mut self) -> bool {
-        let Some(successor) = self.leader.successor(self.context.member) else {
-            return false;
-        };
-        let (raft, timing) = (&self.context.raft, self.context.timing);
-        transfer_leader(
-            raft,
-            &self.leader,
-            successor,
-            Fallback::TransferToAnother,
-            timing,
-            &self.tasks,
-        )
-        .await
-        .is_ok()
+        let Some(successor) = self.leader.successor(|_| true) else { return false };
+        let has_begun = self.leader.begin_transfer(successor, Fallback::TransferToAnother).await;
+        matches!(has_begun, Ok(true)) && self.leader.changed_from(&Leader::This).await.is_ok()
     }
 
     /// Appends the entry of a change, if the membership is still `current`.

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::StateMachine;
-use crate::leadership::check_quorum::abstain;
+use crate::leadership_task::adapter::abstain;
 use crate::log::store::LogView;
 use crate::member_change::encoding::{
     ChangeRequest, ChangeResult, request_to_wire, result_from_wire,

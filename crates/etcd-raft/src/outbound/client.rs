@@ -2,7 +2,6 @@
 
 use std::future::Future;
 use std::pin::pin;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use etcd_membership::MemberId;
@@ -20,6 +19,7 @@ use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use tokio::time::Instant;
 
 use super::{AbortOnDrop, Peers, Purpose};
+use crate::leadership::{Response, ResponseKind};
 use crate::openraft_types::{AppendResult, Node, TypeConfig, Vote};
 use crate::outbound::acknowledged_log::AcknowledgedLog;
 use crate::outbound::append_stream::{AppendStream, SentAppend};
@@ -136,12 +136,12 @@ impl Network {
         }
         let checked = self.acknowledged.check(member, &sent.vote, sent.acknowledged, result);
         if matches!(checked, Ok(Ok(_) | Err(AppendError::Conflict { .. }))) {
-            self.peers.confirmations().record(
-                member.0,
-                sent.vote.leader_id.term,
-                self.kind,
-                sent.at,
-            );
+            let kind = match self.kind {
+                MessageType::MsgHeartbeat => ResponseKind::Heartbeat { applied: response.commit },
+                _ => ResponseKind::Append,
+            };
+            let term = sent.vote.leader_id.term;
+            self.peers.record_response(Response { follower: member.0, term, sent: sent.at, kind });
         }
         checked.map_err(|error| RPCError::Unreachable(Unreachable::from_string(error.to_string())))
     }
@@ -237,7 +237,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         let response = self.call(message).await?;
         let response = codec::vote_response_from_wire(&response);
         if response.last_log_id > rpc.last_log_id {
-            self.peers.shared.has_seen_longer_log.store(true, Ordering::Relaxed);
+            self.peers.leadership().saw_longer_log();
         }
         Ok(response)
     }
@@ -247,7 +247,6 @@ impl RaftNetworkV2<TypeConfig> for Network {
         rpc: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.peers.shared.pre_votes.fetch_add(1, Ordering::Relaxed);
         // A slow member would grant both at once, and the pre-vote could end an election that its vote has won.
         let vote =
             self.peers.shared.known.lock().votes.get(&self.route.to.0).and_then(Weak::upgrade);

@@ -6,13 +6,14 @@
 
 use std::pin::{Pin, pin};
 
-use etcd_proto::raftpb::{Message, MessageType};
+use etcd_proto::raftpb::Message;
 use futures_util::StreamExt as _;
 use futures_util::future::FutureExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep_until};
 
 use super::Peers;
+use crate::leadership::{Response, ResponseKind};
 use crate::peer_stream::call::CallResult;
 use crate::peer_stream::codec;
 use crate::peer_stream::connection::PeerConnection;
@@ -25,8 +26,8 @@ pub(super) struct Heartbeats {
     connection: PeerConnection,
     peers: Peers,
     last_sent: Option<Instant>,
-    /// Each yields when it was sent, if the follower has accepted it. They outlast their heartbeat.
-    copies: FuturesUnordered<Pin<Box<dyn Future<Output = Option<Instant>> + Send + Sync>>>,
+    /// Each yields its response, if the follower has accepted it. They outlast their heartbeat.
+    copies: FuturesUnordered<Pin<Box<dyn Future<Output = Option<Response>> + Send + Sync>>>,
 }
 
 impl Heartbeats {
@@ -45,9 +46,8 @@ impl Heartbeats {
         loop {
             tokio::select! {
                 biased;
-                Some(accepted) = self.copies.next() => if let Some(sent) = accepted {
-                    let kind = MessageType::MsgHeartbeat;
-                    self.peers.confirmations().record(self.follower, heartbeat.term, kind, sent);
+                Some(accepted) = self.copies.next() => if let Some(response) = accepted {
+                    self.peers.record_response(response);
                 },
                 response = &mut response => return response,
                 () = sleep_until(sent + interval) => {
@@ -62,8 +62,11 @@ impl Heartbeats {
     }
 
     fn repeat(&mut self, heartbeat: Message, sent: Instant) {
+        let (follower, term) = (self.follower, heartbeat.term);
         let accepted = self.connection.call(heartbeat).map(move |response| {
-            codec::append_result_from_wire(&response.ok()?).is_ok().then_some(sent)
+            let response = response.ok().filter(|it| codec::append_result_from_wire(it).is_ok())?;
+            let kind = ResponseKind::Heartbeat { applied: response.commit };
+            Some(Response { follower, term, sent, kind })
         });
         self.copies.push(Box::pin(accepted));
     }

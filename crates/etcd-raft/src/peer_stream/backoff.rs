@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-pub(crate) const MIN_PAUSE: Duration = Duration::from_millis(100);
+use crate::timing::MIN_PAUSE;
+
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 const MAX_SNAPSHOT_PAUSE: Duration = Duration::from_secs(30);
 

@@ -45,11 +45,11 @@ impl PeerConnection {
         connection
     }
 
-    /// Whether the members have been connected all the time since then, whichever opened the stream.
-    pub(crate) fn is_connected_since(&self, moment: Instant) -> bool {
+    /// Since when the members have been connected, whichever opened the stream.
+    pub(crate) fn connected_since(&self) -> Option<Instant> {
         let state = *self.state.borrow();
-        state.is_connected && state.since < moment
-            || self.reverse.is_connected_since(self.member, moment)
+        let own = state.is_connected.then_some(state.since);
+        own.into_iter().chain(self.reverse.connected_since(self.member)).min()
     }
 
     /// Whether this member has an open stream to the other one.

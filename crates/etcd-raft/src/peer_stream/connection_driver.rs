@@ -19,7 +19,7 @@ use crate::PeerMetrics;
 use crate::gate::Remote;
 use crate::gate::handshake::Handshake;
 use crate::peer_stream::attempts::{Attempts, Opened};
-use crate::peer_stream::backoff::{MIN_PAUSE, pause_after};
+use crate::peer_stream::backoff::pause_after;
 use crate::peer_stream::call::{CallError, PeerCall, ping_request};
 use crate::peer_stream::connection_log::PeerLog;
 use crate::peer_stream::keep_alive::{Action, KeepAlive};
@@ -28,7 +28,7 @@ use crate::peer_stream::message_stream::{Connector, MessageSink, MessageStream};
 use crate::peer_stream::pending_calls::{BATCH_BYTES, PendingCalls};
 use crate::peer_stream::reverse_calls::{ReverseCalls, is_reverse};
 use crate::peer_stream::route::{Route, header, with_metadata};
-use crate::timing::Timing;
+use crate::timing::{MIN_PAUSE, Timing};
 
 /// Waiting requests that one batch carries.
 const BATCH_REQUESTS: usize = 256;

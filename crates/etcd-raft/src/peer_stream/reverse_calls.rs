@@ -74,12 +74,11 @@ impl ReverseCalls {
         }
     }
 
-    /// Whether the member has had such a stream all the time since then.
-    pub(crate) fn is_connected_since(&self, member: u64, moment: Instant) -> bool {
+    /// When the member opened its stream, if it has one that is alive.
+    pub(crate) fn connected_since(&self, member: u64) -> Option<Instant> {
         let streams = self.shared.streams.lock();
-        let stream =
-            streams.get(&member).and_then(|all| all.last()).filter(|stream| self.is_alive(stream));
-        stream.is_some_and(|stream| stream.opened_at < moment)
+        let stream = streams.get(&member)?.last().filter(|stream| self.is_alive(stream))?;
+        Some(stream.opened_at)
     }
 
     /// When the member opened its stream, if it has one.

@@ -9,7 +9,7 @@ use openraft::metrics::RaftServerMetrics;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::leadership::leader::{Leader, LeaderWatch};
+use crate::leader_watch::{Leader, LeaderWatch};
 use crate::member_change::auto_promotion;
 use crate::member_change::encoding::{
     ChangeRequest, ChangeResult, request_to_wire, result_from_wire,

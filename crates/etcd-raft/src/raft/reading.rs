@@ -41,13 +41,13 @@ impl<R: Send + 'static> Raft<R> {
     /// When this member sent the latest message by which a quorum confirmed it as the leader; now if it is the only
     /// voter. `None` if there is none yet in this term.
     pub fn leader_confirmed(&self) -> Option<Instant> {
-        self.shared.leader.metrics.with(|metrics| self.shared.peers.confirmations().sent(metrics))
+        self.shared.peers.leadership().confirmed(Instant::now())
     }
 
     /// A number that grows whenever this member, as the leader of `term`, loses its quorum: no response of a quorum
     /// arrives for an election timeout, or the process is paused for that long. Responses that arrive steadily keep the
     /// quorum, however late they are. The number is zero at the start of each term.
     pub fn quorum_silences(&self, term: u64) -> u64 {
-        self.shared.leader.quorum_silences(term)
+        self.shared.peers.leadership().quorum_silences(Instant::now(), term)
     }
 }

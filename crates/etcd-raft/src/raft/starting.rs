@@ -1,7 +1,6 @@
 //! The steps of a start.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use etcd_membership::{ClusterId, MemberId};
 use etcd_storage::{Log, Storage};
@@ -16,21 +15,14 @@ use crate::first_error::FirstError;
 use crate::gate::comparisons::Comparisons;
 use crate::inbound::message_handler::MessageHandler;
 use crate::inbound::{MAX_INCOMING_SNAPSHOTS, PeerService, Shared};
-use crate::leadership::check_quorum;
-use crate::leadership::election_log::ElectionLog;
-use crate::leadership::leader::LeaderWatch;
-use crate::leadership::leader_failure::LeaderFailure;
-use crate::leadership::leader_liveness::LeaderLiveness;
-use crate::leadership::leader_loss::LeaderLoss;
-use crate::leadership::priority;
-use crate::leadership::timers;
-use crate::leadership::unreachable_leader;
+use crate::leader_watch::LeaderWatch;
+use crate::leadership_task::{self, adapter};
 use crate::log::divergence::purge_if_diverged;
 use crate::log::records::{VOTE, last_of, membership_operation, purged_of, write};
 use crate::log::store::{LogStore, LogView};
 use crate::member_change::auto_promotion;
 use crate::member_change::member_log;
-use crate::member_change::reconfiguration::{Context, MemberChanges, Reconfiguration};
+use crate::member_change::reconfiguration::{Context, Reconfiguration};
 use crate::member_change::rejoin::Rejoin;
 use crate::member_change::status_monitor;
 use crate::openraft_types::TypeConfig;
@@ -45,15 +37,10 @@ use crate::{Applied, Error, Metrics, Options, Position, StateMachine};
 
 /// How long a follower may take to install a snapshot.
 const INSTALL_SNAPSHOT_MS: u64 = 10 * 60 * 1000;
-/// Openraft's leader refuses writes unless a quorum has acknowledged a message that was *sent* within its lease. That
-/// never holds if a round trip is longer. So the lease is a year, and this crate decides when a leader is lost.
-const LEASE_MS: u64 = 365 * 24 * 60 * 60 * 1000;
 
 /// What the tasks beside openraft provide.
 pub(super) struct StartedTasks {
-    pub(super) liveness: LeaderLiveness,
     pub(super) leader: LeaderWatch,
-    pub(super) leader_loss: LeaderLoss,
     pub(super) comparisons: Comparisons,
     pub(super) channels: Channels,
 }
@@ -76,25 +63,11 @@ pub(super) fn start_tasks<M: StateMachine>(
     log: LogView,
     tasks: &Tasks,
 ) -> StartedTasks {
-    let liveness = LeaderLiveness::new(context.timing.leader_timeout());
-    let (servers, confirmations) = (context.servers.clone(), context.peers.confirmations().clone());
-    let leader = LeaderWatch::start(&context.raft, servers, liveness.clone(), confirmations, tasks);
+    let Context { member, raft, servers, peers, applied, .. } = context.clone();
+    let leader = leadership_task::start(raft, servers, peers.clone(), applied, tasks);
     status_monitor::start(&context, tasks);
     tasks.spawn(Rejoin { context: context.clone(), log }.run());
     let comparisons = rounds::start(context.clone(), leader.clone(), tasks);
-    let Context { raft, peers, .. } = context.clone();
-    timers::start(&raft, &leader.servers, &liveness, peers.clone(), context.timing, tasks);
-    tasks.spawn(check_quorum::run(raft, peers, leader.clone(), liveness.clone()));
-    let leader_failure = LeaderFailure {
-        member: context.member.0,
-        raft: context.raft.clone(),
-        peers: context.peers.clone(),
-        leader: leader.clone(),
-        liveness: liveness.clone(),
-        timing: context.timing,
-    };
-    tasks.spawn(leader_failure.run());
-    let leader_loss = LeaderLoss::start(leader.clone(), context.timing.election_timeout, tasks);
     let submissions = ProposalBatcher::start(
         context.raft.clone(),
         context.peers.clone(),
@@ -114,33 +87,10 @@ pub(super) fn start_tasks<M: StateMachine>(
         waiters.clone(),
         tasks.clone(),
     );
-    let unreachable_reports = unreachable_leader::start(
-        context.raft.clone(),
-        context.peers.clone(),
-        leader.clone(),
-        context.timing,
-        tasks,
-    );
-    let (member, peers, timing) = (context.member, context.peers.clone(), context.timing);
     tasks.spawn(member_log::run(peers.cluster(), member, context.members.clone()));
-    tasks.spawn(ElectionLog { member, leader: leader.clone(), peers, timing }.run());
-    let member_changes = start_role_changes(context, &leader, tasks);
-    let channels = Channels { submissions, reads, member_changes, unreachable_reports };
-    StartedTasks { liveness, leader, leader_loss, comparisons, channels }
-}
-
-/// Starts the tasks that change who votes and who leads.
-fn start_role_changes<M: StateMachine>(
-    context: Context<M>,
-    leader: &LeaderWatch,
-    tasks: &Tasks,
-) -> MemberChanges {
-    let Context { raft, peers, timing, .. } = context.clone();
-    let changes = Reconfiguration::start(context, leader.clone(), tasks);
-    let timeout = timing.election_timeout;
-    tasks.spawn(auto_promotion::run(leader.clone(), peers.clone(), changes.clone(), timeout));
-    tasks.spawn(priority::run(raft, peers, leader.clone(), timing, tasks.clone()));
-    changes
+    let member_changes = Reconfiguration::start(context, leader.clone(), tasks);
+    tasks.spawn(auto_promotion::run(leader.clone(), peers, member_changes.clone()));
+    StartedTasks { leader, comparisons, channels: Channels { submissions, reads, member_changes } }
 }
 
 /// Makes the service for the messages of other members.
@@ -160,7 +110,6 @@ pub(super) fn peer_service<M: StateMachine>(
         applied: applied.clone(),
         checksum,
         leader: started.leader.clone(),
-        liveness: started.liveness.clone(),
         peers: peers.clone(),
         timing,
         log,
@@ -255,30 +204,16 @@ pub(super) fn timing(options: &Options) -> Timing {
 }
 
 pub(super) fn config(options: &Options) -> Result<Config, Error> {
-    let milliseconds = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-    let timing = timing(options);
     let config = Config {
         cluster_name: options.cluster.to_string(),
-        // This crate has its own timers.
-        enable_tick: false,
-        enable_heartbeat: false,
-        enable_elect: false,
-        // How long a removed leader waits for its successor.
-        heartbeat_interval: milliseconds(timing.election_timeout * 3 / 4).max(1),
-        // How long the target of a transfer waits for its own disk.
-        election_timeout_min: milliseconds(timing.max_wait()),
-        election_timeout_max: LEASE_MS,
         install_snapshot_timeout: INSTALL_SNAPSHOT_MS,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(options.snapshot_entries.max(1)),
         // The module `retention` purges the log. A member gets a snapshot only if entries that it needs are purged.
         max_in_snapshot_log_to_keep: u64::MAX,
         replication_lag_threshold: u64::MAX,
-        enable_pre_vote: Some(options.pre_vote),
-        // A restarted leader must be elected again, since it may not have applied its whole log.
-        enable_leader_restore: Some(false),
         // `AcknowledgedLog` decides which members may.
         allow_log_reversion: Some(true),
-        ..Config::default()
+        ..adapter::config(timing(options))
     };
     config.validate().map_err(|error| Error::Stopped(error.to_string()))
 }

@@ -3,14 +3,12 @@
 use std::time::Duration;
 
 use etcd_membership::MemberId;
-use openraft::RaftMetrics;
 use tokio::time::Instant;
 
 use super::Raft;
 use crate::TransferError;
-use crate::leadership::leader::Leader;
-use crate::leadership::transfer::Fallback;
-use crate::openraft_types::TypeConfig;
+use crate::leader_watch::Leader;
+use crate::leadership::Fallback;
 
 impl<R: Send + 'static> Raft<R> {
     /// Transfers leadership to `target`, and waits until this member knows it as the leader. If the target does not
@@ -46,35 +44,26 @@ impl<R: Send + 'static> Raft<R> {
         fallback: Fallback,
         deadline: Instant,
     ) -> Result<(), TransferError> {
-        let mut metrics = self.shared.leader.metrics.clone();
         if self.shared.leader.current() != Leader::This {
             return Err(TransferError::NotLeader);
         }
-        if !metrics.with(|metrics| metrics.membership_config.voter_ids().any(|id| id == target.0)) {
+        if !self.voters().contains(&target) {
             return Err(TransferError::BadTarget);
         }
         if target == self.shared.member {
             return Ok(());
         }
-        let shared = &self.shared;
-        let transferred = async {
-            let timing = shared.peers.timing();
-            shared
-                .core
-                .transfer_leader(&shared.leader, target, fallback, timing, &shared.tasks)
-                .await?;
-            let leads = |metrics: &RaftMetrics<TypeConfig>| {
-                (metrics.current_leader == Some(target.0)).then_some(())
-            };
-            metrics.wait_for(leads).await.map_err(|_| TransferError::Stopped)
-        };
-        let transferred = tokio::time::timeout_at(deadline, transferred).await;
-        transferred.unwrap_or(Err(TransferError::TimedOut))
+        match tokio::time::timeout_at(deadline, self.shared.leader.transfer(target, fallback)).await
+        {
+            Ok(Ok(next)) if next == Some(target.0) => Ok(()),
+            Ok(Ok(_)) | Err(_) => Err(TransferError::TimedOut),
+            Ok(Err(_)) => Err(TransferError::Stopped),
+        }
     }
 
     /// How long the last responses of a follower took, with its link and its disk. Zero if this member has not led.
     pub fn response_time(&self, follower: MemberId) -> Duration {
-        self.shared.leader.response_time(follower)
+        self.shared.peers.leadership().response_time(follower.0)
     }
 
     /// Sets this member's priority, which is 1 at the start. A leader transfers leadership to a voter with a higher
@@ -85,12 +74,11 @@ impl<R: Send + 'static> Raft<R> {
 
     /// The other voter with the longest log. `None` if this member does not lead, or there is no other voter.
     pub fn successor(&self) -> Option<MemberId> {
-        self.shared.leader.successor(self.shared.member)
+        self.shared.leader.successor(|_| true)
     }
 
     /// The same among the voters that have enough disk space to lead.
     pub fn successor_with_disk_space(&self) -> Option<MemberId> {
-        let disk_spaces = self.shared.peers.disk_spaces();
-        self.shared.leader.successor_among(self.shared.member, |id| disk_spaces.may_lead(id))
+        self.shared.leader.successor(|peer| peer.has_disk_space)
     }
 }

@@ -25,7 +25,7 @@ use crate::network::{Faults, Network, url};
 /// as long to be sent again.
 const RECOVERY: Duration = Duration::from_secs(30);
 
-const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) const CLUSTER: ClusterId = ClusterId(7);
 
 /// How a member is started.
@@ -275,7 +275,8 @@ impl Cluster {
         }
     }
 
-    /// Asserts that some member acknowledges a write within ten election timeouts.
+    /// Asserts that some member acknowledges a write within ten election timeouts, after a leader whose disk hangs has
+    /// handed over.
     pub(crate) async fn assert_writable(&self) {
         // A leader stays behind a slow link, as in etcd. A write then crosses that link.
         let crossings = self.network.longest_delay() * 4;
@@ -291,6 +292,7 @@ impl Cluster {
             .collect();
         // Without pre-votes, each candidate that cannot win costs further timeouts.
         let limit = if self.config.pre_vote { ELECTION_TIMEOUT * 10 } else { RECOVERY };
+        let limit = limit + self.hand_over_time();
         let is_slow = self.network.longest_delay() > ELECTION_TIMEOUT;
         let written = timeout(limit + crossings * 2 * u32::from(is_slow), writers.next()).await;
         assert_eq!(
@@ -299,6 +301,12 @@ impl Cluster {
             "liveness: a quorum takes no write: {:?}",
             self.statuses()
         );
+    }
+
+    /// The longest time that a leader stays whose disk hangs; zero if no disk does.
+    pub(crate) fn hand_over_time(&self) -> Duration {
+        let is_stalled = |member: &Member| member.disk.speeds().contains(&Speed::Stalled);
+        ELECTION_TIMEOUT * if self.running.lock().values().any(is_stalled) { 17 } else { 0 }
     }
 
     pub(crate) fn statuses(&self) -> Vec<etcd_raft::Status> {

@@ -76,6 +76,10 @@ impl Disk {
         (disk, log)
     }
 
+    pub(crate) fn speeds(&self) -> [Speed; 2] {
+        [*self.log_speed.borrow(), *self.state_speed.borrow()]
+    }
+
     /// Runs flushes, snapshots and long commands at the speed of the state's device.
     pub(crate) fn executor(self: Arc<Disk>) -> BlockingExecutor {
         Arc::new(move |work| {

@@ -9,12 +9,14 @@ mod member;
 mod cluster;
 mod operator;
 mod slow_cluster;
+mod leases;
 mod nemesis;
 mod scenarios;
 mod recoveries;
 mod checksums;
 mod odd_member;
 mod unhealthy_follower;
+mod unhealthy_leader;
 mod roles;
 mod slowness;
 
@@ -48,6 +50,8 @@ fn random_faults_cause_no_violation() {
         "result=Ok(()) change=Remove",
         "wiped",
         "slowness=",
+        "spikes",
+        "a lease has ended",
         "is_framed: true",
         "is_framed: false",
     ];

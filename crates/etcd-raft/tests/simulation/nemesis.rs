@@ -9,7 +9,7 @@ use rand::{random_bool, random_range};
 use tokio::time::{Instant, sleep};
 use tokio_util::task::TaskTracker;
 
-use crate::cluster::{Cluster, Config, Flags, eventually};
+use crate::cluster::{Cluster, Config, ELECTION_TIMEOUT, Flags, eventually};
 use crate::disk::{Crash, Speed, Syncs};
 use crate::member::deadline;
 use crate::network::url;
@@ -175,6 +175,9 @@ impl Nemesis<'_> {
             self.slow_down().await;
         } else if !is_healthy {
             self.act().await;
+        } else if random_bool(0.2) {
+            let peak = Duration::from_millis(random_range(500..=1_600));
+            cluster.assert_lease_ends_during_spikes(peak).await;
         }
         (self.fewest_voters, self.may_change) = (cluster.voters().len(), false);
         for step in 0..random_range(1..=8) {
@@ -202,7 +205,7 @@ impl Nemesis<'_> {
                 }
             }
             if random_bool(0.5) && self.has_healthy_quorum() {
-                cluster.assert_writable().await;
+                self.assert_progress().await;
             }
             cluster
                 .load(Duration::from_millis(choose([20, 300, 2_000, self.longest_fault_ms])))
@@ -226,16 +229,29 @@ impl Nemesis<'_> {
         }
     }
 
-    /// Whether a majority of the voters have their data and reach each other.
+    async fn assert_progress(&self) {
+        let cluster = self.cluster;
+        cluster.assert_writable().await;
+        // A leader behind a link with long gaps often finds its quorum silent, and then restarts its leases.
+        if random_bool(0.25) && cluster.network.longest_delay() < ELECTION_TIMEOUT / 2 {
+            cluster.assert_lease_ends(1, ELECTION_TIMEOUT * 10 + cluster.hand_over_time()).await;
+        }
+    }
+
+    /// Whether a majority of the voters have their data and working disks, and reach each other.
     fn has_healthy_quorum(&self) -> bool {
         let (cluster, voters) = (self.cluster, self.cluster.voters());
-        // The server makes a leader with a slow disk step down, not this crate.
-        let disks = voters.iter().filter_map(|id| cluster.member(*id)).map(|member| member.disk);
-        let mut speeds = disks.flat_map(|it| [*it.log_speed.borrow(), *it.state_speed.borrow()]);
-        if self.may_change || !cluster.config.pre_vote || speeds.any(|it| it != Speed::Normal) {
+        let speeds = |id: &u64| cluster.member(*id).into_iter().flat_map(|it| it.disk.speeds());
+        // A leader stays on a disk that is only slow, as in etcd.
+        let is_slow = |speed| ![Speed::Normal, Speed::Stalled].contains(&speed);
+        if self.may_change
+            || !cluster.config.pre_vote
+            || voters.iter().flat_map(speeds).any(is_slow)
+        {
             return false;
         }
-        let intact = Vec::from_iter(&voters - &self.lost);
+        let mut intact = Vec::from_iter(&voters - &self.lost);
+        intact.retain(|id| speeds(id).all(|speed| speed == Speed::Normal));
         let mut sets =
             (0..1_u32 << intact.len()).filter(|set| set.count_ones() as usize > voters.len() / 2);
         sets.any(|set| {

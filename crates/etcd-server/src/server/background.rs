@@ -8,9 +8,7 @@ use etcd_housekeeping::{file_maintenance, flush};
 use etcd_monitors::cluster_version::VersionMonitor;
 use etcd_monitors::corruption::CorruptionChecker;
 use etcd_monitors::limits_file::TenantLimits;
-use etcd_monitors::{
-    checksum_alarm, clock_drift, disk_space, kept_data, memory, role, slow_disk, stalled_disk,
-};
+use etcd_monitors::{checksum_alarm, clock_drift, disk_space, kept_data, memory, role, slow_disk};
 use etcd_raft::Agreement;
 
 use super::Server;
@@ -140,7 +138,6 @@ impl Server {
         tasks.spawn(disk_space::monitor(raft.clone(), views.storage.clone(), directories));
         tasks.spawn(kept_data::monitor(&self.http, paths));
         tasks.spawn(slow_disk::monitor(raft.clone()));
-        tasks.spawn(stalled_disk::monitor(raft.clone()));
         tasks.spawn(clock_drift::monitor(id, views.clone(), dialer.clone()));
         match process {
             Process::Own => tasks.spawn(memory::monitor(views.clone())),
