@@ -8,6 +8,7 @@ mod manifests;
 mod confined_libraries;
 mod crate_layering;
 mod proxy_dependencies;
+mod host_allocator;
 mod module_graph;
 mod module_cycles;
 
@@ -30,6 +31,7 @@ pub(crate) fn run(checkout: &Checkout) -> Result<()> {
     problems.extend(module_cycles::check(&tree));
     problems.extend(crate_layering::check(&tree, &packages));
     problems.extend(proxy_dependencies::check(&tree));
+    problems.extend(host_allocator::check(&checkout.root)?);
     if !problems.is_empty() {
         bail!("tidy found problems:\n{}", problems.join("\n"));
     }

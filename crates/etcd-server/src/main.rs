@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-/// The allocator that RocksDB uses too: one heap for the whole process.
+/// Linking jemalloc also replaces `malloc`, so RocksDB uses the same heap. That is why the library must not name it.
 #[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
