@@ -19,9 +19,11 @@ use crate::data_directory::{
 use crate::founders::Founders;
 use crate::import::{Import, ImportOptions};
 use crate::initial_cluster::{initial_cluster, others};
-use crate::{Error, bootstrap, file_permissions, rejoin};
+use crate::{Error, bootstrap, rejoin};
 
 /// The inputs needed to load the data of a member.
+///
+/// It creates the directory `member` with the mode 0700. The files of the state in it follow the umask of the process.
 pub struct DataLoader<'c> {
     location: DataLocation,
     member: &'c Member,
@@ -106,7 +108,6 @@ impl<'c> DataLoader<'c> {
     /// # Errors
     /// The data cannot be used or exceed the quota, or another member runs etcd. Nothing was changed.
     pub async fn prepare_import(&self) -> Result<Option<Import>, Error> {
-        file_permissions::keep_new_files_private();
         let options = ImportOptions {
             paths: self.location.paths.clone(),
             clustering: self.clustering,
@@ -121,8 +122,6 @@ impl<'c> DataLoader<'c> {
     /// that the other members agree. Data of an etcd that are still there are imported without waiting for a quorum,
     /// which needs a listener: see [`DataLoader::prepare_import`].
     pub async fn load(&self) -> Result<LoadedData, Error> {
-        // Must come after Unix sockets are bound: their permissions depend on the operator's umask.
-        file_permissions::keep_new_files_private();
         if self.force_new_cluster {
             unmark_damaged(&self.location.paths.member());
         }

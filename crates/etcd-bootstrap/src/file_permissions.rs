@@ -4,17 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use rustix::fs::Mode;
-use rustix::process::umask;
-
 /// The permission bits of everybody but the owner.
 const OTHERS: u32 = 0o077;
-
-/// Makes all files and directories that this process creates from now on accessible only to their owner.
-/// This also covers the files of RocksDB, which sets no permissions.
-pub(crate) fn keep_new_files_private() {
-    umask(Mode::RWXG | Mode::RWXO);
-}
 
 /// Logs etcd's warning if an existing directory or log file is accessible to others.
 pub fn warn_if_not_private(path: &Path) {

@@ -1,7 +1,7 @@
 //! The thread that removes compacted revisions.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
 use etcd_apply::Views;
@@ -10,10 +10,12 @@ use etcd_config::Tuning;
 use etcd_mvcc::{Compactor, CompactorOptions};
 use tokio::sync::SetOnce;
 
-/// A running compactor.
+/// A running compactor. Clones share it.
+#[derive(Clone)]
 pub struct CompactorThread {
     compactor: Arc<Compactor>,
-    thread: JoinHandle<()>,
+    /// `None` once it was joined.
+    thread: Arc<Mutex<Option<JoinHandle<()>>>>,
     failure: Arc<SetOnce<String>>,
 }
 
@@ -44,7 +46,7 @@ impl CompactorThread {
         });
         let thread =
             thread.map_err(|error| Error::Data(format!("cannot start a thread: {error}")))?;
-        Ok(CompactorThread { compactor, thread, failure })
+        Ok(CompactorThread { compactor, thread: Arc::new(Mutex::new(Some(thread))), failure })
     }
 
     /// Completes with an error if a compaction fails.
@@ -59,7 +61,9 @@ impl CompactorThread {
 
     /// Waits for the thread to exit.
     pub fn join(self) {
+        // A second caller waits for the lock.
+        let mut thread = self.thread.lock().expect("joining does not panic");
         // The thread does not panic, and `failed` has returned its error.
-        let _ = self.thread.join();
+        let _ = thread.take().map(JoinHandle::join);
     }
 }

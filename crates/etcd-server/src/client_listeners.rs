@@ -83,7 +83,7 @@ impl ClientListeners {
 }
 
 /// The tasks of the listeners that serve.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct ListenerTasks {
     pub(crate) tasks: TaskTracker,
     /// Closes the listeners, and asks their clients to leave.

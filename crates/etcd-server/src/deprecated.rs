@@ -2,8 +2,8 @@
 
 use etcd_config::{Config, ResourceLimits};
 
+use crate::embedded::Embedded;
 use crate::server::background::Process;
-use crate::server::start::bind;
 use crate::{Error, Server, systemd};
 
 impl Server {
@@ -26,7 +26,7 @@ impl Server {
         config: Config,
         limits: ResourceLimits,
     ) -> Result<Server, Error> {
-        let server = bind((config, limits).into()).await?.start(Process::Own).await?;
+        let server = Embedded::bind((config, limits).into()).await?.start(Process::Own).await?;
         systemd::notify_ready();
         Ok(server)
     }

@@ -1,12 +1,17 @@
 //! Members inside another program, such as a test.
 
+use std::fs::{self, Permissions};
 use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::sync::Arc;
 
 use etcd_config::{Action, ServerConfig, Url};
+use etcd_migration::DataPaths;
 use futures_util::future::try_join_all;
 
 use crate::server::background::Process;
+use crate::server::runtime::OwnRuntime;
 use crate::server::start::{Bound, bind};
 use crate::{Error, Server, start_log};
 
@@ -23,10 +28,12 @@ impl Server {
     /// tracing subscriber, whatever `--log-*` says. A program that runs for long should await [`Server::failed`] and
     /// [`Server::removed`].
     ///
+    /// The member has its own threads, so the caller's tokio runtime may be of any kind. It leaves the umask alone, and
+    /// keeps its data private by giving the directory `member` the mode 0700, even if that exists.
+    ///
     /// # Errors
     /// The configuration does not match the machine or the cluster, or the data cannot be used. Data that
-    /// were readable before are not changed. A start that fails late, or is cancelled, may keep them locked until the
-    /// runtime ends.
+    /// were readable before are not changed. A start that fails, or is cancelled, frees the ports and the directory.
     pub async fn embed(config: ServerConfig) -> Result<Server, Error> {
         bind_embedded(config).await?.start(Process::Shared).await
     }
@@ -47,12 +54,35 @@ impl Server {
             let config = local_config(&format!("m{number}"), directory, flags)?;
             bound.push(bind_embedded(config).await?);
         }
-        let cluster = bound.iter().map(|it| it.config.clustering.initial_cluster.as_str());
+        let cluster = bound.iter().map(|it| it.bound.config.clustering.initial_cluster.as_str());
         let cluster = cluster.collect::<Vec<_>>().join(",");
         for member in &mut bound {
-            member.config.clustering.initial_cluster.clone_from(&cluster);
+            member.bound.config.clustering.initial_cluster.clone_from(&cluster);
         }
         try_join_all(bound.into_iter().map(|member| member.start(Process::Shared))).await
+    }
+}
+
+/// A member in another program that has its ports, and has not read its data.
+pub(crate) struct Embedded {
+    bound: Bound,
+    runtime: Arc<OwnRuntime>,
+}
+
+impl Embedded {
+    pub(crate) async fn bind(config: ServerConfig) -> Result<Embedded, Error> {
+        let runtime = Arc::new(OwnRuntime::start()?);
+        let bound = runtime.enter(Box::pin(bind(config))).await?;
+        Ok(Embedded { bound, runtime })
+    }
+
+    pub(crate) async fn start(self, process: Process) -> Result<Server, Error> {
+        let Embedded { bound, runtime } = self;
+        let paths = DataPaths { data_dir: bound.config.member.data_dir.clone(), wal_dir: None };
+        // The files of the state follow the host's umask, so their directory must keep others out. If this fails,
+        // the loader creates the directory with that mode, or warns about the one that exists.
+        let _ = fs::set_permissions(paths.member(), Permissions::from_mode(0o700));
+        runtime.enter(Box::pin(bound.start(process, Some(runtime.clone())))).await
     }
 }
 
@@ -82,11 +112,12 @@ fn local_config(name: &str, directory: &Path, flags: &[&str]) -> Result<ServerCo
     }
 }
 
-async fn bind_embedded(mut config: ServerConfig) -> Result<Bound, Error> {
+async fn bind_embedded(mut config: ServerConfig) -> Result<Embedded, Error> {
     if config.limits.memory_limit == 0 {
         config.limits.memory_limit = MEMORY_LIMIT_BYTES;
     }
-    let mut bound = bind(config).await?;
+    let mut embedded = Embedded::bind(config).await?;
+    let bound = &mut embedded.bound;
     let ServerConfig { member, clustering, .. } = &mut bound.config;
     for url in &mut clustering.advertise_client_urls {
         *url = with_port(url, &bound.listeners.clients.local_addresses());
@@ -100,7 +131,7 @@ async fn bind_embedded(mut config: ServerConfig) -> Result<Bound, Error> {
         }
     }
     clustering.initial_cluster = entries.join(",");
-    Ok(bound)
+    Ok(embedded)
 }
 
 /// Replaces port 0 by that of the first listener.

@@ -1,9 +1,9 @@
 //! Composes the other crates into one member.
 //!
 //! [`Server::embed`] and [`Server::embed_cluster`] start members inside another program, and
-//! [`Server::stop`] stops one. [`run`] is the whole process: it loads the configuration, sets
-//! up logging, handles signals, and returns the exit status. [`run_proxy`] does the same for the gateway and
-//! the gRPC proxy.
+//! [`Server::stop`] or a drop stops one. They leave the program's allocator and umask alone. [`run`] is the whole
+//! process: it loads the configuration, sets up logging, handles signals, and returns the exit status. [`run_proxy`]
+//! does the same for the gateway and the gRPC proxy.
 //!
 //! Never in this crate: the handling of requests.
 //!

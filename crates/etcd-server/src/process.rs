@@ -6,15 +6,16 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use etcd_audit::AuditLog;
-use etcd_budget::{keep_a_blocking_thread, max_blocking_threads};
 use etcd_config::{Action, LogOutput, ServerConfig, Warning};
-use rustix::process::{Signal, getpid};
+use rustix::fs::Mode;
+use rustix::process::{Signal, getpid, umask};
 use signal_hook::consts::{SIGALRM, SIGINT, SIGTERM, SIGUSR1, SIGUSR2};
 use signal_hook::low_level::emulate_default_handler;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::logging::{self, FATAL};
 use crate::server::background::Process;
+use crate::server::runtime;
 use crate::server::start::bind;
 use crate::{Error, limits, start_log, systemd, version};
 
@@ -33,6 +34,8 @@ enum Exit {
 }
 
 /// Runs a member with the arguments and the environment of this process until it stops.
+///
+/// It takes over the process: its signals, its umask, its limit of open files and its tracing subscriber.
 pub fn run() -> ExitCode {
     ignore_unused_signals();
     let arguments = std::env::args_os().skip(1);
@@ -88,16 +91,13 @@ fn start(config: ServerConfig, warnings: Vec<Warning>) -> ExitCode {
         tracing::warn!("simple token is not cryptographically signed");
     }
     limits::raise_open_files();
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    let runtime = runtime.max_blocking_threads(max_blocking_threads()).enable_all().build();
-    let exit = match runtime {
+    let exit = match runtime::start() {
         Ok(runtime) => {
-            runtime.spawn(keep_a_blocking_thread());
             let exit = runtime.block_on(serve(config));
             runtime.shutdown_background();
             exit
         }
-        Err(error) => fail(&Error::Configuration(format!("cannot start threads: {error}")), None),
+        Err(error) => fail(&error, None),
     };
     if let Exit::Failure(Some(audit)) = &exit {
         audit.flush();
@@ -125,7 +125,12 @@ async fn serve(config: ServerConfig) -> Exit {
         tracing::info!(signal = name, "received signal; shutting down");
         signal
     };
-    let starting = async { bind(config).await?.start(Process::Own).await };
+    let starting = async {
+        let bound = bind(config).await?;
+        // RocksDB sets no permissions on its files. Unix sockets are bound by now, with the operator's umask.
+        umask(Mode::RWXG | Mode::RWXO);
+        bound.start(Process::Own, None).await
+    };
     let server = tokio::select! {
         started = starting => match started {
             Ok(server) => server,

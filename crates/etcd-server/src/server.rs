@@ -1,5 +1,6 @@
 //! A running member.
 
+pub(crate) mod runtime;
 mod tasks;
 pub(crate) mod background;
 mod stopping;
@@ -21,6 +22,7 @@ use etcd_raft::{Identity, Raft};
 use etcd_spans::Spans;
 use etcd_transport::Dialer;
 
+use self::runtime::OwnRuntime;
 use self::tasks::Tasks;
 use crate::Error;
 use crate::backup::MemberBackup;
@@ -28,7 +30,11 @@ use crate::backup::MemberBackup;
 /// How long a removed member keeps running (etcd: 1 s).
 const REMOVAL_DELAY: Duration = Duration::from_secs(1);
 
-/// A running member. Stop it with [`Server::stop`]: if it is only dropped, it keeps its ports and its directory.
+/// A running member.
+///
+/// [`Server::stop`] stops it so that its clients get no error. Dropping it is like killing its process: calls in
+/// flight fail, and acknowledged writes are kept. The drop blocks until the ports and the directory are free, and is
+/// allowed anywhere: in a task, during a panic, or after the caller's runtime has ended.
 pub struct Server {
     config: ServerConfig,
     identity: Identity,
@@ -51,6 +57,8 @@ pub struct Server {
     /// Makes pending requests fail when the member stops.
     stopping: Stopping,
     tasks: Tasks,
+    /// `None` in the program, whose process ends with the member.
+    runtime: Option<Arc<OwnRuntime>>,
 }
 
 impl Server {
@@ -66,6 +74,10 @@ impl Server {
 
     /// Completes with a fatal error, after which the member is of no use. The program then exits.
     pub async fn failed(&self) -> Error {
+        self.on_runtime(self.first_failure()).await
+    }
+
+    async fn first_failure(&self) -> Error {
         tokio::select! {
             error = self.raft.failed() => {
                 damage::record_raft_failure(error, &self.views, &self.paths).await
@@ -84,7 +96,15 @@ impl Server {
     pub async fn removed(&self) {
         self.raft.removed().await;
         tracing::info!("the member has been permanently removed from the cluster");
-        tokio::time::sleep(REMOVAL_DELAY).await;
+        self.on_runtime(async { tokio::time::sleep(REMOVAL_DELAY).await }).await;
         tracing::warn!("data-dir used by this member must be removed");
+    }
+
+    /// Keeps what `work` spawns off the runtime of a host, where it could outlive the member.
+    async fn on_runtime<T>(&self, work: impl Future<Output = T>) -> T {
+        match &self.runtime {
+            Some(runtime) => runtime.enter(work).await,
+            None => work.await,
+        }
     }
 }

@@ -53,12 +53,8 @@ impl Server {
                 self.stop().await;
                 return Err(error);
             },
-            error = self.failed() => {
-                // `stop` would flush the state to a disk that may have failed.
-                self.tasks.listeners.shutdown.cancel();
-                self.tasks.stop_peers.cancel();
-                return Err(error);
-            }
+            // `stop` would flush the state to a disk that may have failed.
+            error = self.failed() => return Err(error),
             error = self.wait_for_etcd() => {
                 self.stop().await;
                 return Err(error);

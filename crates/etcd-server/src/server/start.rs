@@ -22,6 +22,7 @@ use etcd_transport::{Dialer, PeerListener};
 
 use super::Server;
 use super::background::Process;
+use super::runtime::OwnRuntime;
 use crate::backup::MemberBackup;
 use crate::certificate_metrics::CertificateMetrics;
 use crate::client_listeners::ClientListeners;
@@ -59,13 +60,18 @@ struct Dialers {
 }
 
 impl Bound {
-    /// Runs the other phases. Returns once the member serves clients.
-    pub(crate) async fn start(self, process: Process) -> Result<Server, Error> {
+    /// Runs the other phases. Returns once the member serves clients. An embedded member has a `runtime`, which the
+    /// caller has entered.
+    pub(crate) async fn start(
+        self,
+        process: Process,
+        runtime: Option<Arc<OwnRuntime>>,
+    ) -> Result<Server, Error> {
         let Bound { config, listeners, parts, tenant_limits, dialers } = self;
         let data = load(&config, &dialers, &listeners.peers).await?;
         let is_restart = data.is_restart;
         let dialer = if is_restart { dialers.known } else { dialers.initial };
-        let server = start_raft(config, data, parts, dialer).await?;
+        let server = start_raft(config, data, parts, dialer, runtime).await?;
         server.start_background_tasks(tenant_limits, process)?;
         serve(server, listeners, is_restart).await
     }
@@ -123,6 +129,7 @@ async fn start_raft(
     data: LoadedData,
     parts: Parts,
     dialer: Dialer,
+    runtime: Option<Arc<OwnRuntime>>,
 ) -> Result<Server, Error> {
     let LoadedData { identity, initial_members, log, applier, views, paths, founders, .. } = data;
     let Parts { mut backup, audit, authentication, certificate_metrics, profiling } = parts;
@@ -170,6 +177,7 @@ async fn start_raft(
         spans,
         stopping,
         tasks,
+        runtime,
     })
 }
 

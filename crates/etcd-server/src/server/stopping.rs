@@ -1,4 +1,4 @@
-//! Stops a member so that its clients get no error.
+//! Stops a member: so that its clients get no error, or at once if it is dropped.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -15,14 +15,16 @@ use crate::spans;
 const LOCK_RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 /// A transfer of leadership takes up to so many round trips: the target catches up, is asked, and wins its election.
 const TRANSFER_ROUND_TRIPS: u32 = 5;
-/// How long the last responses may take to be sent.
-const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Server {
     /// Stops the member: transfers leadership, sends clients to other members, completes their requests, deletes the
     /// keys of those that wait for locks, stops raft, and flushes the state, so that the next start need not apply any
     /// entries again.
     pub async fn stop(self) {
+        self.on_runtime(self.stop_gracefully()).await;
+    }
+
+    async fn stop_gracefully(&self) {
         tracing::info!("closing etcd server");
         self.drain().await;
         self.stopping.stop();
@@ -30,21 +32,16 @@ impl Server {
         self.backup.flush().await;
         self.raft.shutdown().await;
         tracing::info!("stopping serving peer traffic");
-        self.tasks.stop_peers.cancel();
-        let _ = timeout(FLUSH_TIMEOUT, self.tasks.listeners.tasks.wait()).await;
-        self.tasks.listeners.disconnect.cancel();
-        for tasks in [&self.tasks.listeners.tasks, &self.tasks.background, &self.tasks.peers] {
-            tasks.close();
-            tasks.wait().await;
-        }
+        self.tasks.end().await;
         tracing::info!("stopped serving peer traffic");
         self.compactor.stop();
-        spans::stop(self.spans).await;
-        let Server { views, compactor, audit, .. } = self;
+        spans::stop(self.spans.clone()).await;
+        let (storage, audit) = (self.views.storage.clone(), self.audit.clone());
+        let compactor = self.compactor.clone();
         blocking(move || {
             audit.inspect(|audit| audit.flush());
             compactor.join();
-            if let Err(error) = views.storage.flush_before_stop() {
+            if let Err(error) = storage.flush_before_stop() {
                 tracing::error!(%error, "could not flush the state");
             }
         })
@@ -98,5 +95,27 @@ impl Server {
             None = self.raft.leader_after_election() => {}
             _ = settled => {}
         }
+    }
+}
+
+/// Ends what [`Server::stop`] has not. It does not flush the state, since the disk may have failed.
+impl Drop for Server {
+    fn drop(&mut self) {
+        // The program exits instead, even if its disk hangs.
+        let Some(runtime) = &self.runtime else { return };
+        self.tasks.listeners.shutdown.cancel();
+        self.tasks.listeners.disconnect.cancel();
+        self.stopping.stop();
+        self.compactor.stop();
+        let (raft, tasks) = (self.raft.clone(), self.tasks.clone());
+        runtime.block_on(async move {
+            // After a `stop`, openraft would warn about the second shutdown.
+            if !tasks.stop_peers.is_cancelled() {
+                raft.shutdown().await;
+            }
+            tasks.end().await;
+        });
+        self.compactor.clone().join();
+        self.audit.iter().for_each(|audit| audit.flush());
     }
 }

@@ -1,14 +1,19 @@
 //! The tasks of a member, in the groups in which they are stopped.
 
 use std::panic::AssertUnwindSafe;
+use std::time::Duration;
 
 use futures_util::FutureExt;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::client_listeners::ListenerTasks;
 
-#[derive(Default)]
+/// How long the last responses may take to be sent.
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Default)]
 pub(super) struct Tasks {
     /// The client listeners. Their `shutdown` also stops the background tasks.
     pub(super) listeners: ListenerTasks,
@@ -31,5 +36,19 @@ impl Tasks {
                 panicked.cancel();
             }
         });
+    }
+
+    /// Stops serving peers, drops the remaining clients, and waits for all tasks. The listeners must be shut down.
+    pub(super) async fn end(&self) {
+        self.stop_peers.cancel();
+        let groups = [&self.listeners.tasks, &self.background, &self.peers];
+        for tasks in groups {
+            tasks.close();
+        }
+        let _ = timeout(FLUSH_TIMEOUT, self.listeners.tasks.wait()).await;
+        self.listeners.disconnect.cancel();
+        for tasks in groups {
+            tasks.wait().await;
+        }
     }
 }
