@@ -39,7 +39,7 @@ use etcd_raft::{
     StateMachine, StateMachineError,
 };
 use etcd_storage::{Batch, Storage};
-use etcd_watch::{EventBatch, Hub};
+use etcd_watch::EventBatch;
 use prost::Message as _;
 
 use crate::auth::log::AuthLog;
@@ -112,18 +112,17 @@ impl Applier {
         let applied = Applied::load(&storage)?.position;
         let (lessor, leases) = Lessor::open(&storage, mvcc.leased_keys()?, Clock::machine())?;
         let auth = Arc::new(Store::open(&storage)?);
-        let hub = Hub::with_budget(mvcc.clone(), budget);
-        let events = hub.event_batch();
         let published_auth = Auth::new(Arc::clone(&auth));
         let views = Views::new(
             mvcc,
-            hub,
+            budget,
             lessor,
             published_auth,
             storage.clone(),
             Arc::clone(&cluster),
             applied,
         );
+        let events = views.hub.event_batch();
         let position = Position::default();
         let quotas = QuotaTracker::load(&storage, &writer.reader())?;
         views.publish_quotas(&quotas.0);

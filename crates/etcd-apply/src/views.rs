@@ -50,6 +50,7 @@ pub struct Views {
 
 #[derive(Debug)]
 struct Shared {
+    budget: Budget,
     cluster: ArcSwap<Cluster>,
     applied: RwLock<Position>,
     quotas: ArcSwap<Vec<PrefixUsage>>,
@@ -71,7 +72,7 @@ pub struct FrozenTxn {
 impl Views {
     pub(crate) fn new(
         mvcc: Mvcc,
-        hub: Hub,
+        budget: Budget,
         lessor: Lessor,
         auth: Auth,
         storage: Storage,
@@ -79,7 +80,9 @@ impl Views {
         applied: Position,
     ) -> Views {
         let quota = Quota::new(storage.clone());
+        let hub = Hub::with_budget(mvcc.clone(), budget.clone());
         let shared = Shared {
+            budget,
             cluster: ArcSwap::new(cluster),
             applied: RwLock::new(applied),
             quotas: ArcSwap::default(),
@@ -126,7 +129,7 @@ impl Views {
 
     /// The memory budget of this member. No command depends on it.
     pub fn budget(&self) -> &Budget {
-        self.hub.budget()
+        &self.shared.budget
     }
 
     /// The members, the alarms and the cluster version.

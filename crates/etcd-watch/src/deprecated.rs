@@ -1,5 +1,7 @@
 //! Earlier names of public items.
 
+use etcd_budget::Budget;
+
 use crate::{EventBatch, Hub, Metrics, WatchStream};
 
 /// The earlier name of [`Metrics`].
@@ -23,6 +25,12 @@ pub use crate::Created as Begun;
 pub use crate::EventBatch as News;
 
 impl Hub {
+    /// The budget that queued changes and history count against.
+    #[deprecated(note = "use `Views::budget`, or keep the budget given to `Hub::with_budget`")]
+    pub fn budget(&self) -> &Budget {
+        &self.shared.budget
+    }
+
     /// The earlier name of [`Hub::event_batch`].
     #[deprecated(note = "renamed to `event_batch`")]
     pub fn news(&self) -> EventBatch {

@@ -181,11 +181,6 @@ impl Hub {
         self.shared.lock().skip_to(revision);
     }
 
-    /// The budget that queued changes and history count against.
-    pub fn budget(&self) -> &Budget {
-        &self.shared.budget
-    }
-
     /// The counters of this hub.
     pub fn metrics(&self) -> &Metrics {
         &self.shared.metrics

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_budget::Pool;
+use etcd_budget::{Budget, Pool};
 use etcd_mvcc::{CompactorOptions, KeyRange};
 use futures_util::FutureExt as _;
 
@@ -181,7 +181,8 @@ async fn the_hub_keeps_what_a_lagging_watcher_needs_until_that_stalls() {
 #[tokio::test(start_paused = true)]
 async fn a_member_that_is_short_of_memory_keeps_no_more_for_a_lagging_watcher() {
     let mut harness = Harness::new();
-    let budget = harness.hub.budget();
+    let budget = Budget::default();
+    harness.hub = crate::Hub::with_budget(harness.mvcc.clone(), budget.clone());
     let _others = budget.charge(Pool::Streams, budget.options().memory_bytes);
     let mut stream = harness.hub.stream();
     stream.watch(0, interest("a", "", 0)).expect("a watcher");
