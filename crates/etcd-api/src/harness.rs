@@ -18,7 +18,7 @@ use etcd_proto::etcdserverpb::{
     InternalRaftRequest, PutRequest, RangeRequest,
 };
 use etcd_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
-use etcd_raft::{Membership, Options, Raft, RaftMember, ReadError};
+use etcd_raft::{Identity, Membership, Options, Raft, RaftMember, ReadError};
 use etcd_storage::{Batch, Log, LogOptions, Storage, StorageOptions, Table};
 use etcd_transport::{DialOptions, Dialer};
 use prost::Message as _;
@@ -26,9 +26,8 @@ use tempfile::TempDir;
 use tokio::time::Instant;
 
 use crate::{
-    AlarmLock, Api, Authentication, AuthenticationOptions, Defragmenting, Detail, Health,
-    LeaseOptions, Leases, Limits, Metrics, Reconfiguration, Services, Stopping, Strictness,
-    Versions,
+    ApiOptions, Authentication, AuthenticationOptions, Defragmenting, Detail, Health, LeaseOptions,
+    Leases, Limits, MemberServices, Metrics, Reconfiguration, Services, Stopping, Strictness,
 };
 
 pub(crate) const MEMBER: MemberId = MemberId(0x8e9e_05c5_2164_694d);
@@ -48,8 +47,9 @@ pub(crate) struct Harness {
     pub(crate) raft: Raft<etcd_apply::Reply>,
     pub(crate) views: Views,
     pub(crate) stopping: Stopping,
+    pub(crate) health: Health,
     pub(crate) router: Services,
-    pub(crate) api: Api,
+    pub(crate) services: MemberServices,
     pub(crate) registry: prometheus::Registry,
     /// Declared last, so that the storage is closed before its files are removed. Otherwise closing
     /// it takes seconds.
@@ -58,6 +58,18 @@ pub(crate) struct Harness {
 
 impl Harness {
     pub(crate) async fn start(start: Start, limits: Limits) -> Harness {
+        Harness::start_with(start, |options| options.limits = limits).await
+    }
+
+    /// The only member of its cluster, with these options of leases.
+    pub(crate) async fn with_leases(leases: LeaseOptions) -> Harness {
+        Harness::start_with(Start::Alone, |it| it.leases = Leases::new(MEMBER, leases)).await
+    }
+
+    pub(crate) async fn start_with(
+        start: Start,
+        configure: impl FnOnce(&mut ApiOptions),
+    ) -> Harness {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let storage = Storage::open(&directory.path().join("state"), StorageOptions::default())
             .expect("an empty storage");
@@ -77,35 +89,18 @@ impl Harness {
             while raft.wait_for_read_index(deadline).await == Err(ReadError::LeaderChanged) {}
             assert_eq!(raft.leader(), Some(MEMBER), "the only member leads");
         }
-        let stopping = Stopping::default();
         let registry = prometheus::Registry::new();
-        let api = Api {
-            raft: raft.clone(),
-            views: views.clone(),
-            cluster_id: CLUSTER,
-            member_id: MEMBER,
-            limits,
-            versions: Versions { server: "3.7.5" },
-            authentication: Authentication::new(authentication()),
-            leases: Leases::new(MEMBER, leases()),
-            reconfiguration: Reconfiguration {
-                dialer: Dialer::new(DialOptions::default()),
-                strictness: Strictness::Strict,
-            },
-            alarming: AlarmLock::default(),
-            health: Health::new(Defragmenting::NotServing),
-            metrics: Metrics::new(&registry, Detail::Basic),
-            spans: None,
-            stopping: stopping.clone(),
-        };
+        let mut options = api_options(&registry);
+        configure(&mut options);
+        let (stopping, health) = (options.stopping.clone(), options.health.clone());
+        let identity = Identity { cluster: CLUSTER, member: MEMBER };
+        let services = MemberServices::new(identity, raft.clone(), views.clone(), options);
         if let Start::Alone = start {
-            assert!(
-                api.clone().services().lease.expiry.lease_leader.clone().primary_term().is_some(),
-                "the leader's clocks run"
-            );
+            let term = services.lease.expiry.lease_leader.primary_term();
+            assert!(term.is_some(), "the leader's clocks run");
         }
-        let router = api.clone().services().client_routes();
-        Harness { _directory: directory, raft, views, stopping, router, api, registry }
+        let router = services.client_routes();
+        Harness { _directory: directory, raft, views, stopping, health, router, services, registry }
     }
 
     pub(crate) async fn alone() -> Harness {
@@ -138,12 +133,12 @@ impl Harness {
 
     /// Starts the task that revokes expired leases.
     pub(crate) fn run_expiry(&self) {
-        tokio::spawn(self.api.clone().services().expire_leases());
+        tokio::spawn(self.services.expire_leases());
     }
 
     /// Starts the task that raises alarms for an exceeded quota.
     pub(crate) fn run_alarms(&self) {
-        tokio::spawn(self.api.clone().services().raise_alarms());
+        tokio::spawn(self.services.raise_alarms());
     }
 
     /// Starts the thread that removes compacted revisions.
@@ -194,6 +189,20 @@ fn alone() -> Membership {
     let peer_urls = vec!["http://localhost:2380".to_owned()];
     let member = RaftMember { peer_urls, ..RaftMember::default() };
     Membership { members: [(MEMBER, member)].into(), ..Membership::default() }
+}
+
+/// The options of a member that does not serve while it defragments.
+pub(crate) fn api_options(registry: &prometheus::Registry) -> ApiOptions {
+    let dialer = Dialer::new(DialOptions::default());
+    let mut options = ApiOptions::new(
+        "3.7.5",
+        Authentication::new(authentication()),
+        Leases::new(MEMBER, leases()),
+        Reconfiguration { dialer, strictness: Strictness::Strict },
+        Metrics::new(registry, Detail::Basic),
+    );
+    options.health = Health::new(Defragmenting::NotServing);
+    options
 }
 
 /// Simple tokens, and the lowest cost for hashes.

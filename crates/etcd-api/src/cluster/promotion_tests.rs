@@ -7,16 +7,17 @@ use axum::Router;
 use axum::extract::Path;
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::post;
-use etcd_membership::{Member, MemberId};
+use etcd_membership::{ClusterId, Member, MemberId};
 use etcd_proto::etcdserverpb::{AuthenticateRequest, MemberAddRequest};
+use etcd_raft::Identity;
 use etcd_transport::{DialOptions, Dialer, ListenOptions, PeerListener, SanCheck};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use crate::call::caller::Caller;
-use crate::harness::{Harness, MEMBER, leases};
-use crate::{Api, Error, LeaseOptions, Leases};
+use crate::harness::{CLUSTER, Harness, MEMBER, api_options, leases};
+use crate::{Error, LeaseOptions, Leases, MemberServices};
 
 /// A leader whose peer listener has these services.
 fn leader(grpc: Routes, http: Router) -> Member {
@@ -28,16 +29,19 @@ fn leader(grpc: Routes, http: Router) -> Member {
     Member::unstarted(MemberId(7), vec![url])
 }
 
-/// A second member of the same cluster, with just enough state to forward requests.
-fn follower(harness: &Harness) -> Api {
+/// A member of `cluster`, with just enough state to forward requests.
+fn follower(harness: &Harness, cluster: ClusterId) -> MemberServices {
     let dialer = Dialer::new(DialOptions::default());
     let connect = move |urls: &[String]| dialer.channel(urls).map_err(|error| error.to_string());
-    let options = LeaseOptions { connect: Arc::new(connect), ..leases() };
-    Api { leases: Leases::new(MemberId(9), options), ..harness.api.clone() }
+    let identity = Identity { cluster, member: MemberId(9) };
+    let mut options = api_options(&prometheus::Registry::new());
+    options.leases =
+        Leases::new(identity.member, LeaseOptions { connect: Arc::new(connect), ..leases() });
+    MemberServices::new(identity, harness.raft.clone(), harness.views.clone(), options)
 }
 
 async fn promote(
-    follower: &Api,
+    follower: &MemberServices,
     leader: &Member,
     token: Option<&str>,
     id: u64,
@@ -45,12 +49,9 @@ async fn promote(
     let caller = Caller::forwarded(token.map(|token| token.parse().expect("ASCII")));
     let until = Instant::now() + Duration::from_secs(20);
     follower
-        .clone()
-        .services()
         .cluster
         .promoter
         .forwarder
-        .clone()
         .request_promotion(leader, &caller, MemberId(id), until)
         .await
 }
@@ -62,9 +63,9 @@ async fn the_leaders_decision_is_returned() {
     let request = MemberAddRequest { peer_urls: vec!["http://b:1".to_owned()], is_learner: true };
     let added = harness.cluster().member_add(request).await.expect("a learner").into_inner();
     let learner = added.member.expect("the learner").id;
-    let leader =
-        leader(harness.api.clone().services().add_peer_routes(Routes::default()), Router::new());
-    let follower = follower(&harness);
+    let leader = leader(harness.services.add_peer_routes(Routes::default()), Router::new());
+    let elsewhere = follower(&harness, ClusterId(1));
+    let follower = follower(&harness, CLUSTER);
     for (id, error) in [
         (1, Error::MemberNotFound),
         (MEMBER.0, Error::MemberNotLearner),
@@ -72,7 +73,6 @@ async fn the_leaders_decision_is_returned() {
     ] {
         assert_eq!(promote(&follower, &leader, None, id).await, Some(Err(error)));
     }
-    let elsewhere = Api { cluster_id: etcd_membership::ClusterId(1), ..follower };
     assert_eq!(promote(&elsewhere, &leader, None, 1).await, None, "another cluster");
 }
 
@@ -84,9 +84,8 @@ async fn the_leader_checks_the_callers_token() {
     let (name, password) = ("root".to_owned(), "secret".to_owned());
     let login = harness.auth().authenticate(AuthenticateRequest { name, password }).await;
     let token = login.expect("the right password").into_inner().token;
-    let leader =
-        leader(harness.api.clone().services().add_peer_routes(Routes::default()), Router::new());
-    let follower = follower(&harness);
+    let leader = leader(harness.services.add_peer_routes(Routes::default()), Router::new());
+    let follower = follower(&harness, CLUSTER);
     assert_eq!(promote(&follower, &leader, None, 1).await, None);
     assert_eq!(promote(&follower, &leader, Some("wrong"), 1).await, None);
     let decision = promote(&follower, &leader, Some(&token), 1).await;
@@ -115,7 +114,7 @@ async fn a_leader_of_the_first_release_is_asked_over_http() {
     let harness = Harness::alone().await;
     let http = Router::new().route("/members/promote/{id}", post(first_release));
     let leader = leader(Routes::default(), http);
-    let follower = follower(&harness);
+    let follower = follower(&harness, CLUSTER);
     for (id, decision) in [
         (1, Ok(())),
         (2, Err(Error::MemberNotFound)),

@@ -101,7 +101,7 @@ async fn the_urls_of_a_new_member_are_checked_first() {
 async fn promotions_that_fail_are_counted_by_their_reason() {
     let harness = Harness::alone().await;
     harness.publish().await;
-    harness.api.clone().services().register_metrics(&harness.registry, Vec::new());
+    harness.services.register_metrics(&harness.registry, Vec::new());
     let mut cluster = harness.cluster();
     for (id, code, text) in [
         (1, Code::NotFound, NOT_FOUND),

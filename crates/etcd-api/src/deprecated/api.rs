@@ -76,7 +76,7 @@ pub struct AlarmLock {
 }
 
 impl Api {
-    pub(crate) fn services(self) -> MemberServices {
+    fn services(self) -> MemberServices {
         self.services_with(ServiceOptions::default())
     }
 
@@ -152,5 +152,44 @@ impl Metrics {
     #[deprecated(note = "use `MemberServices::register_metrics`")]
     pub fn register(registry: &Registry, api: &Api, features: Vec<Feature>) {
         api.clone().services().register_metrics(registry, features);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_proto::etcdserverpb::PutRequest;
+    use etcd_proto::etcdserverpb::kv_client::KvClient;
+
+    use super::*;
+    use crate::harness::{CLUSTER, Harness, MEMBER, api_options, get, put};
+
+    #[tokio::test]
+    async fn the_routes_of_an_api_serve_with_its_ids_and_limits() {
+        let harness = Harness::alone().await;
+        let options = api_options(&Registry::new());
+        let api = Api {
+            raft: harness.raft.clone(),
+            views: harness.views.clone(),
+            cluster_id: CLUSTER,
+            member_id: MEMBER,
+            limits: Limits { max_request_bytes: 100, ..Limits::default() },
+            versions: Versions { server: options.server_version },
+            authentication: options.authentication,
+            leases: options.leases,
+            reconfiguration: options.reconfiguration,
+            alarming: AlarmLock::default(),
+            health: options.health,
+            metrics: options.metrics,
+            spans: None,
+            stopping: options.stopping,
+        };
+        let mut kv = KvClient::new(routes(api));
+        let header = kv.put(put("a", "1")).await.expect("a put").into_inner().header;
+        let ids = header.map(|header| (header.cluster_id, header.member_id));
+        assert_eq!(ids, Some((CLUSTER.0, MEMBER.0)));
+        assert_eq!(kv.range(get("a")).await.expect("a range").into_inner().count, 1);
+        let large = PutRequest { value: vec![0; 200].into(), ..put("a", "") };
+        let refusal = kv.put(large).await.expect_err("over the limit");
+        assert_eq!(refusal.message(), "etcdserver: request is too large");
     }
 }

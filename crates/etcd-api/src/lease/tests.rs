@@ -13,7 +13,7 @@ use tonic::{Code, Request, Status, Streaming};
 
 use crate::harness::{CLUSTER, Harness, MEMBER, Start, get, leases as options, put};
 use crate::lease::time_to_live::LeaseReply;
-use crate::{Api, LeaseOptions, Leases, Limits};
+use crate::{LeaseOptions, Limits};
 
 /// A timeout that no step of these tests reaches.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -209,7 +209,7 @@ async fn many_expired_leases_are_returned_in_batches() {
     let mut batches = Vec::new();
     let mut seen = std::collections::BTreeSet::new();
     for _ in 0..4 {
-        let due = harness.api.clone().services().lease.expiry.clone().expired_leases().await.ids;
+        let due = harness.services.lease.expiry.expired_leases().await.ids;
         batches.push(due.len());
         seen.extend(due);
     }
@@ -229,12 +229,12 @@ async fn grant_and_expire(harness: &Harness, leases: i64) {
     let expired = async {
         while (1..=leases).any(has_time) {
             // A pause of the process restarts the clocks, which must not happen after this wait.
-            harness.api.clone().services().lease.expiry.lease_leader.clone().poll_primary();
+            harness.services.lease.expiry.lease_leader.poll_primary();
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
     tokio::time::timeout(TIMEOUT, expired).await.expect("they expire");
-    harness.api.clone().services().lease.expiry.lease_leader.clone().poll_primary();
+    harness.services.lease.expiry.lease_leader.poll_primary();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -242,7 +242,7 @@ async fn one_round_revokes_all_expired_leases() {
     let harness = Harness::alone().await;
     grant_and_expire(&harness, 900).await;
     grant(&harness, -1, 60).await.expect("a lease");
-    harness.api.clone().services().lease.expiry.clone().lease_round().await;
+    harness.services.lease.expiry.lease_round().await;
     assert_eq!(harness.views.lessor.ids(), [-1]);
 }
 
@@ -252,7 +252,7 @@ async fn a_lease_that_is_granted_again_is_not_revoked_with_the_expired_one() {
     const RENEWED: i64 = 50;
     let harness = Harness::alone().await;
     grant_and_expire(&harness, LEASES).await;
-    let due = harness.api.clone().services().lease.expiry.clone().expired_leases().await;
+    let due = harness.services.lease.expiry.expired_leases().await;
     assert_eq!(due.ids.len(), LEASES as usize);
     let last: Vec<i64> = due.ids.iter().rev().take(RENEWED as usize).copied().collect();
     let renewed = async {
@@ -262,7 +262,7 @@ async fn a_lease_that_is_granted_again_is_not_revoked_with_the_expired_one() {
             grant(&harness, *id, 60).await.expect("another lease");
         }
     };
-    let expiry = harness.api.clone().services().lease.expiry.clone();
+    let expiry = &harness.services.lease.expiry;
     tokio::join!(expiry.revoke_expired(due), renewed);
     let mut left = harness.views.lessor.ids();
     left.sort_unstable();
@@ -286,31 +286,28 @@ async fn a_batch_renews_leases_that_need_only_their_clock_set() {
     assert!(time_to_live(&harness, 8).await.0 < 69);
     // Lease 9 has expired and 10 does not exist. The batch leaves both to individual renewals,
     // which may wait.
-    let renewed = async |api: &Api| match api
-        .clone()
-        .services()
-        .lease
-        .peer_service
-        .renewer
-        .clone()
-        .renew_leases_locally(&[8, 9, 10, 7, 8])
-        .await
-    {
-        LeaseReply::Found(ttls) => Some(ttls),
-        LeaseReply::NotFound | LeaseReply::NotPrimary => None,
+    let renewed = async |harness: &Harness| {
+        let renewer = &harness.services.lease.peer_service.renewer;
+        match renewer.renew_leases_locally(&[8, 9, 10, 7, 8]).await {
+            LeaseReply::Found(ttls) => Some(ttls),
+            LeaseReply::NotFound | LeaseReply::NotPrimary => None,
+        }
     };
-    assert_eq!(renewed(&harness.api).await, Some(vec![70, 0, 0, 60, 70]));
+    assert_eq!(renewed(&harness).await, Some(vec![70, 0, 0, 60, 70]));
     assert_eq!(time_to_live(&harness, 8).await.0, 69, "just below 70");
 
     // With these options a renewal waits for committed entries, or replaces a checkpoint.
     for (checkpoint, fast_keep_alive) in [(true, true), (false, false)] {
         let options = LeaseOptions { checkpoint, fast_keep_alive, ..options() };
-        let api = Api { leases: Leases::new(MEMBER, options), ..harness.api.clone() };
-        assert_eq!(renewed(&api).await, Some(vec![0; 5]));
+        let harness = Harness::with_leases(options).await;
+        for (id, ttl) in [(7, 60), (8, 70)] {
+            grant(&harness, id, ttl).await.expect("a lease");
+        }
+        assert_eq!(renewed(&harness).await, Some(vec![0; 5]));
     }
 
     let harness = Harness::start(Start::Leaderless, Limits::default()).await;
-    assert_eq!(renewed(&harness.api).await, None);
+    assert_eq!(renewed(&harness).await, None);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -353,95 +350,53 @@ async fn streams_end_when_the_member_stops() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_renewal_replaces_the_checkpoint_of_the_remaining_time() {
-    let harness = Harness::alone().await;
-    grant(&harness, 7, 1000).await.expect("a lease");
     let options = LeaseOptions { checkpoint: true, fast_keep_alive: false, ..options() };
-    let api = Api { leases: Leases::new(MEMBER, options), ..harness.api.clone() };
+    let harness = Harness::with_leases(options).await;
+    grant(&harness, 7, 1000).await.expect("a lease");
     let lessor = &harness.views.lessor;
-    api.clone()
-        .services()
-        .lease
-        .expiry
-        .clone()
-        .checkpoint_leases(vec![(7, 400), (8, 1)])
-        .await
-        .expect("checkpointed");
+    let expiry = &harness.services.lease.expiry;
+    expiry.checkpoint_leases(vec![(7, 400), (8, 1)]).await.expect("checkpointed");
     assert_eq!(lessor.remaining_at_checkpoint(7), 400);
     let left = time_to_live(&harness, 7).await.0;
     assert!(left > 900, "the clock here is not changed: {left}");
-    assert_eq!(
-        api.clone().services().lease.peer_service.renewer.clone().renew_lease(7).await,
-        Ok(1000)
-    );
+    assert_eq!(harness.services.lease.peer_service.renewer.renew_lease(7).await, Ok(1000));
     assert_eq!(lessor.remaining_at_checkpoint(7), 0);
-    assert_eq!(
-        api.clone().services().lease.peer_service.renewer.clone().renew_lease(8).await,
-        Ok(0)
-    );
+    assert_eq!(harness.services.lease.peer_service.renewer.renew_lease(8).await, Ok(0));
 }
 
 #[tokio::test]
 async fn a_leader_that_makes_no_checkpoints_resets_that_of_an_earlier_leader() {
     let harness = Harness::alone().await;
     grant(&harness, 7, 1000).await.expect("a lease");
-    harness
-        .api
-        .clone()
-        .services()
-        .lease
-        .expiry
-        .clone()
-        .checkpoint_leases(vec![(7, 400)])
-        .await
-        .expect("checkpointed");
-    assert_eq!(
-        harness.api.clone().services().lease.peer_service.renewer.clone().renew_lease(7).await,
-        Ok(1000)
-    );
+    harness.services.lease.expiry.checkpoint_leases(vec![(7, 400)]).await.expect("checkpointed");
+    assert_eq!(harness.services.lease.peer_service.renewer.renew_lease(7).await, Ok(1000));
     assert_eq!(harness.views.lessor.remaining_at_checkpoint(7), 0);
 }
 
 /// One thread runs the member, so the renewal comes at a different step of the checkpoint in each round.
 #[tokio::test]
 async fn a_checkpoint_in_flight_does_not_undo_a_renewal() {
-    let harness = Harness::alone().await;
-    grant(&harness, 7, 1000).await.expect("a lease");
     let options = LeaseOptions { checkpoint: true, ..options() };
-    let api = Api { leases: Leases::new(MEMBER, options), ..harness.api.clone() };
-    let (lessor, term) = (
-        &harness.views.lessor,
-        api.clone().services().lease.expiry.lease_leader.clone().primary_term().expect("it leads"),
-    );
+    let harness = Harness::with_leases(options).await;
+    grant(&harness, 7, 1000).await.expect("a lease");
+    let lessor = &harness.views.lessor;
+    let expiry = &harness.services.lease.expiry;
+    let term = expiry.lease_leader.primary_term().expect("it leads");
     for steps in 0..20 {
         // This leaves the lease with 400 s and no checkpoint, and makes one due.
-        api.clone()
-            .services()
-            .lease
-            .expiry
-            .clone()
-            .checkpoint_leases(vec![(7, 400)])
-            .await
-            .expect("checkpointed");
+        expiry.checkpoint_leases(vec![(7, 400)]).await.expect("checkpointed");
         lessor.demote();
         let checkpoint_interval = Some(Duration::from_nanos(1));
         lessor.promote(Leadership { term, extension: Duration::ZERO, checkpoint_interval });
-        assert!(api.clone().services().lease.expiry.clone().expired_leases().await.ids.is_empty());
-        api.clone()
-            .services()
-            .lease
-            .expiry
-            .clone()
-            .checkpoint_leases(vec![(7, 0)])
-            .await
-            .expect("reset");
+        assert!(expiry.expired_leases().await.ids.is_empty());
+        expiry.checkpoint_leases(vec![(7, 0)]).await.expect("reset");
 
         let renewal = async {
             for _ in 0..steps {
                 tokio::task::yield_now().await;
             }
-            api.clone().services().lease.peer_service.renewer.clone().renew_lease(7).await
+            harness.services.lease.peer_service.renewer.renew_lease(7).await
         };
-        let expiry = api.clone().services().lease.expiry.clone();
         assert_eq!(tokio::join!(expiry.lease_round(), renewal).1, Ok(1000));
         let remaining = lessor.remaining_at_checkpoint(7);
         assert!(!(1..=400).contains(&remaining), "{remaining} s remain, at step {steps}");

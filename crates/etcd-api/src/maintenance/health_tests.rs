@@ -7,7 +7,7 @@ use etcd_proto::healthpb::health_client::HealthClient;
 use etcd_proto::healthpb::{HealthCheckRequest, HealthCheckResponse, HealthListRequest};
 use tonic::{Code, Streaming};
 
-use crate::harness::Harness;
+use crate::harness::{Harness, Start};
 use crate::{Defragmenting, Health, Services};
 
 /// A timeout that no step of these tests reaches.
@@ -49,7 +49,7 @@ async fn a_watch_reports_defragmentations_and_ends_when_the_member_stops() {
         client(&harness).watch(request_for("x")).await.expect("a stream").into_inner();
     assert_eq!(next(&mut known).await, ServingStatus::Serving);
     assert_eq!(next(&mut unknown).await, ServingStatus::ServiceUnknown);
-    let defragmentation = harness.api.health.begin_defragmentation();
+    let defragmentation = harness.health.begin_defragmentation();
     assert_eq!(next(&mut known).await, ServingStatus::NotServing);
     let checked = client(&harness).check(request_for("")).await.expect("a status").into_inner();
     assert_eq!(checked.status(), ServingStatus::NotServing);
@@ -65,11 +65,8 @@ async fn a_watch_reports_defragmentations_and_ends_when_the_member_stops() {
 #[tokio::test]
 async fn without_the_feature_gate_a_member_serves_during_a_defragmentation() {
     let health = Health::new(Defragmenting::Serving);
-    let harness = Harness::alone().await;
-    let mut api = harness.api.clone();
-    api.health = health.clone();
-    let mut client = HealthClient::new(api.services().client_routes());
-    let _defragmentation = health.begin_defragmentation();
-    let checked = client.check(request_for("")).await.expect("a status").into_inner();
+    let harness = Harness::start_with(Start::Alone, |options| options.health = health).await;
+    let _defragmentation = harness.health.begin_defragmentation();
+    let checked = client(&harness).check(request_for("")).await.expect("a status").into_inner();
     assert_eq!(checked.status(), ServingStatus::Serving);
 }

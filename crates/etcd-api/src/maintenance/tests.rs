@@ -70,7 +70,7 @@ async fn a_snapshot_is_sent_in_chunks_with_its_digest_last() {
         messages.push(message);
     }
     let member = |message: &SnapshotResponse| message.header.expect("a header").member_id;
-    assert!(messages.iter().all(|message| member(message) == harness.api.member_id.0));
+    assert!(messages.iter().all(|message| member(message) == MEMBER.0));
     assert!(messages.iter().all(|message| message.version == "3.7.0"));
     let digest = messages.pop().expect("a last message");
     assert_eq!(digest.remaining_bytes, 0);
@@ -146,7 +146,7 @@ async fn compaction_frees_and_defragmentation_shrinks() {
     let response = harness.maintenance().defragment(DefragmentRequest {}).await;
     assert_eq!(
         response.expect("it succeeds").into_inner().header,
-        harness.api.clone().services().components.headers.complete_header(None)
+        harness.services.components.headers.complete_header(None)
     );
     let shrunk = status(&harness).await;
     assert!(shrunk.db_size < PUT / 10 && shrunk.db_size_in_use >= 10_000, "{shrunk:?}");
@@ -159,10 +159,7 @@ async fn only_the_leader_transfers_leadership_and_only_to_a_voter() {
     let mut maintenance = harness.maintenance();
     let mut to = async |target_id| maintenance.move_leader(MoveLeaderRequest { target_id }).await;
     let response = to(MEMBER.0).await.expect("it leads already").into_inner();
-    assert_eq!(
-        response.header,
-        harness.api.clone().services().components.headers.complete_header(None)
-    );
+    assert_eq!(response.header, harness.services.components.headers.complete_header(None));
     let text = "etcdserver: bad leader transferee";
     check(to(MEMBER.0 + 1).await, Code::FailedPrecondition, text);
 

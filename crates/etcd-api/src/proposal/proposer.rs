@@ -213,14 +213,8 @@ mod tests {
         let harness = crate::harness::Harness::alone().await;
         let mut deadline = Deadline::own(Duration::from_secs(3600));
         deadline.set_by = SetBy::Client;
-        let error = harness
-            .api
-            .clone()
-            .services()
-            .components
-            .proposer
-            .clone()
-            .propose_error(ProposeError::Unknown, &deadline);
+        let error =
+            harness.services.components.proposer.propose_error(ProposeError::Unknown, &deadline);
         assert_eq!(error.code(), tonic::Code::Unavailable);
     }
 

@@ -44,13 +44,10 @@ async fn a_put_that_exceeds_the_quota_when_applied_returns_after_the_alarm() {
     // This skips the check before the proposal.
     let command = EncodedCommand::put(&put("a", "1"));
     let answer = harness
-        .api
-        .clone()
-        .services()
+        .services
         .components
         .writer
-        .clone()
-        .propose_for(&caller, command, &harness.api.limits.own_deadline())
+        .propose_for(&caller, command, &harness.services.components.limits.own_deadline())
         .await;
     assert_eq!(answer, Err(Error::NoSpace));
     assert_eq!(alarms(&harness), [NO_SPACE]);

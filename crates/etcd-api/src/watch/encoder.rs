@@ -233,10 +233,8 @@ mod tests {
         harness.kv().delete_range(delete).await.expect("a delete");
         let mut headers = HeaderCache::default();
         for (id, revision) in [(0, 5), (1, 5), (i64::MAX, 6), (-1, 0)] {
-            let header = ResponseHeader {
-                revision,
-                ..harness.api.clone().services().components.headers.header(0)
-            };
+            let header =
+                ResponseHeader { revision, ..harness.services.components.headers.header(0) };
             let changed = changes(&harness, id).await;
             let response = WatchResponse {
                 header: Some(header),
