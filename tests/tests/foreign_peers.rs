@@ -142,8 +142,17 @@ fn a_peer_with_an_untrusted_certificate_is_rejected_on_both_sides() {
 fn a_member_that_lost_its_data_cannot_bootstrap_again() {
     let fixture = Fixture::start();
     let mut foreign_peer = fixture.foreign_peer();
-    foreign_peer.start();
-    let mut process = foreign_peer.take_process();
+    // As in etcd, the peers have a second to answer, and a member that hears from none of them goes on.
+    let mut process = eventually(Duration::from_secs(180), "an answer within a second", || {
+        foreign_peer.start();
+        let process = foreign_peer.take_process();
+        if process.find_line("starting local member", Duration::from_secs(60)).is_none() {
+            return Some(process);
+        }
+        drop(process);
+        foreign_peer.delete_data();
+        None
+    });
     let status = process.wait_for_exit(REJECTION_TIMEOUT);
     process.wait_for_line("has already been bootstrapped", REJECTION_TIMEOUT);
     assert_eq!(status.code(), Some(1));
