@@ -54,6 +54,15 @@ const FORMAT_4: Written = Written {
 /// The backup of the member of format 3, with its key file. It is not encrypted up to revision 21.
 const ARCHIVE_FORMAT_1: &str = "fixtures/archive-format-1.tar.gz";
 
+/// Written by the release of commit 5bea5082: a member, its backup and the key file. The backup is not encrypted up to
+/// revision 21.
+const BACKED_UP_FORMAT_4: Written = Written {
+    fixture: "fixtures/archive-format-1-by-0.1.3.tar.gz",
+    revision: 44,
+    hash: 1_151_437_238,
+    member: 0xb71f_7532_0dc0_6a6c,
+};
+
 /// Written by the release of commit 77cd4f6: 70 MB with updates, a deletion and a compaction.
 const LARGE_FORMAT_1: &str = "fixtures/data-format-1-large.tar.gz";
 const LARGE_REVISION: i64 = 142;
@@ -121,13 +130,32 @@ fn data_of_format_4_open_whole() {
 
 #[test]
 fn an_archive_of_format_1_is_restored_and_continued() {
+    let history = restore_and_continue(&FORMAT_3, ARCHIVE_FORMAT_1);
+    let deletion = "42, 2026-12-30T01:42:27.911355Z, -, 127.0.0.1:34850, DELETE, k7\n";
+    assert!(
+        history.starts_with("8, 2026-12-30T01:42:2") && history.ends_with(deletion),
+        "{history}"
+    );
+}
+
+#[test]
+fn an_archive_of_release_0_1_3_is_restored_and_continued() {
+    assert_eq!(
+        restore_and_continue(&BACKED_UP_FORMAT_4, BACKED_UP_FORMAT_4.fixture),
+        "8, 2026-12-31T11:21:17.812719Z, -, 127.0.0.1:48894, PUT, k7\n\
+         42, 2026-12-31T11:21:22.007605Z, -, 127.0.0.1:49176, DELETE, k7\n"
+    );
+}
+
+/// Returns the history of the deleted key.
+fn restore_and_continue(data: &Written, backup: &str) -> String {
     let _server_lock = ServerLock::take();
-    let (home, backup) = (unpack(FORMAT_3.fixture), unpack(ARCHIVE_FORMAT_1));
+    let (home, backup) = (unpack(data.fixture), unpack(backup));
     let archive = Archive::in_directory(&backup.path().join("archive"));
     let key_file = backup.path().join("backup.key").display().to_string();
     let key = format!("--backup-key-file={key_file}");
     archive.run(&["verify", &key]).expect("no problem");
-    archive.with_restored(&[&key], |client| check_contents(client, &FORMAT_3));
+    archive.with_restored(&[&key], |client| check_contents(client, data));
     let keys = |client: &Client| client.get_prefix("k").expect("readable").len();
     assert_eq!(archive.with_restored(&[&key, "--to-revision=15"], keys), 14);
 
@@ -135,17 +163,12 @@ fn an_archive_of_format_1_is_restored_and_continued() {
     archive.configure(&mut member, "10ms");
     member.set_flag("--backup-key-file", &key_file);
     member.set_flag("--backup-retention", "0");
-    let (timeline, ranges) = (archive.wait_for(FORMAT_3.revision), archive.ranges().len());
+    let (timeline, ranges) = (archive.wait_for(data.revision), archive.ranges().len());
     let revision = member.start_serving().put("new", "value").expect("it serves");
     assert_eq!((archive.wait_for(revision), archive.ranges().len()), (timeline, ranges));
     // The first change is only in the archive.
     let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]).with_long_timeouts();
-    let history = etcdctl.succeed(&["history", "k7"]);
-    let deletion = "42, 2026-12-30T01:42:27.911355Z, -, 127.0.0.1:34850, DELETE, k7\n";
-    assert!(
-        history.starts_with("8, 2026-12-30T01:42:2") && history.ends_with(deletion),
-        "{history}"
-    );
+    etcdctl.succeed(&["history", "k7"])
 }
 
 fn check_contents(client: &Client, written: &Written) {
