@@ -33,7 +33,9 @@ impl Lessor {
 
     /// Notes that a quorum which was asked `ago` has confirmed this member as the leader of the term.
     /// If that is more than the extension after the last confirmation, all expiries restart.
-    #[deprecated(note = "it takes changes of latency for a lost quorum; use `set_quorum_silences`")]
+    #[deprecated(
+        note = "it takes changes of latency for a lost quorum; use `set_time_without_quorum`"
+    )]
     pub fn confirm(&self, term: u64, ago: Duration) {
         let now = self.shared.clock.now();
         let at = now.before(ago);

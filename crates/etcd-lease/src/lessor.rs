@@ -56,7 +56,7 @@ pub enum Renewal {
 pub struct PendingRevocation(oneshot::Receiver<()>);
 
 impl PendingRevocation {
-    /// Completes when the lease is revoked, or this member is demoted.
+    /// Completes when the lease is revoked or extended, or this member is demoted.
     pub async fn wait(self) {
         // The sender is dropped and never sends, so there is always an error.
         let _ = self.0.await;
@@ -115,7 +115,7 @@ impl Lessor {
             term,
             base: now.after(extension),
             extension,
-            silences: 0,
+            time_without_quorum: Duration::ZERO,
             confirmed: now,
             checkpoint_interval,
             all_queued: false,
@@ -124,17 +124,17 @@ impl Lessor {
         drop(old_queues);
     }
 
-    /// Takes a number that starts at zero in each term, and grows whenever the leader of `term` has
-    /// no quorum. If it has grown, clients could not renew their leases. Then all expiries restart,
-    /// as after a promotion.
-    pub fn set_quorum_silences(&self, term: u64, silences: u64) {
-        let now = self.shared.clock.now();
-        let old_queues = self.shared.state.lock().restart_if(term, now, |leader| {
-            let has_grown = silences > leader.silences;
-            leader.silences = leader.silences.max(silences);
-            has_grown
-        });
-        drop(old_queues);
+    /// Takes the total time for which the leader of `term` has had no quorum. Clients could not renew their leases then,
+    /// so all leases are extended by as much as the total has grown. That takes long if there are many, but does not
+    /// block other calls.
+    pub fn set_time_without_quorum(&self, term: u64, total: Duration) {
+        let (state, now) = (&self.shared.state, self.shared.clock.now());
+        let Some(added) = state.lock().add_time_without_quorum(term, total, now) else { return };
+        let mut from = Bound::Unbounded;
+        loop {
+            let Some(last) = state.lock().extend(from, STEP, added, now) else { return };
+            from = Bound::Excluded(last);
+        }
     }
 
     /// Must be called when this member stops being the leader. Leases do not expire here then.

@@ -326,19 +326,31 @@ fn a_lease_granted_in_the_leaders_own_term_is_not_extended() {
 }
 
 #[test]
-fn expiries_start_anew_once_for_each_silence_of_the_quorum() {
+fn leases_get_back_the_time_without_a_quorum_once() {
     let mut harness = Harness::leading();
-    harness.grant(7, 2);
-    harness.wait(2.5);
-    harness.lessor.set_quorum_silences(1, 0);
-    harness.lessor.set_quorum_silences(2, 1);
+    let seconds = Duration::from_secs;
+    harness.grant(7, 10);
+    harness.wait(12.0);
+    harness.lessor.set_time_without_quorum(2, seconds(5));
     assert_eq!(harness.due(), [7], "that was another term");
-    harness.lessor.set_quorum_silences(1, 2);
+    harness.grant(8, 10);
+    for total in [5, 3, 5] {
+        harness.lessor.set_time_without_quorum(1, seconds(total));
+    }
     assert_eq!((harness.remaining(7), harness.due()), (3, vec![]));
+    assert_eq!(harness.remaining(8), 11, "no more than after an election");
     harness.wait(3.0);
-    harness.lessor.set_quorum_silences(1, 1);
-    harness.lessor.set_quorum_silences(1, 2);
     assert_eq!(harness.due(), [7]);
+}
+
+#[test]
+fn a_lease_of_an_earlier_term_gets_that_time_too() {
+    let mut harness = Harness::new();
+    harness.grant(7, 10);
+    harness.promote(2);
+    harness.wait(6.0);
+    harness.lessor.set_time_without_quorum(2, Duration::from_secs(2));
+    assert_eq!(harness.remaining(7), 7);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The leases, and on the leader their expiries.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
@@ -65,8 +66,8 @@ pub(crate) struct LeaderState {
     pub(crate) base: Timestamp,
     /// How long after the promotion `base` is.
     pub(crate) extension: Duration,
-    /// The highest count of the quorum's silences that was reported in this term.
-    pub(crate) silences: u64,
+    /// The longest total that was reported in this term.
+    pub(crate) time_without_quorum: Duration,
     /// When a quorum last confirmed this member. Only the deprecated `Lessor::confirm` uses it.
     pub(crate) confirmed: Timestamp,
     /// How often the remaining time to live of a long lease is replicated; `None` for never.
@@ -187,6 +188,49 @@ impl State {
         Some(self.promote(leader))
     }
 
+    /// Takes the total time without a quorum in `term`, and returns by how much it has grown. The leases of earlier terms
+    /// that have no expiry of their own yet get that time at once.
+    pub(crate) fn add_time_without_quorum(
+        &mut self,
+        term: u64,
+        total: Duration,
+        now: Timestamp,
+    ) -> Option<Duration> {
+        let leader = self.leader.as_mut().filter(|it| it.term == term && term == self.term)?;
+        let added = total.checked_sub(leader.time_without_quorum).filter(|it| !it.is_zero())?;
+        leader.time_without_quorum = total;
+        leader.base = leader.base.after(added).min(now.after(leader.extension));
+        Some(added)
+    }
+
+    /// Delays the expiries of up to `steps` leases, but not beyond those after a promotion: a lease may have been renewed
+    /// since the quorum is back. Returns the last id. At the end it notifies the waiting renewals instead.
+    pub(crate) fn extend(
+        &mut self,
+        from: Bound<i64>,
+        steps: usize,
+        by: Duration,
+        now: Timestamp,
+    ) -> Option<i64> {
+        let (base, mut last) = (now.after(self.leader()?.extension), None);
+        for (id, lease) in self.leases.range_mut((from, Bound::Unbounded)).take(steps) {
+            last = Some(*id);
+            if lease.epoch == self.epoch {
+                let latest = base.after(seconds_of(lease.ttl_seconds));
+                lease.expiry = lease.expiry.after(by).min(latest).max(lease.expiry);
+                // It was found expired, and would be looked at again only at its retry.
+                if lease.queued > lease.expiry && self.expiry_queue.remove(&(lease.queued, *id)) {
+                    lease.queued = lease.expiry;
+                    self.expiry_queue.insert((lease.queued, *id));
+                }
+            }
+        }
+        if last.is_none() {
+            self.waiters.clear();
+        }
+        last
+    }
+
     /// When a lease expires; `None` if this member is not the leader.
     pub(crate) fn expiry(&self, lease: &Lease) -> Option<Timestamp> {
         let leader = self.leader()?;
@@ -244,7 +288,7 @@ impl State {
         Some(lease.keys)
     }
 
-    /// The receiver completes when the lease is revoked, or this member is demoted.
+    /// The receiver completes when the lease is revoked or extended, or this member is demoted.
     pub(crate) fn wait_for_revocation(&mut self, id: i64) -> oneshot::Receiver<()> {
         let (sender, ended) = oneshot::channel();
         let waiters = self.waiters.entry(id).or_default();
@@ -352,7 +396,7 @@ mod tests {
             term: 1,
             base: at(0),
             extension: Duration::ZERO,
-            silences: 0,
+            time_without_quorum: Duration::ZERO,
             confirmed: at(0),
             checkpoint_interval: None,
             all_queued: true,

@@ -44,6 +44,8 @@ pub(crate) struct Leadership {
     quorum: Quorum,
     /// When this member was last elected, or confirmed by a quorum.
     led_at: Option<Instant>,
+    /// The last step that found a new applied index.
+    applied_at: Instant,
     election: Election,
     /// It starts anew with each epoch of [`LeaderLiveness`].
     following: Following,
@@ -66,6 +68,7 @@ impl Leadership {
             liveness: LeaderLiveness::new(timing.leader_timeout()),
             quorum: Quorum::new(timing.election_timeout),
             led_at: None,
+            applied_at: now,
             election: Election::new(now),
             following: Following::default(),
             leading: Leading::default(),
@@ -107,12 +110,15 @@ impl Leadership {
         }
         let before = std::mem::replace(&mut self.view, view);
         self.now = now;
+        if before.applied != self.view.applied {
+            self.applied_at = now;
+        }
         if before.led_term() != self.view.led_term() {
             self.leading = Leading::default();
             self.progress = Progress::default();
             if self.view.leads {
                 self.led_at = Some(now);
-                self.quorum.silences(now, &self.view, self.view.vote.term);
+                self.quorum.silent_time(now, &self.view, self.view.vote.term);
             }
         }
         self.observe_election(&before);
@@ -181,9 +187,9 @@ impl Leadership {
         self.quorum.confirmed(now, &self.view)
     }
 
-    /// See [`Quorum::silences`].
-    pub(crate) fn quorum_silences(&mut self, now: Instant, term: u64) -> u64 {
-        self.quorum.silences(now, &self.view, term)
+    /// See [`Quorum::silent_time`].
+    pub(crate) fn time_without_quorum(&mut self, now: Instant, term: u64) -> Duration {
+        self.quorum.silent_time(now, &self.view, term)
     }
 
     /// How long a follower took for its last responses to this member.
@@ -191,13 +197,23 @@ impl Leadership {
         self.quorum.follower(follower).map_or(Duration::ZERO, |it| it.response_time())
     }
 
+    /// Whether this member leads, and has applied nothing for a heartbeat interval, although another voter is ahead.
+    pub(crate) fn is_apply_overtaken(&self) -> bool {
+        let has_more =
+            |id| self.quorum.follower(id).is_some_and(|it| it.applied > self.view.applied);
+        self.view.leads
+            && self.now - self.applied_at >= self.timing.heartbeat_interval
+            && self.view.other_voters().any(|(id, _)| has_more(id))
+    }
+
     /// Whether a member has kept up with this leader for so many election timeouts.
     pub(crate) fn has_kept_up(&self, member: u64, timeouts: u32) -> bool {
         self.progress.has_kept_up(member, timeouts)
     }
 
-    /// The other voter with the longest log, among those for which `is_eligible` holds. Among equals it is the one that
-    /// responded last: in an idle cluster the log of a dead member is complete, too. `None` unless this member leads.
+    /// The best of the other voters for which `is_eligible` holds; `None` unless this member leads. Those that keep up and
+    /// are willing to lead come first, and then those with the longest log. Among equals it is the one that responded last:
+    /// in an idle cluster the log of a dead member is complete, too.
     pub(crate) fn successor(
         &self,
         view: &View,
@@ -206,6 +222,10 @@ impl Leadership {
         let eligible =
             view.other_voters().filter(|(id, peer)| view.leads && is_eligible(*id, peer));
         let sent = |id| self.quorum.follower(id).map(|it| it.sent);
-        eligible.max_by_key(|(id, peer)| (peer.matched, sent(*id))).map(|(id, _)| id)
+        let is_fit =
+            |id, peer: &Peer| peer.priority > 0 && peer.is_reachable && self.has_kept_up(id, 0);
+        eligible
+            .max_by_key(|(id, peer)| (is_fit(*id, peer), peer.matched, sent(*id)))
+            .map(|(id, _)| id)
     }
 }

@@ -85,6 +85,8 @@ pub(crate) struct ProposalBatcher<M: StateMachine> {
     state_proposals: VecDeque<StateProposal>,
     /// The commands of a [`StateProposal`] are in flight. No other command may follow before they are applied.
     is_state_proposal_in_flight: bool,
+    /// Whether a batch was applied since the first of `state_proposals` began to wait.
+    has_state_proposal_waited: bool,
     in_flight: FuturesUnordered<Pin<Box<dyn Future<Output = Finished> + Send>>>,
     /// Invariant: it has the batches of `in_flight`.
     window: BatchWindow,
@@ -151,6 +153,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
             takes_forwarded_first: false,
             state_proposals: VecDeque::new(),
             is_state_proposal_in_flight: false,
+            has_state_proposal_waited: false,
             in_flight: FuturesUnordered::new(),
             window: BatchWindow::default(),
             retry_at: None,
@@ -162,10 +165,13 @@ impl<M: StateMachine> ProposalBatcher<M> {
     async fn run(mut self) {
         let mut received = Vec::with_capacity(BATCH_COMMANDS);
         loop {
+            let lags = self.leader.is_apply_overtaken();
+            self.window.lagging_interval =
+                lags.then(|| self.peers.timing().lagging_append_interval());
             let leader = self.dispatch();
             let waiting = self.local.len() + self.forwarded.len();
             let retry_at = self.retry_at;
-            let wants_window = waiting > 0 && self.state_proposals.is_empty();
+            let wants_window = waiting > 0 && self.may_append();
             let wake_at = retry_at.or_else(|| wants_window.then(|| self.window.opens_at())?);
             // A small command can overtake a long queue only after it has left the channel.
             let max_waiting = if self.local.is_long() { QUEUE } else { BATCH_COMMANDS * 2 };
@@ -184,7 +190,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
                 }
                 Some(term) = later_term(&mut self.applied, self.unresolved_term),
                     if self.unresolved_term.is_some() => self.resolve(term),
-                changed = self.leader.changed_from(&leader) => {
+                changed = self.leader.changed_or_overtaken(&leader, lags) => {
                     if changed.is_err() {
                         return;
                     }
@@ -203,7 +209,10 @@ impl<M: StateMachine> ProposalBatcher<M> {
             }
             Submission::Local(proposal) => self.local.push(proposal),
             Submission::Forwarded(batch) => self.forwarded.push_back(batch),
-            Submission::FromState(proposal) => self.state_proposals.push_back(proposal),
+            Submission::FromState(proposal) => {
+                self.has_state_proposal_waited &= !self.state_proposals.is_empty();
+                self.state_proposals.push_back(proposal);
+            }
         }
     }
 
@@ -218,6 +227,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
                 && self.forwarded.is_empty()
                 && self.state_proposals.is_empty())
         {
+            let has_commands = !(self.local.is_empty() && self.forwarded.is_empty());
             if leader != Leader::This {
                 // Only the leader's state includes all earlier commands.
                 self.state_proposals.clear();
@@ -230,13 +240,22 @@ impl<M: StateMachine> ProposalBatcher<M> {
                     // No event signals that a quorum has confirmed this member again.
                     self.retry_at = Some(Instant::now() + RETRY_PAUSE);
                 }
-                Leader::This if self.state_proposals.is_empty() => self.append(term),
+                Leader::This if self.may_append() && has_commands => self.append(term),
                 Leader::This if self.in_flight.is_empty() => self.propose_from_state(term),
                 Leader::This => break,
                 Leader::Other { member, urls } => self.forward(&leader, term, *member, urls),
             }
         }
         leader
+    }
+
+    /// A state proposal waits until nothing is in flight. Other commands pass it only during one long apply, so that
+    /// a series of them cannot keep leases from expiring.
+    fn may_append(&self) -> bool {
+        let is_held_up = self.window.lagging_interval.is_some()
+            && !self.in_flight.is_empty()
+            && !self.has_state_proposal_waited;
+        !self.is_state_proposal_in_flight && (self.state_proposals.is_empty() || is_held_up)
     }
 
     fn waiting_commands(&self) -> usize {
@@ -385,6 +404,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
     fn finish(&mut self, Finished { local, forwarded, term, result }: Finished) {
         // The commands of a state proposal are alone in flight.
         self.is_state_proposal_in_flight = false;
+        self.has_state_proposal_waited = true;
         match result {
             None | Some(ForwardResult::Appended(_)) => self.window.commit(),
             Some(_) => self.window.discard(),

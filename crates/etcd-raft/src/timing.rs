@@ -60,7 +60,7 @@ impl Timing {
         start..start + margin / followers
     }
 
-    /// How long a starting member listens to the others before it campaigns. A leader dials a member that is down at the
+    /// How long a starting or resuming member listens to the others before it campaigns. A leader dials a member that is down at the
     /// first heartbeat after each pause.
     pub(crate) fn listen_time(self) -> Duration {
         MIN_PAUSE + self.heartbeat_interval * 2
@@ -83,9 +83,15 @@ impl Timing {
     }
 
     /// How long a leader may take to apply an entry that a voter has applied within `others_took`, after so many
-    /// hand-overs for applies that ended after all. The first comes before the writes at other members time out.
+    /// hand-overs for applies that ended after all.
     pub(crate) fn apply_timeout(self, others_took: Duration, hand_overs: u32) -> Duration {
-        self.leader_timeout() * backoff(hand_overs) + others_took * 2
+        self.election_timeout * 4 * backoff(hand_overs.min(2)) + others_took * 2
+    }
+
+    /// The pause between the entries that a leader appends while its apply lags. The 512 of `proposer/batch_window.rs`
+    /// then outlast [`Timing::apply_timeout`].
+    pub(crate) fn lagging_append_interval(self) -> Duration {
+        self.election_timeout / 20
     }
 
     /// A leader that stays for this long has proved itself, and earlier hand-overs are forgotten.

@@ -153,7 +153,7 @@ impl Expiry {
             lessor.put_back(&due.ids);
             return Due::default();
         }
-        self.lease_leader.restart_after_silence(term);
+        self.lease_leader.extend_after_silence(term);
         Due { term, ids: lessor.expired(due) }
     }
 

@@ -66,15 +66,15 @@ impl LeaseLeader {
         Some(status.term)
     }
 
-    /// Like [`LeaseLeader::primary_term`], for a caller that polls. It also restarts the clocks if
+    /// Like [`LeaseLeader::primary_term`], for a caller that polls. It also extends the leases if
     /// the quorum was lost.
     pub(crate) fn poll_primary(&self) -> Option<u64> {
-        self.primary_term().inspect(|term| self.restart_after_silence(*term))
+        self.primary_term().inspect(|term| self.extend_after_silence(*term))
     }
 
-    /// Restarts the clocks if Raft has lost its quorum since the last call, as clients could not renew then.
-    pub(crate) fn restart_after_silence(&self, term: u64) {
-        self.views.lessor.set_quorum_silences(term, self.raft.quorum_silences(term));
+    /// Extends the leases by the time without a quorum since the last call, as clients could not renew them then.
+    pub(crate) fn extend_after_silence(&self, term: u64) {
+        self.views.lessor.set_time_without_quorum(term, self.raft.time_without_quorum(term));
     }
 
     /// Whether a quorum confirms, after this call, that this member leads in `term`.

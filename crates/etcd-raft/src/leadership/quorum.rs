@@ -17,9 +17,10 @@ pub(super) struct Quorum {
     election_timeout: Duration,
     term: u64,
     followers: BTreeMap<u64, Follower>,
-    /// How often the quorum was found silent.
-    silences: u64,
-    /// The last call of [`Quorum::silences`].
+    /// The total time for which it was silent, and the end of the last such time.
+    silent_time: Duration,
+    counted_until: Option<Instant>,
+    /// The last call of [`Quorum::silent_time`].
     checked_at: Option<Instant>,
 }
 
@@ -88,15 +89,15 @@ impl Quorum {
         self.by_majority(now, view, |follower| follower.received)
     }
 
-    /// A number that grows in `term` while no quorum has responded for an election timeout, and at the end of such a
-    /// time. The leader must call it several times in each timeout: a longer gap counts as a pause of its process.
-    pub(super) fn silences(&mut self, now: Instant, view: &View, term: u64) -> u64 {
+    /// The sum of the gaps of over an election timeout between the responses of a quorum in `term`, with the current
+    /// one. The leader must call it several times in each timeout: a longer gap counts as a pause of its process.
+    pub(super) fn silent_time(&mut self, now: Instant, view: &View, term: u64) -> Duration {
         if !self.enter(term) {
-            return 0;
+            return Duration::ZERO;
         }
         self.count_silence(now, view);
         self.checked_at = Some(now);
-        self.silences
+        self.silent_time
     }
 
     /// Starts anew in a later term. Returns whether the record is that of `term`.
@@ -109,7 +110,10 @@ impl Quorum {
 
     fn count_silence(&mut self, now: Instant, view: &View) {
         let last = self.responded(now, view).min(self.checked_at);
-        self.silences += u64::from(last.is_some_and(|last| now - last > self.election_timeout));
+        if let Some(last) = last.filter(|last| now - *last > self.election_timeout) {
+            self.silent_time += now - self.counted_until.map_or(last, |until| until.max(last));
+            self.counted_until = Some(now);
+        }
     }
 
     fn by_majority(
@@ -160,34 +164,34 @@ mod tests {
         assert_eq!(quorum.confirmed(at(60), &view(9, 1)), Some(at(60)));
     }
 
-    /// Whether member 1 finds a silence within 3 s. It checks in every `check_interval`, and the responses arrive as
+    /// How much silence member 1 finds within 3 s. It checks in every `check_interval`, and the responses arrive as
     /// (time, follower). All times are in milliseconds, and all requests were sent at the start.
-    fn is_silent(voters: u64, check_interval: u64, responses: &[(u64, u64)]) -> bool {
+    fn silence(voters: u64, check_interval: u64, responses: &[(u64, u64)]) -> u128 {
         let (start, mut quorum) = (Instant::now(), Quorum::new(SECOND));
-        let (view, mut silences) = (view(7, voters), 0);
+        let (view, mut total) = (view(7, voters), Duration::ZERO);
         for elapsed in (0..=3000).step_by(50) {
             let now = start + Duration::from_millis(elapsed);
             for (_, follower) in responses.iter().filter(|(at, _)| *at == elapsed) {
                 quorum.record(now, &view, response(*follower, 7, start));
             }
             if elapsed % check_interval == 0 {
-                silences = quorum.silences(now, &view, 7);
+                total = quorum.silent_time(now, &view, 7);
             }
         }
-        assert_eq!(quorum.silences(start + SECOND * 9, &view, 8), 0, "a new term");
-        silences > 0
+        assert_eq!(quorum.silent_time(start + SECOND * 9, &view, 8), Duration::ZERO, "a new term");
+        total.as_millis()
     }
 
     #[test]
     fn a_quorum_is_silent_if_no_response_arrives_for_an_election_timeout() {
-        assert!(!is_silent(3, 250, &[(0, 2), (1000, 2), (2000, 2)]), "late, but steady");
-        assert!(!is_silent(3, 250, &[(0, 2), (900, 3), (1800, 2), (2700, 3)]), "in turns");
-        assert!(is_silent(3, 250, &[(0, 2), (1050, 2), (2000, 2)]), "between two checks");
-        assert!(is_silent(3, 250, &[(0, 2), (1050, 3), (2000, 3)]), "ended by another one");
-        assert!(is_silent(3, 250, &[(0, 2), (900, 2), (1800, 2)]), "it still lasts");
-        assert!(is_silent(5, 250, &[(0, 2), (0, 3), (1000, 2), (2000, 2)]), "a minority");
-        assert!(!is_silent(3, 250, &[(2500, 2)]), "before the first quorum");
-        assert!(!is_silent(1, 250, &[]), "the only voter");
-        assert!(is_silent(1, 1500, &[]), "a paused process");
+        assert_eq!(silence(3, 250, &[(0, 2), (1000, 2), (2000, 2)]), 0, "late, but steady");
+        assert_eq!(silence(3, 250, &[(0, 2), (900, 3), (1800, 2), (2700, 3)]), 0, "in turns");
+        assert_eq!(silence(3, 250, &[(0, 2), (1050, 2), (2000, 2)]), 1050, "between two checks");
+        assert_eq!(silence(3, 250, &[(0, 2), (1050, 3), (2000, 3)]), 1050, "ended by another one");
+        assert_eq!(silence(3, 250, &[(0, 2), (900, 2), (1500, 2)]), 1500, "it still lasts");
+        assert_eq!(silence(5, 250, &[(0, 2), (0, 3), (1000, 2), (2000, 2)]), 3000, "a minority");
+        assert_eq!(silence(3, 250, &[(2500, 2)]), 0, "before the first quorum");
+        assert_eq!(silence(1, 250, &[]), 0, "the only voter");
+        assert_eq!(silence(1, 1500, &[]), 3000, "a paused process");
     }
 }

@@ -16,7 +16,7 @@ pub(super) struct Election {
     pub(super) is_extended: bool,
     /// Who was the first to ask for pre-votes since this member's last vote.
     pub(super) first_to_ask: Option<u64>,
-    /// After its start the member listens to its peers until then.
+    /// After its start, or a pause of its process, the member listens to its peers until then.
     pub(super) listens_until: Option<Instant>,
     /// The elections in a row that this member has taken part in without learning of a leader.
     pub(super) rounds: u32,

@@ -3,7 +3,7 @@
 //!
 //! | a member | when |
 //! |---|---|
-//! | [campaigns](Leadership::campaign) | it has heard no leader for 1 to 2 T; at once as the only voter |
+//! | [campaigns](Leadership::campaign) | it has heard no leader for 1 to 2 T; at once as the only voter, as the target of a transfer, or after its own has failed |
 //! | [campaigns early](Leadership::replacement_due) | the leader's port refuses connections, and a quorum misses two heartbeats |
 //! | [refuses a candidate](Leadership::refuses) | its leader was alive within T, and has neither handed over nor failed |
 //! | [steps down](Leadership::check_quorum) | no quorum has responded for 2 T |
@@ -85,9 +85,8 @@ impl Leadership {
     fn start(&mut self) {
         self.set_timer(self.now, Duration::ZERO..self.timing.heartbeat_interval * 2);
         self.election.rounds = 0;
-        if !self.view.is_only_voter() || self.view.is_joining {
-            self.election.listens_until = Some(self.now + self.timing.listen_time());
-        }
+        let listens = !self.view.is_only_voter() || self.view.is_joining;
+        self.election.listens_until = listens.then_some(self.now + self.timing.listen_time());
         if !self.view.is_only_voter() {
             self.actions.push(Action::PingPeers);
         }
@@ -104,8 +103,8 @@ impl Leadership {
     pub(super) fn observe_election(&mut self, before: &View) {
         let vote = self.view.vote;
         if vote != before.vote {
-            // Without pre-votes no round counts: they also fail for a lost quorum or a shorter log, which more time
-            // does not mend.
+            // Failed elections lengthen the timeout only after pre-votes. Without those, an election may also have failed
+            // for a lost quorum or a shorter log, which more time does not mend.
             let is_counted = self.timing.pre_vote && !vote.has_won;
             let rounds = self.election.rounds.saturating_add(1);
             self.election.rounds = if is_counted { rounds } else { 0 };
@@ -119,8 +118,14 @@ impl Leadership {
         if self.leader().is_some() || self.view.leads && !before.leads {
             self.election.leaderless_samples = 0;
         }
-        if self.listens_until().is_some_and(|until| until <= self.now) {
-            self.election.listens_until = None;
+        let was_paused = self.now > self.next_check + self.timing.election_timeout / 2;
+        match self.listens_until() {
+            Some(until) if until <= self.now => self.election.listens_until = None,
+            // The leader's heartbeats may be waiting to be read, or its machine was paused as well.
+            None if was_paused => {
+                self.election.listens_until = Some(self.now + self.timing.listen_time())
+            }
+            _ => {}
         }
     }
 
@@ -155,8 +160,8 @@ impl Leadership {
             self.election.is_syncing_vote = true;
             self.actions.push(Action::SyncVote);
         } else if rounds > 1 && (self.view.awaits_vote || has_rival) && !self.election.is_extended {
-            // Elections have failed, perhaps for slow disks. Pre-votes would start another one at once, although a
-            // pending vote or a rival that has got this member's pre-vote may be about to win.
+            // On slow disks an election outlasts the timer. So after a failed one, the member gives more time to its own
+            // pending vote requests, or to a rival that has got its pre-vote.
             self.election.timeout += self.timing.pending_vote_timeout(rounds - 1);
             self.election.is_extended = true;
         } else if self.timing.pre_vote {
@@ -322,7 +327,7 @@ impl Leadership {
     /// that it still reaches from voting for another member, and from noticing that they are cut off.
     fn check_quorum(&mut self) {
         let term = self.view.vote.term;
-        self.quorum.silences(self.now, &self.view, term);
+        self.quorum.silent_time(self.now, &self.view, term);
         let responded = self.quorum.responded(self.now, &self.view);
         if std::mem::replace(&mut self.leading.responded, responded) == responded {
             self.leading.silent_checks += 1;
@@ -411,8 +416,9 @@ impl Leadership {
             .then_some((target, Reason::DiskHangs(took)))
     }
 
-    /// A leader appends little before it has applied the last entries, and expires no lease. So it hands over, whatever
-    /// the cause, to a voter that has applied them long before. An entry that takes long on all members is no reason.
+    /// A leader that does not apply its entries expires no lease, and appends only a limited number of further ones
+    /// (`proposer/batch_window.rs`). So it hands over, whatever the cause, to a voter that has applied them long before. An
+    /// entry that takes long on all members is no reason.
     fn for_apply(&self) -> Option<(u64, Reason)> {
         let backlog = self.progress.backlog?;
         let others_took = self.time_of(backlog.others_took?);
@@ -456,7 +462,7 @@ impl Leadership {
     // Transfers
 
     /// A transfer stops writes, so it begins only once its target has responded and has all committed entries. Until
-    /// then a later one may take its place, as in etcd. But none keeps a member in office that should leave.
+    /// then a later request replaces it, as in etcd, unless that would replace a step-down by an ordinary transfer.
     fn transfer(&mut self, target: u64, fallback: Fallback) {
         if let Some(current) = &mut self.leading.transfer
             && (current.has_begun || current.target == target || current.fallback > fallback)

@@ -12,7 +12,7 @@
 //! | `request ID [transfer, failed, failed-outranked]` | another member asks for a vote |
 //! | `transfer ID`, `step-down ID` | a caller asks for a transfer |
 //! | `unreachable ID` | a follower reports that it cannot connect |
-//! | `status` | prints the leader, the silences of the quorum, and whether the apply is stalled |
+//! | `status` | prints the leader, the time without a quorum, and whether the apply is stalled |
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -129,9 +129,9 @@ impl Script {
             }
             "unreachable" => self.step(Event::Unreachable { follower: number() }),
             "status" => {
-                let silences = self.machine.quorum_silences(self.now, self.view.vote.term);
+                let silence = self.machine.time_without_quorum(self.now, self.view.vote.term);
                 let (leader, is_stalled) = (self.machine.leader(), self.machine.is_apply_stalled());
-                self.print(format!("leader={leader:?} silences={silences} stalled={is_stalled}"));
+                self.print(format!("leader={leader:?} silence={silence:?} stalled={is_stalled}"));
             }
             word => panic!("unknown command {word}"),
         }

@@ -3,6 +3,9 @@
 //! Two batches in flight keep nearby members busy, and make batches large. Between regions a command
 //! would wait a round trip for its turn, so more batches follow at intervals. None follows an overdue
 //! one: the leader may have failed, and commands that were not sent can go to the next leader.
+//!
+//! A batch stays in flight until this member has applied it. So if only the leader's apply lags, its window opens at
+//! intervals, and the other members keep taking writes.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,6 +15,8 @@ use tokio::time::Instant;
 /// One batch is written while the one before is applied.
 const MIN_IN_FLIGHT: usize = 2;
 const MAX_IN_FLIGHT: usize = 48;
+/// The most while the leader's apply lags. With 1,024 commands for its state machine, openraft would stop handling messages.
+const MAX_LAGGING: usize = 512;
 /// The pause before a further batch, for each batch in flight.
 const INTERVAL: Duration = Duration::from_millis(2);
 
@@ -25,6 +30,8 @@ pub(crate) struct BatchWindow {
     sent: VecDeque<Instant>,
     /// How long the last committed batch took.
     latency: Duration,
+    /// The interval of batches while this leader's apply lags behind another voter's.
+    pub(super) lagging_interval: Option<Duration>,
 }
 
 impl BatchWindow {
@@ -44,7 +51,11 @@ impl BatchWindow {
 
     /// Whether a batch may be sent now, when so many commands wait.
     pub(crate) fn is_open(&self, waiting: usize) -> bool {
-        if self.sent.len() == 1 && self.latency < INTERVAL && waiting < FEW_COMMANDS {
+        if self.sent.len() == 1
+            && self.latency < INTERVAL
+            && waiting < FEW_COMMANDS
+            && self.lagging_interval.is_none()
+        {
             return false;
         }
         self.sent.len() < MIN_IN_FLIGHT || self.opens_at().is_some_and(|at| at <= Instant::now())
@@ -52,6 +63,11 @@ impl BatchWindow {
 
     /// When a batch beyond the first two may be sent. `None` if that is not a matter of time.
     pub(crate) fn opens_at(&self) -> Option<Instant> {
+        let lagging = self.lagging_interval.filter(|_| self.sent.len() < MAX_LAGGING);
+        self.spans_latency_at().or_else(|| Some(*self.sent.back()? + lagging?))
+    }
+
+    fn spans_latency_at(&self) -> Option<Instant> {
         if !(MIN_IN_FLIGHT..MAX_IN_FLIGHT).contains(&self.sent.len()) {
             return None;
         }
@@ -80,6 +96,19 @@ mod tests {
             advance(Duration::from_millis(1)).await;
         }
         window.sent.len()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_leader_whose_apply_lags_appends_at_intervals_up_to_a_bound() {
+        let interval = Duration::from_millis(50);
+        let mut window = BatchWindow { lagging_interval: Some(interval), ..BatchWindow::default() };
+        for step in 0..600 {
+            while window.is_open(1) {
+                window.send();
+            }
+            assert_eq!(window.sent.len(), MAX_LAGGING.min(MIN_IN_FLIGHT + step));
+            advance(interval).await;
+        }
     }
 
     #[tokio::test(start_paused = true)]

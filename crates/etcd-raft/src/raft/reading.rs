@@ -1,5 +1,7 @@
 //! What linearizable reads need of a member.
 
+use std::time::Duration;
+
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -44,10 +46,10 @@ impl<R: Send + 'static> Raft<R> {
         self.shared.peers.leadership().confirmed(Instant::now())
     }
 
-    /// A number that grows whenever this member, as the leader of `term`, loses its quorum: no response of a quorum
-    /// arrives for an election timeout, or the process is paused for that long. Responses that arrive steadily keep the
-    /// quorum, however late they are. The number is zero at the start of each term.
-    pub fn quorum_silences(&self, term: u64) -> u64 {
-        self.shared.peers.leadership().quorum_silences(Instant::now(), term)
+    /// The total time for which this member, as the leader of `term`, has had no quorum. A gap between the responses of a
+    /// quorum counts if it is longer than an election timeout, and so does such a pause of the process. Responses that
+    /// arrive steadily keep the quorum, however late they are.
+    pub fn time_without_quorum(&self, term: u64) -> Duration {
+        self.shared.peers.leadership().time_without_quorum(Instant::now(), term)
     }
 }

@@ -26,19 +26,19 @@ impl Cluster {
         tracing::info!(took = ?start.elapsed(), "a lease has ended");
     }
 
-    /// Asserts the same while the round trip rises to `peak` in every five seconds. Nothing is lost, and the responses
-    /// keep arriving.
-    pub(crate) async fn assert_lease_ends_during_spikes(&self, peak: Duration) {
-        tracing::info!(?peak, "spikes");
+    /// Asserts the same while the round trip rises to `peak` within `rise`, in every five seconds. Nothing is lost.
+    pub(crate) async fn assert_lease_ends_during_spikes(&self, peak: Duration, rise: Duration) {
+        tracing::info!(?peak, ?rise, "spikes");
         let spikes = async {
             for step in (0..50).cycle() {
-                let round_trip = if step < 35 { peak * step.min(20) / 20 } else { Duration::ZERO };
+                let risen = (POLL_INTERVAL * step).div_duration_f64(rise).min(1.0);
+                let round_trip = if step < 35 { peak.mul_f64(risen) } else { Duration::ZERO };
                 self.network.change(|faults| faults.round_trip = round_trip);
-                sleep(Duration::from_millis(100)).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         tokio::select! {
-            () = self.assert_lease_ends(6, ELECTION_TIMEOUT * 2 + peak * 4) => {}
+            () = self.assert_lease_ends(6, ELECTION_TIMEOUT * 2 + peak * 6) => {}
             () = spikes => {}
         }
         self.heal();
@@ -57,7 +57,7 @@ impl Member {
             if status.is_leader() && status.applied.term == status.term {
                 let (term, extension) = (status.term, ELECTION_TIMEOUT);
                 lessor.promote(Leadership { term, extension, checkpoint_interval: None });
-                lessor.set_quorum_silences(term, self.raft.quorum_silences(term));
+                lessor.set_time_without_quorum(term, self.raft.time_without_quorum(term));
                 if !lessor.due(1, Duration::ZERO).ids.is_empty()
                     && self.raft.confirm_leader().await.is_some()
                     && self.clone().write().await

@@ -176,8 +176,10 @@ impl Nemesis<'_> {
         } else if !is_healthy {
             self.act().await;
         } else if random_bool(0.2) {
-            let peak = Duration::from_millis(random_range(500..=1_600));
-            cluster.assert_lease_ends_during_spikes(peak).await;
+            // A sudden rise delays one heartbeat by half of the peak, which must not cause an election.
+            let [peak, rise] = [random_range(500..=1_600), choose([1, 2_000])];
+            let [peak, rise] = [peak, rise].map(Duration::from_millis);
+            cluster.assert_lease_ends_during_spikes(peak, rise).await;
         }
         (self.fewest_voters, self.may_change) = (cluster.voters().len(), false);
         for step in 0..random_range(1..=8) {
@@ -232,7 +234,7 @@ impl Nemesis<'_> {
     async fn assert_progress(&self) {
         let cluster = self.cluster;
         cluster.assert_writable().await;
-        // A leader behind a link with long gaps often finds its quorum silent, and then restarts its leases.
+        // A leader behind a link with long gaps often finds its quorum silent, and then extends its leases.
         if random_bool(0.25) && cluster.network.longest_delay() < ELECTION_TIMEOUT / 2 {
             cluster.assert_lease_ends(1, ELECTION_TIMEOUT * 10 + cluster.hand_over_time()).await;
         }

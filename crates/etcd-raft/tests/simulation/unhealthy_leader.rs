@@ -31,11 +31,62 @@ fn a_leader_whose_apply_is_stuck_costs_the_others_no_write_and_no_lease() {
         leader.disk.state_speed.send_replace(Speed::Stalled);
         let term = follower.raft.status().term;
         for _ in 0..60 {
-            assert!(write_slowly(&follower, SECOND * 4).await && follower.clone().read().await);
-            sleep(SECOND).await;
+            assert!(write_slowly(&follower, SECOND / 2).await);
+            sleep(SECOND / 2).await;
         }
         cluster.assert_lease_ends(2, SECOND * 2).await;
         assert_eq!(follower.raft.status().term, term + 1);
+    });
+}
+
+#[test]
+fn a_long_apply_at_the_leader_delays_no_write_at_the_others() {
+    check(1, async {
+        let cluster = Cluster::new(TRIO).await;
+        let [leader, follower] = leader_and_follower(&cluster);
+        let term = follower.raft.status().term;
+        leader.disk.state_speed.send_replace(Speed::Stalled);
+        assert!(write_slowly(&follower, SECOND).await);
+        // The expiry of a lease waits for the apply, and must hold up nothing meanwhile.
+        let expiry = leader.raft.propose_from_state(Vec::new, Instant::now() + SECOND * 5);
+        let writes = async {
+            for _ in 0..40 {
+                assert!(write_slowly(&follower, SECOND / 2).await);
+            }
+            cluster.heal();
+        };
+        assert_eq!(tokio::join!(expiry, writes).0, Ok(0));
+        assert_eq!(follower.raft.status().term, term);
+    });
+}
+
+#[test]
+fn a_series_of_long_applies_at_the_leader_keeps_no_lease_from_expiring() {
+    check(1, async {
+        let cluster = Cluster::new(TRIO).await;
+        let [leader, _] = leader_and_follower(&cluster);
+        leader.disk.state_speed.send_replace(Speed::Steady(SECOND / 2));
+        for _ in 0..3 {
+            leader.spawn(|leader| async move { while write_slowly(&leader, SECOND * 9).await {} });
+            sleep(SECOND / 3).await;
+        }
+        let expiry = leader.raft.propose_from_state(Vec::new, Instant::now() + SECOND * 5);
+        assert_eq!(expiry.await, Ok(0));
+    });
+}
+
+#[test]
+fn a_follower_whose_apply_is_stuck_is_not_the_successor() {
+    check(1, async {
+        let cluster = Cluster::new(TRIO).await;
+        let [leader, stuck] = leader_and_follower(&cluster);
+        stuck.disk.state_speed.send_replace(Speed::Stalled);
+        assert!(write_slowly(&leader, SECOND).await);
+        sleep(SECOND * 2).await;
+        for _ in 0..20 {
+            assert!(leader.clone().write().await);
+            assert!(leader.raft.successor().is_some_and(|it| it.0 != stuck.id));
+        }
     });
 }
 
@@ -65,8 +116,8 @@ fn applies_that_take_long_only_at_the_leader_soon_stop_moving_it() {
         let first = term();
         for _ in 0..30 {
             let [leader, _] = leader_and_follower(&cluster);
-            leader.disk.state_speed.send_replace(Speed::Steady(SECOND * 4));
-            assert!(write_slowly(&leader, SECOND * 10).await);
+            leader.disk.state_speed.send_replace(Speed::Steady(SECOND * 6));
+            assert!(write_slowly(&leader, SECOND * 15).await);
             cluster.heal();
             sleep(SECOND * 5).await;
         }
@@ -89,6 +140,9 @@ fn a_leader_whose_log_hangs_hands_over_although_it_reaches_only_one_follower() {
 #[test]
 fn spikes_of_latency_keep_no_lease_alive() {
     check(1, async {
-        Cluster::new(TRIO).await.assert_lease_ends_during_spikes(SECOND * 8 / 5).await;
+        let cluster = Cluster::new(TRIO).await;
+        for rise in [SECOND * 2, SECOND / 1000] {
+            cluster.assert_lease_ends_during_spikes(SECOND * 8 / 5, rise).await;
+        }
     });
 }
