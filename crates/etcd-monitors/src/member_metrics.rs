@@ -10,7 +10,7 @@ use etcd_raft::Agreement;
 /// Registers the gauges `etcd_member_…`.
 pub fn register(state: &AppState, role: Role, clustering: &Clustering) {
     let compacts = !matches!(clustering.auto_compaction(), Ok(AutoCompaction::Off));
-    let raft = state.raft.clone();
+    let (raft, views) = (state.raft.clone(), state.views.clone());
     families::register(&state.registry, "role", move |families| {
         let mut gauge = |name: &str, help, value: Option<f64>| {
             families.gauges(&format!("etcd_member_{name}"), help, value.map(|it| (Vec::new(), it)));
@@ -32,11 +32,23 @@ pub fn register(state: &AppState, role: Role, clustering: &Clustering) {
         );
         let help = "Whether another member has different data, and no majority has this member's.";
         gauge("checksum_disputed", help, Some(raft.agreement().has_difference().into()));
+        let help =
+            "Whether this member's data came with a snapshot, and no majority has confirmed them.";
+        gauge("copied_data", help, Some(raft.has_copied_state().into()));
         let free = raft.free_bytes().map(|bytes| bytes as f64);
         gauge("disk_free_bytes", "Free space on the fuller of this member's disks.", free);
         let writing = Some(raft.log_write_time().as_secs_f64());
         gauge("log_write_seconds", "How long the current write to the log has taken.", writing);
         let now = UNIX_EPOCH.elapsed().ok().map(|time| time.as_secs_f64());
         gauge("time_seconds", "This member's clock, in Unix time.", now);
+        let cluster = views.cluster();
+        let members = Vec::from_iter(cluster.members.iter().map(|it| (it.id.to_string(), it.id)));
+        families.gauges(
+            "etcd_member_history_mismatch",
+            "Whether this member refuses that one, since its data have another past.",
+            members.iter().map(|(name, id)| {
+                (vec![("Remote", name.as_str())], raft.has_other_history(*id).into())
+            }),
+        );
     });
 }

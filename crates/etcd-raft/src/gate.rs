@@ -3,14 +3,17 @@
 pub(crate) mod handshake;
 pub(crate) mod comparisons;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_membership::{MemberId, Members};
+use etcd_storage::LogOperation;
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use crate::gate::comparisons::Comparisons;
@@ -25,6 +28,8 @@ use crate::tasks::Tasks;
 const REMOVED: &str = "cannot process message from removed member";
 /// The most members that the gate remembers beside those of the log.
 const MAX_CONTACTS: usize = 64;
+/// The mark of the log for [`Gate::has_difference`]. Its value is one byte: 0 or 1.
+const DIFFERENCE: &str = "difference";
 
 /// The other end of a stream.
 #[derive(Debug, Clone, Copy)]
@@ -44,6 +49,7 @@ pub(crate) struct Gate {
     is_closed: AtomicBool,
     /// Whether no majority can have this member's state.
     is_disputed: AtomicBool,
+    has_difference: AtomicBool,
     /// Set when the task that compares checksums starts.
     comparisons: OnceLock<Comparisons>,
     /// The members as applied here.
@@ -71,6 +77,8 @@ struct State {
     without_binding: BTreeSet<u64>,
     /// The same for automatic promotions and leader priorities.
     without_roles: BTreeSet<u64>,
+    /// The members of the log whose latest handshake shows another history, each with the time of that handshake.
+    other_histories: BTreeMap<u64, Instant>,
 }
 
 impl Gate {
@@ -85,9 +93,18 @@ impl Gate {
         let encoded_history = encode(&record.history);
         let state = Mutex::new(State { encoded_history, addresses, ..State::default() });
         let is_closed = AtomicBool::new(record.status == MemberStatus::Removed);
-        let (record, is_disputed) = (watch::Sender::new(record), AtomicBool::default());
-        let comparisons = OnceLock::new();
-        Gate { member, record, is_closed, is_disputed, comparisons, members, state, log, tasks }
+        Gate {
+            member,
+            record: watch::Sender::new(record),
+            is_closed,
+            is_disputed: AtomicBool::default(),
+            has_difference: log.mark(DIFFERENCE).is_some_and(|value| *value == [1]).into(),
+            comparisons: OnceLock::new(),
+            members,
+            state,
+            log,
+            tasks,
+        }
     }
 
     pub(crate) fn record(&self) -> StatusRecord {
@@ -115,6 +132,19 @@ impl Gate {
 
     pub(crate) fn set_disputed(&self, is_disputed: bool) {
         self.is_disputed.store(is_disputed, Relaxed);
+    }
+
+    /// Whether this member knows of two different states, and no majority has confirmed its own since. That outlasts
+    /// a restart, after which the member may be too far behind to find the difference again.
+    pub(crate) fn has_difference(&self) -> bool {
+        self.has_difference.load(Relaxed)
+    }
+
+    pub(crate) fn set_difference(&self, has_difference: bool) {
+        if self.has_difference.swap(has_difference, Relaxed) != has_difference {
+            let value = Bytes::from(vec![u8::from(has_difference)]);
+            self.log.submit(LogOperation::Mark { name: DIFFERENCE, value });
+        }
     }
 
     pub(crate) fn set_comparisons(&self, comparisons: Comparisons) {
@@ -204,6 +234,7 @@ impl Gate {
             return Ok(remote);
         };
         let own = self.record();
+        self.record_history(id, own.history, theirs.history);
         if is_leader && !own.history.matches(theirs.history) && self.has_always_been_alone() {
             return Err(self.report_damage(format!(
                 "this member has founded a cluster of its own, but the leader {id} at {urls:?} counts it as a member: \
@@ -252,6 +283,19 @@ impl Gate {
                 members.insert(id.0);
             }
         }
+    }
+
+    fn record_history(&self, id: MemberId, own: History, theirs: History) {
+        let State { other_histories, addresses, .. } = &mut *self.state.lock();
+        other_histories.retain(|other, _| *other != id.0 && addresses.contains_key(other));
+        if !own.matches(theirs) && addresses.contains_key(&id.0) {
+            other_histories.insert(id.0, Instant::now());
+        }
+    }
+
+    /// Whether a member was refused for its history within this time, and has shown no other one since.
+    pub(crate) fn has_other_history(&self, id: MemberId, within: Duration) -> bool {
+        self.state.lock().other_histories.get(&id.0).is_some_and(|at| at.elapsed() <= within)
     }
 
     pub(crate) fn is_behind(&self) -> bool {

@@ -16,6 +16,9 @@ use crate::state_machine::adapter::OpenRaft;
 /// Every member keeps `catch_up_entries` entries for slow followers, but at most this size, since its next start reads
 /// them. Only a leader keeps more, and only for a follower that lacks them.
 const CATCH_UP_BYTES: u64 = 64 << 20;
+/// While members differ, each keeps this much, if its disk has room. An absent member then catches up without a
+/// snapshot, so it keeps its own state and can be compared.
+const DISPUTE_BYTES: u64 = 1 << 30;
 /// A long log is purged this often without a new snapshot: the disk may have filled, or the follower may be back or removed.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 /// The least time between two snapshots that are due by size.
@@ -66,9 +69,9 @@ pub(crate) async fn purge_log<M: StateMachine>(
         // A position counts from 1, and so has the index of the next entry.
         let first = log.purged().index;
         let missed = absent.first_needed(lacking(&metrics, first_kept), first, affordable);
-        let Some(upto) = missed.unwrap_or(first_kept).min(first_kept).checked_sub(1) else {
-            continue;
-        };
+        let disputed = peers.gate().has_difference().then(|| log.first_to_keep(DISPUTE_BYTES, 0));
+        let first_kept = [missed, disputed].into_iter().flatten().fold(first_kept, u64::min);
+        let Some(upto) = first_kept.checked_sub(1) else { continue };
         if raft.trigger().purge_log(upto).await.is_err() {
             return;
         }

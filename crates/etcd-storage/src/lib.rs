@@ -49,6 +49,7 @@ pub use space::reserve_file::RESERVE_FILE;
 pub use space::spill::{Spill, SpilledChunk};
 pub use state::Storage;
 pub use state::frozen_revisions::FrozenRevisions;
+pub use state::kept_copy::{KeepReason, KeptCopy};
 pub use state::summaries::Summaries;
 pub use state::view::{FrozenView, View};
 pub use tables::engine_stats::EngineStats;

@@ -6,7 +6,7 @@ pub(crate) mod summaries;
 pub(crate) mod frozen_revisions;
 mod damage;
 mod space;
-mod kept_copy;
+pub(crate) mod kept_copy;
 
 use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};

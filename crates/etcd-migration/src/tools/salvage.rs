@@ -1,5 +1,6 @@
 //! Finds the damage of a stopped member, and makes a snapshot of all that is readable.
 
+mod data_files;
 mod table_rules;
 mod logged_leases;
 
@@ -16,6 +17,7 @@ use etcd_storage::{
 };
 use prost::Message as _;
 
+use self::data_files::DataFiles;
 use crate::export::snapshot_file::save_snapshot;
 use crate::{DataPaths, Error};
 
@@ -73,7 +75,8 @@ impl DamageReport {
     }
 }
 
-/// Reads all files of a stopped member, and changes none.
+/// Reads all files of a stopped member, and changes none. Here and in [`salvage`], the data directory may also be one
+/// that a member has kept aside: its `member.damaged`, or a [`KeptCopy`](etcd_storage::KeptCopy) of its state.
 ///
 /// # Errors
 /// The member runs, or has no data in these directories.
@@ -84,14 +87,19 @@ pub fn verify(paths: &DataPaths) -> Result<DamageReport, Error> {
 }
 
 fn read(paths: &DataPaths, visit: impl FnMut(Salvaged<'_>)) -> Result<(), Error> {
-    if !paths.state().try_exists().map_err(Error::io(&paths.data_dir))? {
+    let DataFiles { state, log } = DataFiles::find(paths);
+    if !state.try_exists().map_err(Error::io(&paths.data_dir))? {
         return Err(Error::data(&paths.data_dir, "it holds no data of this server"));
     }
-    if !paths.log().exists() {
+    let Some(log) = log else {
+        let empty = tempfile::tempdir().map_err(Error::io(&std::env::temp_dir()))?;
+        return Ok(etcd_storage::salvage(&state, empty.path(), visit)?);
+    };
+    if !log.exists() {
         let reason = "there is no log: give the member's --wal-dir, or an empty one if it is lost";
-        return Err(Error::data(&paths.log(), reason));
+        return Err(Error::data(&log, reason));
     }
-    Ok(etcd_storage::salvage(&paths.state(), &paths.log(), visit)?)
+    Ok(etcd_storage::salvage(&state, &log, visit)?)
 }
 
 /// Writes a snapshot of a stopped member to the new file `target`, and changes none of its files.
@@ -164,6 +172,7 @@ impl Found {
     /// Copies the rows of the last flush to `storage`.
     fn copy(paths: &DataPaths, storage: &Storage) -> Result<Found, Error> {
         let (mut found, mut batch) = (Found::default(), Batch::new());
+        let log = DataFiles::find(paths).log;
         read(paths, |salvaged| {
             match (found.report.note(&salvaged), salvaged) {
                 (_, Salvaged::Row { table, key, value }) => batch.put(table, key, value),
@@ -179,7 +188,8 @@ impl Found {
                 (_, Salvaged::Damage(error)) => {
                     let (is_in_log, has_table) = match &error {
                         etcd_storage::Error::Damaged { path, reason } => {
-                            (Path::new(path).starts_with(paths.log()), reason.contains(" table "))
+                            let is_in_log = log.iter().any(|log| Path::new(path).starts_with(log));
+                            (is_in_log, reason.contains(" table "))
                         }
                         _ => (false, false),
                     };

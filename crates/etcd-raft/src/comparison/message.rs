@@ -13,6 +13,7 @@ const CHECKSUM: &[u8] = b"Checksum";
 /// The bits of `reject_hint` in the request, and in the response. Release 0.1.3 neither sets nor reads them.
 const NEEDS_RESTART: u64 = 1;
 const IS_COPY: u64 = 2;
+const HAS_DIFFERENCE: u64 = 4;
 
 /// The request.
 #[derive(Debug, Clone, Copy)]
@@ -30,6 +31,8 @@ pub(crate) struct ChecksumResponse {
     pub(crate) checksum: Option<Checksum>,
     /// Whether the state came with a snapshot, and has not been confirmed since.
     pub(crate) is_copy: bool,
+    /// Whether the member has a state, knows of a different one, and has not been confirmed since.
+    pub(crate) has_difference: bool,
     /// The term in which the member leads.
     pub(crate) led_term: Option<u64>,
     /// The end of its log, read after `led_term`.
@@ -60,7 +63,8 @@ impl ChecksumResponse {
             context: context.unwrap_or_default(),
             term: self.led_term.unwrap_or(0),
             commit: self.last_index,
-            reject_hint: u64::from(self.is_copy) * IS_COPY,
+            reject_hint: u64::from(self.is_copy) * IS_COPY
+                + u64::from(self.has_difference) * HAS_DIFFERENCE,
             ..ping_request()
         }
     }
@@ -69,6 +73,7 @@ impl ChecksumResponse {
         ChecksumResponse {
             checksum: Checksum::from_bytes(&message.context),
             is_copy: message.reject_hint & IS_COPY != 0,
+            has_difference: message.reject_hint & HAS_DIFFERENCE != 0,
             led_term: Some(message.term).filter(|term| *term > 0),
             last_index: message.commit,
         }

@@ -1,5 +1,6 @@
 //! Finds a member whose state differs from that of the others, by their running checksums.
 
 pub(crate) mod message;
-pub(crate) mod rounds;
 pub(crate) mod tally;
+mod snapshots;
+pub(crate) mod rounds;

@@ -4,14 +4,16 @@ use bytes::Bytes;
 use etcd_membership::MemberId;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::message::{ChecksumRequest, ChecksumResponse};
+use super::snapshots::{MAX_QUESTIONS, SnapshotGuard};
 use super::tally::{Report, is_confirmed, tally};
 use crate::gate::comparisons::{Agreement, Comparison, Comparisons};
 use crate::leader_watch::{Leader, LeaderWatch};
 use crate::member_change::reconfiguration::Context;
+use crate::openraft_metrics::OpenRaftMetrics;
 use crate::openraft_types::{Vote, addresses};
 use crate::outbound::Purpose;
 use crate::proposer::forwarding::ForwardResult;
@@ -19,16 +21,21 @@ use crate::state_machine::checksum::{Checksum, RESTART_ENTRY};
 use crate::tasks::Tasks;
 use crate::{RunningChecksum, StateMachine, proposer};
 
-/// Starts the task, if the state machine keeps a checksum.
+/// Starts the tasks, if the state machine keeps a checksum.
 pub(crate) fn start<M: StateMachine>(
     context: Context<M>,
     leader: LeaderWatch,
     tasks: &Tasks,
 ) -> Comparisons {
-    let (results, latest) = watch::channel(Comparison::NONE);
-    let comparisons = Comparisons::new(latest);
+    let has_difference = context.checksum.is_some() && context.peers.gate().has_difference();
+    let agreement = if has_difference { Agreement::Undecided } else { Agreement::Unknown };
+    let (results, latest) = watch::channel(Comparison { agreement, ..Comparison::NONE });
+    let (snapshot_questions, questions) = mpsc::channel(MAX_QUESTIONS);
+    let comparisons = Comparisons::new(latest, snapshot_questions);
     context.peers.gate().set_comparisons(comparisons.clone());
     if let Some(checksum) = context.checksum.clone() {
+        let (peers, metrics) = (context.peers.clone(), OpenRaftMetrics::of(&context.raft));
+        tasks.spawn(SnapshotGuard { peers, metrics, checksum: checksum.clone() }.run(questions));
         let comparisons = comparisons.clone();
         tasks.spawn(Rounds { context, leader, checksum, comparisons }.run(results));
     }
@@ -47,6 +54,8 @@ struct Responses {
     reports: Vec<Report>,
     voters: usize,
     has_heard_leader: bool,
+    /// Whether a voter has said that it knows of a difference.
+    has_heard_difference: bool,
 }
 
 impl<M: StateMachine> Rounds<M> {
@@ -67,6 +76,7 @@ impl<M: StateMachine> Rounds<M> {
             peers
                 .gate()
                 .set_disputed(matches!(agreement, Agreement::Disputed | Agreement::Outvoted));
+            peers.gate().set_difference(agreement.has_difference());
             results.send_replace(Comparison { begun, ..found });
             let is_settled = has_heard_leader && agreement == Agreement::Agreed;
             let pause = async {
@@ -117,7 +127,8 @@ impl<M: StateMachine> Rounds<M> {
         let (voters, has_heard_leader) = (others.len(), leader == Some(member));
         let report = Report { checksum: own, is_copy: self.checksum.is_copy() };
         let reports = Vec::from_iter(others.remove(&member).map(|_| report));
-        let mut heard = Responses { reports, voters, has_heard_leader };
+        let mut heard =
+            Responses { reports, voters, has_heard_leader, has_heard_difference: false };
         let ask = async |(id, urls): (u64, Vec<String>)| {
             let needs_restart = leader == Some(id) && self.checksum.needs_restart();
             (
@@ -136,7 +147,9 @@ impl<M: StateMachine> Rounds<M> {
             }
             let Some((id, response)) = pending.next().await else { return Ok(heard) };
             let Some(response) = response else { continue };
-            let ChecksumResponse { checksum, is_copy, led_term, last_index } = response;
+            let ChecksumResponse { checksum, is_copy, has_difference, led_term, last_index } =
+                response;
+            heard.has_heard_difference |= has_difference;
             heard.has_heard_leader |= leader == Some(id);
             heard.reports.extend(checksum.map(|checksum| Report { checksum, is_copy }));
             if let Some(term) = led_term
@@ -148,7 +161,7 @@ impl<M: StateMachine> Rounds<M> {
     }
 
     fn conclude(&self, own: Checksum, responses: &Responses) -> Comparison {
-        let Responses { reports, voters, .. } = responses;
+        let Responses { reports, voters, has_heard_difference, .. } = responses;
         let is_confirmed = is_confirmed(own, reports, *voters);
         if is_confirmed {
             self.checksum.confirm(own);
@@ -159,9 +172,19 @@ impl<M: StateMachine> Rounds<M> {
                 Agreement::Disputed
             }
             (Agreement::Undecided, _) if !is_confirmed => Agreement::Undecided,
+            // A copy shares the dispute of its original, also if it has never met the other side.
+            _ if *has_heard_difference && !is_confirmed && self.checksum.is_copy() => {
+                Agreement::Undecided
+            }
             (_, found) => found,
         };
-        Comparison { index: own.index, begun: None, agreement, is_confirmed }
+        Comparison {
+            index: own.index,
+            begun: None,
+            agreement,
+            is_confirmed,
+            is_copy: self.checksum.is_copy(),
+        }
     }
 
     /// Asks again for a while if the voter has not applied the requested entry yet, unless it differs already.

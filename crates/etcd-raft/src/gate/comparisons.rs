@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
 use crate::timing::Timing;
@@ -43,14 +43,24 @@ pub(crate) struct Comparison {
     pub(crate) agreement: Agreement,
     /// Whether a majority without copies has this member's checksum, or all voters have it.
     pub(crate) is_confirmed: bool,
+    /// Whether this member's state came with a snapshot, and has not been confirmed since.
+    pub(crate) is_copy: bool,
 }
 
 impl Comparison {
-    pub(crate) const NONE: Comparison =
-        Comparison { index: 0, begun: None, agreement: Agreement::Unknown, is_confirmed: false };
+    pub(crate) const NONE: Comparison = Comparison {
+        index: 0,
+        begun: None,
+        agreement: Agreement::Unknown,
+        is_confirmed: false,
+        is_copy: false,
+    };
 }
 
-/// The handle of the task that compares. Without that task no call waits. Cheap to clone.
+/// The id of a member that needs a snapshot, and the sender of whether it may get one.
+pub(crate) type SnapshotQuestion = (u64, oneshot::Sender<bool>);
+
+/// The handle of the tasks that compare. Without them no call waits. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Comparisons {
     /// Begins a round at once.
@@ -60,15 +70,20 @@ pub(crate) struct Comparisons {
     /// When a round was last asked for that has not ended in time.
     outdated_before: Arc<Mutex<Option<Instant>>>,
     latest: watch::Receiver<Comparison>,
+    snapshot_questions: mpsc::Sender<SnapshotQuestion>,
 }
 
 impl Comparisons {
-    pub(crate) fn new(latest: watch::Receiver<Comparison>) -> Comparisons {
+    pub(crate) fn new(
+        latest: watch::Receiver<Comparison>,
+        snapshot_questions: mpsc::Sender<SnapshotQuestion>,
+    ) -> Comparisons {
         Comparisons {
             wanted: Arc::default(),
             uncovered_end: Arc::default(),
             outdated_before: Arc::default(),
             latest,
+            snapshot_questions,
         }
     }
 
@@ -100,6 +115,14 @@ impl Comparisons {
     pub(crate) fn is_confirmed(&self) -> bool {
         let latest = self.latest();
         latest.is_confirmed && latest.begun >= *self.outdated_before.lock()
+    }
+
+    /// Whether a snapshot of this member's state may replace that of `member`.
+    pub(crate) async fn may_replace(&self, member: u64) -> bool {
+        let (answer, answered) = oneshot::channel();
+        self.is_confirmed()
+            || self.snapshot_questions.send((member, answer)).await.is_err()
+            || answered.await.unwrap_or(true)
     }
 
     /// Completes when the last result satisfies a condition.

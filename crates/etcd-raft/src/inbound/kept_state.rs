@@ -1,12 +1,17 @@
 //! Keeps the state of this member aside before a snapshot replaces it, if the snapshot may be the worse copy.
 
-use etcd_storage::Storage;
+use etcd_storage::{KeepReason, Storage};
 use tonic::Status;
 
 use super::message_handler::MessageHandler;
 use crate::{Position, StateMachine};
 
-/// `snapshot` is the position of the snapshot, and `is_confirmed` what its sender has said of its own state.
+/// The most states that are kept without a known difference. A healthy member keeps one if it gets a snapshot during
+/// an upgrade, and that must leave room for another.
+const MAX_UNCOMPARED: usize = 2;
+
+/// `snapshot` is the position of the snapshot, and `is_confirmed` what its sender has said of its own state. No state
+/// that was kept before is replaced.
 ///
 /// # Errors
 /// This member knows of a difference, and cannot keep its state.
@@ -18,35 +23,40 @@ pub(super) async fn keep_if_in_doubt<M: StateMachine>(
 ) -> Result<(), Status> {
     let Some(checksum) = &handler.checksum else { return Ok(()) };
     let index = handler.applied.borrow().index;
-    let comparisons = handler.peers.gate().comparisons();
-    let has_difference = comparisons.is_some_and(|it| it.latest().agreement.has_difference());
+    let has_difference = handler.peers.gate().has_difference();
     if index == 0 || index >= snapshot.index || is_confirmed && !has_difference {
         return Ok(());
     }
     // A copy is still with its original.
-    let must_keep = has_difference && !checksum.is_copy();
+    let is_disputed = has_difference && !checksum.is_copy();
+    let most = if checksum.is_copy() { 1 } else { MAX_UNCOMPARED };
     let (storage, free_bytes) = (storage.clone(), handler.peers.disk_spaces().free_bytes());
-    let path = storage.kept_copy();
     let keeping = handler.tasks.run_blocking(move || {
-        if !must_keep && storage.kept_copy().exists() {
-            return Err("earlier data are kept there already".to_owned());
-        }
-        // The next snapshot must still fit.
-        if !must_keep && free_bytes.is_some_and(|free| free < storage.sizes().total) {
+        let reason = if is_disputed {
+            KeepReason::Disputed
+        } else if storage.kept_copies().len() >= most {
+            return Err("earlier data are kept already".to_owned());
+        } else if free_bytes.is_some_and(|free| free < storage.sizes().total) {
+            // The next snapshot must still fit.
             return Err("the disk has too little space".to_owned());
-        }
-        storage.keep_copy().map_err(|error| error.to_string())
+        } else {
+            KeepReason::Uncompared
+        };
+        storage.keep_copy(reason, index).map_err(|error| error.to_string())
     });
-    let kept = path.display();
     match keeping.await? {
-        Ok(()) => tracing::warn!(
-            %kept,
+        Ok(kept) if is_disputed => tracing::error!(
+            kept = %kept.display(),
+            "a snapshot replaces data that differ from those of another member; the earlier data are kept aside"
+        ),
+        Ok(kept) => tracing::warn!(
+            kept = %kept.display(),
             "a snapshot replaces data that could not be compared with it; the earlier data are kept aside"
         ),
-        Err(error) if must_keep => {
+        Err(error) if is_disputed => {
             return Err(Status::resource_exhausted(format!("cannot keep disputed data: {error}")));
         }
-        Err(error) => tracing::warn!(%kept, error, "cannot keep the data that a snapshot replaces"),
+        Err(error) => tracing::warn!(error, "cannot keep the data that a snapshot replaces"),
     }
     Ok(())
 }

@@ -110,13 +110,15 @@ impl<M: StateMachine> MessageHandler<M> {
         let checksum = own.and_then(|own| own.up_to(index));
         // It is read after the checksum, which a snapshot may have just replaced.
         let is_copy = own.is_some_and(RunningChecksum::is_copy);
+        let has_difference =
+            own.is_some() && self.applied.borrow().index > 0 && self.peers.gate().has_difference();
         let led_term = self.leader.servers.with(|metrics| {
             (metrics.state == ServerState::Leader).then_some(metrics.vote.leader_id.term)
         });
         // A log that is closed has no last entry.
         let last_index = self.log.last().index;
         let led_term = led_term.filter(|_| last_index > 0);
-        ChecksumResponse { checksum, is_copy, led_term, last_index }.to_wire()
+        ChecksumResponse { checksum, is_copy, has_difference, led_term, last_index }.to_wire()
     }
 
     async fn report(&self) -> Result<Message, Status> {

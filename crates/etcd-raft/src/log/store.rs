@@ -58,6 +58,11 @@ impl LogView {
         }
     }
 
+    /// The value of a mark; `None` if there is none, or the log is closed.
+    pub(crate) fn mark(&self, name: &str) -> Option<bytes::Bytes> {
+        self.shared.upgrade()?.log.mark(name)
+    }
+
     /// The last entry that was submitted.
     pub(crate) fn last(&self) -> Position {
         Position::of(self.shared.upgrade().and_then(|shared| shared.tail.lock().last))

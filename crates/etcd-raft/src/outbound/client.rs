@@ -68,6 +68,7 @@ impl NetworkFactory {
             connect: self.peers.shared.connector.grpc.clone(),
             storage: self.storage.clone(),
             first_failed_snapshot: None,
+            is_snapshot_allowed: false,
             peers: self.peers.clone(),
             acknowledged: self.peers.acknowledged(target),
             peer: self.peers.shared.metrics.peer(MemberId(target)),
@@ -87,6 +88,8 @@ pub(crate) struct Network {
     heartbeats: Heartbeats,
     /// The end of the first of the snapshots that have failed in a row.
     first_failed_snapshot: Option<Instant>,
+    /// Whether a snapshot that was held back may be sent now, so that the next one needs no check.
+    is_snapshot_allowed: bool,
     peers: Peers,
     acknowledged: AcknowledgedLog,
     peer: Arc<PeerMetrics>,
@@ -155,13 +158,32 @@ impl Network {
     }
 }
 
-/// Compares this member's state before it is sent. The receiver may be the voter that outvotes it.
-async fn check_state(peers: &Peers) -> Result<(), StreamingError<TypeConfig>> {
-    match peers.gate().comparisons() {
-        Some(comparisons) if comparisons.fresh(peers.timing()).await == Agreement::Outvoted => Err(
-            StreamingError::Unreachable(Unreachable::from_string("the majority has other data")),
-        ),
-        _ => Ok(()),
+/// Compares this member's state before it is sent, since `member` may be the voter that outvotes it. Returns whether
+/// it may replace that member's.
+async fn check_state(peers: &Peers, member: MemberId) -> Result<bool, StreamingError<TypeConfig>> {
+    let Some(comparisons) = peers.gate().comparisons() else { return Ok(true) };
+    if comparisons.fresh(peers.timing()).await == Agreement::Outvoted {
+        let reason = "the majority has other data";
+        return Err(StreamingError::Unreachable(Unreachable::from_string(reason)));
+    }
+    Ok(comparisons.may_replace(member.0).await)
+}
+
+/// Completes when this member's state may replace that of `member`.
+async fn hold_back(peers: &Peers, member: MemberId) {
+    let Some(comparisons) = peers.gate().comparisons() else { return };
+    tracing::error!(
+        peer = %member,
+        "a member needs a snapshot, but may have the better data; it gets none unless the quorum needs it: run \
+         `etcdctl doctor`, and choose the data that are wanted"
+    );
+    loop {
+        comparisons.wanted.notify_one();
+        tokio::time::sleep(peers.timing().comparison_interval()).await;
+        let is_outvoted = comparisons.latest().agreement == Agreement::Outvoted;
+        if !is_outvoted && comparisons.may_replace(member.0).await {
+            return;
+        }
     }
 }
 
@@ -265,6 +287,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let is_allowed = std::mem::take(&mut self.is_snapshot_allowed);
         if !self.control.is_connected() {
             // A member may be down for days. It gets no snapshot, and no log is kept for it, until a heartbeat
             // reaches it. Then openraft asks for a new snapshot.
@@ -279,9 +302,20 @@ impl RaftNetworkV2<TypeConfig> for Network {
             };
         }
         let mut cancel = pin!(cancel);
-        tokio::select! {
-            closed = &mut cancel => return Err(StreamingError::Closed(closed)),
-            checked = check_state(&self.peers) => checked?,
+        let is_allowed = is_allowed
+            || tokio::select! {
+                closed = &mut cancel => return Err(StreamingError::Closed(closed)),
+                checked = check_state(&self.peers, self.route.to) => checked?,
+            };
+        if !is_allowed {
+            // It would pin the log for as long as the dispute lasts. Openraft asks for a new one afterwards.
+            drop(snapshot);
+            tokio::select! {
+                closed = cancel => return Err(StreamingError::Closed(closed)),
+                () = hold_back(&self.peers, self.route.to) => self.is_snapshot_allowed = true,
+            }
+            let reason = "the snapshot was held back until now";
+            return Err(StreamingError::Unreachable(Unreachable::from_string(reason)));
         }
         let started = Instant::now();
         let tasks = &self.peers.shared.tasks;

@@ -2,13 +2,15 @@
 //!
 //! The write is never gone from all members, and the members that had it are never stopped. The odd member is repaired,
 //! unless a good one needs a snapshot before the three were compared. Then all serve, and an operator can still choose.
+//! A member that has the write and knows of the difference keeps it, unless the quorum needs that member.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use etcd_membership::MemberId;
 use etcd_raft::Agreement;
-use etcd_storage::{Batch, Storage, StorageOptions, Table};
+use etcd_storage::{Batch, KeepReason, KeptCopy, Storage, StorageOptions, Table};
+use parking_lot::Mutex;
 use rand::seq::IteratorRandom as _;
 use tokio::time::{Instant, sleep};
 
@@ -52,7 +54,7 @@ enum Outcome {
     Repaired,
     /// A good member has got a snapshot, so only two states are left to compare. Both are served, and reported.
     Undecided,
-    /// Both good members have got the odd one's snapshot, each while the other was absent.
+    /// Both good members have got the odd one's snapshot: before they knew of the difference, or for the quorum.
     KeptAside,
 }
 
@@ -61,6 +63,10 @@ struct Scenario {
     moment: Moment,
     odd: u64,
     good: BTreeSet<u64>,
+    /// The good members that have reported the difference while they had the write.
+    witnesses: Mutex<BTreeSet<u64>>,
+    /// The member that was absent last.
+    absent: Mutex<Option<u64>>,
 }
 
 /// `ETCD_TEST_SEED` prints the trace of one seed, and `ETCD_TEST_ROUNDS` takes so many new seeds.
@@ -96,9 +102,61 @@ fn a_member_that_needs_a_snapshot_outvotes_the_odd_one_first() {
             cluster.assert_serves(*id).await;
             scenario.member(*id).storage.flush().expect("a writable state");
         }
-        scenario.write(2 * MANY_WRITES).await;
+        scenario.overfill_logs().await;
         assert_eq!(scenario.settle().await, Outcome::Repaired);
         assert!(!cluster.checker().lock().snapshot_receivers.is_disjoint(good));
+    });
+}
+
+/// The odd member and a good one cannot tell which is right. The third is absent meanwhile, and needs no snapshot.
+#[test]
+fn the_log_is_kept_until_the_third_member_has_decided() {
+    check(4, async {
+        let scenario = Scenario::new(Moment::Running, choose([Role::Leader, Role::Follower])).await;
+        let third = choose(scenario.good.clone());
+        scenario.run_without(third).await;
+        scenario.dispute().await;
+        scenario.write(3 * MANY_WRITES).await;
+        assert_eq!(scenario.settle().await, Outcome::Repaired);
+        assert!(!scenario.cluster.checker().lock().snapshot_receivers.contains(&third));
+    });
+}
+
+/// The other good member is a copy of the odd one, which leads.
+#[test]
+fn the_last_good_member_catches_up_without_a_snapshot() {
+    check(4, async {
+        let (scenario, last, copy) = Scenario::with_last_good_member().await;
+        scenario.run_without(last).await;
+        scenario.write(3 * MANY_WRITES).await;
+        // The copy must have kept its log too, and each restart must leave the difference known.
+        scenario.cluster.crash([scenario.odd, copy], Crash::Kill).await;
+        scenario.run_without(choose([scenario.odd, copy])).await;
+        scenario.cluster.assert_serves(last).await;
+        assert_eq!(scenario.settle().await, Outcome::Undecided);
+        assert!(has_write(&scenario.member(last)));
+    });
+}
+
+#[test]
+fn the_last_good_member_gets_a_snapshot_only_if_the_quorum_needs_it() {
+    check(3, async {
+        let (scenario, last, copy) = Scenario::with_last_good_member().await;
+        let (cluster, odd) = (&scenario.cluster, scenario.odd);
+        scenario.run_without(last).await;
+        scenario.overfill_logs().await;
+        cluster.start(last).await;
+        for _ in 0..30 {
+            cluster.assert_writable().await;
+            sleep(Duration::from_secs(1)).await;
+        }
+        assert!(has_write(&scenario.member(last)));
+        assert!(scenario.running().iter().all(|it| it.raft.agreement() == Agreement::Undecided));
+
+        scenario.run_without(choose([odd, copy])).await;
+        cluster.assert_writable().await;
+        assert_eq!(scenario.settle().await, Outcome::KeptAside);
+        assert_eq!(kept_write(&scenario.member(last)), Some(KeepReason::Disputed));
     });
 }
 
@@ -111,7 +169,7 @@ async fn run() {
     };
     let scenario = Scenario::new(moment, role).await;
     scenario.plant().await;
-    for _ in 0..rand::random_range(0..=3) {
+    for _ in 0..rand::random_range(0..=4) {
         scenario.absence().await;
     }
     let outcome = scenario.settle().await;
@@ -136,9 +194,13 @@ fn has_write(member: &Member) -> bool {
     precious(&member.storage).is_some()
 }
 
-fn has_kept_write(member: &Member) -> bool {
-    let kept = Storage::open_to_read(&member.storage.kept_copy(), StorageOptions::default());
-    kept.expect("a readable state").is_some_and(|kept| precious(&kept).is_some())
+/// Why a member has kept a state with the write aside.
+fn kept_write(member: &Member) -> Option<KeepReason> {
+    let has_write = |copy: &KeptCopy| {
+        let kept = Storage::open_to_read(&copy.path, StorageOptions::default());
+        kept.expect("a readable state").is_some_and(|kept| precious(&kept).is_some())
+    };
+    member.storage.kept_copies().into_iter().find(has_write).map(|copy| copy.reason)
 }
 
 impl Scenario {
@@ -156,9 +218,41 @@ impl Scenario {
         let leader = cluster.member(cluster.leader()).expect("it runs");
         assert!(leader.propose(write, deadline()).await);
         let good = &cluster.voters() - &[odd].into();
-        let scenario = Scenario { cluster, moment, odd, good };
+        let (witnesses, absent) = Default::default();
+        let scenario = Scenario { cluster, moment, odd, good, witnesses, absent };
         eventually("all have the write", || scenario.running().iter().all(has_write)).await;
         scenario
+    }
+
+    /// Lets the odd leader and its copy differ from the last good member. Returns that one, and the copy.
+    async fn with_last_good_member() -> (Scenario, u64, u64) {
+        let scenario = Scenario::new(Moment::Running, Role::Leader).await;
+        let [last, copy] = Vec::from_iter(scenario.good.clone())[..] else { panic!("two") };
+        scenario.run_without(copy).await;
+        scenario.write(2 * MANY_WRITES).await;
+        scenario.dispute().await;
+        assert_eq!(scenario.settle().await, Outcome::Undecided);
+        assert!(!has_write(&scenario.member(copy)));
+        (scenario, last, copy)
+    }
+
+    /// Takes the write from the odd member while a good one is absent, and waits until the other has noticed.
+    async fn dispute(&self) {
+        self.cluster.checker().lock().has_difference = true;
+        delete_row(&self.member(self.odd), Table::Meta, PRECIOUS);
+        self.cluster.assert_writable().await;
+        let is_undecided = |member: &Member| member.raft.agreement() == Agreement::Undecided;
+        eventually("the difference is found", || self.running().iter().all(is_undecided)).await;
+    }
+
+    /// Writes more than the running members have room to keep.
+    async fn overfill_logs(&self) {
+        self.running().iter().for_each(|member| member.raft.set_free_bytes(32 << 20));
+        self.cluster.assert_writable().await;
+        for _ in 0..6 {
+            self.member(self.cluster.leader()).fill_a_message().await;
+        }
+        self.write(MANY_WRITES).await;
     }
 
     fn running(&self) -> Vec<Member> {
@@ -209,12 +303,31 @@ impl Scenario {
 
     /// Runs all members but one for a while.
     async fn absence(&self) {
-        let absent = choose(self.cluster.ids());
+        self.run_without(choose(self.cluster.ids())).await;
+        self.load().await;
+    }
+
+    async fn run_without(&self, absent: u64) {
+        self.check_witnesses();
+        *self.absent.lock() = Some(absent);
         self.cluster.crash([absent], choose([Crash::Kill, Crash::PowerCut])).await;
         for id in self.cluster.ids().into_iter().filter(|id| *id != absent) {
             self.cluster.start(id).await;
         }
-        self.load().await;
+    }
+
+    /// Checks that a snapshot has taken the write from no member that knew of the difference, unless another was absent.
+    fn check_witnesses(&self) {
+        let witnesses = &mut *self.witnesses.lock();
+        for member in self.running().iter().filter(|member| self.good.contains(&member.id)) {
+            if has_write(member) && member.raft.agreement().has_difference() {
+                witnesses.insert(member.id);
+            } else if !has_write(member) && witnesses.remove(&member.id) {
+                let was_needed = self.absent.lock().is_some_and(|absent| absent != member.id);
+                assert!(was_needed, "safety: a snapshot has replaced the witness {}", member.id);
+                assert!(kept_write(member).is_some(), "safety: {} has kept nothing", member.id);
+            }
+        }
     }
 
     async fn load(&self) {
@@ -234,6 +347,7 @@ impl Scenario {
 
     /// Checks that no good member refuses clients. Lets outvoted members rejoin without their data.
     async fn supervise(&self) {
+        self.check_witnesses();
         for member in self.running().iter().filter(|member| self.good.contains(&member.id)) {
             assert!(!member.raft.is_disputed(), "liveness: the odd member stops {}", member.id);
         }
@@ -302,7 +416,8 @@ impl Scenario {
     }
 
     fn assert_write_is_kept(&self) {
-        let keeps = |id: &u64| has_write(&self.member(*id)) || has_kept_write(&self.member(*id));
+        let keeps =
+            |id: &u64| has_write(&self.member(*id)) || kept_write(&self.member(*id)).is_some();
         assert!(self.good.iter().any(keeps), "safety: the write is gone from all members");
         // Otherwise the majority may have confirmed the odd member just before, or the receiver ran an earlier release.
         if self.moment == Moment::BeforeMove {
