@@ -1,5 +1,6 @@
 //! The commands `backup describe`, `verify`, `restore` and `run`.
 
+use std::path::Path;
 use std::time::Duration;
 
 use etcd_backup::{Archive, Moment, Schedule, Target, Timeline, TimelineId};
@@ -25,6 +26,19 @@ pub(crate) fn timelines(url: &str, limit: Duration) -> Result<Vec<Timeline>, Fai
     let describing =
         async { tokio::time::timeout(limit, Timeline::describe(&archive, None)).await };
     block_on(describing)?.map_err(Failure::error)
+}
+
+/// A timeline as it is after all its objects were read.
+pub(crate) fn verified(
+    url: &str,
+    key_file: Option<&Path>,
+    id: TimelineId,
+) -> Result<Timeline, Failure> {
+    let archive = with_retries(Archive::open(url, key_file).map_err(Failure::bad_arguments)?);
+    let bar = ProgressBar::no_length();
+    let verified = block_on(etcd_backup::verify(&archive, id, |bytes| bar.set_position(bytes)));
+    bar.finish_and_clear();
+    verified
 }
 
 /// Reads a whole archive, and fails if it has a problem.

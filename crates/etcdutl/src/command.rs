@@ -76,6 +76,7 @@ const COMPARE: Command<Task> = Command {
     about: "Says which copy of the data has the most writes, and how to recover from it",
     action: Action::Run(Task::Compare),
     arguments: Arguments::Any,
+    flags: &[KEY_FILE, MEMBER_WAL_DIR],
     ..VERIFY
 };
 

@@ -1,14 +1,17 @@
 //! Which of the copies that are left has the most writes: the command `compare`, and the last step of a recovery.
 
-use std::env;
+mod source;
+
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{env, fs};
 
-use etcd_cli::{Failure, ParsedArgs, print_error, time};
-use etcd_migration::{DataPaths, SnapshotRestore};
+use etcd_cli::{Failure, ParsedArgs, print_error};
+use etcd_migration::DataPaths;
 
+use self::source::{Kind, Source, data_directories};
 use crate::report::Recovered;
-use crate::{arguments, backup, snapshot};
+use crate::{arguments, backup};
 
 /// How long a finished recovery waits for a backup that it only compares with.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -16,25 +19,8 @@ const BACKUP_TIMEOUT: Duration = Duration::from_secs(15);
 const SEVERAL_TIMELINES: &str = "The backup has several timelines. They can be of different clusters, or have \
     different writes under the same revisions, so compare their times too.\n";
 
-/// Of two sources with the same revision, the later kind is the better one.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
-    /// It may lack values, leases or users.
-    DamagedData,
-    Snapshot,
-    /// It also has the leases and users that changed after the last revision.
-    Backup,
-    /// It needs no restore.
-    IntactData,
-}
-
-struct Source {
-    revision: i64,
-    kind: Kind,
-    name: String,
-    /// What to do with it.
-    advice: String,
-}
+const DIFFERENT_DATA: &str = "Data that differed are listed first, whatever their revision, since they have other writes. \
+    `etcdutl salvage` makes a snapshot of them, from which `etcdctl undo` can take keys.\n";
 
 /// Lists the sources by their revisions. Fails if it cannot read one, since that may be the best.
 pub(crate) fn compare(parsed: &ParsedArgs) -> Result<String, Failure> {
@@ -48,11 +34,14 @@ pub(crate) fn compare(parsed: &ParsedArgs) -> Result<String, Failure> {
             Err(failure) => failures.push(format!("cannot read {argument}: {}", failure.message)),
         }
     }
-    sources.sort_by_key(|source| (source.revision, source.kind));
+    failures.extend(sort_and_verify(parsed, &mut sources).err());
     let lines = sources.iter().map(|it| format!("revision {}: {}\n", it.revision, it.name));
     let mut text = String::from_iter(lines);
     if sources.iter().filter(|source| source.kind == Kind::Backup).count() > 1 {
         text += SEVERAL_TIMELINES;
+    }
+    if sources.iter().any(|source| source.kind == Kind::DifferentData) {
+        text += DIFFERENT_DATA;
     }
     match sources.last() {
         Some(Source { revision, advice, .. }) if failures.is_empty() => {
@@ -80,9 +69,9 @@ pub(crate) fn after(
     let Recovered { output, revision } = recover(parsed)?;
     let Some(own) = revision else { return Ok(output) };
     let data =
-        paths.map(|it| (it.data_dir.display().to_string(), data_directory(&it).map(|it| vec![it])));
-    let backup =
-        variable("ETCD_BACKUP_URL").map(|url| (url.clone(), timelines(&url, BACKUP_TIMEOUT)));
+        paths.map(|it| (it.data_dir.display().to_string(), Source::data(&it).map(|it| vec![it])));
+    let backup = variable("ETCD_BACKUP_URL")
+        .map(|url| (url.clone(), Source::timelines(&url, BACKUP_TIMEOUT)));
     let mut sources = Vec::new();
     for (name, found) in data.into_iter().chain(backup) {
         match found {
@@ -92,7 +81,8 @@ pub(crate) fn after(
             }
         }
     }
-    match sources.iter().max_by_key(|source| (source.revision, source.kind)) {
+    sources.retain(|source| source.kind != Kind::DifferentData);
+    match sources.iter().max_by_key(|source| source.rank()) {
         Some(Source { revision, name, advice, .. }) if *revision > own => print_error(&format!(
             "This copy ends at revision {own}, but another one has more. Revision {revision}: {name}\n\
              To keep those writes, {advice}\n"
@@ -107,59 +97,60 @@ pub(crate) fn after(
 
 fn read(parsed: &ParsedArgs, argument: &str) -> Result<Vec<Source>, Failure> {
     let path = arguments::snapshot_source(argument);
-    if argument.contains("://") || path.is_dir() && !path.join("member").exists() {
-        return timelines(argument, Duration::MAX);
+    if argument.contains("://") {
+        return Source::timelines(argument, Duration::MAX);
+    } else if !path.is_dir() {
+        return Ok(vec![Source::snapshot(path, parsed.time_limit("timeout"))?]);
     }
-    let paths =
-        DataPaths { data_dir: path.to_owned(), wal_dir: arguments::path(parsed, "wal-dir") };
-    let source = if path.is_dir() { data_directory(&paths) } else { snapshot_file(parsed, path) };
-    Ok(vec![source?])
+    let directories = data_directories(path);
+    if directories.is_empty() {
+        return archive_directory(path);
+    }
+    let mut sources = Vec::new();
+    for data_dir in directories {
+        let paths = DataPaths { data_dir, wal_dir: arguments::path(parsed, "wal-dir") };
+        match Source::data(&paths) {
+            Ok(source) => sources.push(source),
+            Err(failure) if paths.data_dir == path => return Err(failure),
+            // The user has not named it, and so cannot leave it out.
+            Err(failure) => print_error(&format!(
+                "not compared with {}: {}\n",
+                paths.data_dir.display(),
+                failure.message
+            )),
+        }
+    }
+    if sources.is_empty() { Err(Failure::error("it has no readable data")) } else { Ok(sources) }
 }
 
-fn timelines(url: &str, limit: Duration) -> Result<Vec<Source>, Failure> {
-    let sources = backup::timelines(url, limit)?.into_iter().filter_map(|timeline| {
-        let (id, complete) = (timeline.id, time::format(timeline.complete_micros));
-        Some(Source {
-            revision: timeline.end()?.revision,
-            kind: Kind::Backup,
-            name: format!("timeline {id} of the backup {url}, complete until {complete}"),
-            advice: format!("restore the backup {url} with --timeline={id}"),
-        })
-    });
-    let sources = Vec::from_iter(sources);
-    if sources.is_empty() { Err(Failure::error("nothing is restorable")) } else { Ok(sources) }
-}
-
-fn snapshot_file(parsed: &ParsedArgs, path: &Path) -> Result<Source, Failure> {
-    snapshot::check_digest(path)?;
-    let restore = SnapshotRestore::open(path, parsed.time_limit("timeout"))?;
-    Ok(Source {
-        revision: restore.revision()?,
-        kind: Kind::Snapshot,
-        name: format!("the snapshot {}", path.display()),
-        advice: format!("restore the snapshot {}", path.display()),
+/// A directory that has no data of a member.
+fn archive_directory(path: &Path) -> Result<Vec<Source>, Failure> {
+    if fs::read_dir(path).map_err(Failure::error)?.next().is_none() {
+        return Err(Failure::error("the directory is empty; check that its volume is mounted"));
+    }
+    let path = std::path::absolute(path).map_err(Failure::error)?;
+    Source::timelines(&path.to_string_lossy(), Duration::MAX).map_err(|failure| {
+        Failure::error(format!("it has no data of a member, and as a backup: {}", failure.message))
     })
 }
 
-/// A salvage reads every byte and applies the whole log, so it measures intact data too.
-fn data_directory(paths: &DataPaths) -> Result<Source, Failure> {
-    let report = etcd_migration::try_salvage(paths)?;
-    let path = paths.data_dir.display();
-    let lost = report.lost_values.len();
-    Ok(match report.findings.is_empty() && lost == 0 {
-        true => Source {
-            revision: report.revision,
-            kind: Kind::IntactData,
-            name: format!("the intact data in {path}"),
-            advice: format!("start the member of {path} once with --force-new-cluster"),
-        },
-        false => Source {
-            revision: report.revision,
-            kind: Kind::DamagedData,
-            name: format!("the damaged data in {path}; keys with a lost value: {lost}"),
-            advice: format!(
-                "salvage {path} and restore the result; other copies may have the keys that it lacks"
-            ),
-        },
-    })
+/// Sorts the sources so that the best is last. If that is a backup, all its objects are read first, since a damaged one
+/// ends it earlier than its listing says.
+fn sort_and_verify(parsed: &ParsedArgs, sources: &mut Vec<Source>) -> Result<(), String> {
+    let variable = env::var_os("ETCD_BACKUP_KEY_FILE").filter(|it| !it.is_empty());
+    let key_file = arguments::path(parsed, "backup-key-file").or(variable.map(PathBuf::from));
+    loop {
+        sources.sort_by_key(Source::rank);
+        let Some((url, id)) = sources.last_mut().and_then(|best| best.unverified.take()) else {
+            return Ok(());
+        };
+        let timeline = backup::verified(&url, key_file.as_deref(), id)
+            .map_err(|failure| format!("cannot read {url}: {}", failure.message))?;
+        sources.pop();
+        match Source::timeline(&url, &timeline) {
+            Some(verified) => sources.push(verified),
+            None if sources.is_empty() => return Err(format!("cannot read {url}: it is damaged")),
+            None => print_error(&format!("timeline {id} of {url} is too damaged to restore\n")),
+        }
+    }
 }

@@ -1,0 +1,132 @@
+//! One copy of the data: how far it reaches, and how to recover from it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use etcd_backup::{Timeline, TimelineId};
+use etcd_cli::{Failure, time};
+use etcd_migration::{DataPaths, SnapshotRestore};
+use etcd_storage::{KeepReason, KeptCopy};
+
+use crate::{backup, snapshot};
+
+/// The file in which a member notes why it must not use its data again.
+const MARKER: &str = "damaged";
+/// The reasons in that file for data that are readable, but have other writes than the cluster.
+const OTHER_WRITES: [&str; 3] =
+    ["differ from those of its cluster", "does not fit entry", "has founded a cluster of its own"];
+
+/// Of two sources with the same revision, the later kind is the better one.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Kind {
+    /// It has other writes than the cluster, so its revision says nothing. Any other source is better.
+    DifferentData,
+    /// It may lack values, leases or users.
+    DamagedData,
+    /// An earlier state of a member, which no majority has confirmed.
+    KeptData,
+    Snapshot,
+    /// It also has the leases and users that changed after the last revision.
+    Backup,
+    /// It needs no restore.
+    IntactData,
+}
+
+pub(super) struct Source {
+    pub(super) revision: i64,
+    pub(super) kind: Kind,
+    pub(super) name: String,
+    /// What to do with it.
+    pub(super) advice: String,
+    /// The URL and the id of a timeline whose objects were only listed.
+    pub(super) unverified: Option<(String, TimelineId)>,
+}
+
+impl Source {
+    /// The timelines of a backup, if they can be listed within `limit`.
+    pub(super) fn timelines(url: &str, limit: Duration) -> Result<Vec<Source>, Failure> {
+        let sources = backup::timelines(url, limit)?.into_iter().filter_map(|timeline| {
+            let unverified = Some((url.to_owned(), timeline.id));
+            Some(Source { unverified, ..Source::timeline(url, &timeline)? })
+        });
+        let sources = Vec::from_iter(sources);
+        if sources.is_empty() { Err(Failure::error("nothing is restorable")) } else { Ok(sources) }
+    }
+
+    /// `None` if nothing of it is restorable.
+    pub(super) fn timeline(url: &str, timeline: &Timeline) -> Option<Source> {
+        let (id, revision) = (timeline.id, timeline.end()?.revision);
+        let mut name = format!("timeline {id} of the backup {url}");
+        let mut advice = format!("restore the backup {url} with --timeline={id}");
+        if timeline.problems.is_empty() {
+            name += &format!(", complete until {}", time::format(timeline.complete_micros));
+        } else {
+            name += ", which has problems: see `etcdutl backup verify`";
+            advice += &format!(" --to-revision={revision}");
+        }
+        Some(Source { revision, kind: Kind::Backup, name, advice, unverified: None })
+    }
+
+    pub(super) fn snapshot(path: &Path, lock_timeout: Option<Duration>) -> Result<Source, Failure> {
+        snapshot::check_digest(path)?;
+        Ok(Source {
+            revision: SnapshotRestore::open(path, lock_timeout)?.revision()?,
+            kind: Kind::Snapshot,
+            name: format!("the snapshot {}", path.display()),
+            advice: format!("restore the snapshot {}", path.display()),
+            unverified: None,
+        })
+    }
+
+    /// A data directory, or one that a member has kept aside. A salvage reads every byte and applies the whole log, so
+    /// it measures intact data too.
+    pub(super) fn data(paths: &DataPaths) -> Result<Source, Failure> {
+        let report = etcd_migration::try_salvage(paths)?;
+        let (path, lost) = (paths.data_dir.display(), report.lost_values.len());
+        let member = member_directory(&paths.data_dir);
+        let marker = fs::read_to_string(member.join(MARKER)).ok();
+        let has_other_writes = |reason: &String| OTHER_WRITES.iter().any(|it| reason.contains(it));
+        let is_disputed = |copy: KeptCopy| copy.reason == KeepReason::Disputed;
+        let salvage = format!("salvage {path} and restore the result");
+        let (kind, name, advice) = if marker.as_ref().is_some_and(has_other_writes)
+            || KeptCopy::at(&member).is_some_and(is_disputed)
+        {
+            let name = format!("the data in {path}, which differed from those of other members");
+            (Kind::DifferentData, name, format!("{salvage}, but only if no other copy is left"))
+        } else if !report.findings.is_empty() || lost > 0 || marker.is_some() {
+            let name = format!("the damaged data in {path}; keys with a lost value: {lost}");
+            (Kind::DamagedData, name, salvage + "; other copies may have the keys that it lacks")
+        } else if !member.ends_with("member") {
+            (Kind::KeptData, format!("the data that were kept aside in {path}"), salvage)
+        } else {
+            let advice = format!("start the member of {path} once with --force-new-cluster");
+            (Kind::IntactData, format!("the intact data in {path}"), advice)
+        };
+        Ok(Source { revision: report.revision, kind, name, advice, unverified: None })
+    }
+
+    /// The best source has the highest.
+    pub(super) fn rank(&self) -> (bool, i64, Kind) {
+        (self.kind != Kind::DifferentData, self.revision, self.kind)
+    }
+}
+
+/// The directories in `directory` that have a state: itself, and those that its member has kept aside.
+pub(super) fn data_directories(directory: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for place in [directory.to_owned(), directory.join("member.damaged")] {
+        let state = member_directory(&place).join("state");
+        // A directory of etcd is named too, so that the error says what it is.
+        let is_of_etcd = place.join("member/snap/db").is_file();
+        let has_state = state.exists() || is_of_etcd || KeptCopy::at(&place).is_some();
+        found.extend(has_state.then_some(place));
+        found.extend(KeptCopy::list(&state).into_iter().map(|copy| copy.path));
+    }
+    found
+}
+
+/// The directory `member` of a data directory. Any other directory is returned as it is.
+fn member_directory(directory: &Path) -> PathBuf {
+    Some(directory.join("member")).filter(|it| it.exists()).unwrap_or_else(|| directory.to_owned())
+}
