@@ -7,7 +7,7 @@ use tokio::time::sleep;
 use crate::read::timeline::Damage;
 use crate::source::Source;
 use crate::status::Status;
-use crate::{Archive, Error, Moment, Timeline, TimelineId};
+use crate::{Archive, Error, Moment, Timeline, TimelineId, now_micros};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A shorter time without a leader is an ordinary election.
@@ -33,12 +33,18 @@ pub(crate) async fn watch(archive: &Archive, source: &Source, status: &Status) {
     }
 }
 
-/// Logs if a timeline of this cluster has later revisions than the member that begins a new one. That follows
+/// Reports if a timeline of this cluster has later revisions than the member that begins a new one. That follows
 /// `--force-new-cluster` on a member that was behind, or the loss of all disks.
-pub(crate) async fn warn_of_longer_timeline(archive: &Archive, source: &Source, revision: i64) {
+pub(crate) async fn warn_of_longer_timeline(
+    archive: &Archive,
+    source: &Source,
+    status: &Status,
+    revision: i64,
+) {
     if let Ok(Some((timeline, end))) = newest(archive, source, |_| true).await
         && end.revision > revision
     {
+        status.longer_timeline_found.set(now_micros() / 1_000_000);
         tracing::error!(
             revision,
             backup_revision = end.revision,

@@ -26,6 +26,8 @@ pub(crate) struct Status {
     pub(crate) revision: IntGauge,
     /// Zero while the cluster has a leader, or the archive cannot be read.
     pub(crate) newest_revision: IntGauge,
+    /// In Unix time; zero if this process has found none.
+    pub(crate) longer_timeline_found: IntGauge,
     pub(crate) uploaded_bytes: IntCounter,
     gaps: IntCounter,
     failures: IntCounter,
@@ -59,6 +61,11 @@ impl Status {
                 "The last revision in the archive, while this member has no leader; otherwise 0.",
             )
             .expect("the name is valid"),
+            longer_timeline_found: IntGauge::new(
+                "etcd_backup_longer_timeline_timestamp_seconds",
+                "When this member began a timeline although another one had more writes; otherwise 0.",
+            )
+            .expect("the name is valid"),
             uploaded_bytes: counter(
                 "etcd_backup_uploaded_bytes_total",
                 "Bytes put in the archive.",
@@ -82,7 +89,7 @@ impl Status {
         let info = settings.into_iter().fold(info, |it, (name, value)| it.const_label(name, value));
         let info = IntGauge::with_opts(info).expect("the names are valid");
         info.set(1);
-        let collectors: [Box<dyn Collector>; 12] = [
+        let collectors: [Box<dyn Collector>; 13] = [
             gauge("etcd_backup_is_uploader", "Whether this member writes the archive.", |it| {
                 it.is_uploader().into()
             }),
@@ -122,6 +129,7 @@ impl Status {
             Box::new(info),
             Box::new(self.revision.clone()),
             Box::new(self.newest_revision.clone()),
+            Box::new(self.longer_timeline_found.clone()),
             Box::new(self.uploaded_bytes.clone()),
             Box::new(self.gaps.clone()),
             Box::new(self.failures.clone()),

@@ -65,6 +65,15 @@ groups:
           summary: '{{ $labels.instance }} has other data than another member'
           description: 'The members cannot tell which data are right, and clients may read either. Run etcdctl doctor before anything else.'
           runbook_url: 'deploy/manual/operate.md#different-data'
+      - alert: EtcdDisputedDataReplaced
+        expr: 'etcd_member_kept_data{directory=~".*disputed.*"} > 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} had other data than another member, and has kept them in {{ $labels.directory }}'
+          description: 'A snapshot has replaced them, so the members may agree on the wrong data. Check that no key is missing, and delete that directory.'
+          runbook_url: 'deploy/manual/operate.md#data-that-were-kept-aside'
       - alert: EtcdMemberBehind
         expr: 'etcd_server_proposals_applied_total < ignoring (instance, pod) group_left max without (instance, pod) (etcd_server_proposals_applied_total offset 5m)'
         for: 5m
@@ -180,7 +189,7 @@ groups:
           description: 'It cannot recover them from other members. Its log names the keys.'
           runbook_url: 'deploy/manual/operate.md#corrupt-data'
       - alert: EtcdDataKeptAside
-        expr: 'etcd_member_kept_data > 0'
+        expr: 'etcd_member_kept_data{directory!~".*disputed.*"} > 0'
         for: 5m
         labels:
           severity: warning

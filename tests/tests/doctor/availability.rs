@@ -5,7 +5,8 @@ use etcd_tests::cluster::eventually;
 use etcd_tests::operator::TIMEOUT;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{
-    Cluster, ClusterConfig, History, Member, Release, Signal, SmallDisk, growth, ports,
+    Cluster, ClusterConfig, History, Member, Release, Signal, SmallDisk, data_directory, growth,
+    ports,
 };
 
 #[test]
@@ -39,6 +40,31 @@ fn a_member_that_is_down_is_found_here_and_in_etcd() {
         cluster.start_all();
         assert_eq!(doctor.finds(&[])["failuresTolerated"], 1);
     }
+}
+
+#[test]
+fn a_member_that_has_missed_a_restore_is_not_taken_for_down() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let (doctor, snapshot) = (Doctor::of(&cluster), cluster.home.path().join("snapshot.db"));
+    cluster.members[0].client().save_snapshot(&snapshot).expect("a snapshot");
+    let id =
+        cluster.members[2].client().status().expect("a status").header.expect("a header").member_id;
+    cluster.members.iter_mut().for_each(Member::kill);
+    cluster.members[..2].iter().for_each(|member| data_directory::restore(member, &snapshot));
+    cluster.members.iter_mut().for_each(Member::start);
+    // The restored members do not know its name.
+    let report = doctor.finds(&[&format!("other-history {id:x}")]);
+    assert!(advice(&report).contains("--initial-cluster-state=existing"), "{report}");
+
+    let odd = &mut cluster.members[2];
+    odd.kill();
+    odd.delete_data();
+    odd.set_flag("--initial-cluster-state", "existing");
+    odd.start_serving();
+    doctor.finds(&[]);
 }
 
 #[test]

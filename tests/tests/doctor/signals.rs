@@ -64,6 +64,11 @@ fn alerts_fire_for_the_metrics_of_other_faults() {
         assert_eq!(firing(faulty), [alert]);
         assert_eq!(firing(healthy), [""; 0], "{metric}");
     }
+    fs::create_dir(member.data_dir.join("member/state.disputed-7")).expect("a directory");
+    eventually(TIMEOUT, "the alert for disputed data", || {
+        let firing = firing_alerts_if(&member, "etcd_member_kept_data", "1x60");
+        firing.contains("EtcdDisputedDataReplaced").then_some(())
+    });
 }
 
 /// The alert `EtcdCallsFail` would count them.

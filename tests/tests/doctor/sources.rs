@@ -1,5 +1,6 @@
 //! After the loss of a quorum, the advice leads to the copy with the most writes.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -7,7 +8,7 @@ use std::time::Duration;
 use etcd_tests::backup::Archive;
 use etcd_tests::cluster::eventually;
 use etcd_tests::data_directory::{corrupt_file, restore, wipe};
-use etcd_tests::operator::{TIMEOUT, command, succeed};
+use etcd_tests::operator::{TIMEOUT, assert_fails, command, succeed};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::random::{rng, rounds, usual_or_full};
 use etcd_tests::{Client, Cluster, ClusterConfig, Etcdctl, Member, Scrape, Signal, ports};
@@ -126,8 +127,8 @@ impl Site {
                 member.set_flag(flag, "true");
                 return keys(&member.start_serving());
             }
-            ["restore", "the", "backup", _, "with", timeline] => {
-                self.archive.restore(&new, &[timeline]).expect("a restore");
+            ["restore", "the", "backup", _, "with", ref flags @ ..] => {
+                self.archive.restore(&new, flags).expect("a restore");
             }
             ["restore", "the", "snapshot", path] => restore(&new, Path::new(path)),
             ["salvage", path, ..] => {
@@ -176,6 +177,39 @@ fn the_advice_ends_with_the_newest_state_of_any_copies() {
         let verdict = site.compare(&advice);
         assert_eq!(site.recover(&verdict), newest + 1, "{COPIES:?} at {states:?}: {verdict}");
     }
+}
+
+#[test]
+fn a_backup_counts_only_as_far_as_it_is_readable() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut site = Site::start(1);
+    site.put("k0");
+    site.cluster.members[0].client().save_snapshot(&site.path("snapshot")).expect("a snapshot");
+    site.put("k1");
+    // Only the upload with this value is so large. It is random, so that it does not shrink.
+    let (client, mut random) = (site.cluster.members[0].client(), rng());
+    let value = String::from_iter((0..100_000).map(|_| random.random_range('a'..='z')));
+    site.archive.wait_for(client.put("k2", &value).expect("a put"));
+    site.put("k3");
+    site.cluster.members[0].kill();
+    let files = succeed(Command::new("find").arg(site.path("archive")).args(["-size", "+20k"]));
+    for file in files.lines() {
+        let mut bytes = fs::read(file).expect("an object");
+        bytes[10_000] ^= 1;
+        fs::write(file, bytes).expect("it is writable");
+    }
+
+    let home = site.cluster.home.path().to_owned();
+    let text = succeed(command("compare snapshot archive").current_dir(&home));
+    let verdict =
+        text.lines().last().and_then(|line| line.strip_prefix("The most is revision 3: "));
+    let verdict = verdict.unwrap_or_else(|| panic!("{text}"));
+    assert_eq!(site.recover(verdict), 2);
+
+    fs::create_dir(site.path("empty")).expect("a directory");
+    assert_fails(command("compare empty archive").current_dir(&home), "the directory is empty");
 }
 
 #[test]
@@ -240,6 +274,7 @@ fn a_survivor_that_is_behind_the_backup_is_pointed_out_before_and_after_it_is_fo
     survivor.start_serving();
     let warning = survivor.process().wait_for_line("writes that this cluster lacks", TIMEOUT);
     assert!(warning.contains(&old_timeline), "{warning}");
+    site.advice_with("backup-has-more: m3 ");
     let new_timeline = site.archive.wait_for(own);
     let mut dry_run = site.archive.command(&["restore", "--dry-run", "--timeline", &new_timeline]);
     let said = String::from_utf8(dry_run.output().expect("it runs").stderr).expect("text");

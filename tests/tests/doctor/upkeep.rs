@@ -5,12 +5,12 @@ use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, CompactionRequest};
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
-use etcd_tests::operator::{TIMEOUT, succeed};
+use etcd_tests::operator::{TIMEOUT, command, succeed};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::torture::preload;
 use etcd_tests::{
-    Cluster, ClusterConfig, Etcdutl, Member, Release, Scrape, Signal, SmallDisk, StalledDisk,
-    growth, revision_files,
+    Cluster, ClusterConfig, Etcdctl, Etcdutl, Member, Release, Scrape, Signal, SmallDisk,
+    StalledDisk, growth, revision_files,
 };
 use std::fs;
 use std::process::Command;
@@ -84,13 +84,15 @@ fn the_fence_of_a_live_move_is_not_taken_for_corruption() {
 }
 
 #[test]
-fn a_damaged_value_is_overwritten() {
+fn a_damaged_value_is_taken_from_the_log() {
     if !server_is_ours() {
         return;
     }
     let mut cluster = Cluster::start(&ClusterConfig::loopback(1));
+    let salvaged = cluster.home.path().join("salvaged.db").display().to_string();
     let (doctor, member) = (Doctor::of(&cluster), &mut cluster.members[0]);
-    member.client().put("victim", &"v".repeat(12_000)).expect("a put");
+    let value = "v".repeat(12_000);
+    member.client().put("victim", &value).expect("a put");
     member.client().put("padding", &"x".repeat(1 << 20)).expect("a put");
     member.stop(Signal::TERM);
     let (_, file) =
@@ -98,11 +100,31 @@ fn a_damaged_value_is_overwritten() {
     let mut bytes = fs::read(&file).expect("it is readable");
     bytes[6000..6100].fill(0);
     fs::write(file, bytes).expect("it is writable");
-    let client = member.start_serving();
-    client.get("victim", Consistency::Serializable).expect_err("it is damaged");
-    doctor.finds(&["damaged m1"]);
-    let revision = client.put("victim", "new").expect("a put");
-    client.compact(CompactionRequest { revision, physical: true }).expect("a compaction");
+    member.start_serving().get("victim", Consistency::Serializable).expect_err("it is damaged");
+
+    let advised = advice(&doctor.finds(&["damaged m1"]))
+        .replace("KEY", "victim")
+        .replace("salvaged.db", &salvaged)
+        .replace("DATA_DIR", &member.data_dir.display().to_string());
+    for line in advised.lines().filter(|line| !line.starts_with('#')) {
+        match Vec::from_iter(line.split(' '))[..] {
+            ["systemctl", "stop", "etcd"] => {
+                member.stop(Signal::TERM);
+            }
+            ["systemctl", "start", "etcd"] => drop(member.start_serving()),
+            ["etcdutl", ref words @ ..] => drop(succeed(&mut command(&words.join(" ")))),
+            ["etcdctl", ref words @ ..] => {
+                let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
+                etcdctl.with_long_timeouts().succeed(&[words, &["--yes"]].concat());
+            }
+            _ => panic!("unknown advice: {line}"),
+        }
+    }
+    let read = member.client().get("victim", Consistency::Serializable).expect("it is mended");
+    let read = read.expect("the key");
+    assert!(read.value == value, "it has another value");
+    let compaction = CompactionRequest { revision: read.mod_revision, physical: true };
+    member.client().compact(compaction).expect("a compaction");
     doctor.finds(&[]);
 }
 

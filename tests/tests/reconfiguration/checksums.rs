@@ -183,87 +183,142 @@ fn after_a_move_from_etcd_the_leader_that_lacks_a_key_does_not_outvote_the_other
     assert_all_are_right(&cluster, &[0]);
 }
 
-/// Restores the value "wrong" on the first member and "right" on the others. The first two then serve, led by the
-/// first, until the third needs a snapshot.
-fn odd_leader_and_late_member() -> Cluster {
+/// Restores one of these values on each member. The first two then serve, led by the first, and take more writes than
+/// a member usually keeps.
+fn without_third_member(values: [&str; 3]) -> Cluster {
     let config =
         recovery::config(3).flag("--snapshot-count=5").flag("--snapshot-catchup-entries=2");
     let mut cluster = Cluster::prepare(&config);
     let [right, wrong] = ["right", "wrong"].map(|value| snapshot(&cluster, value, "get key"));
-    for (member, file) in cluster.members.iter().zip([&wrong, &right, &right]) {
-        data_directory::restore(member, file);
+    for (member, value) in cluster.members.iter().zip(values) {
+        data_directory::restore(member, if value == "right" { &right } else { &wrong });
     }
     cluster.members[..2].iter_mut().for_each(Member::start);
     cluster.members[..2].iter().for_each(Member::wait_until_ready);
     recovery::lead(&cluster, 0);
-    wait_for_difference(&cluster.members[..2]);
-    // After some snapshots the log has lost its beginning.
-    let has_purged = |member: &Member| {
-        let lines = member.process().lines();
-        member.client().put("a", "").is_ok()
-            && lines.iter().filter(|it| it.contains("saved snapshot to disk")).count() > 2
-    };
-    eventually(TIMEOUT, "purged logs", || {
-        cluster.members[..2].iter().all(has_purged).then_some(())
-    });
+    if values[0] != values[1] {
+        wait_for_difference(&cluster.members[..2]);
+    }
+    cluster.members[..2].iter().for_each(write_beyond_retention);
     cluster
 }
 
+fn write_beyond_retention(member: &Member) {
+    let snapshots = || {
+        let lines = member.process().lines();
+        lines.iter().filter(|it| it.contains("saved snapshot to disk")).count()
+    };
+    let before = snapshots();
+    eventually(TIMEOUT, "three snapshots", || {
+        (member.client().put("a", "").is_ok() && snapshots() > before + 2).then_some(())
+    });
+}
+
+#[track_caller]
+fn assert_values(cluster: &Cluster, values: [&str; 3]) {
+    for (member, value) in cluster.members.iter().zip(values) {
+        let read = eventually(TIMEOUT, "a read", || member.client().get("key", Linearizable).ok());
+        assert_eq!(read.expect("the key").value, value, "{}", member.name);
+    }
+}
+
+/// What `etcdutl compare` says of a stopped member, and of the snapshot with the value "right".
+fn compare(cluster: &Cluster, member: usize) -> String {
+    let snapshot = cluster.home.path().join("right get key.db");
+    let data = &cluster.members[member].data_dir;
+    operator::succeed(operator::command("compare").arg(data).arg(snapshot))
+}
+
 #[test]
-fn a_member_that_needs_a_snapshot_outvotes_an_odd_leader_first() {
+fn a_late_member_outvotes_an_odd_leader_whose_data_are_then_not_advised() {
     if !server_is_ours() {
         return;
     }
-    let mut cluster = odd_leader_and_late_member();
+    let mut cluster = without_third_member(["wrong", "right", "right"]);
     recovery::lead(&cluster, 0);
     cluster.members[2].start();
     cluster.members[0].process().wait_for_line(DIFFERS, TIMEOUT);
     eventually(TIMEOUT, "its exit", || cluster.members[0].process().has_exited().then_some(()));
+    let text = compare(&cluster, 0);
+    assert!(text.contains("The most is revision 2: restore the snapshot"), "{text}");
+
     recovery::supervise_until_serving(&mut cluster.members);
     assert_all_are_right(&cluster, &[0]);
     wait_for_findings(
         &cluster.members,
         &["kept-data: m1 has kept its earlier data in member.damaged"],
     );
+    cluster.members[0].stop(Signal::TERM);
+    let text = compare(&cluster, 0);
+    assert!(text.contains("member.damaged, which differed from those of other"), "{text}");
+    assert!(text.ends_with("once with --force-new-cluster\n"), "{text}");
 }
 
 #[test]
-fn a_copy_stops_nobody_and_its_earlier_data_are_kept_aside() {
+fn an_odd_leader_and_its_copy_do_not_overwrite_the_last_good_member() {
     if !server_is_ours() {
         return;
     }
-    let mut cluster = odd_leader_and_late_member();
+    let mut cluster = without_third_member(["wrong", "right", "right"]);
+    recovery::lead(&cluster, 0);
+    cluster.members[2].delete_data();
+    cluster.members[2].set_flag("--initial-cluster-state", "existing");
+    cluster.members[2].start_serving();
+    wait_for_difference(&cluster.members);
+
+    cluster.members[1].stop(Signal::TERM);
+    [0, 2].iter().for_each(|index| write_beyond_retention(&cluster.members[*index]));
+    let advice = eventually(TIMEOUT, "the member that is down", || {
+        Some(doctor(&cluster.members)).filter(|text| text.contains("down: m2"))
+    });
+    cluster.members[1].start_serving();
+    assert_values(&cluster, ["wrong", "right", "wrong"]);
+    assert!(advice.contains("First start m2") && !advice.contains("member replace"), "{advice}");
+    let key = r#""key": 5 bytes from revision 2 on m1, m3 (a copy); 5 bytes from revision 2 on m2"#;
+    wait_for_findings(&cluster.members, &["different-data: ", key, "m3 has copied its data"]);
+
+    choose(&mut cluster, 1);
+    assert_all_are_right(&cluster, &[]);
+}
+
+#[test]
+fn disputed_data_that_the_quorum_has_replaced_are_kept_beside_earlier_ones_and_reported() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = without_third_member(["wrong", "wrong", "right"]);
+    let directory = cluster.members[2].data_dir.join("member");
+    let earlier = ["state.kept-1", "state.kept-2"].map(|name| directory.join(name));
+    earlier.iter().for_each(|path| fs::create_dir(path).expect("a directory"));
     // The quorum needs the third member, and only the first has a snapshot for it.
     cluster.members[1].kill();
     cluster.members[2].start_serving();
     recovery::supervise_until_serving(&mut cluster.members);
-    wait_for_difference(&cluster.members);
-    for (member, value) in cluster.members.iter().zip(["wrong", "right", "wrong"]) {
-        let read = eventually(TIMEOUT, "a read", || member.client().get("key", Linearizable).ok());
-        assert_eq!(read.expect("the key").value, value, "{}", member.name);
-    }
-    let key = r#""key": 5 bytes from revision 2 on m1, m3; 5 bytes from revision 2 on m2"#;
-    let kept = "kept-data: m3 has kept its earlier data in member/state.kept";
-    wait_for_findings(&cluster.members, &["different-data: ", key, kept]);
+    assert_values(&cluster, ["wrong"; 3]);
+    let finding = "kept-data: m3 has kept its earlier data in member/state.disputed-3\n";
+    wait_for_findings(&cluster.members, &[finding, "copied the wrong data", "state.kept-2"]);
+    earlier.iter().for_each(|path| fs::remove_dir(path).expect("it is still there, and empty"));
 
-    let (old, file) = (cluster.home.path().join("old"), cluster.home.path().join("old.db"));
-    fs::create_dir_all(old.join("member/log")).expect("a directory");
-    let kept = cluster.members[2].data_dir.join("member/state.kept");
-    fs::rename(kept, old.join("member/state")).expect("the kept state");
-    eventually(TIMEOUT, "the end of the finding", || {
-        let text = doctor(&cluster.members);
-        (text.contains("different-data: ") && !text.contains("kept-data")).then_some(())
-    });
-    operator::succeed(operator::command("salvage").arg(&old).arg("--to").arg(&file));
-    let mut single = Member::standalone(&old);
-    let mut restore = operator::bootstrap("snapshot restore", &single);
-    operator::succeed(restore.arg(&file));
+    let (kept, home) = (directory.join("state.disputed-3"), cluster.home.path().join("single"));
+    let file = cluster.home.path().join("old.db");
+    operator::succeed(operator::command("salvage").arg(&kept).arg("--to").arg(&file));
+    fs::create_dir(&home).expect("a directory");
+    let mut single = Member::standalone(&home);
+    operator::succeed(operator::bootstrap("snapshot restore", &single).arg(&file));
     let client = single.start_serving();
     assert_eq!(client.get("key", Linearizable).expect("a read").expect("the key").value, "right");
     assert_eq!(client.get("a", Linearizable), Ok(None), "it is the state before the snapshot");
 
-    choose(&mut cluster, 1);
-    assert_all_are_right(&cluster, &[]);
+    cluster.members[2].stop(Signal::TERM);
+    let text = compare(&cluster, 2);
+    assert!(text.contains("state.disputed-3, which differed"), "{text}");
+    cluster.members[2].start_serving();
+    wait_for_findings(&cluster.members, &[finding]);
+    fs::remove_dir_all(kept).expect("the kept state");
+    eventually(TIMEOUT, "the end of the finding", || {
+        let text = doctor(&cluster.members);
+        (text.contains("3 of 3 voters serve") && !text.contains("kept-data")).then_some(())
+    });
 }
 
 /// The first two members use the term again in which the third was copied. Their log ends after its log, or before.

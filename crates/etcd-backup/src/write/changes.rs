@@ -64,7 +64,7 @@ pub(crate) async fn find_head(context: &Arc<Context>) -> Result<Head, Error> {
     let (timeline, revision) = (name.timeline, head.point().revision);
     tracing::info!(%timeline, revision, "uploading changes to the backup archive");
     if name.sequence.chain == 0 {
-        newest::warn_of_longer_timeline(archive, source, revision).await;
+        newest::warn_of_longer_timeline(archive, source, status, revision).await;
     }
     Ok(head)
 }

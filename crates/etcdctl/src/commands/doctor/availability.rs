@@ -1,6 +1,7 @@
 //! The findings about the quorum, and about members that do not do their part.
 
 use super::backup::highest;
+use super::different_data::REJOIN;
 use super::endpoints::Endpoint;
 use super::finding::Finding;
 use super::survey::{Health, Member, Survey};
@@ -14,8 +15,7 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
         return vec![no_quorum(survey)];
     }
     let members = survey.members.iter();
-    let mut findings: Vec<_> =
-        members.clone().filter_map(|it| check_member(it, survey.health(it))).collect();
+    let mut findings: Vec<_> = members.clone().filter_map(|it| check_member(survey, it)).collect();
     // Otherwise the endpoint may be that of a member which has its own finding.
     if members.clone().all(|member| member.last.id().is_some()) {
         findings.extend(survey.silent_endpoints.iter().map(|Endpoint { url, sample }| {
@@ -38,32 +38,31 @@ fn different_clusters(survey: &Survey) -> Finding {
         .note("Run this command again with the endpoints of one side.")
 }
 
-fn check_member(member: &Member, health: Health) -> Option<Finding> {
-    let (id, sample) = (member.record.id, &member.last);
+fn check_member(survey: &Survey, member: &Member) -> Option<Finding> {
+    let (id, sample, health) = (member.record.id, &member.last, survey.health(member));
     if matches!(health, Health::Down | Health::Unreachable)
         && let Some(advice) = sample.error.as_deref().and_then(renewal)
     {
         let predicate = "cannot be checked, since a certificate has expired";
         return Some(Finding::about(member, "certificate", predicate).note(advice));
     }
-    let remove = format!("etcdctl member remove {id:x}");
-    let replace = match member.record.is_learner {
-        true => remove.clone(),
-        false => format!("etcdctl member replace {id:x} NEW_NAME --peer-urls NEW_URL"),
-    };
     Some(match health {
         Health::Unstarted => {
             Finding::about(member, "unstarted", "was added, and has not joined yet")
                 .note("Start it. If it is not wanted:")
-                .run(remove)
+                .run(format!("etcdctl member remove {id:x}"))
         }
         Health::Down => {
             let error = sample.error.as_deref().unwrap_or("it has no client URL");
-            Finding::about(member, "down", &format!("does not answer: {error}"))
+            let finding = Finding::about(member, "down", &format!("does not answer: {error}"))
                 .note("On its host, read its log, and start it:")
-                .run("systemctl start etcd")
-                .note("Or, if it is gone for good:")
-                .run(replace)
+                .run("systemctl start etcd");
+            with_replacement(finding, "Or, if it is gone for good:", survey, member)
+        }
+        Health::OtherHistory => {
+            Finding::about(member, "other-history", "runs on data that have another past than the cluster's")
+                .note("It has missed a restore or a --force-new-cluster, or has had one of its own. Keep its data: they may have writes that the others lack.")
+                .note(REJOIN)
         }
         Health::Unreachable => {
             let error = sample.error.as_deref().unwrap_or("it has no client URL");
@@ -79,9 +78,10 @@ fn check_member(member: &Member, health: Health) -> Option<Finding> {
             .note("Let it and the others reach each other's peer URLs. Its log says what fails:")
             .run("journalctl -u etcd -n 100"),
         Health::Behind(entries) => {
-            Finding::about(member, "behind", &format!("is behind by {entries} or more entries"))
-                .note("Relieve its disk, processors or network. If it does not catch up:")
-                .run(replace)
+            let predicate = format!("is behind by {entries} or more entries");
+            let finding = Finding::about(member, "behind", &predicate)
+                .note("Relieve its disk, processors or network.");
+            with_replacement(finding, "If it does not catch up:", survey, member)
         }
         // Without its metrics it may be a read replica.
         Health::Serving
@@ -95,6 +95,20 @@ fn check_member(member: &Member, health: Health) -> Option<Finding> {
         }
         Health::Serving => return None,
     })
+}
+
+/// While members differ, a replacement would discard one of the states, and add a copy of the leader's.
+fn with_replacement(finding: Finding, when: &str, survey: &Survey, member: &Member) -> Finding {
+    let id = member.record.id;
+    if survey.has_different_data() {
+        finding.note("Keep it and its data until you have chosen among the members' different data. It may have the better ones.")
+    } else if member.record.is_learner {
+        finding.note(when).run(format!("etcdctl member remove {id:x}"))
+    } else {
+        finding
+            .note(when)
+            .run(format!("etcdctl member replace {id:x} NEW_NAME --peer-urls NEW_URL"))
+    }
 }
 
 fn no_quorum(survey: &Survey) -> Finding {

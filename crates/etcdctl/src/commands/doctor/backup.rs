@@ -29,6 +29,7 @@ pub(super) fn check(survey: &Survey, max_lag: Duration) -> Vec<Finding> {
     findings.extend(survey.members.iter().filter_map(|member| turned_off(survey, member)));
     findings.extend(SETTINGS.iter().filter_map(|(label, flag)| setting(survey, label, flag)));
     findings.extend(shorter_retention(survey));
+    findings.extend(longer_timeline(survey));
     findings.extend(last_gap(survey).filter(|found| now() - found < DAY_SECONDS).map(gap));
     findings
 }
@@ -114,6 +115,20 @@ fn shorter_retention(survey: &Survey) -> Option<Finding> {
     Some(
         Finding::about(member, "backup-shrinks", &predicate)
             .note("Its --backup-retention is shorter than the archive's. If that is a slip, correct it before then."),
+    )
+}
+
+/// A member that was behind the backup has been forced, or has started on an old copy of its data.
+fn longer_timeline(survey: &Survey) -> Option<Finding> {
+    let found = highest(survey, "etcd_backup_longer_timeline_timestamp_seconds");
+    let (member, at) = found.filter(|(_, at)| now() - at < DAY_SECONDS)?;
+    let predicate =
+        format!("found at {} that the backup has writes which the cluster lacks", format_time(at));
+    Some(
+        Finding::about(member, "backup-has-more", &predicate)
+            .note("They are in an earlier timeline. If they are wanted, restore that one, or take the keys from it:")
+            .run(DESCRIBE)
+            .note("This finding ends after a day, or when that member restarts."),
     )
 }
 

@@ -13,6 +13,19 @@ pub(super) const REJOIN: &str = "While the others serve: stop it, move its data 
 pub(super) fn disputed(survey: &Survey, stopped: Option<String>) -> Finding {
     let message = "members have different keys, leases or users, and cannot tell which are right";
     let mut finding = with_keys(Finding::new("different-data", message), &survey.key_differences);
+    let copies = survey.members.iter().filter(|member| member.is_copy());
+    for name in copies.map(Member::name) {
+        finding = finding.note(&format!(
+            "{name} has copied its data from another member, so it is no evidence that they are right."
+        ));
+    }
+    let is_waiting =
+        |it: &&Member| matches!(survey.health(it), Health::Behind(_) | Health::Unreachable);
+    for name in survey.members.iter().filter(is_waiting).map(Member::name) {
+        finding = finding.note(&format!(
+            "{name} was not compared. If the leader logs that it may have the better data, stop it, and copy its data directory now."
+        ));
+    }
     if let Some(names) = stopped {
         finding = finding.note(&format!(
             "First start {names} with its own data. Once a majority agrees, the others get its data by themselves."
@@ -92,6 +105,7 @@ pub(super) fn kept(member: &Member) -> impl Iterator<Item = Finding> {
         let predicate = format!("has kept its earlier data in {}", directory.escape_debug());
         let cause = match directory {
             "member.damaged" => "They were damaged, or differed from the majority's. Check its disk. Until they are gone, it cannot recover again.",
+            _ if directory.contains(".disputed-") => "They differed from another member's, and a snapshot has replaced them. The members may agree now only because they have copied the wrong data.",
             _ => "A snapshot that no majority had confirmed has replaced them, so they may have keys that the cluster lacks.",
         };
         Finding::about(member, "kept-data", &predicate).note(cause).note(

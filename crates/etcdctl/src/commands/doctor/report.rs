@@ -95,6 +95,7 @@ fn state(health: Health) -> &'static str {
         Health::Down => "down",
         Health::Unreachable => "unreachable",
         Health::Leaderless => "no leader",
+        Health::OtherHistory => "other history",
         Health::Behind(_) => "behind",
     }
 }

@@ -49,6 +49,8 @@ pub(super) enum Health {
     /// It does not answer here, but may serve.
     Unreachable,
     Leaderless,
+    /// It runs, but the members of the quorum refuse it, since its data have another past.
+    OtherHistory,
     /// It lacks so many of the entries that were committed at the first look.
     Behind(u64),
 }
@@ -113,11 +115,16 @@ impl Survey {
     }
 
     async fn with_key_differences(mut self, client: &Client) -> Survey {
-        if self.strangers.is_empty() && (self.is_disputed() || self.has_different_keys()) {
-            let members = self.with_health(Health::Serving).map(|it| (it.name(), &it.record));
+        if self.strangers.is_empty() && self.has_different_data() {
+            let members = self.with_health(Health::Serving).map(|it| (it.title(), &it.record));
             self.key_differences = KeyDifferences::find(client, members.collect()).await;
         }
         self
+    }
+
+    /// Whether the members or this command have found a difference.
+    pub(super) fn has_different_data(&self) -> bool {
+        self.is_disputed() || self.has_different_keys()
     }
 
     /// Whether the hashes of the keys differ, or the revisions after the same entry. The hashes are taken at the lowest
@@ -138,6 +145,7 @@ impl Survey {
         let committed =
             self.members.iter().filter_map(|it| it.first.committed()).max().unwrap_or(0);
         match member.last.applied() {
+            _ if self.is_refused(member) => Health::OtherHistory,
             _ if member.record.name.is_empty() => Health::Unstarted,
             None if self.may_run(member) => Health::Unreachable,
             None => Health::Down,
@@ -148,6 +156,13 @@ impl Survey {
             _ if member.last.status.is_none() => Health::Unreachable,
             _ => Health::Serving,
         }
+    }
+
+    fn is_refused(&self, member: &Member) -> bool {
+        let id = member.record.id;
+        let refusal =
+            |it: &Member| it.last.metrics.of_peer("etcd_member_history_mismatch", "Remote", id);
+        self.members.iter().any(|it| it.last.has_leader() && refusal(it) > Some(0.0))
     }
 
     /// Whether a member that does not answer here runs, or may, by what the others see.
@@ -203,6 +218,16 @@ impl Member {
             true => format!("{:x}", self.record.id),
             false => self.record.name.escape_debug().to_string(),
         }
+    }
+
+    /// Whether its data came with a snapshot, and no majority has confirmed them.
+    pub(super) fn is_copy(&self) -> bool {
+        self.last.is_set("etcd_member_copied_data")
+    }
+
+    /// Its name, with a mark if it only repeats the data of another member.
+    fn title(&self) -> String {
+        self.name() + if self.is_copy() { " (a copy)" } else { "" }
     }
 
     /// Whether it has received something from a member between the two looks.

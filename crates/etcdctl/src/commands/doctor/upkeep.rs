@@ -207,7 +207,13 @@ fn damage(survey: &Survey, member: &Member) -> Option<Finding> {
             .note("The continuous backup has the very values:")
             .run(format!("etcdctl undo KEY --to-revision {}", revision(survey))),
         false => finding
-            .note("A snapshot may have an older value. Delete only keys of which no copy is left."),
+            .note("Its Raft log may still have the very values. On its host:")
+            .run("systemctl stop etcd")
+            .run("etcdutl salvage DATA_DIR --to salvaged.db")
+            .run("systemctl start etcd")
+            .note("For each key that salvage does not call lost:")
+            .run("etcdctl undo KEY --from-snapshot salvaged.db")
+            .note("Only for the others use an earlier snapshot, which may have an older value. Delete only keys of which no copy is left."),
     };
     Some(finding.note("Then run this command again, for the compaction that ends the damage."))
 }
