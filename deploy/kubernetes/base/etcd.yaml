@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: aa517dd5ccb35dc5
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: cd74ea0bb49e6731
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 8429edc4118d8859
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: d1975d2aea475902
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 8cff45a2faa5aa7d
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: b4fdca6040eb785d
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1
@@ -92,6 +92,17 @@ spec:
         runbook_url: deploy/manual/operate.md#different-data
         summary: '{{ $labels.instance }} has other data than another member'
       expr: etcd_member_checksum_disputed > 0
+      for: 1m
+      labels:
+        severity: critical
+    - alert: EtcdDisputedDataReplaced
+      annotations:
+        description: A snapshot has replaced them, so the members may agree on the wrong
+          data. Check that no key is missing, and delete that directory.
+        runbook_url: deploy/manual/operate.md#data-that-were-kept-aside
+        summary: '{{ $labels.instance }} had other data than another member, and has
+          kept them in {{ $labels.directory }}'
+      expr: etcd_member_kept_data{directory=~".*disputed.*"} > 0
       for: 1m
       labels:
         severity: critical
@@ -223,7 +234,7 @@ spec:
         runbook_url: deploy/manual/operate.md#data-that-were-kept-aside
         summary: '{{ $labels.instance }} has kept its earlier data in {{ $labels.directory
           }}'
-      expr: etcd_member_kept_data > 0
+      expr: etcd_member_kept_data{directory!~".*disputed.*"} > 0
       for: 5m
       labels:
         severity: warning

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: b10e83598f5f1172
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: c35f5a23a1905902
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 0526417afed165e3
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 6de2bd6b7b0e9772
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
