@@ -30,6 +30,8 @@ const REMOVED: &str = "cannot process message from removed member";
 const MAX_CONTACTS: usize = 64;
 /// The mark of the log for [`Gate::has_difference`]. Its value is one byte: 0 or 1.
 const DIFFERENCE: &str = "difference";
+/// The mark of the log for [`Gate::copied_at`].
+const COPIED_AT: &str = "copied-at";
 
 /// The other end of a stream.
 #[derive(Debug, Clone, Copy)]
@@ -145,6 +147,17 @@ impl Gate {
             let value = Bytes::from(vec![u8::from(has_difference)]);
             self.log.submit(LogOperation::Mark { name: DIFFERENCE, value });
         }
+    }
+
+    /// The index of the last snapshot that this member has begun to install although no majority had confirmed it.
+    pub(crate) fn copied_at(&self) -> Option<u64> {
+        Some(u64::from_be_bytes(*self.log.mark(COPIED_AT)?.first_chunk()?))
+    }
+
+    /// Stores [`Gate::copied_at`] durably.
+    pub(crate) async fn record_copy(&self, index: u64) {
+        let value = Bytes::copy_from_slice(&index.to_be_bytes());
+        self.log.write(LogOperation::Mark { name: COPIED_AT, value }).await;
     }
 
     pub(crate) fn set_comparisons(&self, comparisons: Comparisons) {

@@ -233,7 +233,7 @@ impl<R: Send + 'static> Raft<R> {
         let peers =
             Peers::new(own, version, connector, timing, metrics.clone(), tasks.clone(), budget);
         let (storage, checksum) = (machine.storage().clone(), machine.checksum());
-        checksum.iter().for_each(|checksum| checksum.set_member(options.member));
+        checksum.iter().for_each(|it| it.set_member(options.member, peers.gate().copied_at()));
         let network = NetworkFactory { peers: peers.clone(), storage: storage.clone() };
         let runner = MachineRunner {
             machine,

@@ -11,7 +11,7 @@ use crate::{Position, StateMachine};
 const MAX_UNCOMPARED: usize = 2;
 
 /// `snapshot` is the position of the snapshot, and `is_confirmed` what its sender has said of its own state. No state
-/// that was kept before is replaced.
+/// that was kept before is replaced. It also notes that the next state is a copy.
 ///
 /// # Errors
 /// This member knows of a difference, and cannot keep its state.
@@ -24,6 +24,9 @@ pub(super) async fn keep_if_in_doubt<M: StateMachine>(
     let Some(checksum) = &handler.checksum else { return Ok(()) };
     let index = handler.applied.borrow().index;
     let has_difference = handler.peers.gate().has_difference();
+    if index < snapshot.index && !is_confirmed {
+        handler.peers.gate().record_copy(snapshot.index).await;
+    }
     if index == 0 || index >= snapshot.index || is_confirmed && !has_difference {
         return Ok(());
     }

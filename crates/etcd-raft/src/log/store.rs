@@ -58,6 +58,13 @@ impl LogView {
         }
     }
 
+    /// As [`LogView::submit`], and completes when the operation is synced or has failed.
+    pub(crate) async fn write(&self, operation: LogOperation) {
+        let submit = |shared| LogStore { shared }.submit_synced(vec![operation]);
+        let Some(written) = self.shared.upgrade().map(submit) else { return };
+        drop(written.await);
+    }
+
     /// The value of a mark; `None` if there is none, or the log is closed.
     pub(crate) fn mark(&self, name: &str) -> Option<bytes::Bytes> {
         self.shared.upgrade()?.log.mark(name)

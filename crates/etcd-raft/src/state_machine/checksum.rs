@@ -19,6 +19,8 @@ const CHECKSUM_BYTES: usize = 33;
 /// The data of an entry without commands, at which all members start their checksums again. It is a batch whose time is
 /// zero, which changes nothing in any release.
 pub(crate) const RESTART_ENTRY: &[u8] = &[0x10, 0];
+/// The owner of a state whose snapshot has named none, as that of an earlier release. No member has this id.
+const NOBODY: MemberId = MemberId(0);
 /// The checksums of so many entries are kept for members that are behind.
 const RECENT_ENTRIES: usize = 8192;
 
@@ -173,8 +175,7 @@ impl RunningChecksum {
     /// The state cannot be read.
     pub fn reload(&self, storage: &Storage) -> Result<(), Error> {
         let (loaded, recent) = (Recent::load(storage)?, &mut *self.0.lock());
-        // The snapshot of an earlier release names no owner, and no member has the id 0.
-        let owner = loaded.owner.or(Some(MemberId(0)));
+        let owner = loaded.owner.or(Some(NOBODY));
         *recent = Recent { member: recent.member, owner, ..loaded };
         Ok(())
     }
@@ -242,11 +243,13 @@ impl RunningChecksum {
         Some(recent.at(index).unwrap_or(recent.latest)).filter(|it| it.covers == Covers::State)
     }
 
-    /// Names the member that runs on the state. A state without an owner is its own.
-    pub(crate) fn set_member(&self, member: MemberId) {
+    /// Names the member that runs on the state. A state without an owner is its own, unless it has reached the index
+    /// `copied_at` of a snapshot: a sender that has saved no checksum yet names no owner.
+    pub(crate) fn set_member(&self, member: MemberId, copied_at: Option<u64>) {
         let recent = &mut *self.0.lock();
         recent.member = Some(member);
-        recent.owner.get_or_insert(member);
+        let is_copy = copied_at.is_some_and(|index| index <= recent.latest.index);
+        recent.owner.get_or_insert(if is_copy { NOBODY } else { member });
     }
 
     /// Whether the state came with a snapshot, and has not been confirmed since.

@@ -54,6 +54,8 @@ enum Outcome {
     Repaired,
     /// A good member has got a snapshot, so only two states are left to compare. Both are served, and reported.
     Undecided,
+    /// As before, but one of the two needs a snapshot too. It keeps its state and stays behind, while the others serve.
+    HeldBack(u64),
     /// Both good members have got the odd one's snapshot: before they knew of the difference, or for the quorum.
     KeptAside,
 }
@@ -151,12 +153,31 @@ fn the_last_good_member_gets_a_snapshot_only_if_the_quorum_needs_it() {
             sleep(Duration::from_secs(1)).await;
         }
         assert!(has_write(&scenario.member(last)));
-        assert!(scenario.running().iter().all(|it| it.raft.agreement() == Agreement::Undecided));
+        assert_eq!(scenario.settle().await, Outcome::HeldBack(last));
 
         scenario.run_without(choose([odd, copy])).await;
         cluster.assert_writable().await;
         assert_eq!(scenario.settle().await, Outcome::KeptAside);
         assert_eq!(kept_write(&scenario.member(last)), Some(KeepReason::Disputed));
+    });
+}
+
+/// The leader has applied nothing since the move, so its snapshot does not say whose state it is.
+#[test]
+fn a_copy_is_no_witness_after_a_power_cut() {
+    check(4, async {
+        let scenario = Scenario::new(Moment::BeforeMove, Role::Leader).await;
+        let Scenario { cluster, odd, good, .. } = &scenario;
+        let [last, copy] = Vec::from_iter(good.clone())[..] else { panic!("two") };
+        scenario.stop_before_change(vec![copy]).await;
+        scenario.write(2 * MANY_WRITES).await;
+        cluster.checker().lock().has_difference = true;
+        delete_row(&scenario.member(*odd), Table::Meta, PRECIOUS);
+        scenario.stop_before_change(vec![*odd, last]).await;
+        scenario.run_without(last).await;
+        cluster.assert_serves(copy).await;
+        cluster.crash([copy], Crash::PowerCut).await;
+        assert_eq!(scenario.settle().await, Outcome::Undecided);
     });
 }
 
@@ -173,7 +194,7 @@ async fn run() {
         scenario.absence().await;
     }
     let outcome = scenario.settle().await;
-    for id in scenario.cluster.ids() {
+    for id in scenario.cluster.ids().into_iter().filter(|id| outcome != Outcome::HeldBack(*id)) {
         scenario.cluster.assert_serves(id).await;
     }
     scenario.assert_write_is_kept();
@@ -372,6 +393,7 @@ impl Scenario {
             self.supervise().await;
             match self.outcome() {
                 Some(Outcome::Repaired) => return Outcome::Repaired,
+                Some(Outcome::HeldBack(_)) if started.elapsed() < LIMIT / 2 => {}
                 Some(outcome) if started.elapsed() > PATIENCE => return outcome,
                 _ => {}
             }
@@ -395,7 +417,16 @@ impl Scenario {
             }
             _ if !self.cluster.voters().contains(&self.odd) => None,
             0 => (copies == 2 && all_find(Agreement::Agreed)).then_some(Outcome::KeptAside),
-            _ => (copies > 0 && all_find(Agreement::Undecided)).then_some(Outcome::Undecided),
+            _ if copies == 0 || !all_find(Agreement::Undecided) => None,
+            _ => {
+                let applied = |member: &Member| member.raft.status().applied.index;
+                let last = all.iter().map(applied).max()?;
+                match all.iter().find(|member| applied(member) < last) {
+                    Some(behind) if behind.raft.has_copied_state() => None,
+                    Some(behind) => Some(Outcome::HeldBack(behind.id)),
+                    None => Some(Outcome::Undecided),
+                }
+            }
         }
     }
 
