@@ -54,7 +54,8 @@ struct Responses {
     reports: Vec<Report>,
     voters: usize,
     has_heard_leader: bool,
-    /// Whether a voter has said that it knows of a difference.
+    /// Whether a voter has reported a difference that concerns this member. A copy shares the dispute of its original. A
+    /// voter that is behind may be the only one that can see the difference, and it may be waiting for a snapshot.
     has_heard_difference: bool,
 }
 
@@ -149,7 +150,8 @@ impl<M: StateMachine> Rounds<M> {
             let Some(response) = response else { continue };
             let ChecksumResponse { checksum, is_copy, has_difference, led_term, last_index } =
                 response;
-            heard.has_heard_difference |= has_difference;
+            heard.has_heard_difference |=
+                has_difference && (report.is_copy || last_index <= own.index);
             heard.has_heard_leader |= leader == Some(id);
             heard.reports.extend(checksum.map(|checksum| Report { checksum, is_copy }));
             if let Some(term) = led_term
@@ -172,10 +174,7 @@ impl<M: StateMachine> Rounds<M> {
                 Agreement::Disputed
             }
             (Agreement::Undecided, _) if !is_confirmed => Agreement::Undecided,
-            // A copy shares the dispute of its original, also if it has never met the other side.
-            _ if *has_heard_difference && !is_confirmed && self.checksum.is_copy() => {
-                Agreement::Undecided
-            }
+            _ if *has_heard_difference && !is_confirmed => Agreement::Undecided,
             (_, found) => found,
         };
         Comparison {
