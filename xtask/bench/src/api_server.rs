@@ -74,7 +74,7 @@ impl ApiServer {
             // The other types refuse a loopback address.
             "--endpoint-reconciler-type=none".to_owned(),
         ];
-        let process = spawn(program, &arguments, &directory.path().join("log"), None)?;
+        let process = spawn(Command::new(program), &arguments, &directory.path().join("log"))?;
         Ok(ApiServer { process, directory, address, certificate: identity.cert, token })
     }
 

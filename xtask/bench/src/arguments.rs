@@ -7,6 +7,7 @@ use anyhow::{Result, bail, ensure};
 use clap::{Parser, ValueEnum};
 
 use crate::api_server::ApiServer;
+use crate::load::cluster_traffic::Release;
 use crate::load::pods::Pods;
 use crate::program::Program;
 use crate::run_config::{Purpose, RunConfig};
@@ -58,6 +59,12 @@ pub(crate) struct Arguments {
     /// Live pods for each of these nodes.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=250))]
     pods_per_node: u64,
+    /// The release of Kubernetes whose traffic `large-cluster` sends.
+    #[arg(long, value_enum, value_name = "RELEASE", default_value = "1.34")]
+    kubernetes: Release,
+    /// Send the traffic of `large-cluster` through etcd's Go client.
+    #[arg(long)]
+    go_client: bool,
     /// Value size in bytes.
     #[arg(long, default_value_t = 256)]
     value_size: usize,
@@ -114,11 +121,14 @@ impl Arguments {
             }
             let runs = self.runs.map_or(scenario.default_runs(), usize::from);
             schedule.add(scenario, runs, programs, &config);
+            if scenario == Scenario::LargeCluster {
+                schedule.add_count_run(Purpose::CountCopies, scenario, programs, &config);
+            }
             if !scenario.counts_syncs() || config.purpose != Purpose::Measure {
                 continue;
             }
             if counts_syncs {
-                schedule.add_sync_count_run(scenario, programs, &config);
+                schedule.add_count_run(Purpose::CountSyncs, scenario, programs, &config);
             } else if notes.iter().all(|note| !note.starts_with("Syncs")) {
                 notes.push("Syncs of the disk were not counted: strace is missing.".to_owned());
             }
@@ -150,6 +160,8 @@ impl Arguments {
             pods: Pods { count: self.pods, bytes: self.pod_size },
             nodes: self.nodes.clone(),
             pods_per_node: self.pods_per_node,
+            kubernetes: self.kubernetes,
+            go_client: self.go_client,
             kube_apiserver: self.kube_apiserver.clone(),
             scratch: self.scratch.clone(),
             loads: self.load.clone(),

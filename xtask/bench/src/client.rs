@@ -1,4 +1,5 @@
-//! The clients: tonic's for the setup, one with a low CPU cost for the measured load, and one of Kubernetes.
+//! The clients: tonic's for the setup, one with a low CPU cost for the measured load, etcd's own, and
+//! one of Kubernetes.
 
 pub(crate) mod tonic_connection;
 pub(crate) mod kv_requests;
@@ -13,3 +14,4 @@ pub(crate) mod grpc_messages;
 pub(crate) mod protobuf_fields;
 pub(crate) mod range_counter;
 pub(crate) mod load_connection;
+pub(crate) mod go_client;

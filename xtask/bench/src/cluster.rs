@@ -13,6 +13,7 @@ use tempfile::TempDir;
 use crate::client::admin_client::AdminClient;
 use crate::client::kv_requests;
 use crate::client::tonic_connection::TonicConnection;
+use crate::copies::CopyCounter;
 use crate::program::Program;
 use crate::resource_usage::{Usage, resident_bytes};
 use crate::syncs;
@@ -21,12 +22,14 @@ const START_TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Whether the members run under strace.
+/// What is counted in the members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tracing {
     Off,
     /// strace logs each disk sync, which slows the syncs down.
     Syncs,
+    /// A preloaded library counts large copies.
+    Copies,
 }
 
 /// Whether the files of the members are in the kernel's cache at a start.
@@ -41,6 +44,11 @@ pub(crate) struct Cluster {
     members: Vec<Member>,
     program: Program,
     directory: TempDir,
+    copies: Option<CopyCounter>,
+    /// The index of the member that is away.
+    away: Option<usize>,
+    /// The CPU time of the processes that [`Cluster::kill_member`] has ended.
+    killed_cpu_seconds: f64,
 }
 
 struct Member {
@@ -59,7 +67,7 @@ impl Cluster {
         Cluster::start_with_tracing(program, size, scratch, Tracing::Off).await
     }
 
-    /// Like [`Cluster::start`], but can run the members under strace.
+    /// Like [`Cluster::start`], but can count the members' syncs or copies.
     pub(crate) async fn start_with_tracing(
         program: &Program,
         size: usize,
@@ -73,6 +81,8 @@ impl Cluster {
             ports[size..].iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
         let names = peers.iter().enumerate().map(|(index, url)| format!("m{index}={url}"));
         let initial = names.collect::<Vec<_>>().join(",");
+        let copies = (tracing == Tracing::Copies).then(|| CopyCounter::create(directory.path()));
+        let copies = copies.transpose()?;
         let mut members = Vec::with_capacity(size);
         for (index, peer) in peers.iter().enumerate() {
             let client = SocketAddr::from((Ipv4Addr::LOCALHOST, ports[index]));
@@ -90,13 +100,21 @@ impl Cluster {
                 "--quota-backend-bytes=274877906944".to_owned(),
             ];
             let trace = match tracing {
-                Tracing::Off => None,
+                Tracing::Off | Tracing::Copies => None,
                 Tracing::Syncs => Some(directory.path().join(format!("m{index}.trace"))),
             };
-            let process = spawn(&program.path, &arguments, &log, trace.as_deref())?;
+            let process =
+                spawn(command(program, trace.as_deref(), copies.as_ref()), &arguments, &log)?;
             members.push(Member { arguments, client, data, log, trace, process });
         }
-        let mut cluster = Cluster { members, program: program.clone(), directory };
+        let mut cluster = Cluster {
+            members,
+            program: program.clone(),
+            directory,
+            copies,
+            away: None,
+            killed_cpu_seconds: 0.0,
+        };
         cluster.wait_until_serving().await?;
         Ok(cluster)
     }
@@ -124,12 +142,32 @@ impl Cluster {
         self.start_again().await
     }
 
+    /// Kills one member, until [`Cluster::bring_back`].
+    pub(crate) fn kill_member(&mut self, index: usize) -> Result<()> {
+        let process = &mut self.members[index].process;
+        self.killed_cpu_seconds += Usage::of(process.id())?.cpu_seconds;
+        process.kill()?;
+        process.wait()?;
+        self.away = Some(index);
+        Ok(())
+    }
+
+    /// Starts the member that is away, and does not wait for it.
+    pub(crate) fn bring_back(&mut self) -> Result<()> {
+        let index = self.away.take().context("no member is away")?;
+        self.respawn(index)
+    }
+
+    fn respawn(&mut self, index: usize) -> Result<()> {
+        let member = &mut self.members[index];
+        let command = command(&self.program, member.trace.as_deref(), self.copies.as_ref());
+        member.process = spawn(command, &member.arguments, &member.log)?;
+        Ok(())
+    }
+
     async fn start_again(&mut self) -> Result<Duration> {
         let start = Instant::now();
-        for member in &mut self.members {
-            let trace = member.trace.as_deref();
-            member.process = spawn(&self.program.path, &member.arguments, &member.log, trace)?;
-        }
+        (0..self.members.len()).try_for_each(|index| self.respawn(index))?;
         self.wait_until_serving().await?;
         Ok(start.elapsed())
     }
@@ -166,7 +204,8 @@ impl Cluster {
             member.arguments.extend(["--auto-tls", "--bcrypt-cost=4"].map(str::to_owned));
             member.process.kill()?;
             member.process.wait()?;
-            member.process = spawn(&self.program.path, &member.arguments, &member.log, None)?;
+            member.process =
+                spawn(Command::new(&self.program.path), &member.arguments, &member.log)?;
         }
         self.wait_until_serving().await?;
         Ok(self.members[0].data.join("fixtures/client/cert.pem"))
@@ -179,7 +218,13 @@ impl Cluster {
 
     /// Returns the members' total resource usage so far.
     pub(crate) fn usage(&self) -> Result<Usage> {
-        Usage::of_all(self.processes())
+        let running = Usage::of_all(self.processes())?;
+        Ok(Usage { cpu_seconds: running.cpu_seconds + self.killed_cpu_seconds, ..running })
+    }
+
+    /// Returns the bytes of the members' large copies, or 0 if they are not counted.
+    pub(crate) fn copied_bytes(&self) -> Result<u64> {
+        self.copies.as_ref().map_or(Ok(0), CopyCounter::bytes)
     }
 
     /// Returns the members' total number of disk syncs, or 0 without tracing.
@@ -209,8 +254,16 @@ impl Cluster {
         }
     }
 
+    /// Waits for a leader and returns the index of another member.
+    pub(crate) async fn follower(&self) -> Result<usize> {
+        let leader = self.leader().await?;
+        let follower = self.members.iter().position(|member| member.process.id() != leader);
+        follower.context("there is no follower")
+    }
+
+    /// A member that is away has 0.
     pub(crate) fn resident_bytes_of_each(&self) -> Result<Vec<u64>> {
-        self.processes().map(resident_bytes).collect()
+        self.process_of_each().map(|process| process.map_or(Ok(0), resident_bytes)).collect()
     }
 
     /// Returns the size of each member's data directory.
@@ -229,7 +282,12 @@ impl Cluster {
     }
 
     fn processes(&self) -> impl Iterator<Item = u32> {
-        self.members.iter().map(|member| member.process.id())
+        self.process_of_each().flatten()
+    }
+
+    fn process_of_each(&self) -> impl Iterator<Item = Option<u32>> {
+        let members = self.members.iter().enumerate();
+        members.map(|(index, member)| (self.away != Some(index)).then(|| member.process.id()))
     }
 }
 
@@ -252,24 +310,23 @@ async fn is_serving(address: SocketAddr) -> bool {
         .is_ok()
 }
 
-pub(crate) fn spawn(
-    program: &Path,
-    arguments: &[String],
-    log: &Path,
-    trace: Option<&Path>,
-) -> Result<Child> {
+fn command(program: &Program, trace: Option<&Path>, copies: Option<&CopyCounter>) -> Command {
+    match (trace, copies) {
+        (Some(trace), _) => syncs::traced(&program.path, trace),
+        (None, Some(copies)) => copies.preloaded(&program.path),
+        (None, None) => Command::new(&program.path),
+    }
+}
+
+pub(crate) fn spawn(mut command: Command, arguments: &[String], log: &Path) -> Result<Child> {
     let log = File::options().create(true).append(true).open(log)?;
-    let mut command = match trace {
-        None => Command::new(program),
-        Some(trace) => syncs::traced(program, trace),
-    };
     command
         .args(arguments)
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log)
         .spawn()
-        .with_context(|| format!("starting {}", program.display()))
+        .with_context(|| format!("starting {}", command.get_program().display()))
 }
 
 /// Returns `count` distinct unused loopback ports.
@@ -301,10 +358,12 @@ fn evict(path: &Path) -> Result<()> {
 fn directory_bytes(directory: &Path) -> Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(directory)? {
-        // A file may be deleted while its directory is listed.
+        // A file or a directory may be deleted while its parent is listed.
         let entry = entry?;
         match entry.metadata() {
-            Ok(metadata) if metadata.is_dir() => bytes += directory_bytes(&entry.path())?,
+            Ok(metadata) if metadata.is_dir() => {
+                bytes += directory_bytes(&entry.path()).unwrap_or(0);
+            }
             Ok(metadata) => bytes += metadata.len(),
             Err(_) => {}
         }

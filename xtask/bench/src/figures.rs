@@ -6,6 +6,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+/// A server keeps up if so much of the offered load is done, within this 99th percentile.
+const MIN_DONE_PERCENT: f64 = 99.0;
+const MAX_P99_MS: f64 = 1000.0;
+
 /// The values of one measurement. A name includes the unit, as in "p99 ms".
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -18,6 +22,22 @@ impl Figures {
 
     pub(crate) fn get(&self, name: &str) -> Option<f64> {
         self.0.get(name).copied()
+    }
+
+    /// Drops all figures but one.
+    pub(crate) fn only(mut self, name: &str) -> Figures {
+        self.0.retain(|kept, _| kept == name);
+        self
+    }
+
+    /// Whether the server kept up with a fixed rate. A closed loop has none to fall behind.
+    pub(crate) fn kept_up(&self) -> bool {
+        let Some(rate) = self.get("rate") else { return true };
+        let done = self.get("requests/s").map(|done| 100.0 * done / rate);
+        let percentages = [done, self.get("events %")];
+        let latencies = ["p99 ms", "write p99 ms", "event p99 ms"].map(|name| self.get(name));
+        percentages.into_iter().flatten().all(|percent| percent >= MIN_DONE_PERCENT)
+            && latencies.into_iter().flatten().all(|latency| latency < MAX_P99_MS)
     }
 
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {

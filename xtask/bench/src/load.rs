@@ -5,6 +5,7 @@ mod threads;
 mod pacing;
 pub(crate) mod request_stats;
 pub(crate) mod workloads;
+mod watch_cache;
 pub(crate) mod watchers;
 pub(crate) mod fill;
 pub(crate) mod pods;
@@ -53,6 +54,8 @@ pub(crate) struct LoadConfig {
 /// What a workload needs to send one request. `number` counts the requests of this `client`.
 pub(crate) struct RequestContext<'c> {
     pub(crate) connection: &'c LoadConnection,
+    /// The index of the connection's address.
+    pub(crate) server: usize,
     pub(crate) random: &'c mut SmallRng,
     pub(crate) client: u64,
     pub(crate) number: u64,
@@ -122,7 +125,8 @@ impl RunningLoad {
         RunningLoad::start_with_phase(addresses, load_config, Phase::new(), workload).await
     }
 
-    async fn start_with_phase<S: Workload>(
+    /// Like [`RunningLoad::start`], but publishes in `phase` when the measurement starts and ends.
+    pub(crate) async fn start_with_phase<S: Workload>(
         addresses: &[SocketAddr],
         load_config: LoadConfig,
         phase: Phase,
@@ -135,7 +139,8 @@ impl RunningLoad {
         let (mut thread_stats, mut pacers) = (Vec::new(), Vec::new());
         for (thread, runtime) in load_threads.runtimes().enumerate() {
             let share = |total: usize| total / threads + usize::from(thread < total % threads);
-            let offset = thread % addresses.len();
+            let servers = addresses.len();
+            let offset = thread % servers;
             let addresses = [&addresses[offset..], &addresses[..offset]].concat();
             let count = share(load_config.connections);
             let open = async move { LoadConnection::open_many(&addresses, count).await };
@@ -148,6 +153,7 @@ impl RunningLoad {
             {
                 let worker = Worker {
                     connection: connection.clone(),
+                    server: (offset + client % count) % servers,
                     phase: phase.clone(),
                     client: (client * threads + thread) as u64,
                     stats: stats.clone(),
@@ -200,6 +206,7 @@ impl RunningLoad {
 
 struct Worker {
     connection: LoadConnection,
+    server: usize,
     phase: Phase,
     client: u64,
     stats: Arc<Mutex<RequestStats>>,
@@ -224,6 +231,7 @@ impl Worker {
             }
             let context = RequestContext {
                 connection: &self.connection,
+                server: self.server,
                 random: &mut random,
                 client: self.client,
                 number,

@@ -7,6 +7,7 @@ mod program;
 mod resource_usage;
 mod machine;
 mod syncs;
+mod copies;
 mod figures;
 mod client;
 mod cluster;
@@ -104,6 +105,7 @@ fn name(step: &Step, program: &Program) -> String {
     let purpose = match step.config.purpose {
         Purpose::Measure => "",
         Purpose::CountSyncs => ", counting syncs",
+        Purpose::CountCopies => ", counting copies",
         Purpose::Profile(_) => ", with perf",
     };
     format!("{} {} on {}{purpose}", step.scenario.name(), step.run, program.label)

@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::cluster::Tracing;
 use crate::load::LoadConfig;
+use crate::load::cluster_traffic::Release;
 use crate::load::pods::Pods;
 
 #[derive(Debug, Clone)]
@@ -25,6 +27,9 @@ pub(crate) struct RunConfig {
     /// The sizes of the `large-cluster` scenario.
     pub(crate) nodes: Vec<u64>,
     pub(crate) pods_per_node: u64,
+    pub(crate) kubernetes: Release,
+    /// Whether `large-cluster` sends through etcd's Go client.
+    pub(crate) go_client: bool,
     /// The program of the `kubernetes` scenario.
     pub(crate) kube_apiserver: PathBuf,
     /// Where members keep their data.
@@ -41,11 +46,21 @@ pub(crate) enum Purpose {
     Measure,
     /// Counts the disk syncs of the loads that write.
     CountSyncs,
+    /// Counts the bytes that the members copy.
+    CountCopies,
     /// Profiles the leader and writes the profile to this directory.
     Profile(PathBuf),
 }
 
 impl RunConfig {
+    pub(crate) fn tracing(&self) -> Tracing {
+        match self.purpose {
+            Purpose::CountSyncs => Tracing::Syncs,
+            Purpose::CountCopies => Tracing::Copies,
+            Purpose::Measure | Purpose::Profile(_) => Tracing::Off,
+        }
+    }
+
     /// Whether the load with this name is to be measured.
     pub(crate) fn selects(&self, load: &str) -> bool {
         self.loads.is_empty() || self.loads.iter().any(|wanted| wanted == load)

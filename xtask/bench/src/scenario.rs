@@ -69,7 +69,7 @@ pub(crate) enum Scenario {
     EtcdsTool,
     /// Three members: requests through a real kube-apiserver. Opt-in.
     Kubernetes,
-    /// Three members, then one: the traffic of a Kubernetes cluster of `--nodes`. Opt-in.
+    /// Three members or one: the traffic of a Kubernetes cluster of `--nodes`. Opt-in.
     LargeCluster,
     /// One member: the same loads on a growing store. Opt-in.
     Growth,

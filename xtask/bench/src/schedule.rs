@@ -6,8 +6,8 @@ use std::time::Duration;
 use crate::run_config::{Purpose, RunConfig};
 use crate::scenario::Scenario;
 
-/// The maximum duration of a load in a run that only counts disk syncs.
-const MAX_SYNC_COUNT_DURATION: Duration = Duration::from_secs(3);
+/// The maximum duration of a load in a run that only counts syncs or copies.
+const MAX_COUNT_DURATION: Duration = Duration::from_secs(3);
 
 /// One run of a scenario on one program.
 #[derive(Debug, Clone)]
@@ -46,20 +46,16 @@ impl Schedule {
         }
     }
 
-    /// Adds one short run on each program that counts disk syncs.
-    pub(crate) fn add_sync_count_run(
+    /// Adds one short run on each program that counts syncs or copies.
+    pub(crate) fn add_count_run(
         &mut self,
+        purpose: Purpose,
         scenario: Scenario,
         programs: usize,
         config: &RunConfig,
     ) {
-        let duration = config.duration.min(MAX_SYNC_COUNT_DURATION);
-        let config = RunConfig {
-            duration,
-            warm_up: duration / 5,
-            purpose: Purpose::CountSyncs,
-            ..config.clone()
-        };
+        let duration = config.duration.min(MAX_COUNT_DURATION);
+        let config = RunConfig { duration, warm_up: duration / 5, purpose, ..config.clone() };
         self.add(scenario, 1, programs, &config);
     }
 
@@ -100,6 +96,8 @@ mod tests {
             pods: crate::load::pods::Pods { count: 1, bytes: 1 },
             nodes: Vec::new(),
             pods_per_node: 0,
+            kubernetes: crate::load::cluster_traffic::Release::V1_34,
+            go_client: false,
             kube_apiserver: std::path::PathBuf::new(),
             scratch: std::path::PathBuf::new(),
             loads: Vec::new(),
@@ -129,11 +127,11 @@ mod tests {
     #[test]
     fn a_run_that_counts_syncs_is_short() {
         let mut schedule = Schedule::default();
-        schedule.add_sync_count_run(Scenario::Requests, 1, &config());
+        schedule.add_count_run(Purpose::CountSyncs, Scenario::Requests, 1, &config());
         let step = schedule.next().expect("there is one step");
         assert_eq!(
             (step.config.duration, step.config.purpose),
-            (MAX_SYNC_COUNT_DURATION, Purpose::CountSyncs)
+            (MAX_COUNT_DURATION, Purpose::CountSyncs)
         );
     }
 }

@@ -10,11 +10,10 @@ use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest};
-use futures_util::future::OptionFuture;
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
-use tokio::time::{Interval, interval};
+use tokio::time::sleep_until;
 use tonic::Status;
 
 use crate::client::grpc_messages::MessageReader;
@@ -24,8 +23,11 @@ use crate::client::request_headers::Method;
 use crate::client::streams::{Awaited, End};
 use crate::load::Phase;
 use crate::load::threads::LoadThreads;
+use crate::load::watch_cache::WatchCache;
 
 pub(crate) const TIMESTAMP_BYTES: usize = 8;
+/// The least time between two progress requests of a stream, as in kube-apiserver.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The instant from which the timestamps in values count.
 #[derive(Debug, Clone, Copy)]
@@ -50,6 +52,7 @@ impl Epoch {
 #[derive(Clone)]
 pub(crate) struct EventStats {
     pub(crate) events: u64,
+    pub(crate) progress_requests: u64,
     /// The latency from sending the put to receiving the event.
     pub(crate) microseconds: Histogram<u64>,
 }
@@ -58,13 +61,13 @@ pub(crate) struct EventStats {
 #[derive(Clone)]
 pub(crate) struct StreamPlan {
     pub(crate) watchers: Vec<WatchCreateRequest>,
-    /// How often it requests progress.
-    pub(crate) progress_interval: Option<Duration>,
+    /// The cache that the stream fills. The stream requests progress while a read waits for it.
+    pub(super) cache: Option<Arc<WatchCache>>,
 }
 
 impl From<Vec<WatchCreateRequest>> for StreamPlan {
     fn from(watchers: Vec<WatchCreateRequest>) -> StreamPlan {
-        StreamPlan { watchers, progress_interval: None }
+        StreamPlan { watchers, cache: None }
     }
 }
 
@@ -87,7 +90,8 @@ impl Watchers {
     ) -> Result<Watchers> {
         let load_threads = LoadThreads::start(plans.len())?;
         let runtimes: Vec<_> = load_threads.runtimes().cloned().collect();
-        let stats = EventStats { events: 0, microseconds: Histogram::new(3)? };
+        let stats =
+            EventStats { events: 0, progress_requests: 0, microseconds: Histogram::new(3)? };
         let stats = Arc::new(Mutex::new(stats));
         let mut streams = JoinSet::new();
         let assignments = addresses.iter().cycle().zip(runtimes.iter().cycle());
@@ -111,7 +115,8 @@ struct Stream {
     call: Call,
     received: Vec<u8>,
     messages: MessageReader,
-    progress: Option<Interval>,
+    cache: Option<Arc<WatchCache>>,
+    next_progress_request: Instant,
 }
 
 impl Stream {
@@ -122,8 +127,13 @@ impl Stream {
             let request_union = Some(RequestUnion::CreateRequest(create));
             call.send(&WatchRequest { request_union }, End::More);
         }
-        let (messages, progress) = (MessageReader::default(), plan.progress_interval.map(interval));
-        let mut stream = Stream { call, received: Vec::new(), messages, progress };
+        let mut stream = Stream {
+            call,
+            received: Vec::new(),
+            messages: MessageReader::default(),
+            cache: plan.cache,
+            next_progress_request: Instant::now(),
+        };
         let mut created = 0;
         while created < watchers {
             // WatchResponse: created 3.
@@ -137,18 +147,26 @@ impl Stream {
         Ok(stream)
     }
 
-    /// Waits for responses and passes each to `on_response`.
+    /// Waits for responses and passes each to `on_response`, or requests progress.
     async fn next(
         &mut self,
         mut on_response: impl FnMut(&[u8]) -> Result<(), Status>,
-    ) -> Result<()> {
-        let tick = OptionFuture::from(self.progress.as_mut().map(Interval::tick));
+    ) -> Result<Activity> {
+        let progress_is_due = async {
+            self.cache.as_ref()?.read_waits().await;
+            if Instant::now() < self.next_progress_request {
+                sleep_until(self.next_progress_request.into()).await;
+            }
+            Some(())
+        };
+        // A response cancels the wait for the next request, because it may satisfy the reads.
         let end = tokio::select! {
             end = self.call.receive(&mut self.received, Awaited::Bytes) => end?,
-            Some(_) = tick => {
+            Some(()) = progress_is_due => {
                 let request_union = Some(RequestUnion::ProgressRequest(WatchProgressRequest {}));
                 self.call.send(&WatchRequest { request_union }, End::More);
-                return Ok(());
+                self.next_progress_request = Instant::now() + PROGRESS_INTERVAL;
+                return Ok(Activity::RequestedProgress);
             }
         };
         self.messages.feed(&self.received, |response| {
@@ -157,12 +175,15 @@ impl Stream {
                 let reason = String::from_utf8_lossy(bytes(response, 6)?).into_owned();
                 return Err(Status::cancelled(reason));
             }
+            if let Some(cache) = &self.cache {
+                cache.advance(delivered_revision(response)?);
+            }
             on_response(response)
         })?;
         if end == End::Last {
             bail!("the stream has ended");
         }
-        Ok(())
+        Ok(Activity::Received)
     }
 
     async fn receive(
@@ -172,15 +193,37 @@ impl Stream {
         phase: Phase,
     ) -> Result<()> {
         loop {
-            self.next(|response| {
+            let record = |response: &[u8]| {
                 if phase.is_counting() {
                     stats.lock().record(response, epoch)?;
                 }
                 Ok(())
-            })
-            .await?;
+            };
+            if self.next(record).await? == Activity::RequestedProgress && phase.is_counting() {
+                stats.lock().progress_requests += 1;
+            }
         }
     }
+}
+
+#[derive(PartialEq, Eq)]
+enum Activity {
+    Received,
+    RequestedProgress,
+}
+
+/// The revision of a response's last event. The header's may be ahead of it, and counts only in a
+/// response without events.
+fn delivered_revision(response: &[u8]) -> Result<u64, Status> {
+    // WatchResponse: header 1, events 11. ResponseHeader: revision 3. Event: kv 2.
+    // KeyValue: mod_revision 3.
+    let mut revision = number(bytes(response, 1)?, 3)?;
+    for field in Fields::new(response) {
+        if let (11, Value::Bytes(event)) = field? {
+            revision = number(bytes(event, 2)?, 3)?;
+        }
+    }
+    Ok(revision)
 }
 
 impl EventStats {

@@ -84,16 +84,28 @@ impl Results {
         Spread::of(self.numbers(program, load, figure).into_iter().flatten())
     }
 
-    /// This project's figure divided by the other's.
+    /// This project's figure divided by the other's. CPU time is compared only in the pairs of runs
+    /// in which both kept up: a server that is behind forms larger batches, and skips work.
     pub(crate) fn ratio(&self, load: &str, figure: &str) -> Option<Ratio> {
-        Ratio::of(&self.numbers(0, load, figure), &self.numbers(1, load, figure))
+        if figure != "server CPU s/1000" {
+            return Ratio::of(&self.numbers(0, load, figure), &self.numbers(1, load, figure));
+        }
+        let pairs = self.runs(0, load).iter().zip(self.runs(1, load));
+        let (ours, theirs): (Vec<_>, Vec<_>) = pairs
+            .filter(|(ours, theirs)| ours.kept_up() && theirs.kept_up())
+            .map(|(ours, theirs)| (ours.get(figure), theirs.get(figure)))
+            .unzip();
+        Ratio::of(&ours, &theirs)
     }
 
     /// A figure of a load in each run of a program.
     fn numbers(&self, program: usize, load: &str, figure: &str) -> Vec<Option<f64>> {
+        self.runs(program, load).iter().map(|figures| figures.get(figure)).collect()
+    }
+
+    fn runs(&self, program: usize, load: &str) -> &[Figures] {
         let load = self.loads.iter().find(|candidate| candidate.name == load);
-        let runs = load.and_then(|load| load.runs.get(program)).map_or(&[][..], Vec::as_slice);
-        runs.iter().map(|figures| figures.get(figure)).collect()
+        load.and_then(|load| load.runs.get(program)).map_or(&[], Vec::as_slice)
     }
 
     /// The loads that ran, in their order.

@@ -26,6 +26,30 @@ fn runs_are_paired_in_their_order() {
 }
 
 #[test]
+fn cpu_time_is_compared_only_where_both_servers_keep_up() {
+    let ratio = |figure_of_other, value| {
+        let mut results = results(&[]);
+        for program in 0..2 {
+            let mut figures = Figures::default();
+            figures.set("rate", 100.0);
+            figures.set("requests/s", 100.0);
+            figures.set("server CPU s/1000", 1.0 + program as f64);
+            if program == 1 {
+                figures.set(figure_of_other, value);
+            }
+            results.add(program, Outcome::from(vec![("put", figures)]));
+        }
+        assert!(results.ratio("put", "requests/s").is_some());
+        results.ratio("put", "server CPU s/1000").map(|ratio| ratio.of_medians)
+    };
+    assert_eq!(ratio("p99 ms", 900.0), Some(0.5));
+    assert_eq!(ratio("p99 ms", 1100.0), None);
+    assert_eq!(ratio("requests/s", 90.0), None);
+    assert_eq!(ratio("events %", 90.0), None);
+    assert_eq!(ratio("event p99 ms", 1100.0), None);
+}
+
+#[test]
 fn a_load_that_only_one_server_has_gives_no_ratio() {
     let mut results = results(&[]);
     results.add(0, outcome("list, streamed", 5.0));

@@ -1,39 +1,42 @@
 //! The `large-cluster` scenario: offers the traffic of a Kubernetes cluster at its fixed rate, and
-//! measures whether writes and watchers keep up.
+//! measures whether writes and watchers keep up, and what a request costs.
 
+use std::convert::Infallible;
 use std::io::{Write, stderr};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use etcd_proto::etcdserverpb::WatchCreateRequest;
+use clap::ValueEnum;
 use indicatif::ProgressBar;
-use tokio::time::{Instant, sleep};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, sleep_until};
 
 use crate::client::admin_client::{AdminClient, Wait};
+use crate::client::go_client::GoClient;
 use crate::cluster::Cluster;
 use crate::figures::Figures;
-use crate::load::cluster_traffic::{ClusterTraffic, Resource};
+use crate::load::cluster_traffic::ClusterTraffic;
 use crate::load::request_stats::milliseconds;
-use crate::load::watchers::{Epoch, StreamPlan, Watchers, watcher};
-use crate::load::{LoadConfig, Phase, measure_with_phase};
+use crate::load::watchers::{Epoch, Watchers};
+use crate::load::{LoadConfig, Phase, RunningLoad, Workload};
 use crate::outcome::{Chart, Measurement, Outcome, Point, Timeline};
 use crate::program::Program;
-use crate::run_config::RunConfig;
+use crate::resource_usage::Usage;
+use crate::run_config::{Purpose, RunConfig};
 use crate::scenario::sampler::{SAMPLE_INTERVAL, Sampler, summarize};
+use crate::syncs;
 
-pub(crate) const LOADS: [&str; 2] = ["three members", "one member"];
-const MEMBERS: [usize; 2] = [3, 1];
+const ONE_AWAY: &str = "three members, one away";
+pub(crate) const LOADS: [&str; 3] = ["three members", "one member", ONE_AWAY];
+const MEMBERS: [usize; 3] = [3, 1, 3];
 
-/// An API server watches each resource on a stream of its own. Most resources hardly change.
-const WATCHED_RESOURCES: usize = 57;
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// That of kube-apiserver. A run of less than three intervals shortens them.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(300);
+/// How long a member is away, but at most for a quarter of the measurement.
+const ABSENCE: Duration = Duration::from_secs(60);
 
-/// A cluster is carried if so much of the offered load is done, within these 99th percentiles.
-const MIN_DONE_PERCENT: f64 = 99.0;
-const MAX_WRITE_MS: f64 = 100.0;
-const MAX_EVENT_MS: f64 = 1000.0;
+const COPIES: &str = "copies/value";
+const CATCH_UP: &str = "catch-up s";
 
 /// Runs each size on fresh members, until one fails. The timeline is that of the last one.
 pub(crate) async fn run(
@@ -42,13 +45,27 @@ pub(crate) async fn run(
     progress: &ProgressBar,
 ) -> Result<Outcome> {
     let mut outcome = Outcome::default();
-    for (name, members) in LOADS.into_iter().zip(MEMBERS).filter(|(name, _)| config.selects(name)) {
+    let counts_copies = config.purpose == Purpose::CountCopies;
+    let release = config.kubernetes.to_possible_value().expect("each release has a name");
+    let client = if config.go_client { ", Go client" } else { "" };
+    for (name, members) in LOADS.into_iter().zip(MEMBERS) {
+        if !config.selects(name) || (counts_copies && name == ONE_AWAY) {
+            continue;
+        }
+        let curve = format!("{name}, {}{client}", release.get_name());
         let (mut carried, mut summary) = (0, Figures::default());
         for &nodes in &config.nodes {
-            let load = format!("{name}, {nodes} nodes");
+            let load = format!("{curve}, {nodes} nodes");
             progress.set_message(load.clone());
-            let cluster = Cluster::start(program, members, &config.scratch).await?;
-            let (figures, timeline) = match offer(&cluster, nodes, config).await {
+            let mut cluster =
+                Cluster::start_with_tracing(program, members, &config.scratch, config.tracing())
+                    .await?;
+            // The program is static, or written in Go.
+            if counts_copies && cluster.copied_bytes()? == 0 {
+                return Ok(outcome);
+            }
+            let away = if name == ONE_AWAY { Some(cluster.follower().await?) } else { None };
+            let (figures, timeline) = match offer(&mut cluster, away, nodes, config).await {
                 Ok(measured) => measured,
                 Err(error) if nodes == config.nodes[0] => return Err(error.context(load)),
                 // Requests and watches fail on a server that is far behind.
@@ -58,77 +75,174 @@ pub(crate) async fn run(
                     break;
                 }
             };
-            if is_carried(&figures) {
+            if figures.kept_up() && (away.is_none() || figures.get(CATCH_UP).is_some()) {
                 carried = carried.max(nodes);
             }
-            let point = Some(Point { chart: Chart::Nodes, curve: name.to_owned() });
+            let point = Some(Point { chart: Chart::Nodes, curve: curve.clone() });
+            let figures = if counts_copies { figures.only(COPIES) } else { figures };
             outcome.measurements.push(Measurement { load, point, figures });
-            outcome.timeline = Some(timeline);
+            outcome.timeline = (!counts_copies).then_some(timeline);
         }
-        summary.set("most nodes carried", carried as f64);
-        let load = name.to_owned();
-        outcome.measurements.push(Measurement { load, point: None, figures: summary });
+        if !counts_copies {
+            summary.set("most nodes carried", carried as f64);
+            outcome.measurements.push(Measurement { load: curve, point: None, figures: summary });
+        }
     }
     Ok(outcome)
 }
 
-async fn offer(cluster: &Cluster, nodes: u64, config: &RunConfig) -> Result<(Figures, Timeline)> {
-    let (addresses, epoch, phase) = (cluster.addresses(), Epoch::now(), Phase::new());
-    let traffic = ClusterTraffic::new(nodes, nodes * config.pods_per_node, epoch);
-    traffic.create(addresses[0], config.load_duration().as_secs_f64()).await?;
-    // Each member has one API server, and consecutive streams go to different members.
-    let streams =
-        (0..WATCHED_RESOURCES).flat_map(|resource| vec![stream(resource); addresses.len()]);
-    let watchers = Watchers::open(&addresses, streams.collect(), epoch, phase.clone()).await?;
+/// Fills the store, and offers the traffic. `away` is the index of the member that will be away.
+async fn offer(
+    cluster: &mut Cluster,
+    away: Option<usize>,
+    nodes: u64,
+    config: &RunConfig,
+) -> Result<(Figures, Timeline)> {
+    // Each member has one API server. That of the member that will be away uses the next member.
+    let mut members = cluster.addresses();
+    if let Some(away) = away {
+        members[away] = members[(away + 1) % members.len()];
+    }
+    let (epoch, phase) = (Epoch::now(), Phase::new());
+    let pods = nodes * config.pods_per_node;
+    let traffic = ClusterTraffic::new(config.kubernetes, members.len(), nodes, pods, epoch);
+    traffic.create(members[0], config.load_duration().as_secs_f64()).await?;
+    let go_client = if config.go_client {
+        Some(GoClient::start(&members, &config.scratch).await?)
+    } else {
+        None
+    };
+    let addresses = go_client.as_ref().map_or(&members, |client| &client.addresses);
+    let watchers = Watchers::open(addresses, traffic.streams(), epoch, phase.clone()).await?;
     let load = LoadConfig { rate: Some(traffic.rate()), ..config.load_config(config.clients) };
-    let (figures, timeline) = tokio::join!(
-        measure_with_phase(cluster, load, phase, traffic.clone()),
-        sample_and_compact(cluster, &traffic, config.load_duration())
-    );
-    let (mut figures, timeline, received) = (figures?, timeline?, watchers.close()?);
+    let running = RunningLoad::start_with_phase(addresses, load, phase, traffic.clone()).await?;
+
+    let admin = AdminClient::new(members[0])?;
+    let sampler = Sampler::start(cluster)?;
+    let mut run = Run { cluster, away, traffic, go_client, admin: admin.clone(), sampler };
+    let mut figures = tokio::select! {
+        figures = run.measure(running, watchers, load) => figures?,
+        Err(error) = compact(&admin, COMPACTION_INTERVAL.min(config.load_duration() / 3)) => {
+            return Err(error);
+        }
+    };
+    let timeline = run.sampler.finish();
     summarize(&timeline, &mut figures);
-    let rate_of = |name| figures.get(name).unwrap_or(0.0);
-    let (done, caused) = (rate_of("requests/s"), rate_of("moved/s") * addresses.len() as f64);
     figures.set("nodes", nodes as f64);
-    figures.set("done %", 100.0 * done / traffic.rate());
-    figures.set("events %", 100.0 * received.events as f64 / load.duration.as_secs_f64() / caused);
-    figures.set("event p99 ms", milliseconds(&received.microseconds, 0.99));
     Ok((figures, timeline))
 }
 
-/// The stream of the API server's cache for one resource. One quiet resource is being listed.
-fn stream(resource: usize) -> StreamPlan {
-    let quiet = || format!("/registry/quiet-{resource}/");
-    let prefix = Resource::ALL.get(resource).map_or_else(quiet, |busy| busy.prefix().to_owned());
-    let range = watcher(prefix.as_bytes(), format!("{prefix}~").as_bytes());
-    StreamPlan {
-        watchers: vec![WatchCreateRequest { prev_kv: true, progress_notify: true, ..range }],
-        progress_interval: (resource == Resource::ALL.len()).then_some(PROGRESS_INTERVAL),
+/// The members and clients of one measurement.
+struct Run<'r> {
+    cluster: &'r mut Cluster,
+    away: Option<usize>,
+    traffic: ClusterTraffic,
+    go_client: Option<GoClient>,
+    /// A client of a member that stays.
+    admin: AdminClient,
+    sampler: Sampler,
+}
+
+/// The totals at one moment.
+struct Counts {
+    entries: u64,
+    /// `None` with a member that is away, because its metrics start again.
+    log_syncs: Option<f64>,
+    copied_bytes: u64,
+    value_bytes: u64,
+    requests: u64,
+}
+
+impl Run<'_> {
+    async fn measure(
+        &mut self,
+        running: RunningLoad,
+        watchers: Watchers,
+        load: LoadConfig,
+    ) -> Result<Figures> {
+        self.sample_until(Instant::now() + load.warm_up).await?;
+        let before = self.counts().await?;
+        let (servers, clients) = (self.cluster.usage()?, self.client_usage()?);
+        let begin = Instant::now();
+        running.start_counting();
+        let mut catching_up = JoinSet::new();
+        if let Some(away) = self.away {
+            self.sample_until(begin + load.duration / 4).await?;
+            self.cluster.kill_member(away)?;
+            self.sample_until(Instant::now() + ABSENCE.min(load.duration / 4)).await?;
+            self.cluster.bring_back()?;
+            let member = AdminClient::new(self.cluster.addresses()[away])?;
+            catching_up.spawn(catch_up(member, self.admin.clone()));
+        }
+        self.sample_until(begin + load.duration).await?;
+        let seconds = begin.elapsed().as_secs_f64();
+        let (servers, clients) = (self.cluster.usage()? - servers, self.client_usage()? - clients);
+        let caught_up = catching_up.try_join_next();
+        let stats = running.finish().await?;
+        let received = watchers.close()?;
+
+        let mut figures = stats.figures(seconds, ClusterTraffic::KINDS)?;
+        stats.add_costs(&mut figures, servers, clients);
+        self.counts().await?.add_growth_since(&before, &mut figures);
+        if let Some(time) = caught_up {
+            figures.set(CATCH_UP, time??.as_secs_f64());
+        }
+        let rate_of = |name| figures.get(name).unwrap_or(0.0);
+        let done = rate_of("requests/s");
+        let caused = rate_of("moved/s") * self.cluster.addresses().len() as f64;
+        figures.set("rate", self.traffic.rate());
+        figures.set("done %", 100.0 * done / self.traffic.rate());
+        figures.set("events %", 100.0 * received.events as f64 / seconds / caused);
+        figures.set("event p99 ms", milliseconds(&received.microseconds, 0.99));
+        figures.set("progress requests/s", received.progress_requests as f64 / seconds);
+        figures.set("resident MiB", self.cluster.resident_bytes()? as f64 / f64::from(1 << 20));
+        Ok(figures)
+    }
+
+    async fn sample_until(&mut self, end: Instant) -> Result<()> {
+        while self.sampler.due() <= end {
+            self.sampler.sample(self.cluster, || self.traffic.responses()).await?;
+        }
+        sleep_until(end.into()).await;
+        Ok(())
+    }
+
+    fn client_usage(&self) -> Result<Usage> {
+        let go_client = self.go_client.as_ref().and_then(GoClient::process_id);
+        Usage::of_all(go_client.into_iter().chain([std::process::id()]))
+    }
+
+    async fn counts(&self) -> Result<Counts> {
+        let log_syncs = match self.away {
+            None => Some(syncs::of_logs(&self.cluster.addresses()).await?),
+            Some(_) => None,
+        };
+        Ok(Counts {
+            log_syncs,
+            entries: self.admin.status().await?.raft_index,
+            copied_bytes: self.cluster.copied_bytes()?,
+            value_bytes: self.traffic.value_bytes(),
+            requests: self.traffic.responses(),
+        })
     }
 }
 
-async fn sample_and_compact(
-    cluster: &Cluster,
-    traffic: &ClusterTraffic,
-    duration: Duration,
-) -> Result<Timeline> {
-    let mut sampler = Sampler::start(cluster)?;
-    let (admin, end) = (sampler.admin().clone(), Instant::now() + duration);
-    let sample = async {
-        while Instant::now() + SAMPLE_INTERVAL <= end {
-            sampler.sample(|| traffic.responses()).await?;
+impl Counts {
+    fn add_growth_since(&self, before: &Counts, figures: &mut Figures) {
+        let requests = (self.requests - before.requests) as f64;
+        figures.set("entries/request", (self.entries - before.entries) as f64 / requests);
+        if let Some((now, before)) = self.log_syncs.zip(before.log_syncs) {
+            figures.set("log syncs/request", (now - before) / requests);
         }
-        Ok(())
-    };
-    tokio::select! {
-        sampled = sample => sampled,
-        compacted = compact(&admin, COMPACTION_INTERVAL.min(duration / 3)) => compacted,
-    }?;
-    Ok(sampler.finish())
+        if self.copied_bytes > 0 {
+            let copied = (self.copied_bytes - before.copied_bytes) as f64;
+            figures.set(COPIES, copied / (self.value_bytes - before.value_bytes) as f64);
+        }
+    }
 }
 
-/// After each interval, compacts the history before that interval. It ends only with an error.
-async fn compact(admin: &AdminClient, interval: Duration) -> Result<()> {
+/// After each interval, compacts the history before that interval.
+async fn compact(admin: &AdminClient, interval: Duration) -> Result<Infallible> {
     loop {
         let revision = admin.revision().await?;
         sleep(interval).await;
@@ -136,10 +250,17 @@ async fn compact(admin: &AdminClient, interval: Duration) -> Result<()> {
     }
 }
 
-fn is_carried(figures: &Figures) -> bool {
-    let figure = |name| figures.get(name).unwrap_or(f64::NAN);
-    figure("done %") >= MIN_DONE_PERCENT
-        && figure("events %") >= MIN_DONE_PERCENT
-        && figure("write p99 ms") < MAX_WRITE_MS
-        && figure("event p99 ms") < MAX_EVENT_MS
+/// Returns how long `member` takes until it is less than [`SAMPLE_INTERVAL`] behind `other`.
+async fn catch_up(member: AdminClient, other: AdminClient) -> Result<Duration> {
+    let begin = Instant::now();
+    loop {
+        let wanted = other.revision().await?;
+        let asked = Instant::now();
+        sleep(SAMPLE_INTERVAL / 2).await;
+        // A member that is starting does not answer, or answers late.
+        let has_it = member.revision().await.is_ok_and(|revision| revision >= wanted);
+        if has_it && asked.elapsed() < SAMPLE_INTERVAL {
+            return Ok(begin.elapsed());
+        }
+    }
 }

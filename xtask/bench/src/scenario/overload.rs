@@ -58,7 +58,7 @@ pub(crate) async fn run(
     let begin = Instant::now();
     let mut sampler = Sampler::start(&cluster)?;
     while begin.elapsed() + SAMPLE_INTERVAL <= config.load_duration() {
-        sampler.sample(|| 0).await?;
+        sampler.sample(&cluster, || 0).await?;
         progress.inc(1);
     }
     let (stats, seconds) = (running.finish().await?, begin.elapsed().as_secs_f64());

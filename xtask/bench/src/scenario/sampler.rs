@@ -15,25 +15,32 @@ pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 const CACHE_WARM_UP: Duration = Duration::from_secs(120);
 
 /// Collects samples into a timeline.
-pub(crate) struct Sampler<'c> {
-    cluster: &'c Cluster,
+pub(crate) struct Sampler {
     admins: Vec<AdminClient>,
     start: Instant,
     timeline: Timeline,
 }
 
-impl<'c> Sampler<'c> {
-    pub(crate) fn start(cluster: &'c Cluster) -> Result<Sampler<'c>> {
+impl Sampler {
+    pub(crate) fn start(cluster: &Cluster) -> Result<Sampler> {
         let admins =
             cluster.addresses().into_iter().map(AdminClient::new).collect::<Result<_>>()?;
-        Ok(Sampler { cluster, admins, start: Instant::now(), timeline: Timeline::default() })
+        Ok(Sampler { admins, start: Instant::now(), timeline: Timeline::default() })
+    }
+
+    /// When the next sample is due.
+    pub(crate) fn due(&self) -> Instant {
+        self.start + SAMPLE_INTERVAL * (self.timeline.samples.len() as u32 + 1)
     }
 
     /// Waits until the next sample is due and takes it. `responses` returns the response count so
     /// far.
-    pub(crate) async fn sample(&mut self, responses: impl FnOnce() -> u64) -> Result<()> {
-        let due = self.start + SAMPLE_INTERVAL * (self.timeline.samples.len() as u32 + 1);
-        tokio::time::sleep_until(due.into()).await;
+    pub(crate) async fn sample(
+        &mut self,
+        cluster: &Cluster,
+        responses: impl FnOnce() -> u64,
+    ) -> Result<()> {
+        tokio::time::sleep_until(self.due().into()).await;
         let leaders = join_all(self.admins.iter().map(|admin| async {
             // A member that does not respond in time counts as having no leader.
             let status = tokio::time::timeout(SAMPLE_INTERVAL / 2, admin.status()).await;
@@ -43,8 +50,8 @@ impl<'c> Sampler<'c> {
             leaders: leaders.await,
             seconds: self.start.elapsed().as_secs_f64(),
             answers: responses(),
-            resident_bytes: self.cluster.resident_bytes_of_each()?,
-            disk_bytes: self.cluster.disk_bytes_of_each()?,
+            resident_bytes: cluster.resident_bytes_of_each()?,
+            disk_bytes: cluster.disk_bytes_of_each()?,
         });
         Ok(())
     }

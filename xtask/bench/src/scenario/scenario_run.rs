@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use indicatif::ProgressBar;
 
 use crate::client::admin_client::AdminClient;
-use crate::cluster::{Cluster, Tracing};
+use crate::cluster::Cluster;
 use crate::figures::Figures;
 use crate::load::fill::fill;
 use crate::load::{LoadConfig, Workload, measure};
@@ -39,13 +39,10 @@ impl<'s> ScenarioRun<'s> {
         config: &'s RunConfig,
         progress: &'s ProgressBar,
     ) -> Result<ScenarioRun<'s>> {
-        let tracing = match config.purpose {
-            Purpose::CountSyncs => Tracing::Syncs,
-            Purpose::Measure | Purpose::Profile(_) => Tracing::Off,
-        };
         progress.set_message("start");
         let cluster =
-            Cluster::start_with_tracing(program, members, &config.scratch, tracing).await?;
+            Cluster::start_with_tracing(program, members, &config.scratch, config.tracing())
+                .await?;
         Ok(ScenarioRun {
             cluster,
             config,
@@ -89,7 +86,7 @@ impl<'s> ScenarioRun<'s> {
         self.progress.set_message(name.to_owned());
         Ok(match (&self.config.purpose, effect) {
             (Purpose::Measure, _) => Some(measure(&self.cluster, load_config, workload).await?),
-            (Purpose::CountSyncs, Effect::Reads) => None,
+            (Purpose::CountSyncs, Effect::Reads) | (Purpose::CountCopies, _) => None,
             (Purpose::CountSyncs, Effect::Writes) => {
                 Some(self.count_syncs(load_config, workload).await?)
             }

@@ -64,7 +64,7 @@ async fn monitor(
     progress.set_length(duration.as_secs());
     progress.set_position(0);
     while begin.elapsed() + SAMPLE_INTERVAL <= duration {
-        sampler.sample(|| tracker.responses()).await?;
+        sampler.sample(cluster, || tracker.responses()).await?;
         progress.inc(1);
         if Instant::now() >= next_compaction {
             next_compaction += COMPACTION_INTERVAL;
