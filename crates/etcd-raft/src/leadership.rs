@@ -212,8 +212,8 @@ impl Leadership {
     }
 
     /// The best of the other voters for which `is_eligible` holds; `None` unless this member leads. Those that keep up and
-    /// are willing to lead come first, and then those with the longest log. Among equals it is the one that responded last:
-    /// in an idle cluster the log of a dead member is complete, too.
+    /// are willing to lead come first, and then those with the longest log. Among equals it is a willing one, and then the
+    /// one that responded last: in an idle cluster the log of a dead member is complete, too.
     pub(crate) fn successor(
         &self,
         view: &View,
@@ -222,10 +222,10 @@ impl Leadership {
         let eligible =
             view.other_voters().filter(|(id, peer)| view.leads && is_eligible(*id, peer));
         let sent = |id| self.quorum.follower(id).map(|it| it.sent);
-        let is_fit =
-            |id, peer: &Peer| peer.priority > 0 && peer.is_reachable && self.has_kept_up(id, 0);
-        eligible
-            .max_by_key(|(id, peer)| (is_fit(*id, peer), peer.matched, sent(*id)))
-            .map(|(id, _)| id)
+        let rank = |(id, peer): &(u64, &Peer)| {
+            let is_willing = peer.priority > 0 && peer.is_reachable;
+            (is_willing && self.has_kept_up(*id, 0), peer.matched, is_willing, sent(*id))
+        };
+        eligible.max_by_key(rank).map(|(id, _)| id)
     }
 }

@@ -50,7 +50,9 @@ impl Member {
             while let Some((operations, done)) = writes.recv().await {
                 drop(stalled.wait_for(|is_stalled| !is_stalled).await);
                 let written = files.write(operations);
-                done.map(|done| done(written));
+                if let Some(done) = done {
+                    done(written);
+                }
             }
         });
         let members = (1..=3).map(|id| (MemberId(id), RaftMember::default())).collect();
