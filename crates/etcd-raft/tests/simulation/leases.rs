@@ -28,6 +28,8 @@ impl Cluster {
 
     /// Asserts the same while the round trip rises to `peak` within `rise`, in every five seconds. Nothing is lost.
     pub(crate) async fn assert_lease_ends_during_spikes(&self, peak: Duration, rise: Duration) {
+        // A follower that is still dialling when the round trip rises reports that, and its leader hands over.
+        sleep(ELECTION_TIMEOUT * 2).await;
         tracing::info!(?peak, ?rise, "spikes");
         let spikes = async {
             for step in (0..50).cycle() {
