@@ -49,14 +49,16 @@ fn a_member_that_has_missed_a_restore_is_not_taken_for_down() {
     }
     let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let (doctor, snapshot) = (Doctor::of(&cluster), cluster.home.path().join("snapshot.db"));
-    cluster.members[0].client().save_snapshot(&snapshot).expect("a snapshot");
-    let id =
-        cluster.members[2].client().status().expect("a status").header.expect("a header").member_id;
+    // After the restore of a snapshot without a version, a member has a name only once it has joined.
+    let client = cluster.members[0].client();
+    eventually(TIMEOUT, "a version", || {
+        client.status().ok().filter(|it| !it.storage_version.is_empty())
+    });
+    client.save_snapshot(&snapshot).expect("a snapshot");
     cluster.members.iter_mut().for_each(Member::kill);
     cluster.members[..2].iter().for_each(|member| data_directory::restore(member, &snapshot));
     cluster.members.iter_mut().for_each(Member::start);
-    // The restored members do not know its name.
-    let report = doctor.finds(&[&format!("other-history {id:x}")]);
+    let report = doctor.finds(&["other-history m3"]);
     assert!(advice(&report).contains("--initial-cluster-state=existing"), "{report}");
 
     let odd = &mut cluster.members[2];
