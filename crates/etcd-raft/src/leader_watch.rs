@@ -143,6 +143,7 @@ impl LeaderWatch {
             is_behind: gate.is_behind(),
             awaits_vote: peers.awaits_vote(),
             priority: peers.priorities().own(),
+            has_difference: gate.has_difference(),
             applied,
             jitter: rand::random(),
             ..view

@@ -72,7 +72,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.instance }} had other data than another member, and has kept them in {{ $labels.directory }}'
-          description: 'A snapshot has replaced them, so the members may agree on the wrong data. Check that no key is missing, and delete that directory.'
+          description: 'A snapshot has replaced them, so the members may agree on the wrong data. Check that no key is missing or older, and delete that directory.'
           runbook_url: 'deploy/manual/operate.md#data-that-were-kept-aside'
       - alert: EtcdMemberBehind
         expr: 'etcd_server_proposals_applied_total < ignoring (instance, pod) group_left max without (instance, pod) (etcd_server_proposals_applied_total offset 5m)'
@@ -195,7 +195,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} has kept its earlier data in {{ $labels.directory }}'
-          description: 'It has taken the data of another member. Check that no key is missing, and delete that directory.'
+          description: 'It has taken the data of another member. Check that no key is missing or older, and delete that directory.'
           runbook_url: 'deploy/manual/operate.md#data-that-were-kept-aside'
       - alert: EtcdAuditLinesDropped
         expr: 'increase(etcd_audit_dropped_lines_total[15m]) > 0'

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: cd74ea0bb49e6731
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: ab81e865c552b96b
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: d1975d2aea475902
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 0119f5ce881d6f4d
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

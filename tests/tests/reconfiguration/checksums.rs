@@ -274,6 +274,7 @@ fn an_odd_leader_and_its_copy_do_not_overwrite_the_last_good_member() {
     cluster.members[1].start_serving();
     assert_values(&cluster, ["wrong", "right", "wrong"]);
     assert!(advice.contains("First start m2") && !advice.contains("member replace"), "{advice}");
+    assert!(advice.contains("gone for good, remove it"), "{advice}");
     let key = r#""key": 5 bytes from revision 2 on m1, m3 (a copy); 5 bytes from revision 2 on m2"#;
     wait_for_findings(&cluster.members, &["different-data: ", key, "m3 has copied its data"]);
 
@@ -301,13 +302,28 @@ fn disputed_data_that_the_quorum_has_replaced_are_kept_beside_earlier_ones_and_r
 
     let (kept, home) = (directory.join("state.disputed-3"), cluster.home.path().join("single"));
     let file = cluster.home.path().join("old.db");
-    operator::succeed(operator::command("salvage").arg(&kept).arg("--to").arg(&file));
+    let text = operator::succeed(operator::command("salvage").arg(&kept).arg("--to").arg(&file));
+    assert!(text.starts_with("Snapshot saved"), "nothing is lost: {text}");
     fs::create_dir(&home).expect("a directory");
     let mut single = Member::standalone(&home);
     operator::succeed(operator::bootstrap("snapshot restore", &single).arg(&file));
     let client = single.start_serving();
     assert_eq!(client.get("key", Linearizable).expect("a read").expect("the key").value, "right");
     assert_eq!(client.get("a", Linearizable), Ok(None), "it is the state before the snapshot");
+
+    // The manual's steps bring back a value that the cluster has in an older version.
+    let etcdctl =
+        Etcdctl::ours().with_endpoints(&[&cluster.members[0].client_url]).with_long_timeouts();
+    let undo = |arguments: &[&str]| {
+        let source = ["undo", "--from-snapshot", file.to_str().expect("text"), "--force"];
+        etcdctl.succeed(&[&source, arguments].concat())
+    };
+    let text = undo(&["--prefix", "", "--dry-run"]);
+    assert!(text.contains("overwrite, key"), "{text}");
+    assert_values(&cluster, ["wrong"; 3]);
+    undo(&["key", "--yes"]);
+    let value = cluster.members[2].client().get("key", Linearizable).expect("a read");
+    assert_eq!(value.expect("the key").value, "right");
 
     cluster.members[2].stop(Signal::TERM);
     let text = compare(&cluster, 2);

@@ -86,14 +86,20 @@ pub fn verify(paths: &DataPaths) -> Result<DamageReport, Error> {
     Ok(report)
 }
 
-fn read(paths: &DataPaths, visit: impl FnMut(Salvaged<'_>)) -> Result<(), Error> {
+fn read(paths: &DataPaths, mut visit: impl FnMut(Salvaged<'_>)) -> Result<(), Error> {
     let DataFiles { state, log } = DataFiles::find(paths);
     if !state.try_exists().map_err(Error::io(&paths.data_dir))? {
         return Err(Error::data(&paths.data_dir, "it holds no data of this server"));
     }
     let Some(log) = log else {
         let empty = tempfile::tempdir().map_err(Error::io(&std::env::temp_dir()))?;
-        return Ok(etcd_storage::salvage(&state, empty.path(), visit)?);
+        // A kept state has no log, and so has lost none.
+        let visit_state = |found: Salvaged<'_>| match &found {
+            Salvaged::Damage(etcd_storage::Error::Damaged { path, .. })
+                if std::path::Path::new(path).starts_with(&empty) => {}
+            _ => visit(found),
+        };
+        return Ok(etcd_storage::salvage(&state, empty.path(), visit_state)?);
     };
     if !log.exists() {
         let reason = "there is no log: give the member's --wal-dir, or an empty one if it is lost";

@@ -27,6 +27,8 @@ pub(crate) struct View {
     /// Whether a member still owes its response to this one's request for a vote.
     pub(crate) awaits_vote: bool,
     pub(crate) priority: u32,
+    /// Whether this member knows that another one has a different state.
+    pub(crate) has_difference: bool,
     pub(crate) last_index: u64,
     /// Only known while this member leads.
     pub(crate) synced: u64,

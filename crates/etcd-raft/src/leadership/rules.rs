@@ -436,7 +436,10 @@ impl Leadership {
         let own = self.view.priority;
         // A failed transfer may have stopped writes for an election timeout.
         let pause = self.timing.election_timeout * STABLE_TIMEOUTS[0];
-        if self.tenures.failed_transfer_at.is_some_and(|at| self.now - at < pause) {
+        let has_just_failed =
+            self.tenures.failed_transfer_at.is_some_and(|at| self.now - at < pause);
+        // While states differ, an operator chooses among them by choosing the leader.
+        if has_just_failed || self.view.has_difference {
             return None;
         }
         let short = |id| self.tenures.short_tenures(id).min(STABLE_TIMEOUTS.len() - 1);

@@ -171,6 +171,7 @@ impl Script {
             "pre-vote" => self.machine.timing.pre_vote = is_on,
             "longer-log" => self.machine.saw_longer_log(),
             "pre-voted-for" => self.machine.granted_pre_vote(number()),
+            "difference" => view.has_difference = is_on,
             "learner" => view.is_learner = is_on,
             "may-campaign" => view.may_campaign = is_on,
             "joining" => view.is_joining = is_on,

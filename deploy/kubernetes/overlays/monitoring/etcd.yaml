@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: b4fdca6040eb785d
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: cbdfeae00a309b77
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1
@@ -98,7 +98,7 @@ spec:
     - alert: EtcdDisputedDataReplaced
       annotations:
         description: A snapshot has replaced them, so the members may agree on the wrong
-          data. Check that no key is missing, and delete that directory.
+          data. Check that no key is missing or older, and delete that directory.
         runbook_url: deploy/manual/operate.md#data-that-were-kept-aside
         summary: '{{ $labels.instance }} had other data than another member, and has
           kept them in {{ $labels.directory }}'
@@ -229,8 +229,8 @@ spec:
         severity: critical
     - alert: EtcdDataKeptAside
       annotations:
-        description: It has taken the data of another member. Check that no key is missing,
-          and delete that directory.
+        description: It has taken the data of another member. Check that no key is missing
+          or older, and delete that directory.
         runbook_url: deploy/manual/operate.md#data-that-were-kept-aside
         summary: '{{ $labels.instance }} has kept its earlier data in {{ $labels.directory
           }}'

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: c35f5a23a1905902
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 85f4de50da44ffe6
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

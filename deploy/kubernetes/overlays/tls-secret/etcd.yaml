@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 6de2bd6b7b0e9772
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 76d3eccb5fda05cc
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

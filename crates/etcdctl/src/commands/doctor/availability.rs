@@ -66,11 +66,12 @@ fn check_member(survey: &Survey, member: &Member) -> Option<Finding> {
         }
         Health::Unreachable => {
             let error = sample.error.as_deref().unwrap_or("it has no client URL");
-            Finding::about(
-                member,
-                "unreachable",
-                &format!("may serve, but does not answer here: {error}"),
-            )
+            let predicate = format!("may serve, but does not answer here: {error}");
+            let mut finding = Finding::about(member, "unreachable", &predicate);
+            if survey.is_disputed() {
+                finding = finding.note("While members differ, it may be waiting for a snapshot: read the finding different-data first.");
+            }
+            finding
             .note("Add a URL that reaches it to --endpoints, or run this command on its host.")
             .note("If it does not answer there either, its log says why.")
         }

@@ -23,13 +23,16 @@ pub(super) fn disputed(survey: &Survey, stopped: Option<String>) -> Finding {
         |it: &&Member| matches!(survey.health(it), Health::Behind(_) | Health::Unreachable);
     for name in survey.members.iter().filter(is_waiting).map(Member::name) {
         finding = finding.note(&format!(
-            "{name} was not compared. If the leader logs that it may have the better data, stop it, and copy its data directory now."
+            "{name} was not compared. If the leader logs that it may have the better data, stop it, and copy its data directory now. Until then stop no other member: the quorum would need {name}, and replace its data."
         ));
     }
     if let Some(names) = stopped {
         finding = finding.note(&format!(
             "First start {names} with its own data. Once a majority agrees, the others get its data by themselves."
         ));
+        finding = finding
+            .note("Only if it is gone for good, remove it before you go on. Otherwise the next step costs the quorum:")
+            .run("etcdctl member remove ID");
     }
     with_choice(finding, survey)
 }
@@ -85,6 +88,9 @@ fn describe(names: &[String], versions: &Versions) -> String {
 }
 
 fn with_choice(finding: Finding, survey: &Survey) -> Finding {
+    if !survey.has_quorum {
+        return finding.note("Get the quorum back before you choose. If you have moved a member's data away, give them back.");
+    }
     let mut finding = finding.note("Save the data of each member, and choose one of them:");
     for member in survey.with_health(Health::Serving) {
         let urls = shell_word(member.record.client_urls.join(",").as_bytes());
@@ -106,10 +112,10 @@ pub(super) fn kept(member: &Member) -> impl Iterator<Item = Finding> {
         let cause = match directory {
             "member.damaged" => "They were damaged, or differed from the majority's. Check its disk. Until they are gone, it cannot recover again.",
             _ if directory.contains(".disputed-") => "They differed from another member's, and a snapshot has replaced them. The members may agree now only because they have copied the wrong data.",
-            _ => "A snapshot that no majority had confirmed has replaced them, so they may have keys that the cluster lacks.",
+            _ => "A snapshot has replaced them before they could be compared, as is usual during an upgrade. No difference was known.",
         };
         Finding::about(member, "kept-data", &predicate).note(cause).note(
-            "If keys are missing, take them from there: see \"Data that were kept aside\" in the manual. Then delete that directory from its data directory.",
+            "If the cluster lacks keys or has older values, take them from there: see \"Data that were kept aside\" in the manual. Then delete that directory from its data directory.",
         )
     })
 }
