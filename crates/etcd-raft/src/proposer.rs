@@ -278,6 +278,12 @@ impl<M: StateMachine> ProposalBatcher<M> {
         if batch.proposals.is_empty() {
             return;
         }
+        if self.window.lagging_interval.is_some() {
+            // A stream has room for few requests without a response. Their senders find the commands in their own logs.
+            for result in forwarded.drain(..) {
+                let _ = result.send(ForwardResult::Unknown);
+            }
+        }
         let commands = encode(batch.proposals, (self.clock)());
         let raft = self.raft.clone();
         self.window.send();

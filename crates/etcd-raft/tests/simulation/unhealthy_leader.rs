@@ -61,6 +61,25 @@ fn a_long_apply_at_the_leader_delays_no_write_at_the_others() {
 }
 
 #[test]
+fn a_stuck_apply_at_the_leader_fills_no_stream_of_a_busy_follower() {
+    check(1, async {
+        let cluster = Cluster::new(TRIO).await;
+        let [leader, follower] = leader_and_follower(&cluster);
+        leader.disk.state_speed.send_replace(Speed::Stalled);
+        assert!(write_slowly(&follower, SECOND).await);
+        let (follower, end) = (&follower, Instant::now() + SECOND * 4);
+        let clients = (0..100).map(|client| async move {
+            sleep(SECOND * client / 100).await;
+            while Instant::now() < end {
+                assert!(follower.propose(&[], Instant::now() + SECOND).await);
+                sleep(rand::random_range(Duration::ZERO..SECOND / 10)).await;
+            }
+        });
+        futures_util::future::join_all(clients).await;
+    });
+}
+
+#[test]
 fn a_series_of_long_applies_at_the_leader_keeps_no_lease_from_expiring() {
     check(1, async {
         let cluster = Cluster::new(TRIO).await;
