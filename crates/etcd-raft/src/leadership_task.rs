@@ -54,8 +54,11 @@ pub(crate) fn start<M: StateMachine>(
         in_progress: Vec::new(),
         connection: None,
     };
-    task.step(Event::Started);
     tasks.spawn(async move {
+        if task.adapter.started().await.is_err() {
+            return;
+        }
+        task.step(Event::Started);
         while let Ok(event) = task.next_event().await {
             task.step(event);
         }

@@ -21,7 +21,7 @@ use openraft::{Config, Raft};
 use tokio::time::{Instant, timeout};
 
 use crate::leadership::{self, Action, Event, Ping, Reason};
-use crate::openraft_metrics::ServerMetrics;
+use crate::openraft_metrics::{Ended, ServerMetrics};
 use crate::openraft_types::{LogId, TypeConfig, Vote, addresses, vote_and_last_log_id};
 use crate::outbound::{Peers, Purpose};
 use crate::peer_stream::call::{CallError, PeerCall, ping_request};
@@ -74,6 +74,12 @@ impl<M: StateMachine> Clone for Adapter<M> {
 }
 
 impl<M: StateMachine> Adapter<M> {
+    /// Completes when openraft's metrics show its state. At first they have no members, so a member would take itself
+    /// for one without peers to listen to.
+    pub(super) async fn started(&self) -> Result<(), Ended> {
+        self.raft.with_raft_state(|_| ()).await.map_err(|_| Ended)
+    }
+
     /// Returns the result of the action, if the state machine waits for one.
     pub(super) async fn perform(&self, action: Action) -> Option<Event> {
         let (raft, peers) = (&self.raft, &self.peers);

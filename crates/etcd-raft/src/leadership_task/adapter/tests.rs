@@ -111,6 +111,13 @@ impl Member {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_metrics_show_the_members_once_openraft_has_answered_a_call() {
+    let member = Member::start().await;
+    member.state().await;
+    assert_eq!(member.metrics().membership_config.voter_ids().count(), 3);
+}
+
+#[tokio::test(start_paused = true)]
 async fn openraft_neither_campaigns_nor_sends_heartbeats_nor_steps_down_by_itself() {
     let members = [Member::start().await, Member::follower().await, Member::leader().await];
     sleep(SECOND * 3600).await;
