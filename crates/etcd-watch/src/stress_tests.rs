@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,7 +16,9 @@ use crate::{Changed, Filter, Interest, Notification, WatchStream};
 const KEYS: u64 = 12;
 /// More revisions than the hub caches, so that watchers with old start revisions read storage.
 const OLD_REVISIONS: u64 = 6000;
+/// The writer goes on beyond so many batches, up to a hundred times, until the readers have checked enough changes.
 const BATCHES: u64 = 4000;
+const CHECKED_CHANGES: usize = 10_000;
 const READERS: u64 = 12;
 /// How long a reader waits for a notification before it requests progress again, and how often it
 /// tries.
@@ -77,6 +79,8 @@ impl Rng {
 struct Model {
     changes: RwLock<Vec<(i64, Kind, Bytes)>>,
     written: AtomicBool,
+    /// The changes that all readers have received.
+    received: AtomicUsize,
     live: Mutex<HashSet<Bytes>>,
 }
 
@@ -135,7 +139,8 @@ impl Expected {
 
 fn write(mut harness: Harness, model: &Model) -> Harness {
     let mut rng = Rng(1);
-    for batch in 0..BATCHES {
+    let needs_more = || model.received.load(Ordering::Relaxed) <= CHECKED_CHANGES;
+    for batch in (0..BATCHES * 100).take_while(|batch| *batch < BATCHES || needs_more()) {
         let txns: Vec<_> = (0..=rng.below(6)).map(|_| rng.steps()).collect();
         record(&mut harness, txns, model);
         let revision = harness.writer.revision();
@@ -178,9 +183,8 @@ fn record(harness: &mut Harness, txns: Vec<Steps>, model: &Model) {
 }
 
 /// Opens one stream after another, and reads each for a while at a random pace. Once the writer has
-/// finished, reads a last stream to its end. Returns the number of changes received.
-async fn read(hub: crate::Hub, model: Arc<Model>, mut rng: Rng) -> usize {
-    let mut received = 0;
+/// finished, reads a last stream to its end.
+async fn read(hub: crate::Hub, model: Arc<Model>, mut rng: Rng) {
     loop {
         let is_last = model.written.load(Ordering::Acquire);
         let mut stream = hub.stream();
@@ -201,7 +205,7 @@ async fn read(hub: crate::Hub, model: Arc<Model>, mut rng: Rng) -> usize {
             };
             let notification = notification.expect("a readable store");
             if let Notification::Changed(changed) = &notification {
-                received += changed.iter().count();
+                model.received.fetch_add(changed.iter().count(), Ordering::Relaxed);
             }
             if check(notification, &mut all, &model, is_last) {
                 break;
@@ -216,7 +220,7 @@ async fn read(hub: crate::Hub, model: Arc<Model>, mut rng: Rng) -> usize {
             }
         }
         if is_last {
-            return received;
+            return;
         }
     }
 }
@@ -281,12 +285,11 @@ async fn no_watcher_misses_or_repeats_anything() {
         tokio::task::spawn_blocking(move || write(harness, &model))
     };
     let harness = writer.await.expect("the writer ends");
-    let mut received = 0;
     for reader in readers {
-        received += reader.await.expect("all watchers received the expected events");
+        reader.await.expect("all watchers received the expected events");
     }
-    // The number of notifications depends on scheduling, but the number of changes hardly does.
-    assert!(received > 10_000, "{received}");
+    let received = model.received.load(Ordering::Relaxed);
+    assert!(received > CHECKED_CHANGES, "{received}");
     assert_eq!(harness.hub.shared.streams.load(Ordering::Acquire), 0);
     assert!(harness.hub.shared.lock().index.drain().is_empty(), "no watcher is left");
 }
