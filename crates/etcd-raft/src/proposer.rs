@@ -6,6 +6,7 @@
 pub(crate) mod forwarding;
 mod queue;
 pub(crate) mod state_proposal;
+mod pace;
 mod batch_window;
 
 use std::collections::VecDeque;
@@ -17,8 +18,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use etcd_membership::MemberId;
 use etcd_proto::raftpb::Proposal;
-use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt};
 use openraft::errors::ClientWriteError;
 use openraft::impls::ProgressResponder;
 use prost::Message as _;
@@ -30,8 +31,9 @@ use crate::leader_watch::{Leader, LeaderWatch};
 use crate::openraft_types::{Commands, Term};
 use crate::outbound::{Peers, Purpose};
 use crate::peer_stream::call::CallError;
-use crate::proposer::batch_window::BatchWindow;
+use crate::proposer::batch_window::{BatchWindow, SentBatch};
 use crate::proposer::forwarding::{ForwardResult, ForwardedBatch};
+use crate::proposer::pace::Waiting;
 use crate::proposer::queue::ProposalQueue;
 use crate::proposer::state_proposal::StateProposal;
 use crate::state_machine::adapter::OpenRaft;
@@ -91,6 +93,7 @@ pub(crate) struct ProposalBatcher<M: StateMachine> {
     /// Invariant: it has the batches of `in_flight`.
     window: BatchWindow,
     retry_at: Option<Instant>,
+    tasks: Tasks,
 }
 
 /// The commands of the leader's next log entry.
@@ -157,6 +160,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
             in_flight: FuturesUnordered::new(),
             window: BatchWindow::default(),
             retry_at: None,
+            tasks: tasks.clone(),
         };
         tasks.spawn(proposer.run());
         sender
@@ -172,7 +176,8 @@ impl<M: StateMachine> ProposalBatcher<M> {
             let waiting = self.local.len() + self.forwarded.len();
             let retry_at = self.retry_at;
             let wants_window = waiting > 0 && self.may_append();
-            let wake_at = retry_at.or_else(|| wants_window.then(|| self.window.opens_at())?);
+            let wake_at =
+                retry_at.or_else(|| wants_window.then(|| self.window.opens_at(self.waiting()))?);
             // A small command can overtake a long queue only after it has left the channel.
             let max_waiting = if self.local.is_long() { QUEUE } else { BATCH_COMMANDS * 2 };
             tokio::select! {
@@ -180,6 +185,10 @@ impl<M: StateMachine> ProposalBatcher<M> {
                     if waiting < max_waiting || retry_at.is_some() => {
                     if count == 0 {
                         return;
+                    }
+                    // A client's next command must not count as concurrent with its last one.
+                    while let Some(Some(finished)) = self.in_flight.next().now_or_never() {
+                        self.finish(finished);
                     }
                     for submission in received.drain(..) {
                         self.accept(submission);
@@ -220,7 +229,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
     /// leader.
     fn dispatch(&mut self) -> Leader {
         let (leader, term) = self.leader.current_with_term();
-        while self.window.is_open(self.waiting_commands())
+        while self.window.is_open(self.waiting())
             && !self.is_state_proposal_in_flight
             && self.retry_at.is_none()
             && !(self.local.is_empty()
@@ -258,8 +267,24 @@ impl<M: StateMachine> ProposalBatcher<M> {
         !self.is_state_proposal_in_flight && (self.state_proposals.is_empty() || is_held_up)
     }
 
-    fn waiting_commands(&self) -> usize {
-        self.local.len() + self.forwarded.iter().map(|batch| batch.proposals.len()).sum::<usize>()
+    fn waiting(&self) -> Waiting {
+        let mut waiting = Waiting {
+            commands: self.local.len(),
+            bytes: self.local.bytes(),
+            // All other commands wait for a state proposal, and none can share its entry.
+            is_urgent: !self.state_proposals.is_empty(),
+        };
+        for batch in &self.forwarded {
+            waiting.commands += batch.proposals.len();
+            waiting.bytes += batch.bytes;
+        }
+        waiting
+    }
+
+    /// A batch with so many commands of clients, which is appended now.
+    fn sent_batch(&self, commands: usize) -> SentBatch {
+        let (at, busy) = (Instant::now(), self.tasks.busy_time());
+        SentBatch { at, busy, commands, is_forwarded: false }
     }
 
     /// Appends a batch to this member's log.
@@ -284,9 +309,9 @@ impl<M: StateMachine> ProposalBatcher<M> {
                 let _ = result.send(ForwardResult::Unknown);
             }
         }
+        self.window.send(self.sent_batch(batch.proposals.len()));
         let commands = encode(batch.proposals, (self.clock)());
         let raft = self.raft.clone();
-        self.window.send();
         self.in_flight.push(Box::pin(async move {
             let result = write(&raft, commands, term).await;
             // The callers have their replies when the entry is applied here.
@@ -306,7 +331,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
         let commands = commands.into_iter().map(|command| Proposal { id: NO_CALLER, command });
         let (raft, commands) = (self.raft.clone(), encode(commands.collect(), (self.clock)()));
         self.is_state_proposal_in_flight = true;
-        self.window.send();
+        self.window.send(self.sent_batch(0));
         self.in_flight.push(Box::pin(async move {
             if let ForwardResult::Appended(_) = write(&raft, commands, term).await {
                 // The caller may be gone.
@@ -360,7 +385,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
         let response = connection.call(request);
         let mut watch = self.leader.clone();
         let (leader, peers) = (leader.clone(), self.peers.clone());
-        self.window.send();
+        self.window.send(SentBatch { is_forwarded: true, ..self.sent_batch(local.len()) });
         self.in_flight.push(Box::pin(async move {
             let result = tokio::select! {
                 biased;
@@ -412,7 +437,9 @@ impl<M: StateMachine> ProposalBatcher<M> {
         self.is_state_proposal_in_flight = false;
         self.has_state_proposal_waited = true;
         match result {
-            None | Some(ForwardResult::Appended(_)) => self.window.commit(),
+            None | Some(ForwardResult::Appended(_)) => {
+                self.window.commit(self.tasks.busy_time(), self.waiting());
+            }
             Some(_) => self.window.discard(),
         }
         let Some(result) = result else { return };

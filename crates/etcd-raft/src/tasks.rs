@@ -5,10 +5,12 @@ use std::io;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use futures_util::{FutureExt, TryFutureExt};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{SetOnce, oneshot};
+use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFuture};
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
@@ -25,6 +27,8 @@ pub(crate) struct TaskGuard {
 pub type BlockingExecutor = Arc<dyn Fn(Box<dyn FnOnce() + Send>) + Send + Sync>;
 
 const THREAD_NAME: &str = "raft";
+/// Work takes no time in a simulation, so its thread counts as busy for one part in so many of the time.
+const SIMULATED_BUSY_DIVISOR: u32 = 8;
 
 /// The thread of the consensus: openraft and the connections to other members.
 ///
@@ -76,6 +80,7 @@ pub(crate) struct Tasks {
     callers: Handle,
     /// Takes the place of tokio's blocking threads in a simulation.
     executor: Option<BlockingExecutor>,
+    started: Instant,
     /// Why the member has failed: the first reason.
     failure: Arc<SetOnce<Failure>>,
 }
@@ -92,7 +97,8 @@ impl Tasks {
     /// `consensus` is the thread of the consensus, `callers` the runtime of the callers.
     pub(crate) fn new(consensus: Handle, callers: Handle) -> Tasks {
         let (stop, tracker) = (CancellationToken::new(), TaskTracker::new());
-        Tasks { stop, tracker, consensus, callers, executor: None, failure: Arc::default() }
+        let (started, failure) = (Instant::now(), Arc::default());
+        Tasks { stop, tracker, consensus, callers, executor: None, started, failure }
     }
 
     /// Runs all tasks on the current runtime, and blocking work on `executor`.
@@ -103,6 +109,14 @@ impl Tasks {
     /// The thread of the consensus.
     pub(crate) fn consensus(&self) -> &Handle {
         &self.consensus
+    }
+
+    /// How long the thread of the consensus has worked so far. It includes the time for which the thread was preempted.
+    pub(crate) fn busy_time(&self) -> Duration {
+        match self.executor {
+            None => self.consensus.metrics().worker_total_busy_duration(0),
+            Some(_) => self.started.elapsed() / SIMULATED_BUSY_DIVISOR,
+        }
     }
 
     /// Spawns a task on the thread of the consensus. The member fails if it panics.

@@ -6,11 +6,15 @@
 //!
 //! A batch stays in flight until this member has applied it. So if only the leader's apply lags, its window opens at
 //! intervals, and the other members keep taking writes.
+//!
+//! A batch that has room also waits for the [`Pace`].
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
+
+use crate::proposer::pace::{Pace, Round, Waiting};
 
 /// One batch is written while the one before is applied.
 const MIN_IN_FLIGHT: usize = 2;
@@ -20,28 +24,45 @@ const MAX_LAGGING: usize = 512;
 /// The pause before a further batch, for each batch in flight.
 const INTERVAL: Duration = Duration::from_millis(2);
 
-/// Fewer commands wait for a batch that is about to be committed, and then share an entry.
-const FEW_COMMANDS: usize = 16;
+/// A batch in flight.
+pub(crate) struct SentBatch {
+    pub(crate) at: Instant,
+    /// How long the thread of the consensus had worked by then.
+    pub(crate) busy: Duration,
+    pub(crate) commands: usize,
+    pub(crate) is_forwarded: bool,
+}
 
 /// The batches in flight.
 #[derive(Default)]
 pub(crate) struct BatchWindow {
-    /// When they were sent, the oldest first.
-    sent: VecDeque<Instant>,
+    /// The oldest first.
+    sent: VecDeque<SentBatch>,
+    last_sent: Option<Instant>,
     /// How long the last committed batch took.
     latency: Duration,
+    pace: Pace,
     /// The interval of batches while this leader's apply lags behind another voter's.
     pub(super) lagging_interval: Option<Duration>,
 }
 
 impl BatchWindow {
-    pub(crate) fn send(&mut self) {
-        self.sent.push_back(Instant::now());
+    pub(crate) fn send(&mut self, batch: SentBatch) {
+        self.last_sent = Some(batch.at);
+        self.sent.push_back(batch);
     }
 
-    /// Removes the oldest batch, which was committed.
-    pub(crate) fn commit(&mut self) {
-        self.latency = self.sent.pop_front().map_or(Duration::ZERO, |sent| sent.elapsed());
+    /// Removes the oldest batch, which was committed. The thread of the consensus has worked for `busy` by now.
+    pub(crate) fn commit(&mut self, busy: Duration, waiting: Waiting) {
+        let in_flight: usize = self.sent.iter().map(|batch| batch.commands).sum();
+        let Some(batch) = self.sent.pop_front() else { return };
+        self.latency = batch.at.elapsed();
+        self.pace.record(&Round {
+            latency: self.latency,
+            busy: busy.saturating_sub(batch.busy),
+            concurrency: in_flight + waiting.commands,
+            is_forwarded: batch.is_forwarded,
+        });
     }
 
     /// Removes the oldest batch without measuring it.
@@ -49,31 +70,28 @@ impl BatchWindow {
         self.sent.pop_front();
     }
 
-    /// Whether a batch may be sent now, when so many commands wait.
-    pub(crate) fn is_open(&self, waiting: usize) -> bool {
-        if self.sent.len() == 1
-            && self.latency < INTERVAL
-            && waiting < FEW_COMMANDS
-            && self.lagging_interval.is_none()
-        {
-            return false;
-        }
-        self.sent.len() < MIN_IN_FLIGHT || self.opens_at().is_some_and(|at| at <= Instant::now())
+    /// Whether a batch may be sent now.
+    pub(crate) fn is_open(&self, waiting: Waiting) -> bool {
+        self.opens_at(waiting).is_some_and(|at| at <= Instant::now())
     }
 
-    /// When a batch beyond the first two may be sent. `None` if that is not a matter of time.
-    pub(crate) fn opens_at(&self) -> Option<Instant> {
-        let lagging = self.lagging_interval.filter(|_| self.sent.len() < MAX_LAGGING);
-        self.spans_latency_at().or_else(|| Some(*self.sent.back()? + lagging?))
+    /// When a batch may be sent. `None` if that is not a matter of time.
+    pub(crate) fn opens_at(&self, waiting: Waiting) -> Option<Instant> {
+        let Some(last) = self.last_sent else { return Some(Instant::now()) };
+        let has_room_at = match self.sent.len() {
+            ..MIN_IN_FLIGHT => last,
+            in_flight => {
+                let lagging = self.lagging_interval.filter(|_| in_flight < MAX_LAGGING);
+                self.spans_latency_at(last).or_else(|| Some(last + lagging?))?
+            }
+        };
+        Some(has_room_at.max(self.pace.next_round(last, self.sent.is_empty(), waiting)))
     }
 
-    fn spans_latency_at(&self) -> Option<Instant> {
-        if !(MIN_IN_FLIGHT..MAX_IN_FLIGHT).contains(&self.sent.len()) {
-            return None;
-        }
-        let at = *self.sent.back()? + INTERVAL * self.sent.len() as u32;
-        let overdue = *self.sent.front()? + self.latency;
-        (at < overdue && Instant::now() < overdue).then_some(at)
+    fn spans_latency_at(&self, last: Instant) -> Option<Instant> {
+        let at = last + INTERVAL * self.sent.len() as u32;
+        let overdue = self.sent.front()?.at + self.latency;
+        (self.sent.len() < MAX_IN_FLIGHT && at < overdue && Instant::now() < overdue).then_some(at)
     }
 }
 
@@ -83,19 +101,54 @@ mod tests {
 
     use super::*;
 
+    const ONE: Waiting = Waiting { commands: 1, bytes: 100, is_urgent: false };
+
+    fn batch(busy: Duration, commands: usize) -> SentBatch {
+        SentBatch { at: Instant::now(), busy, commands, is_forwarded: false }
+    }
+
     /// How many batches are sent to a silent leader after one that took `latency_ms`.
-    async fn batches_after(latency_ms: u64, waiting: usize) -> usize {
+    async fn batches_after(latency_ms: u64) -> usize {
         let mut window = BatchWindow::default();
-        window.send();
+        window.send(batch(Duration::ZERO, 1));
         advance(Duration::from_millis(latency_ms)).await;
-        window.commit();
+        window.commit(Duration::ZERO, Waiting::default());
         for _ in 0..3000 {
-            while window.is_open(waiting) {
-                window.send();
+            while window.is_open(ONE) {
+                window.send(batch(Duration::ZERO, 1));
             }
             advance(Duration::from_millis(1)).await;
         }
         window.sent.len()
+    }
+
+    /// Runs a member that is always busy, and whose rounds take 4 ms, for a second. `arrivals` gets the number of
+    /// pending commands each millisecond, and returns that of new ones. Returns the numbers of batches and commands.
+    async fn run_busy(arrivals: impl Fn(usize) -> usize) -> (usize, usize) {
+        let (mut window, mut waiting) = (BatchWindow::default(), Waiting::default());
+        let (started, mut batches, mut commands) = (Instant::now(), 0, 0);
+        for _ in 0..1000 {
+            let is_done = |batch: &SentBatch| batch.at.elapsed() >= Duration::from_millis(4);
+            while window.sent.front().is_some_and(is_done) {
+                window.commit(started.elapsed(), waiting);
+            }
+            let in_flight: usize = window.sent.iter().map(|batch| batch.commands).sum();
+            waiting.commands += arrivals(in_flight + waiting.commands);
+            if waiting.commands > 0 && window.is_open(waiting) {
+                (batches, commands) = (batches + 1, commands + waiting.commands);
+                window.send(batch(started.elapsed(), std::mem::take(&mut waiting).commands));
+            }
+            advance(Duration::from_millis(1)).await;
+        }
+        (batches, commands)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn independent_commands_share_rounds_and_sequential_clients_wait_for_none() {
+        let (batches, commands) = run_busy(|_| 1).await;
+        assert!(batches < 220 && commands > 990, "{commands} commands in {batches} batches");
+        assert_eq!(run_busy(|pending| 1 - pending).await, (250, 250));
+        assert_eq!(run_busy(|pending| 8 - pending).await, (250, 2000));
     }
 
     #[tokio::test(start_paused = true)]
@@ -103,8 +156,8 @@ mod tests {
         let interval = Duration::from_millis(50);
         let mut window = BatchWindow { lagging_interval: Some(interval), ..BatchWindow::default() };
         for step in 0..600 {
-            while window.is_open(1) {
-                window.send();
+            while window.is_open(ONE) {
+                window.send(batch(Duration::ZERO, 1));
             }
             assert_eq!(window.sent.len(), MAX_LAGGING.min(MIN_IN_FLIGHT + step));
             advance(interval).await;
@@ -113,9 +166,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_window_spans_one_usual_latency() {
-        assert_eq!(batches_after(1, 1).await, 1);
-        assert_eq!(batches_after(1, FEW_COMMANDS).await, MIN_IN_FLIGHT);
-        assert_eq!(batches_after(120, 1).await, 11);
-        assert_eq!(batches_after(60_000, 1).await, MAX_IN_FLIGHT);
+        assert_eq!(batches_after(1).await, MIN_IN_FLIGHT);
+        assert_eq!(batches_after(120).await, 11);
+        assert_eq!(batches_after(60_000).await, MAX_IN_FLIGHT);
     }
 }

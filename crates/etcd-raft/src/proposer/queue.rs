@@ -32,6 +32,11 @@ impl ProposalQueue {
         self.proposals.is_empty()
     }
 
+    /// The bytes of their commands.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Whether no more proposals may wait for a leader.
     pub(crate) fn is_full(&self) -> bool {
         self.proposals.len() >= PROPOSALS_MAX || self.bytes >= BYTES_MAX
