@@ -24,7 +24,7 @@ pub(crate) use interface::{
     Action, Candidacy, Event, Fallback, Peer, Ping, Reason, Response, ResponseKind, View, Vote,
 };
 use leader_liveness::LeaderLiveness;
-use progress::{CHECKS_PER_TIMEOUT, Progress};
+use progress::{CHECKS_PER_TIMEOUT, ProgressChecks};
 use quorum::Quorum;
 use roles::{Election, Following, Leading};
 use tenures::Tenures;
@@ -51,7 +51,7 @@ pub(crate) struct Leadership {
     following: Following,
     /// Both start anew when this member begins or ceases to lead.
     leading: Leading,
-    progress: Progress,
+    progress: ProgressChecks,
     tenures: Tenures,
 }
 
@@ -72,7 +72,7 @@ impl Leadership {
             election: Election::new(now),
             following: Following::default(),
             leading: Leading::default(),
-            progress: Progress::default(),
+            progress: ProgressChecks::default(),
             tenures: Tenures::new(timing.long_tenure()),
         }
     }
@@ -115,7 +115,7 @@ impl Leadership {
         }
         if before.led_term() != self.view.led_term() {
             self.leading = Leading::default();
-            self.progress = Progress::default();
+            self.progress = ProgressChecks::default();
             if self.view.leads {
                 self.led_at = Some(now);
                 self.quorum.silent_time(now, &self.view, self.view.vote.term);

@@ -13,7 +13,7 @@ pub(super) const CHECKS_PER_TIMEOUT: u32 = 4;
 pub(super) const CHECKS_PER_SAMPLE: u32 = 2;
 
 #[derive(Default)]
-pub(super) struct Progress {
+pub(super) struct ProgressChecks {
     /// The leader's synced index while later entries wait, and the checks since it was first seen.
     unsynced: Option<(u64, u32)>,
     pub(super) backlog: Option<Backlog>,
@@ -33,7 +33,7 @@ pub(super) struct Backlog {
     pub(super) others_took: Option<u32>,
 }
 
-impl Progress {
+impl ProgressChecks {
     pub(super) fn check(&mut self, view: &View, quorum: &Quorum) {
         self.unsynced = match self.unsynced {
             Some((synced, checks)) if synced == view.synced => Some((synced, checks + 1)),

@@ -11,7 +11,8 @@ pub(super) struct Tenures {
     long: Duration,
     current: Option<(u64, Instant)>,
     pub(super) previous: Option<u64>,
-    /// The number of short tenures in a row of each voter that has any. A member that crashes forgets, so the others count.
+    /// How many of each voter's last tenures were short in a row. A leader that crashes loses its own count, so every
+    /// member counts for all.
     short: BTreeMap<u64, usize>,
     /// The terms in a row in which this member was elected, but got no response of a quorum.
     pub(super) failed_terms: u32,
