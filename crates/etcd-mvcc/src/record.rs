@@ -18,9 +18,6 @@ const VERSION: u32 = 4;
 const VALUE: u32 = 5;
 const LEASE: u32 = 6;
 
-/// The maximum bytes of a record in addition to its key and value.
-const OVERHEAD_BYTES_MAX: usize = 64;
-
 /// A decoded record, borrowed from its bytes.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Record<'a> {
@@ -77,10 +74,16 @@ fn skip(bytes: &mut &[u8], len: usize) -> Result<(), &'static str> {
 /// Appends an encoded record.
 pub(crate) fn encode(record: &Record<'_>, buffer: &mut Vec<u8>) {
     let Record { key, create_revision, mod_revision, version, value, lease } = *record;
-    buffer.reserve(key.len() + value.len() + OVERHEAD_BYTES_MAX);
     encode_without_value(key, create_revision, mod_revision, version, buffer);
     encode_bytes(VALUE, value, buffer);
     encode_number(LEASE, lease, buffer);
+}
+
+/// An encoded record, in a buffer of its own that it fills.
+pub(crate) fn to_bytes(record: &Record<'_>) -> Bytes {
+    let mut buffer = Vec::with_capacity(encoded_len(record) as usize);
+    encode(record, &mut buffer);
+    buffer.into()
 }
 
 /// The length of an encoded record.
@@ -124,9 +127,7 @@ pub(crate) fn summarize(stored: &[u8], summary: &mut Vec<u8>) {
 
 /// The encoded record of a tombstone. It has only the key.
 pub(crate) fn tombstone(key: &[u8]) -> Bytes {
-    let mut buffer = Vec::new();
-    encode(&Record { key, ..Record::default() }, &mut buffer);
-    buffer.into()
+    to_bytes(&Record { key, ..Record::default() })
 }
 
 /// Appends an encoded record without value and lease, as `keys_only` requests return it.

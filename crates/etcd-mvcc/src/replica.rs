@@ -87,7 +87,5 @@ fn encode(kind: Kind, change: &KeyValue) -> Vec<u8> {
             lease: *lease,
         },
     };
-    let mut row = Vec::new();
-    record::encode(&record, &mut row);
-    row
+    record::to_bytes(&record).into()
 }

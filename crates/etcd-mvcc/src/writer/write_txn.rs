@@ -119,7 +119,7 @@ impl Writer {
 }
 
 impl WriteTxn<'_> {
-    /// Makes the transaction collect no events, which saves copies of the records.
+    /// Makes the transaction collect no events.
     pub fn skip_events(&mut self) {
         self.events = None;
     }
@@ -265,14 +265,13 @@ impl WriteTxn<'_> {
         let changed = self.writer.change(key, revision, change);
         let KeyState { create_revision, version, record_bytes, .. } =
             changed.after.expect("a put makes its key live");
-        let record = Record { create_revision, version, ..record };
-        let record = self.writer.pending.push(revision, &record);
+        let record = record::to_bytes(&Record { create_revision, version, ..record });
         debug_assert_eq!(record.len(), record_bytes as usize);
-        self.batch.put(Table::Key, &revision.put_key(), record);
+        self.batch.put(Table::Key, &revision.put_key(), &record);
         if let Some(events) = &mut self.events {
-            let record = Bytes::copy_from_slice(record);
-            events.push(event(Kind::Put, revision, record));
+            events.push(event(Kind::Put, revision, record.clone()));
         }
+        self.writer.pending.push(revision, record);
         let old = match (previous, &changed.before) {
             (Previous::Wanted, Some(before)) => self.unless_lost(self.reader().record(before))?,
             _ => None,
