@@ -26,8 +26,8 @@ pub struct Change {
     pub record: Bytes,
     /// The size in memory, in bytes.
     byte_size: usize,
-    /// The previous key-value, once a watcher has read it.
-    previous: OnceLock<Option<Box<KeyValue>>>,
+    /// The previous record, once a watcher has read it.
+    previous: OnceLock<Option<Bytes>>,
 }
 
 impl Change {
@@ -55,6 +55,11 @@ impl Change {
     /// The previous key-value. `None` for a created key, and if the revision is compacted, as in etcd. This
     /// reads storage and may block for a moment.
     pub fn previous(&self, mvcc: &Mvcc) -> Option<KeyValue> {
+        KeyValue::decode(self.previous_record(mvcc)?).ok()
+    }
+
+    /// [`Change::previous`] in its encoded form, as it is stored.
+    pub fn previous_record(&self, mvcc: &Mvcc) -> Option<Bytes> {
         let revision = self.previous_revision()?;
         // This check comes first, as another watcher may have cached the value before the
         // compaction.
@@ -62,17 +67,15 @@ impl Change {
             return None;
         }
         if let Some(kept) = self.previous.get() {
-            return kept.as_deref().cloned();
+            return kept.clone();
         }
         let query = RangeQuery { key: self.kv.key.clone(), revision, ..RangeQuery::default() };
         let record = mvcc.range(&query).ok().and_then(|mut found| found.kvs.pop());
-        let bytes = record.as_ref().map_or(0, Bytes::len);
-        let previous = record.and_then(|record| KeyValue::decode(record).ok());
         // Large values are not cached, as the memory limits do not count them.
-        if bytes <= self.byte_size + PREVIOUS_KEPT_BYTES {
-            let _ = self.previous.set(previous.clone().map(Box::new));
+        if record.as_ref().map_or(0, Bytes::len) <= self.byte_size + PREVIOUS_KEPT_BYTES {
+            let _ = self.previous.set(record.clone());
         }
-        previous
+        record
     }
 }
 

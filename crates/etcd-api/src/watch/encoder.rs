@@ -3,15 +3,14 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use etcd_grpc::response_body::Held;
 use etcd_grpc::unary_fast_path::check_len;
-use etcd_mvcc::Kind;
+use etcd_mvcc::{Kind, field_bytes};
 use etcd_proto::etcdserverpb::WatchResponse;
 use etcd_proto::grpc_framing::{PREFIX_BYTES, put_prefix};
-use etcd_proto::mvccpb::Event;
 use etcd_proto::mvccpb::event::EventType;
 use etcd_watch::{Change, Changed};
 use prost::Message as _;
 use prost::encoding::{
-    WireType, encode_key, encode_varint, encoded_len_varint, int32, int64, key_len, message,
+    WireType, encode_key, encode_varint, encoded_len_varint, int32, int64, key_len,
 };
 use tonic::Status;
 
@@ -24,51 +23,46 @@ const LONG_BYTES: usize = 8 << 10;
 
 /// The fields of a response with changes.
 const WATCH_ID: u32 = 2;
-pub(crate) const EVENTS: u32 = 11;
+const EVENTS: u32 = 11;
 /// The fields of an event.
 const EVENT_TYPE: u32 = 1;
 const EVENT_KV: u32 = 2;
+const EVENT_PREV_KV: u32 = 3;
 
 /// A `WatchResponse`, decoded or encoded.
 #[derive(Debug)]
 pub(crate) enum EncodedWatchResponse {
-    Message(Header, Box<Decoded>),
+    /// A response without events.
+    Message(Header, Box<WatchResponse>),
     /// A response with the events of changes, whose encoded form all watchers share.
-    Changed(Header, Changed),
+    Changed(Header, Changed, Option<Box<Extras>>),
     /// A part of responses that are encoded already, with their prefixes.
     Part(Bytes),
 }
 
+/// What a response with changes holds beside them.
 #[derive(Debug)]
-pub(crate) struct Decoded {
-    /// The fields other than the header and the events.
-    fields: WatchResponse,
-    events: Vec<Event>,
-    memory: Option<Held>,
+pub(crate) struct Extras {
+    /// The previous record of each change.
+    pub(crate) previous: Vec<Option<Bytes>>,
+    pub(crate) memory: Option<Held>,
 }
 
 impl EncodedWatchResponse {
-    /// A response whose header is replaced, and whose events may have a reservation.
-    pub(crate) fn message(
-        header: Header,
-        mut response: WatchResponse,
-        memory: Option<Held>,
-    ) -> EncodedWatchResponse {
-        let events = std::mem::take(&mut response.events);
-        let fields = WatchResponse { header: None, ..response };
-        EncodedWatchResponse::Message(header, Box::new(Decoded { fields, events, memory }))
+    /// A response without events, whose header is replaced.
+    pub(crate) fn message(header: Header, response: WatchResponse) -> EncodedWatchResponse {
+        EncodedWatchResponse::Message(header, Box::new(WatchResponse { header: None, ..response }))
     }
 
     pub(crate) fn has_reservation(&self) -> bool {
-        matches!(self, EncodedWatchResponse::Message(_, decoded) if decoded.memory.is_some())
+        matches!(self, EncodedWatchResponse::Changed(.., Some(extras)) if extras.memory.is_some())
     }
 
     /// The number of events.
     pub(crate) fn events(&self) -> usize {
         match self {
-            EncodedWatchResponse::Message(_, decoded) => decoded.events.len(),
-            EncodedWatchResponse::Changed(_, changed) => changed.count(),
-            EncodedWatchResponse::Part(_) => 0,
+            EncodedWatchResponse::Changed(_, changed, _) => changed.count(),
+            EncodedWatchResponse::Message(..) | EncodedWatchResponse::Part(_) => 0,
         }
     }
 
@@ -82,15 +76,12 @@ impl EncodedWatchResponse {
         target: &mut BytesMut,
     ) -> Result<(), Status> {
         let (header, len) = match self {
-            EncodedWatchResponse::Message(header, decoded) => (
-                header,
-                decoded.fields.encoded_len()
-                    + message::encoded_len_repeated(EVENTS, &decoded.events),
-            ),
-            EncodedWatchResponse::Changed(header, changed) => (
-                header,
-                id_len(changed.id) + changed.iter().map(|it| field_len(it, 0)).sum::<usize>(),
-            ),
+            EncodedWatchResponse::Message(header, fields) => (header, fields.encoded_len()),
+            EncodedWatchResponse::Changed(header, changed, extras) => {
+                let lens = events(changed, extras.as_deref())
+                    .map(|(change, previous)| field_len(change, previous_len(previous)));
+                (header, id_len(changed.id) + lens.sum::<usize>())
+            }
             EncodedWatchResponse::Part(_) => return Ok(()),
         };
         let header = headers.field(header);
@@ -105,10 +96,10 @@ impl EncodedWatchResponse {
         put_prefix(header.len() + len, target);
         target.put_slice(header);
         match self {
-            EncodedWatchResponse::Message(_, decoded) => decoded.fields.encode_raw(target),
-            EncodedWatchResponse::Changed(_, Changed { id: 0, .. })
+            EncodedWatchResponse::Message(_, fields) => fields.encode_raw(target),
+            EncodedWatchResponse::Changed(_, Changed { id: 0, .. }, _)
             | EncodedWatchResponse::Part(_) => {}
-            EncodedWatchResponse::Changed(_, changed) => {
+            EncodedWatchResponse::Changed(_, changed, _) => {
                 int64::encode(WATCH_ID, &changed.id, target)
             }
         }
@@ -116,28 +107,22 @@ impl EncodedWatchResponse {
     }
 
     /// Appends the events from `next` on until the frame is full. Returns a long record that must
-    /// follow the frame.
+    /// follow the frame, unless a previous one follows it.
     pub(crate) fn encode_events(&self, next: &mut usize, target: &mut BytesMut) -> Option<Bytes> {
-        match self {
-            EncodedWatchResponse::Message(_, decoded) => {
-                while target.len() < FRAME_BYTES {
-                    message::encode(EVENTS, decoded.events.get(*next)?, target);
-                    *next += 1;
-                }
+        let EncodedWatchResponse::Changed(_, changed, extras) = self else { return None };
+        let mut events = events(changed, extras.as_deref()).skip(*next);
+        while target.len() < FRAME_BYTES {
+            let (change, previous) = events.next()?;
+            *next += 1;
+            put_field_start(change, previous_len(previous), target);
+            if change.record.len() > FRAME_BYTES && previous.is_none() {
+                return Some(change.record.clone());
             }
-            EncodedWatchResponse::Changed(_, changed) => {
-                let mut changes = changed.iter().skip(*next);
-                while target.len() < FRAME_BYTES {
-                    let change = changes.next()?;
-                    *next += 1;
-                    put_field_start(change, 0, target);
-                    if change.record.len() > FRAME_BYTES {
-                        return Some(change.record.clone());
-                    }
-                    target.put_slice(&change.record);
-                }
+            target.put_slice(&change.record);
+            if let Some(previous) = previous {
+                put_previous_start(previous, target);
+                target.put_slice(previous);
             }
-            EncodedWatchResponse::Part(_) => {}
         }
         None
     }
@@ -162,11 +147,20 @@ impl HeaderCache {
     }
 }
 
+/// The changes, each with its previous record.
+fn events<'a>(
+    changed: &'a Changed,
+    extras: Option<&'a Extras>,
+) -> impl Iterator<Item = (&'a Change, Option<&'a Bytes>)> {
+    let previous = move |index: usize| extras?.previous.get(index)?.as_ref();
+    changed.iter().enumerate().map(move |(index, change)| (change, previous(index)))
+}
+
 fn id_len(id: i64) -> usize {
     if id == 0 { 0 } else { int64::encoded_len(WATCH_ID, &id) }
 }
 
-pub(crate) fn event_type(change: &Change) -> EventType {
+fn event_type(change: &Change) -> EventType {
     match change.kind {
         Kind::Put => EventType::Put,
         Kind::Tombstone => EventType::Delete,
@@ -200,16 +194,27 @@ pub(crate) fn put_field_start(change: &Change, more: usize, target: &mut impl Bu
     encode_varint(change.record.len() as u64, target);
 }
 
+/// The length of the field with a previous record; zero for none.
+pub(crate) fn previous_len(previous: Option<&Bytes>) -> usize {
+    previous.map_or(0, |record| field_bytes(record.len()))
+}
+
+/// Appends the field with a previous record, up to that record.
+pub(crate) fn put_previous_start(record: &Bytes, target: &mut impl BufMut) {
+    encode_key(EVENT_PREV_KV, WireType::LengthDelimited, target);
+    encode_varint(record.len() as u64, target);
+}
+
 #[cfg(test)]
 mod tests {
     use etcd_mvcc::KeyRange;
     use etcd_proto::etcdserverpb::{DeleteRangeRequest, ResponseHeader};
     use etcd_proto::grpc_framing::with_prefix;
+    use etcd_proto::mvccpb::Event;
     use etcd_watch::{Filter, Interest, Notification};
 
     use super::*;
     use crate::harness::Harness;
-    use crate::watch::events::events_within;
 
     /// All changes of keys below `c`, for a watcher with this id.
     async fn changes(harness: &Harness, id: i64) -> Changed {
@@ -232,27 +237,36 @@ mod tests {
         let delete = DeleteRangeRequest { key: "a".into(), ..DeleteRangeRequest::default() };
         harness.kv().delete_range(delete).await.expect("a delete");
         let mut headers = HeaderCache::default();
-        for (id, revision) in [(0, 5), (1, 5), (i64::MAX, 6), (-1, 0)] {
+        let cases = [(0, 5), (1, 5), (i64::MAX, 6), (-1, 0)];
+        for ((id, revision), has_previous) in
+            cases.into_iter().flat_map(|it| [(it, false), (it, true)])
+        {
             let header =
                 ResponseHeader { revision, ..harness.services.components.headers.header(0) };
             let changed = changes(&harness, id).await;
-            let response = WatchResponse {
-                header: Some(header),
-                watch_id: id,
-                events: events_within(&changed, usize::MAX, |_| None).expect("no limit").0,
-                ..WatchResponse::default()
-            };
-            assert_eq!(response.events.len(), 4);
-            let responses = [
-                EncodedWatchResponse::Changed(header.into(), changed),
-                EncodedWatchResponse::message(header.into(), response.clone(), None),
-            ];
-            for encoded_response in responses {
+            let mvcc = has_previous.then_some(&harness.views.mvcc);
+            let events = changed.iter().map(|change| Event {
+                r#type: event_type(change) as i32,
+                kv: Some(change.kv.clone()),
+                prev_kv: mvcc.and_then(|mvcc| change.previous(mvcc)),
+            });
+            let fields = WatchResponse { header: Some(header), watch_id: id, ..Default::default() };
+            let whole = WatchResponse { events: events.collect(), ..fields.clone() };
+            assert_eq!(whole.events.len(), 4);
+            assert_eq!(whole.events[3].prev_kv.is_some(), has_previous);
+            let extras = mvcc.map(|mvcc| {
+                let previous = changed.iter().map(|it| it.previous_record(mvcc)).collect();
+                Box::new(Extras { previous, memory: None })
+            });
+            for (response, expected) in [
+                (EncodedWatchResponse::Changed(header.into(), changed, extras), whole),
+                (EncodedWatchResponse::message(header.into(), fields.clone()), fields),
+            ] {
                 let (mut encoded, mut next) = (BytesMut::new(), 0);
-                encoded_response.encode_start(&mut headers, &mut encoded).expect("it is short");
-                assert_eq!(encoded_response.encode_events(&mut next, &mut encoded), None);
-                assert_eq!(encoded, with_prefix(&response.encode_to_vec()));
-                assert_eq!((next, encoded_response.events()), (4, 4));
+                response.encode_start(&mut headers, &mut encoded).expect("it is short");
+                assert_eq!(response.encode_events(&mut next, &mut encoded), None);
+                assert_eq!(encoded, with_prefix(&expected.encode_to_vec()));
+                assert_eq!([next, response.events()], [expected.events.len(); 2]);
             }
         }
     }

@@ -11,12 +11,13 @@ use etcd_proto::etcdserverpb::WatchResponse;
 use etcd_proto::grpc_framing::put_prefix;
 use etcd_watch::{Change, Changed};
 use prost::Message as _;
-use prost::encoding::{WireType, encode_key, encode_varint};
 use tonic::Status;
 
 use crate::Error;
 use crate::call::response_header::Header;
-use crate::watch::encoder::{FRAME_BYTES, field_len, put_field_start};
+use crate::watch::encoder::{
+    FRAME_BYTES, field_len, previous_len, put_field_start, put_previous_start,
+};
 
 /// A page ends after the event that takes it to this length.
 const PAGE_BYTES: usize = 64 << 10;
@@ -27,8 +28,6 @@ const WHOLE_BYTES: usize = 4 << 20;
 const WHOLE_DIVISOR: usize = 8;
 /// Room for what precedes the events of a message.
 const HEAD_BYTES: usize = 128;
-/// The field `prev_kv` of an event.
-const EVENT_PREV_KV: u32 = 3;
 
 /// What a watcher wants of a response.
 pub(crate) struct Wanted {
@@ -202,11 +201,10 @@ fn put_event(
         true => parts.extend([page.split().freeze(), record.clone()]),
         false => page.put_slice(record),
     };
-    put_field_start(change, previous.as_ref().map_or(0, |it| field_bytes(it.len())), page);
+    put_field_start(change, previous_len(previous.as_ref()), page);
     put(&change.record, page);
     if let Some(previous) = previous {
-        encode_key(EVENT_PREV_KV, WireType::LengthDelimited, page);
-        encode_varint(previous.len() as u64, page);
+        put_previous_start(&previous, page);
         put(&previous, page);
     }
 }

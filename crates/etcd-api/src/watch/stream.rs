@@ -5,6 +5,7 @@ use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use etcd_apply::{Reply, Views};
 use etcd_budget::{Client, Cost, Pool, Reservation};
 use etcd_grpc::proxy::NO_PROGRESS_PUSH;
@@ -16,7 +17,6 @@ use etcd_mvcc::{KeyRange, Mvcc};
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
-use etcd_proto::mvccpb::Event;
 use etcd_raft::Raft;
 use etcd_spans::LongStep;
 use etcd_watch::{Changed, Created, Filter, Interest, Notification, WatchStream};
@@ -31,8 +31,7 @@ use crate::call::request_metrics::ClientStream;
 use crate::call::require_leader::Cancellation;
 use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
-use crate::watch::encoder::EncodedWatchResponse;
-use crate::watch::events::events_within;
+use crate::watch::encoder::{EncodedWatchResponse, Extras};
 use crate::watch::frames::WatchFrames;
 use crate::watch::paged_events::{ReservedEvents, Wanted};
 use crate::watch::permit::{WatchPermit, status_for_revocation};
@@ -56,6 +55,8 @@ const WATCHER_BYTES: usize = 768;
 const GUARANTEED_WATCHERS: usize = 4;
 /// The reason for which a watcher beyond `--max-watchers` is rejected.
 const TOO_MANY_WATCHERS: &str = "etcdserver: too many watchers";
+/// The memory of an event beside its records, and more than its encoding adds to them.
+const EVENT_BYTES: usize = 256;
 /// The most that events with previous values take unless they are paged. No fragment has to be shorter.
 const INLINE_BYTES: usize = 500 << 10;
 /// Events are recorded for the debug page in portions of this length.
@@ -454,16 +455,14 @@ impl WatchCall {
         }
         let header = self.service.headers.with_leader(self.service.headers.header(revision));
         let WatchOptions { previous, fragments: fragmented, .. } = *options;
-        // Without previous values or fragments, a response consists of stored bytes, which
-        // `EncodedWatchResponse` copies as they are.
+        // Such a response has nothing to read or to split, and the hub has counted its memory.
         if !previous && (!fragmented || changed.count() == 1) {
-            self.responses.push_back(EncodedWatchResponse::Changed(header, changed));
+            self.responses.push_back(EncodedWatchResponse::Changed(header, changed, None));
             return Ok(());
         }
         let mvcc = previous.then_some(&self.service.views.mvcc);
-        if let Some((events, memory)) = self.inline_events(&changed, mvcc) {
-            let response = WatchResponse { watch_id: id, events, ..WatchResponse::default() };
-            self.responses.push_back(EncodedWatchResponse::message(header, response, memory));
+        if let Some(extras) = self.inline_extras(&changed, mvcc) {
+            self.responses.push_back(EncodedWatchResponse::Changed(header, changed, Some(extras)));
             return Ok(());
         }
         let max_bytes = fragmented.then(|| self.service.limits.max_message_bytes());
@@ -474,26 +473,31 @@ impl WatchCall {
         Ok(())
     }
 
-    /// Makes a few short events at once. Unless they are small, they need memory to spare.
-    fn inline_events(
-        &self,
-        changed: &Changed,
-        mvcc: Option<&Mvcc>,
-    ) -> Option<(Vec<Event>, Option<Held>)> {
-        let changed = Some(changed).filter(|changed| changed.count() <= INLINE_PREVIOUS)?;
-        let (events, bytes) = events_within(changed, INLINE_BYTES, |it| it.previous(mvcc?))?;
+    /// Reads the previous records of a few short events at once. Unless they are small, they need memory to spare.
+    fn inline_extras(&self, changed: &Changed, mvcc: Option<&Mvcc>) -> Option<Box<Extras>> {
+        let count = Some(changed.count()).filter(|count| *count <= INLINE_PREVIOUS)?;
+        let (mut previous, mut bytes) = (Vec::with_capacity(count), 0);
+        for change in changed.iter() {
+            let record = mvcc.and_then(|mvcc| change.previous_record(mvcc));
+            bytes += EVENT_BYTES + change.record.len() + record.as_ref().map_or(0, Bytes::len);
+            if bytes > INLINE_BYTES {
+                return None;
+            }
+            previous.push(record);
+        }
         if bytes <= SMALL_BYTES {
-            return Some((events, None));
+            return Some(Box::new(Extras { previous, memory: None }));
         }
         let budget = self.service.admission.budget();
         let mut memory = budget.reservation(Pool::Responses, self.client.clone());
         // They are encoded into a buffer, too.
-        memory.try_spare(2 * bytes).then(|| (events, Some(Held::new(memory))))
+        let has_memory = memory.try_spare(2 * bytes);
+        has_memory.then(|| Box::new(Extras { previous, memory: Some(Held::new(memory)) }))
     }
 
     fn send(&mut self, response: WatchResponse) {
         let header = self.service.headers.with_leader(response.header.unwrap_or_default());
-        self.responses.push_back(EncodedWatchResponse::message(header, response, None));
+        self.responses.push_back(EncodedWatchResponse::message(header, response));
     }
 
     fn tick(&mut self) {
