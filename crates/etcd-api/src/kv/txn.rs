@@ -9,9 +9,7 @@ use etcd_budget::Reservation;
 use etcd_grpc::deadline::Deadline;
 use etcd_grpc::methods::TXN;
 use etcd_nesting::Deep;
-use etcd_proto::etcdserverpb::{
-    Compare, InternalRaftRequest, TxnRequest, TxnResponse, response_op,
-};
+use etcd_proto::etcdserverpb::{Compare, TxnRequest, TxnResponse, response_op};
 use etcd_raft::Raft;
 use prost::Message as _;
 use tokio::time::Instant;
@@ -155,10 +153,7 @@ impl TxnHandler {
         if proposal.is_some() {
             deadline = caller.deadline(&self.limits);
         }
-        let mut command = {
-            let txn = Some(request.into_inner());
-            EncodedCommand::of(&Deep::new(InternalRaftRequest { txn, ..Default::default() }))
-        };
+        let mut command = EncodedCommand::txn(request);
         command.paged = paging.as_ref().map(|(results, _)| results.clone());
         let (answer, ended) = if proposal.is_some() || self.admission.budget().has_low_rate() {
             let write = CountedWrite { key: key.clone(), bytes, memory: proposal };

@@ -3,13 +3,15 @@
 use bytes::{Bytes, BytesMut};
 use etcd_apply::{Kind, PagedResults};
 use etcd_membership::MemberId;
-use etcd_proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestHeader};
+use etcd_nesting::Deep;
+use etcd_proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestHeader, TxnRequest};
 use etcd_proto::historypb::Author;
-use prost::Message as _;
+use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len, message};
 
-/// The field of `InternalRaftRequest` that holds a put.
+/// The fields of `InternalRaftRequest` that hold a put and a txn.
 const PUT: u32 = 4;
+const TXN: u32 = 6;
 /// The field of the header. It is the last one, so it can be appended.
 const HEADER: u32 = 100;
 /// The maximum number of bytes of a field's key and length.
@@ -38,11 +40,23 @@ impl EncodedCommand {
         EncodedCommand { fields, header_len: None, author_len: 0, paged: None }
     }
 
-    /// Encodes a put without making an `InternalRaftRequest`, which is large.
     pub(crate) fn put(request: &PutRequest) -> EncodedCommand {
+        EncodedCommand::of_field(PUT, request)
+    }
+
+    pub(crate) fn txn(request: Deep<TxnRequest>) -> EncodedCommand {
+        if request.levels() <= 1 {
+            return EncodedCommand::of_field(TXN, &*request);
+        }
+        let txn = Some(request.into_inner());
+        EncodedCommand::of(&Deep::new(InternalRaftRequest { txn, ..Default::default() }))
+    }
+
+    /// Encodes a request that nests no txn, without making an `InternalRaftRequest`, which is large.
+    fn of_field(number: u32, request: &impl Message) -> EncodedCommand {
         let len = request.encoded_len();
         let mut fields = BytesMut::with_capacity(FIELD_PREFIX_MAX + len + HEADER_CAPACITY);
-        encode_key(PUT, WireType::LengthDelimited, &mut fields);
+        encode_key(number, WireType::LengthDelimited, &mut fields);
         encode_varint(len as u64, &mut fields);
         request.encode_raw(&mut fields);
         EncodedCommand { fields, header_len: None, author_len: 0, paged: None }
@@ -93,7 +107,8 @@ impl EncodedCommand {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use etcd_proto::etcdserverpb::AuthRoleListRequest;
+    use etcd_proto::etcdserverpb::request_op::Request;
+    use etcd_proto::etcdserverpb::{AuthRoleListRequest, RequestOp};
 
     fn header(name_len: usize) -> RequestHeader {
         RequestHeader { username: "u".repeat(name_len), auth_revision: 300, id: 0 }
@@ -124,6 +139,22 @@ mod tests {
                 }
                 assert_eq!(command.into_bytes(), expected.encode_to_vec());
             }
+        }
+    }
+
+    #[test]
+    fn a_txn_is_encoded_as_a_whole_message_and_a_flat_one_has_room_for_its_author() {
+        let txn = |request| TxnRequest {
+            success: vec![RequestOp { request: Some(request) }],
+            ..TxnRequest::default()
+        };
+        let flat = txn(Request::RequestPut(PutRequest { key: "k".into(), ..Default::default() }));
+        let command = EncodedCommand::txn(Deep::new(flat.clone()));
+        assert!(command.fields.capacity() >= command.fields.len() + HEADER_CAPACITY);
+        for txn in [flat.clone(), txn(Request::RequestTxn(flat))] {
+            let command = EncodedCommand::txn(Deep::new(txn.clone()));
+            let expected = InternalRaftRequest { txn: Some(txn), ..Default::default() };
+            assert_eq!(command.into_bytes(), expected.encode_to_vec());
         }
     }
 
