@@ -9,13 +9,13 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// jemalloc's settings, as a C string; `MALLOC_CONF` overrides them. A range of a million keys can
 /// run on any thread. With one arena per thread and ten seconds before freed memory is returned, a
-/// few such ranges would hold gigabytes.
+/// few such ranges would hold gigabytes. After only one second, pages that the next writes need are returned too.
 #[cfg(feature = "jemalloc")]
 #[allow(unsafe_code, reason = "jemalloc reads a pointer of this name before `main` runs")]
 #[unsafe(export_name = "malloc_conf")]
 #[used]
 static ALLOCATOR_SETTINGS: &[u8; 70] =
-    b"background_thread:true,narenas:4,dirty_decay_ms:1000,muzzy_decay_ms:0\0";
+    b"background_thread:true,narenas:4,dirty_decay_ms:4000,muzzy_decay_ms:0\0";
 
 fn main() -> ExitCode {
     etcd_server::run_proxy().unwrap_or_else(etcd_server::run)
