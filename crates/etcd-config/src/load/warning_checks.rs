@@ -11,8 +11,8 @@ use crate::without_effect::{GATES_WITHOUT_EFFECT, NoEffect, WITHOUT_EFFECT, find
 
 /// A larger `--max-request-bytes` causes a warning.
 const LARGE_REQUEST_BYTES: u64 = 10 * 1024 * 1024;
-/// A larger `--quota-backend-bytes` causes a warning.
-const LARGE_QUOTA_BYTES: i64 = 8 * 1024 * 1024 * 1024;
+/// A larger `--quota-backend-bytes` causes a warning. It is the largest one in the manual's sizing table.
+const LARGE_QUOTA_BYTES: i64 = 48 * 1024 * 1024 * 1024;
 
 /// The deprecated flags, with etcd's messages.
 const DEPRECATED: [(&str, &str); 2] = [

@@ -93,7 +93,7 @@ fn large_limits_and_unusual_values_cause_warnings() {
     check(
         &[
             "--max-request-bytes=10485761",
-            "--quota-backend-bytes=8589934593",
+            "--quota-backend-bytes=51539607553",
             "--bcrypt-cost=32",
             "--metrics=all",
             "--feature-gates=LeaseCheckpoint=true,FastLeaseKeepAlive=false,AllBeta=false",
@@ -102,7 +102,7 @@ fn large_limits_and_unusual_values_cause_warnings() {
         expect![[r#"
             Warn: --bcrypt-cost is out of range; using the default given=32 default=10
             Warn: --max-request-bytes is larger than recommended max-request-bytes=10485761 recommended-bytes=10485760
-            Warn: --quota-backend-bytes is larger than recommended quota-backend-bytes=8589934593 recommended-bytes=8589934592
+            Warn: --quota-backend-bytes is larger than recommended quota-backend-bytes=51539607553 recommended-bytes=51539607552
             Warn: feature gates were set that have no effect here TxnModeWriteWithSharedBuffer=a txn reads what is committed, and never a buffer
             Warn: feature gate LeaseCheckpoint without LeaseCheckpointPersist: remaining TTLs are persisted anyway
             Warn: --metrics is neither basic nor extensive and acts as basic metrics=all
