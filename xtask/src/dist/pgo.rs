@@ -13,7 +13,8 @@ use crate::subprocess::{output, run_checked};
 
 /// The benchmark's arguments for each run. The scenarios `requests`, `ordinary-day` and `kubernetes` are left out, so
 /// that they can measure the result. The last run also has a backup and an audit log.
-const TRAINING: [&str; 3] = [
+const TRAINING: [&str; 4] = [
+    "--only=large-cluster --nodes=1000,5000",
     "--only=control-plane,watch,leases,large,compaction --keys=200000 --clients=300",
     "--only=etcds-tool --clients=20 --value-size=3000",
     "--only=control-plane --clients=4",
