@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
 
 use anyhow::Result;
@@ -14,6 +15,11 @@ const SERVER: &str = "--server";
 
 /// Builds the server and benchmarks it with the user's arguments.
 pub(crate) fn run(checkout: &Checkout, arguments: &[String]) -> Result<()> {
+    if arguments.iter().any(|word| ["--help", "-h"].contains(&word.as_str())) {
+        // The launcher has installed nothing that the server's build needs.
+        let mut benchmark = cargo::build_program(&checkout.root, "xtask-bench")?;
+        return Err(benchmark.args(arguments).exec().into());
+    }
     let has_server = arguments.iter().any(|word| word.split('=').next() == Some(SERVER));
     let server =
         (!has_server).then(|| server_build::run(checkout, Profile::Release)).transpose()?;
