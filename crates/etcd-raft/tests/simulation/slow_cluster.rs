@@ -57,12 +57,16 @@ impl Cluster {
     }
 
     pub(crate) async fn assert_serves_slowly(&self) {
+        self.assert_serves_within(LIMIT).await;
+    }
+
+    pub(crate) async fn assert_serves_within(&self, limit: Duration) {
         let serving = async {
             while !self.serves_slowly().await {
                 sleep(Duration::from_millis(100)).await;
             }
         };
-        let served = timeout(LIMIT, serving).await;
+        let served = timeout(limit, serving).await;
         assert!(served.is_ok(), "liveness: a slow cluster does not serve: {:?}", self.statuses());
     }
 }

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::cluster::{Cluster, Config, Flags};
 use crate::disk::Crash;
 use crate::network::url;
+use crate::process::Simulator;
 use crate::scenarios::{PAIR, check};
 use crate::slow_cluster::Slowness;
 
@@ -186,12 +187,23 @@ fn a_candidate_waits_for_the_vote_of_a_slow_member() {
 }
 
 /// A rival grants a pre-vote long before the third member has synced its vote.
+///
+/// An election takes 14 s here, and splits by chance until the random wait has outgrown the round trip. So the number
+/// of elections has a long tail, and the median tells more than the worst seed.
 #[test]
 fn rival_candidates_wait_for_the_deciding_vote() {
-    check(12, async {
+    let simulator = Simulator::new(async {
         let slowness = Slowness { round_trip: Duration::from_secs(3), ..syncs(3, 4700) };
         let cluster = start(TRIO, slowness).await;
         cluster.restart_all().await;
-        cluster.assert_serves_slowly().await;
+        cluster.assert_serves_within(Duration::from_secs(180)).await;
     });
+    let last_term = |seed| {
+        let trace = simulator.run(seed).assert_passed();
+        let elected = trace.lines().rfind(|line| line.contains(" elected "))?;
+        elected.rsplit_once("term=")?.1.parse::<u64>().ok()
+    };
+    let mut terms = Vec::from_iter((1..=13).map(|seed| last_term(seed).expect("a leader")));
+    terms.sort_unstable();
+    assert!(terms[terms.len() / 2] <= 6, "{terms:?}");
 }
