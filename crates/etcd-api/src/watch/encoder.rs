@@ -16,7 +16,7 @@ use tonic::Status;
 
 use crate::call::response_header::Header;
 
-/// A frame ends after the event that takes it to this length. A longer record is not copied.
+/// A frame ends after the event that takes it to this length. A longer record is not copied, unless its event has a `prev_kv`.
 pub(crate) const FRAME_BYTES: usize = 32 << 10;
 /// A frame of this length is likely to become full.
 const LONG_BYTES: usize = 8 << 10;
@@ -35,14 +35,14 @@ pub(crate) enum EncodedWatchResponse {
     /// A response without events.
     Message(Header, Box<WatchResponse>),
     /// A response with the events of changes, whose encoded form all watchers share.
-    Changed(Header, Changed, Option<Box<Extras>>),
+    Changed(Header, Changed, Option<Box<PrevKvs>>),
     /// A part of responses that are encoded already, with their prefixes.
     Part(Bytes),
 }
 
-/// What a response with changes holds beside them.
+/// The `prev_kv` fields of a response's events, and the memory that is reserved for the response.
 #[derive(Debug)]
-pub(crate) struct Extras {
+pub(crate) struct PrevKvs {
     /// The previous record of each change.
     pub(crate) previous: Vec<Option<Bytes>>,
     pub(crate) memory: Option<Held>,
@@ -55,7 +55,7 @@ impl EncodedWatchResponse {
     }
 
     pub(crate) fn has_reservation(&self) -> bool {
-        matches!(self, EncodedWatchResponse::Changed(.., Some(extras)) if extras.memory.is_some())
+        matches!(self, EncodedWatchResponse::Changed(.., Some(prev_kvs)) if prev_kvs.memory.is_some())
     }
 
     /// The number of events.
@@ -77,8 +77,8 @@ impl EncodedWatchResponse {
     ) -> Result<(), Status> {
         let (header, len) = match self {
             EncodedWatchResponse::Message(header, fields) => (header, fields.encoded_len()),
-            EncodedWatchResponse::Changed(header, changed, extras) => {
-                let lens = events(changed, extras.as_deref())
+            EncodedWatchResponse::Changed(header, changed, prev_kvs) => {
+                let lens = events(changed, prev_kvs.as_deref())
                     .map(|(change, previous)| field_len(change, previous_len(previous)));
                 (header, id_len(changed.id) + lens.sum::<usize>())
             }
@@ -106,11 +106,11 @@ impl EncodedWatchResponse {
         Ok(())
     }
 
-    /// Appends the events from `next` on until the frame is full. Returns a long record that must
-    /// follow the frame, unless a previous one follows it.
+    /// Appends the events from `next` on until the frame is full. Returns a long record that was
+    /// not copied, and must follow the frame.
     pub(crate) fn encode_events(&self, next: &mut usize, target: &mut BytesMut) -> Option<Bytes> {
-        let EncodedWatchResponse::Changed(_, changed, extras) = self else { return None };
-        let mut events = events(changed, extras.as_deref()).skip(*next);
+        let EncodedWatchResponse::Changed(_, changed, prev_kvs) = self else { return None };
+        let mut events = events(changed, prev_kvs.as_deref()).skip(*next);
         while target.len() < FRAME_BYTES {
             let (change, previous) = events.next()?;
             *next += 1;
@@ -150,9 +150,9 @@ impl HeaderCache {
 /// The changes, each with its previous record.
 fn events<'a>(
     changed: &'a Changed,
-    extras: Option<&'a Extras>,
+    prev_kvs: Option<&'a PrevKvs>,
 ) -> impl Iterator<Item = (&'a Change, Option<&'a Bytes>)> {
-    let previous = move |index: usize| extras?.previous.get(index)?.as_ref();
+    let previous = move |index: usize| prev_kvs?.previous.get(index)?.as_ref();
     changed.iter().enumerate().map(move |(index, change)| (change, previous(index)))
 }
 
@@ -254,12 +254,12 @@ mod tests {
             let whole = WatchResponse { events: events.collect(), ..fields.clone() };
             assert_eq!(whole.events.len(), 4);
             assert_eq!(whole.events[3].prev_kv.is_some(), has_previous);
-            let extras = mvcc.map(|mvcc| {
+            let prev_kvs = mvcc.map(|mvcc| {
                 let previous = changed.iter().map(|it| it.previous_record(mvcc)).collect();
-                Box::new(Extras { previous, memory: None })
+                Box::new(PrevKvs { previous, memory: None })
             });
             for (response, expected) in [
-                (EncodedWatchResponse::Changed(header.into(), changed, extras), whole),
+                (EncodedWatchResponse::Changed(header.into(), changed, prev_kvs), whole),
                 (EncodedWatchResponse::message(header.into(), fields.clone()), fields),
             ] {
                 let (mut encoded, mut next) = (BytesMut::new(), 0);

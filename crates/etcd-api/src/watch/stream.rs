@@ -31,7 +31,7 @@ use crate::call::request_metrics::ClientStream;
 use crate::call::require_leader::Cancellation;
 use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
-use crate::watch::encoder::{EncodedWatchResponse, Extras};
+use crate::watch::encoder::{EncodedWatchResponse, PrevKvs};
 use crate::watch::frames::WatchFrames;
 use crate::watch::paged_events::{ReservedEvents, Wanted};
 use crate::watch::permit::{WatchPermit, status_for_revocation};
@@ -55,7 +55,7 @@ const WATCHER_BYTES: usize = 768;
 const GUARANTEED_WATCHERS: usize = 4;
 /// The reason for which a watcher beyond `--max-watchers` is rejected.
 const TOO_MANY_WATCHERS: &str = "etcdserver: too many watchers";
-/// The memory of an event beside its records, and more than its encoding adds to them.
+/// The memory of an event without its key-values. It also covers the bytes that encoding adds.
 const EVENT_BYTES: usize = 256;
 /// The most that events with previous values take unless they are paged. No fragment has to be shorter.
 const INLINE_BYTES: usize = 500 << 10;
@@ -461,8 +461,12 @@ impl WatchCall {
             return Ok(());
         }
         let mvcc = previous.then_some(&self.service.views.mvcc);
-        if let Some(extras) = self.inline_extras(&changed, mvcc) {
-            self.responses.push_back(EncodedWatchResponse::Changed(header, changed, Some(extras)));
+        if let Some(prev_kvs) = self.inline_prev_kvs(&changed, mvcc) {
+            self.responses.push_back(EncodedWatchResponse::Changed(
+                header,
+                changed,
+                Some(prev_kvs),
+            ));
             return Ok(());
         }
         let max_bytes = fragmented.then(|| self.service.limits.max_message_bytes());
@@ -474,7 +478,7 @@ impl WatchCall {
     }
 
     /// Reads the previous records of a few short events at once. Unless they are small, they need memory to spare.
-    fn inline_extras(&self, changed: &Changed, mvcc: Option<&Mvcc>) -> Option<Box<Extras>> {
+    fn inline_prev_kvs(&self, changed: &Changed, mvcc: Option<&Mvcc>) -> Option<Box<PrevKvs>> {
         let count = Some(changed.count()).filter(|count| *count <= INLINE_PREVIOUS)?;
         let (mut previous, mut bytes) = (Vec::with_capacity(count), 0);
         for change in changed.iter() {
@@ -486,13 +490,13 @@ impl WatchCall {
             previous.push(record);
         }
         if bytes <= SMALL_BYTES {
-            return Some(Box::new(Extras { previous, memory: None }));
+            return Some(Box::new(PrevKvs { previous, memory: None }));
         }
         let budget = self.service.admission.budget();
         let mut memory = budget.reservation(Pool::Responses, self.client.clone());
         // They are encoded into a buffer, too.
         let has_memory = memory.try_spare(2 * bytes);
-        has_memory.then(|| Box::new(Extras { previous, memory: Some(Held::new(memory)) }))
+        has_memory.then(|| Box::new(PrevKvs { previous, memory: Some(Held::new(memory)) }))
     }
 
     fn send(&mut self, response: WatchResponse) {

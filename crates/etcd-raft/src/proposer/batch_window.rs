@@ -7,7 +7,7 @@
 //! A batch stays in flight until this member has applied it. So if only the leader's apply lags, its window opens at
 //! intervals, and the other members keep taking writes.
 //!
-//! A batch that has room also waits for the [`Pace`].
+//! Even if the window has room, a busy member may delay a batch: see [`Pace`].
 
 use std::collections::VecDeque;
 use std::time::Duration;
