@@ -10,6 +10,8 @@ use std::time::Duration;
 
 /// The timeout for one line of output, long enough for a slow machine.
 const LINE_TIMEOUT: Duration = Duration::from_secs(20);
+/// Some commands of etcdctl have no timeout of their own.
+const EXIT_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// One version of etcdctl, and how it reaches a cluster.
 #[derive(Debug, Clone)]
@@ -115,16 +117,16 @@ impl Etcdctl {
     ///
     /// # Panics
     ///
-    /// When it cannot be started.
+    /// When it cannot be started, or hangs.
     pub fn run(&self, arguments: &[&str], input: &str) -> Output {
-        self.start(arguments, input).wait_with_output().expect("a child can be waited for")
+        wait_for_exit(self.start(arguments, input), arguments)
     }
 
     /// Runs etcdctl, and sends SIGINT once it has printed `lines` lines or a line times out.
     ///
     /// # Panics
     ///
-    /// When it cannot be started.
+    /// When it cannot be started, or hangs.
     pub fn run_until(&self, lines: usize, arguments: &[&str], input: &str) -> Output {
         let mut child = self.start(arguments, input);
         let stdout = child.stdout.take().expect("the stream is piped");
@@ -140,7 +142,7 @@ impl Etcdctl {
             (0..lines).map_while(|_| printed.recv_timeout(LINE_TIMEOUT).ok()).collect();
         // The process may have exited already.
         let _ = kill_process(Pid::from_child(&child), Signal::INT);
-        let mut output = child.wait_with_output().expect("a child can be waited for");
+        let mut output = wait_for_exit(child, arguments);
         for line in awaited.into_iter().chain(printed) {
             output.stdout.extend(line);
             output.stdout.push(b'\n');
@@ -217,6 +219,19 @@ impl Etcdctl {
         );
         String::from_utf8_lossy(&output.stderr).into_owned()
     }
+}
+
+/// Fails the test if the command hangs, so that the failure names it and has the members' logs.
+fn wait_for_exit(child: Child, arguments: &[&str]) -> Output {
+    let pid = Pid::from_child(&child);
+    let (sender, exited) = mpsc::channel();
+    std::thread::spawn(move || sender.send(child.wait_with_output()).is_ok());
+    let Ok(output) = exited.recv_timeout(EXIT_TIMEOUT) else {
+        // The process may have exited just now.
+        let _ = kill_process(pid, Signal::KILL);
+        panic!("etcdctl {} has not ended within {EXIT_TIMEOUT:?}", arguments.join(" "));
+    };
+    output.expect("a child can be waited for")
 }
 
 fn text(path: &Path) -> String {

@@ -58,7 +58,9 @@ fn recorded_scripts_get_the_responses_of_a_member() {
 fn transcript(start: fn(&Cluster, &[&str]) -> Member) -> Vec<String> {
     let cluster = single();
     let member = cluster.members[0].client();
-    member.grant(7, 9000).expect("a lease");
+    // etcd's proxy drops the response to a renewal if that arrives before it has counted the request.
+    // The client then gets that of the proxy's own next renewal, after a third of this TTL.
+    member.grant(7, 300).expect("a lease");
     member.put_leased("outside", "0", 7).expect("a put");
     let proxy = start(&cluster, &["--namespace=app/"]);
     let etcdctl = Etcdctl::newest().with_endpoints(&[&proxy.client_url]);
