@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use etcd_metrics::Stopwatch;
-use etcd_storage::{Batch, Table};
+use etcd_storage::{Batch, Storage, Table};
 
 use crate::hash::Hasher;
 use crate::load::FINISHED;
@@ -161,11 +161,16 @@ impl Compactor {
 
     /// Removes the records. Returns their number; `None` if the job must be abandoned.
     fn remove(&self, job: Job, epoch: u64) -> Result<Option<usize>, Error> {
+        // A pinned handle cannot change the state that a snapshot installs meanwhile.
+        let pinned = self.store.unless_abandoned(epoch, || self.store.storage().pinned());
+        let Some(storage) = pinned else { return Ok(None) };
         let (mut removed, mut dropped) = (0, Vec::new());
         let mut from = Some(Vec::new());
         let mut stopwatch = Stopwatch::start();
         while let Some(start) = from {
-            from = self.store.index.write().compact_from(&start, job.revision, &mut dropped);
+            let step = || self.store.index.write().compact_from(&start, job.revision, &mut dropped);
+            let Some(next) = self.store.unless_abandoned(epoch, step) else { return Ok(None) };
+            from = next;
             if dropped.len() < self.options.batch_limit && from.is_some() {
                 continue;
             }
@@ -173,7 +178,7 @@ impl Compactor {
             for dropped in dropped.chunks(self.options.batch_limit) {
                 removed += dropped.len();
                 stopwatch = Stopwatch::start();
-                self.delete(dropped)?;
+                self.delete(&storage, dropped)?;
                 self.store.metrics.removals.record_duration(stopwatch.lap());
                 self.store.metrics.compacted.add(dropped.len() as u64);
                 if self.pause(epoch) == Pause::Abandoned {
@@ -188,7 +193,7 @@ impl Compactor {
         }
         let mut batch = Batch::default();
         batch.put(Table::Meta, FINISHED, &Revision::first_of(job.revision).put_key());
-        self.store.storage().commit(batch)?;
+        storage.commit(batch)?;
         Ok(Some(removed))
     }
 
@@ -206,7 +211,7 @@ impl Compactor {
         }
     }
 
-    fn delete(&self, dropped: &[(Revision, Kind)]) -> Result<(), Error> {
+    fn delete(&self, storage: &Storage, dropped: &[(Revision, Kind)]) -> Result<(), Error> {
         let mut batch = Batch::default();
         batch.defer_reclaim();
         let keeps_tombstones = self.keeps_tombstones.load(Ordering::Relaxed);
@@ -214,13 +219,13 @@ impl Compactor {
         {
             batch.delete(Table::Key, &RecordKey { revision, kind }.encode());
         }
-        match self.store.storage().commit(batch) {
+        match storage.commit(batch) {
             Err(error) if error.is_damage() => {
                 self.keeps_tombstones.store(true, Ordering::Relaxed);
                 // The halves without the unreadable record can be removed.
                 let mut halves =
                     dropped.chunks(dropped.len().div_ceil(2)).filter(|_| dropped.len() > 1);
-                halves.try_for_each(|half| self.delete(half))
+                halves.try_for_each(|half| self.delete(storage, half))
             }
             committed => Ok(committed?),
         }
@@ -228,5 +233,48 @@ impl Compactor {
 
     fn pause(&self, epoch: u64) -> Pause {
         self.store.schedule.pause(epoch, self.options.sleep_interval)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_storage::StorageOptions;
+    use tempfile::TempDir;
+
+    use super::*;
+    use crate::{LeaseChange, Mvcc, Previous, PutArgs, RangeQuery, Writer};
+
+    /// A store in which one key has the revisions 2 to 4.
+    fn store(directory: &TempDir) -> Result<(Storage, Mvcc, Writer), Error> {
+        let storage = Storage::open(directory.path(), StorageOptions::default())?;
+        let (mvcc, mut writer) = Mvcc::open(storage.clone())?;
+        let mut batch = Batch::new();
+        for _ in 2..=4 {
+            let mut txn = writer.begin(&mut batch);
+            let lease = LeaseChange::Set(0);
+            txn.put(PutArgs { key: b"k", value: Some(b"v"), lease, previous: Previous::Ignored })?;
+            txn.finish();
+        }
+        storage.commit(batch)?;
+        writer.publish();
+        Ok((storage, mvcc, writer))
+    }
+
+    #[test]
+    fn a_compaction_of_a_replaced_state_leaves_the_new_state_alone() -> Result<(), Error> {
+        let directories = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+        let (storage, mvcc, mut writer) = store(&directories[0])?;
+        let mut batch = Batch::new();
+        writer.compact(4, &mut batch)?;
+        storage.commit(batch)?;
+        writer.publish();
+        let compactor = mvcc.compactor(CompactorOptions::default());
+        let (job, epoch) = compactor.store.schedule.try_next().expect("a job");
+
+        writer.reload_from(&store(&directories[1])?.0)?;
+        assert_eq!(compactor.remove(job, epoch)?, None);
+        let oldest = RangeQuery { key: "k".into(), revision: 2, ..RangeQuery::default() };
+        assert_eq!(mvcc.range(&oldest)?.kvs.len(), 1);
+        Ok(())
     }
 }

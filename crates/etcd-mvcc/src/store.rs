@@ -25,6 +25,9 @@ pub(crate) struct Store {
     storage: ArcSwap<Storage>,
     /// How often a snapshot has replaced the storage.
     replacements: AtomicU64,
+    /// Held during a step of [`Store::unless_abandoned`], and while the state is replaced.
+    /// It is taken before `index`.
+    compaction_step: Mutex<()>,
     /// Readers and the writer lock it for short steps only.
     pub(crate) index: RwLock<Index>,
     pub(crate) schedule: Schedule,
@@ -46,6 +49,7 @@ impl Store {
         Ok(Store {
             storage: ArcSwap::from_pointee(storage),
             replacements: AtomicU64::new(0),
+            compaction_step: Mutex::default(),
             index: RwLock::new(loaded.index),
             schedule,
             hashes: Mutex::default(),
@@ -67,6 +71,7 @@ impl Store {
     /// Makes readers stay on the current state until [`Store::reload`], although a snapshot
     /// replaces it in storage.
     pub(crate) fn pin_storage(&self) {
+        let _step = self.compaction_step.lock();
         let pinned = self.storage().pinned();
         // Waits for readers that are freezing the rows of the unpinned storage.
         let _index = self.index.write();
@@ -90,6 +95,7 @@ impl Store {
     /// Replaces everything by the contents of `storage`. Readers see the old contents until the new
     /// index is built.
     pub(crate) fn reload(&self, storage: Storage) -> Result<(), Error> {
+        let _step = self.compaction_step.lock();
         let loaded = Loaded::read(&storage)?;
         let job = unfinished_compaction(&loaded);
         let mut index = self.index.write();
@@ -102,8 +108,6 @@ impl Store {
         drop(index);
         drop(old);
         self.schedule.replace(job);
-        // The cache is cleared last: until its job is replaced, a compaction of the old records can
-        // still add a hash.
         self.hashes.lock().clear();
         Ok(())
     }
@@ -126,12 +130,15 @@ impl Store {
     /// Caches the hash that the compaction of `epoch` has computed, unless the compaction must be
     /// abandoned.
     pub(crate) fn cache_hash(&self, hash: KeyValueHash, epoch: u64) -> Pause {
-        let mut hashes = self.hashes.lock();
-        let pause = self.schedule.pause(epoch, Duration::ZERO);
-        if pause == Pause::Resumed {
-            hashes.insert(hash);
-        }
-        pause
+        let cached = self.unless_abandoned(epoch, || self.hashes.lock().insert(hash));
+        cached.map_or(Pause::Abandoned, |()| Pause::Resumed)
+    }
+
+    /// Runs a short step of the compaction of `epoch`, unless that must be abandoned. No snapshot replaces
+    /// the state meanwhile: the new one may still need the records that the compaction removes.
+    pub(crate) fn unless_abandoned<T>(&self, epoch: u64, step: impl FnOnce() -> T) -> Option<T> {
+        let _step = self.compaction_step.lock();
+        (self.schedule.pause(epoch, Duration::ZERO) == Pause::Resumed).then(step)
     }
 
     /// Fails with `Compacted` if a read at `revision` may miss compacted records.
