@@ -72,7 +72,7 @@ impl Server {
         self.config.clustering.initial_advertise_peer_urls.iter().map(ToString::to_string).collect()
     }
 
-    /// Completes with a fatal error, after which the member is of no use. The program then exits.
+    /// Completes with a fatal error, after which the member is of no use. The binary then exits.
     pub async fn failed(&self) -> Error {
         self.on_runtime(self.first_failure()).await
     }
