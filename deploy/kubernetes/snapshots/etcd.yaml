@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 0119f5ce881d6f4d
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 3ee1455b0408680b
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1
@@ -55,7 +55,7 @@ spec:
             - name: snapshot
               # etcdctl replaces the file only when the new snapshot is complete.
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/even-days.db]
-              image: etcd-rust:3.7.5-0.1.3
+              image: etcd-rust:3.7.5-0.1.4
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -127,7 +127,7 @@ spec:
             - name: snapshot
               # etcdctl replaces the file only when the new snapshot is complete.
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/hourly.db]
-              image: etcd-rust:3.7.5-0.1.3
+              image: etcd-rust:3.7.5-0.1.4
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -199,7 +199,7 @@ spec:
             - name: snapshot
               # etcdctl replaces the file only when the new snapshot is complete.
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/odd-days.db]
-              image: etcd-rust:3.7.5-0.1.3
+              image: etcd-rust:3.7.5-0.1.4
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -277,7 +277,7 @@ spec:
                 - --initial-cluster-token=$(POD_NAME)
                 - --bump-revision=1000000000
                 - --mark-compacted
-              image: etcd-rust:3.7.5-0.1.3
+              image: etcd-rust:3.7.5-0.1.4
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false

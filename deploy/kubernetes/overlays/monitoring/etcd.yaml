@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: cbdfeae00a309b77
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: f3d3c167d2811720
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1

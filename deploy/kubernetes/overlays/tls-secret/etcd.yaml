@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 76d3eccb5fda05cc
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 84625196a39863ce
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -254,7 +254,7 @@ spec:
             - --replica-domain=etcd-replica-peers.$(POD_NAMESPACE).svc
             - --
             - /usr/local/bin/etcd
-          image: etcd-rust:3.7.5-0.1.3
+          image: etcd-rust:3.7.5-0.1.4
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
