@@ -10,10 +10,14 @@ kubectl config set-credentials admin --client-certificate admin/tls.crt --client
 kubectl config set-context check --cluster check --user admin
 kubectl config use-context check
 
-etcd --data-dir control-plane.etcd &> etcd.log &
+# A scenario with members of its own names them in STORE_FLAGS, and points etcdctl at them.
+if [ ! -v STORE_FLAGS ]; then
+  etcd --data-dir control-plane.etcd &> etcd.log &
+  STORE_FLAGS=(--etcd-servers http://127.0.0.1:2379)
+fi
 eventually etcdctl endpoint health
 # The controller for the life cycle of nodes would take a busy node for lost. Without it, nothing lifts a new node's taints.
-kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 10.244.0.1 --advertise-address 10.244.0.1 \
+kube-apiserver "${STORE_FLAGS[@]}" --bind-address 10.244.0.1 --advertise-address 10.244.0.1 \
   --tls-cert-file admin/tls.crt --tls-private-key-file admin/tls.key --client-ca-file ca.crt --authorization-mode RBAC \
   --service-account-issuer check --service-account-key-file admin/tls.crt \
   --service-account-signing-key-file admin/tls.key --service-cluster-ip-range 10.96.0.0/24 \

@@ -26,15 +26,14 @@ pub(crate) fn helm(checkout: &Checkout) -> Result<PathBuf> {
     Ok(conda(checkout, "helm", HELM)?.join("bin/helm"))
 }
 
+pub(crate) fn prometheus(checkout: &Checkout) -> Result<PathBuf> {
+    Ok(debian(checkout, "prometheus", &["prometheus"])?.join("usr/bin/prometheus"))
+}
+
 /// Makes hard links of the programs in `directory/bin`, and of the network plugins in `directory/cni`.
 pub(crate) fn link(checkout: &Checkout, directory: &Path) -> Result<()> {
     let kubernetes = conda(checkout, "kubernetes", KUBERNETES)?;
-    let runtime = fetch_once(checkout, "runtime", RUNTIME, |prefix| {
-        clear(prefix)?;
-        RUNTIME.iter().try_for_each(|package| {
-            run_checked(Command::new("sh").args(["-ec", UNPACK, "sh", package]).current_dir(prefix))
-        })
-    })?;
+    let runtime = debian(checkout, "runtime", RUNTIME)?;
     for (from, to) in [
         (helm(checkout)?, "bin"),
         (kubernetes.join("bin/."), "bin"),
@@ -54,6 +53,15 @@ pub(crate) fn build_envtest_check(checkout: &Checkout, bin: &Path) -> Result<()>
     go.current_dir(checkout.root.join("tests/go/kubernetes")).env("CGO_ENABLED", "0");
     go.args(["build", "-buildvcs=false", "-gcflags=all=-N -l -dwarf=false", "-o"]);
     run_checked(go.arg(bin).arg("./envtest-check"))
+}
+
+fn debian(checkout: &Checkout, name: &str, packages: &[&str]) -> Result<PathBuf> {
+    fetch_once(checkout, name, packages, |prefix| {
+        clear(prefix)?;
+        packages.iter().try_for_each(|package| {
+            run_checked(Command::new("sh").args(["-ec", UNPACK, "sh", package]).current_dir(prefix))
+        })
+    })
 }
 
 fn conda(checkout: &Checkout, name: &str, packages: &[&str]) -> Result<PathBuf> {

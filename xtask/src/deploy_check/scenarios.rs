@@ -23,7 +23,9 @@ const NODE_SCRIPTS: [&str; 2] = ["scripts/control_plane.sh", "scripts/kubeadm_ho
 /// The last release with chart 0.1.
 const FIRST_CHART: &str = RELEASES[3];
 /// Ends a scenario in which a documented loop never does.
-const TIMEOUT: &str = "30m";
+const TIMEOUT_MINUTES: u64 = 30;
+/// Added to that for each of `ETCD_TEST_ROUNDS`.
+const ROUND_MINUTES: u64 = 3;
 
 /// Runs the selected scenarios in `directory`. Without a selection all run, and must cover every
 /// block of commands.
@@ -130,6 +132,9 @@ fn lay_out(checkout: &Checkout, image: &Image, names: &[String], directory: &Pat
     if is_selected("values") {
         fs::hard_link(tools::steady(checkout)?, bin.join("steady"))?;
     }
+    if is_selected("endurance") {
+        fs::hard_link(kubernetes_programs::prometheus(checkout)?, bin.join("prometheus"))?;
+    }
     if is_selected("released_chart") {
         let mut archive = Command::new("git");
         archive.current_dir(&checkout.root).args(["archive", "--output"]);
@@ -192,8 +197,10 @@ fn run_scenario(directory: &Path, name: &str) -> Result<()> {
     if needs_node(directory, name)? {
         command.args(["--pdeathsig=TERM", "bash", "scripts/node/cgroups.sh", "setpriv"]);
     }
+    let rounds = std::env::var("ETCD_TEST_ROUNDS").ok().and_then(|it| it.parse().ok()).unwrap_or(0);
+    let timeout = format!("{}m", TIMEOUT_MINUTES + ROUND_MINUTES * rounds);
     // Each program dies with its parent, and the namespaces with the last of them.
-    command.args(["--pdeathsig=KILL", "timeout", "--foreground", "--signal=KILL", TIMEOUT]);
+    command.args(["--pdeathsig=KILL", "timeout", "--foreground", "--signal=KILL", &timeout]);
     command.args(["setpriv", "--pdeathsig=KILL"]);
     command.args(["unshare", "--net", "--uts", "--ipc", "--pid", "--mount-proc", "--kill-child"]);
     command.args(["bash", "scripts/machine.sh", name]).current_dir(directory);

@@ -1,0 +1,127 @@
+# A control plane stores its objects in the manual's three hosts, with TLS and the continuous backup. Each round
+# has one fault. No acknowledged write may be lost, no alert may fire without a cause, and the members may not grow.
+source $CHECK/scripts/member_hosts.sh
+ROUNDS=${ROUNDS:-6} ROUND_SECONDS=120
+# Fewer rounds would compare with members that have not yet filled their caches and logs.
+MIN_ROUNDS_FOR_GROWTH=15
+# The faults do cause elections, and fail the proposals in flight.
+CAUSED_ALERTS='EtcdLeaderChangesOften|EtcdProposalsFail'
+
+export URL=file:///run/archive
+install --directory --owner etcd archive /run/archive
+mount --bind archive /run/archive
+documented install/make-certificates-1
+documented continuous-backup/turn-it-on-1
+for host in m1 m2 m3; do
+  cp --recursive $host backup.key $HOSTS/$host
+  on $host documented install/configure-each-host-1
+  sed --in-place /^ETCD_AUTO_COMPACTION/d $HOSTS/$host/etc/etcd.conf
+  on $host documented continuous-backup/turn-it-on-2
+  on $host documented install/start-1
+done
+documented install/connect-1
+STORE_FLAGS=(--etcd-servers $ETCDCTL_ENDPOINTS --etcd-cafile ca.crt --etcd-certfile root.crt --etcd-keyfile root.key
+  --etcd-compaction-interval 1m --event-ttl 5m)
+source $CHECK/scripts/control_plane.sh
+
+cat > prometheus.yaml <<END
+global: {scrape_interval: 10s, evaluation_interval: 10s}
+rule_files: [deploy/helm/monitoring/etcd-rules.yaml]
+scrape_configs: [{job_name: etcd, static_configs: [{targets: [10.0.0.1:2381, 10.0.0.2:2381, 10.0.0.3:2381]}]}]
+END
+prometheus --config.file prometheus.yaml --storage.tsdb.path prometheus --web.listen-address 127.0.0.1:9090 &> prometheus.log &
+# query EXPRESSION FILTER
+query() {
+  curl --silent --fail http://127.0.0.1:9090/api/v1/query --data-urlencode "query=$1" | jq --raw-output ".data.result[] | $2"
+}
+alerts() { query "count by (alertname) (max_over_time(ALERTS{$1}[1w]))" .metric.alertname; }
+eventually prints 3 query 'sum(up)' '.value[1]'
+
+kubectl create namespace load
+kubectl config set-context --current --namespace load
+kubectl create deployment web --image etcd-rust:$IMAGE_TAG --replicas 2 -- etcd gateway start
+# call METHOD PATH CONTENT_TYPE BODY
+call() {
+  curl --silent --show-error --fail --fail-early --max-time 30 --cacert ca.crt --cert admin/tls.crt --key admin/tls.key \
+    --request $1 "https://10.244.0.1:6443/api/v1/namespaces/load/$2" --header "Content-Type: application/$3" --data "$4" > /dev/null
+}
+create() { call POST configmaps yaml "{metadata: {name: $1}, data: {value: '$2'}}"; }
+rewrite() { call PATCH 'configmaps/large-[1-15]' merge-patch+json "{\"data\": {\"value\": \"$(openssl rand -hex 10000)\"}}"; }
+for n in {1..15}; do create large-$n ""; done
+rewrite
+# Creates small objects that stay, and rewrites large ones.
+write() {
+  local n=0
+  until [ -e stop ]; do
+    if create kept-$((++n)) $n; then echo "kept-$n $n" >> acknowledged; else echo $n >> failed; fi
+    rewrite || true
+    sleep 1
+  done
+}
+touch acknowledged failed
+write &
+writer=$!
+
+pid() { cat $HOSTS/$1/pid; }
+fault_kill() { kill -KILL $(pid $1); sleep 30; on $1 systemctl start etcd; }
+fault_pause() { kill -STOP $(pid $1); sleep 30; kill -CONT $(pid $1); }
+fault_partition() { ip link set $1 nomaster; sleep 30; ip link set $1 master hosts; }
+fault_restart() { on $1 systemctl restart etcd; }
+fault_wipe() { lose $1; on $1 documented operate/lost-data-1; }
+fault_archive() { chmod 0 archive; sleep 60; chmod 755 archive; }
+# The process of m1 never ends, so that a leak has the whole run to show.
+FAULTS=("kill m2" "pause m1" "wipe m3" "partition m1" "archive m2" "restart m3" "partition m2" "kill m3" "wipe m2")
+
+id_of() { etcdctl member list | awk -F ', ' -v name=$1 '$3 == name {print $1}'; }
+lead() { etcdctl move-leader "$(id_of $1)"; }
+has_written_since() { (($(wc --lines < acknowledged) > $1)); }
+# Prints the resident MiB and the descriptors of m1, and the MiB of all data directories.
+usage() {
+  echo $(awk '/^VmRSS/ {print int($2 / 1024)}' /proc/$(pid m1)/status) $(ls /proc/$(pid m1)/fd | wc --lines) \
+    $(du --summarize --total --block-size 1M $HOSTS/m[123]/data | awk 'END {print $1}')
+}
+
+for ((round = 0; round < ROUNDS; round++)); do
+  end=$((SECONDS + ROUND_SECONDS))
+  read -r fault host <<< "${FAULTS[round % ${#FAULTS[@]}]}"
+  # The number of faults is odd, so each hits the leader at least every second time.
+  if ((round % 2 == 0)); then eventually lead $host; fi
+  eventually kubectl rollout restart deployment/web
+  fault_$fault $host
+  eventually etcdctl endpoint health
+  eventually has_written_since $(wc --lines < acknowledged)
+  eventually kubectl rollout status deployment/web --timeout 1m
+  if ((SECONDS < end)); then sleep $((end - SECONDS)); fi
+  usage >> usage
+  say "round $((round + 1)) of $ROUNDS: $fault $host; memory, descriptors, disk: $(tail --lines 1 usage)"
+done
+touch stop
+wait $writer
+
+say "Kubernetes has all $(wc --lines < acknowledged) acknowledged objects; $(wc --lines < failed) others have failed"
+kubectl get configmaps --output json | jq --raw-output '.items[] | "\(.metadata.name) \(.data.value)"' | sort > stored
+prints "" comm -23 <(sort acknowledged) stored
+
+say "the members and a restore of the backup have the same keys"
+revision=$(etcdctl get none --write-out json | jq .header.revision)
+digest() { ETCDCTL_ENDPOINTS=$1 etcdctl get / --prefix "${@:2}" --command-timeout 1m --write-out json | jq --exit-status .kvs | sha256sum; }
+wanted=$(digest https://10.0.0.1:2379 --rev $revision)
+for n in 2 3; do prints "$wanted" digest https://10.0.0.$n:2379 --rev $revision; done
+eventually etcdutl backup restore $URL --backup-key-file backup.key --to-revision $revision --data-dir restored
+etcd --data-dir restored &> restored.log &
+eventually prints "$wanted" digest http://127.0.0.1:2379
+documented continuous-backup/check-it-1
+
+say "only the faults have caused alerts: $(alerts 'alertstate="firing"' | xargs)"
+# This shows that Prometheus has evaluated the rules.
+prints EtcdMemberDown alerts 'alertstate="pending", alertname="EtcdMemberDown"'
+prints "" alerts "alertstate=\"firing\", alertname!~\"$CAUSED_ALERTS\""
+prints "" etcdctl alarm list
+eventually etcdctl doctor
+
+if ((ROUNDS >= MIN_ROUNDS_FOR_GROWTH)); then
+  say "no peak of the last third is a quarter above that of the middle third"
+  awk -v rounds=$ROUNDS '
+    { third = int((NR - 1) * 3 / rounds); for (n = 1; n <= 3; n++) if ($n > peak[third, n]) peak[third, n] = $n }
+    END { for (n = 1; n <= 3; n++) if (peak[2, n] > 1.25 * peak[1, n]) exit 1 }' usage
+fi
