@@ -6,7 +6,7 @@
 //! image's files, as the configured user, and in a network namespace with their real address and
 //! host names. No path or address in a manifest has to be replaced.
 
-mod tools;
+pub(crate) mod tools;
 mod yaml_documents;
 mod schemas;
 mod metrics;

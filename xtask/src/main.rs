@@ -18,6 +18,7 @@ mod dist;
 mod deploy_check;
 mod test_all;
 mod bench;
+mod figures;
 mod profile;
 mod test_program;
 mod cluster;
@@ -74,6 +75,8 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// Measure what `dist` made beside etcd, and write the figures of the README and the manual.
+    Figures(figures::Options),
     /// Profile the leader's CPU usage under one load, with perf.
     Profile(profile::Options),
     /// Compare this server with a real etcd on random operations (`--help` for more).
@@ -146,6 +149,7 @@ fn run(command: Command) -> Result<()> {
         Command::Tidy => tidy::run(&checkout),
         Command::Codegen(options) => codegen::run(&checkout, &options),
         Command::Bench { arguments } => bench::run(&checkout, &arguments),
+        Command::Figures(options) => figures::run(&checkout, &options),
         Command::Profile(options) => profile::run(&checkout, &options),
         Command::Parity { arguments } => test_program::run(&checkout, "parity", &arguments),
         Command::Torture { arguments } => test_program::torture(&checkout, &arguments),

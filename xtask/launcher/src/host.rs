@@ -68,8 +68,15 @@ const WITHOUT_BUILD: &[&str] =
     &["help", "tidy", "cluster-status", "cluster-kill", "cluster-restart", "cluster-down"];
 
 /// The commands that need Go. The words are a command's name, and flags that it has.
-const GO_COMMANDS: &[&str] =
-    &["test --extended", "test --full", "parity", "sweep", "manual-check", "deploy-check"];
+const GO_COMMANDS: &[&str] = &[
+    "test --extended",
+    "test --full",
+    "parity",
+    "sweep",
+    "figures",
+    "manual-check",
+    "deploy-check",
+];
 
 /// The packages that commands need beside [`BASE`].
 const PACKAGES: &[(&str, &[&[Prerequisite]])] = &[
@@ -78,6 +85,7 @@ const PACKAGES: &[(&str, &[&[Prerequisite]])] = &[
     ("test --full --release", &[SUITES, DIST, DIST_CHECK]),
     ("parity", &[CLUSTER_TESTS]),
     ("sweep", &[CLUSTER_TESTS]),
+    ("figures", &[CLUSTER_TESTS]),
     ("torture", &[CLUSTER_TESTS]),
     ("upgrade", &[CLUSTER_TESTS]),
     ("codegen", &[&[CURL]]),

@@ -130,7 +130,7 @@ fn definitions(work_directory: &Path, module: &str, directory: &str) -> Result<P
     Ok(destination)
 }
 
-pub(super) fn go_etcd(checkout: &Checkout) -> Result<PathBuf> {
+pub(crate) fn go_etcd(checkout: &Checkout) -> Result<PathBuf> {
     etcd(checkout, "3.7", "go.etcd.io/etcd/server/v3", "etcd-3.7.5")
 }
 

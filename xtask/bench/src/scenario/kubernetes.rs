@@ -27,12 +27,14 @@ const GET: &str = "Kubernetes get";
 const EVENT: &str = "Kubernetes watch event";
 const RARE_LISTS: &str = "Kubernetes list, 5/s";
 const FREQUENT_LISTS: &str = "Kubernetes list, up to 30/s";
-pub(crate) const LOADS: [&str; 6] = [CREATE, UPDATE, GET, EVENT, RARE_LISTS, FREQUENT_LISTS];
+const FREQUENT_GETS: &str = "Kubernetes get, up to 30/s";
+pub(crate) const LOADS: [&str; 7] =
+    [CREATE, UPDATE, GET, EVENT, RARE_LISTS, FREQUENT_LISTS, FREQUENT_GETS];
 
 const WRITTEN: &str = "/api/v1/namespaces/default/configmaps";
 const LISTED: &str = "/api/v1/namespaces/kube-public/configmaps";
 const LISTED_OBJECTS: usize = 20;
-/// The puts a second that raise the revision during the lists.
+/// The puts a second that raise the revision during the reads.
 const PUT_RATE: f64 = 200.0;
 const PUT_CLIENTS: usize = 10;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -48,7 +50,7 @@ pub(crate) async fn run(
     let client = server.connect().await?;
     let mut kubernetes = Kubernetes { server, run };
     kubernetes.single_objects(&client).await?;
-    kubernetes.lists(&client).await?;
+    kubernetes.reads_beside_puts(&client).await?;
     Ok(kubernetes.run.finish())
 }
 
@@ -82,9 +84,11 @@ impl Kubernetes<'_> {
         .await
     }
 
-    async fn lists(&mut self, client: &KubernetesClient) -> Result<()> {
+    async fn reads_beside_puts(&mut self, client: &KubernetesClient) -> Result<()> {
+        let mut path = String::new();
         for _ in 0..LISTED_OBJECTS {
-            client.call(Method::POST, LISTED, Some(&self.config_map())).await?;
+            let object = client.call(Method::POST, LISTED, Some(&self.config_map())).await?;
+            path = format!("{LISTED}/{}", metadata(&object, "name")?);
         }
         let config = self.run.config;
         let load =
@@ -99,12 +103,14 @@ impl Kubernetes<'_> {
             ensure!(objects == LISTED_OBJECTS, "a list has {objects} of {LISTED_OBJECTS} objects");
             Ok(())
         };
-        // Frequent lists come last, since the pushes of progress outlast them.
+        // Frequent reads come last, since the pushes of progress outlast them.
         for (name, max_rate) in [(RARE_LISTS, 5), (FREQUENT_LISTS, 30)] {
             self.load(name, Some(max_rate), async || timed(list()).await).await?;
         }
+        let get = async || timed(client.call(Method::GET, &path, None)).await;
+        self.load(FREQUENT_GETS, Some(30), get).await?;
         let puts = putting.finish().await?;
-        ensure!(puts.failures().is_empty(), "puts beside the lists failed: {:?}", puts.failures());
+        ensure!(puts.failures().is_empty(), "puts beside the reads failed: {:?}", puts.failures());
         Ok(())
     }
 
@@ -131,7 +137,7 @@ impl Kubernetes<'_> {
         let seconds = begin.elapsed().as_secs_f64();
         let mut figures = stats.figures(seconds, &[])?;
         let requests = figures.get("requests/s").context("a load has no rate")? * seconds;
-        // Most of the work during lists does not depend on their number.
+        // Most of the work during these reads does not depend on their number.
         let (names, divisor) = match max_rate {
             Some(_) => (["members' CPU ms/s", "API server's CPU ms/s"], seconds),
             None => (["members' CPU ms/request", "API server's CPU ms/request"], requests),

@@ -1,0 +1,170 @@
+//! The runs behind the published figures.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use sha1::{Digest, Sha1};
+
+use super::results::Results;
+use crate::checkout::Checkout;
+use crate::deploy_check::tools::go_etcd;
+use crate::subprocess::{output, run_checked};
+use crate::{bench, cargo};
+
+/// In the target directory. It has the programs and the results.
+const DIRECTORY: &str = "figures";
+
+/// The benchmark's arguments for each run beside etcd.
+const BESIDE_ETCD: [&str; 8] = [
+    "--only=kubernetes --runs=3 --duration=3",
+    "--only=idle,ordinary-day,control-plane,requests,watch,leases --runs=3 --duration=3",
+    "--load=put, Go library --load=get by etcd's benchmark --runs=3 --duration=3",
+    "--only=large-cluster --load=three members --nodes=1000 --go-client --runs=3 --duration=8",
+    "--only=large-cluster --load=three members --nodes=1000 --go-client --kubernetes=1.38 --runs=3 --duration=8",
+    "--only=large-cluster --load=three members --nodes=2500,10000,20000 --duration=15",
+    "--only=large,compaction --runs=1 --duration=5",
+    "--only=size --pods=200000 --load=pod start --load=pod get --load=pod page --duration=4",
+];
+
+/// This server runs with each of these sets of variables, beside itself without them. `$cluster` is a
+/// directory that the members share.
+const OPTIONS: [(&str, &str); 2] = [
+    ("audit", "ETCD_AUDIT_LOG=$cluster/audit-$$.log"),
+    ("backup", "ETCD_BACKUP_URL=file://$cluster/archive ETCD_BACKUP_KEY_FILE=${0%/*}/backup.key"),
+];
+const WITH_OPTIONS: &str = "--only=requests --load=put --runs=3 --duration=3";
+
+const FAILOVERS: &str =
+    "--faults=kill,stop,partition --leader-percent=100 --fault-ms=3000 --rounds=3";
+
+/// Measures the server of [`unpack_server`].
+pub(super) fn measure(
+    checkout: &Checkout,
+    server: &Path,
+    kube_apiserver: &Path,
+) -> Result<Results> {
+    ensure!(rustix::process::geteuid().is_root(), "the failovers need root: run it with sudo");
+    let kubernetes = output(Command::new(kube_apiserver).arg("--version"));
+    let kubernetes = kubernetes.context("name the API server with --kube-apiserver PATH")?;
+    let directory = checkout.target.join(DIRECTORY);
+    let etcd = go_etcd(checkout)?;
+    let programs = Sha1::new_with_prefix(fs::read(server)?).chain_update(&kubernetes);
+    let runs = Runs { checkout, kube_apiserver, directory: &directory, programs };
+
+    let mut results = Results::default();
+    results.facts.extend([
+        ("release", version(server, "etcd-server")?),
+        ("etcd", version(&etcd, "etcd")?),
+        ("kubernetes", kubernetes.trim().replace(" v", " ")),
+    ]);
+    results.add_failovers(&runs.failovers(server)?, &runs.failovers(&etcd)?);
+    for arguments in BESIDE_ETCD {
+        results.add_benchmark(&runs.benchmark(server, &etcd, arguments)?, "")?;
+    }
+    fs::write(directory.join("backup.key"), "B".repeat(42) + "A=")?;
+    for (name, variables) in OPTIONS {
+        let script = directory.join(name);
+        write_wrapper(&script, variables)?;
+        let report = runs.benchmark(&script, server, WITH_OPTIONS)?;
+        results.add_benchmark(&report, &format!(" with {name}"))?;
+    }
+    Ok(results)
+}
+
+struct Runs<'a> {
+    checkout: &'a Checkout,
+    kube_apiserver: &'a Path,
+    directory: &'a Path,
+    /// Identifies the measured programs, so that no result of another build is reused.
+    programs: Sha1,
+}
+
+impl Runs<'_> {
+    fn benchmark(&self, server: &Path, other: &Path, arguments: &str) -> Result<String> {
+        self.once(server, arguments, || {
+            let report = self.directory.join("report.json");
+            let flags = arguments.split("--").skip(1);
+            let mut words: Vec<OsString> =
+                flags.map(|flag| format!("--{}", flag.trim_end()).into()).collect();
+            for (flag, path) in [
+                ("--against", other),
+                ("--kube-apiserver", self.kube_apiserver),
+                ("--json", &report),
+            ] {
+                words.extend([flag.into(), path.into()]);
+            }
+            bench::run_benchmark(self.checkout, Some(server), &words, &BTreeMap::new())?;
+            Ok(fs::read_to_string(report)?)
+        })
+    }
+
+    fn failovers(&self, server: &Path) -> Result<String> {
+        self.once(server, FAILOVERS, || {
+            let names = ["torture", "etcdctl"];
+            let programs = cargo::build(&self.checkout.root, cargo::Profile::Dev, &names)?;
+            let mut torture = Command::new(programs.join("torture"));
+            output(torture.args(FAILOVERS.split(' ')).env("ETCD_SERVER", server))
+        })
+    }
+
+    /// Keeps the result of a run, so that an interrupted command resumes.
+    fn once(
+        &self,
+        server: &Path,
+        arguments: &str,
+        run: impl FnOnce() -> Result<String>,
+    ) -> Result<String> {
+        let name = format!("{} {arguments}", server.display());
+        let digest = self.programs.clone().chain_update(&name).finalize();
+        let file =
+            self.directory.join(String::from_iter(digest.iter().map(|it| format!("{it:02x}"))));
+        if let Ok(result) = fs::read_to_string(&file) {
+            say!("Reusing {}: {arguments}", file.display());
+            return Ok(result);
+        }
+        say!("Measuring {name}");
+        let result = run()?;
+        fs::write(file, &result)?;
+        Ok(result)
+    }
+}
+
+/// Unpacks the archive that `dist` has made, and returns the path of its server.
+pub(super) fn unpack_server(checkout: &Checkout) -> Result<PathBuf> {
+    let directory = checkout.target.join(DIRECTORY);
+    let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+    let suffix = format!("-linux-{architecture}.tar.gz");
+    let mut files = fs::read_dir(checkout.target.join("dist")).into_iter().flatten().flatten();
+    let archive = files.find(|file| file.file_name().to_string_lossy().ends_with(&suffix));
+    let archive = archive.context("there is no release: run `cargo xtask dist` first")?.path();
+    fs::create_dir_all(&directory)?;
+    let mut tar = Command::new("tar");
+    run_checked(tar.args(["--strip-components=1", "-xf"]).arg(archive).current_dir(&directory))?;
+    Ok(directory.join("etcd"))
+}
+
+fn version(program: &Path, name: &str) -> Result<String> {
+    let text = output(Command::new(program).arg("--version"))?;
+    let version = text.split_once(&format!("{name} Version: "));
+    let version = version.and_then(|(_, rest)| rest.split_whitespace().next());
+    Ok(version.with_context(|| format!("{name} prints no version"))?.to_owned())
+}
+
+/// Writes a script that runs the server beside it with these variables.
+fn write_wrapper(script: &Path, variables: &str) -> Result<()> {
+    let text = format!(
+        r#"#!/bin/sh
+for flag; do
+  case $flag in --data-dir=*) cluster=$(dirname "${{flag#*=}}"); mkdir -p "$cluster/archive" ;; esac
+done
+{variables} exec "${{0%/*}}/etcd" "$@"
+"#
+    );
+    fs::write(script, text)?;
+    Ok(fs::set_permissions(script, fs::Permissions::from_mode(0o755))?)
+}
