@@ -54,7 +54,7 @@ write() {
   local n=0
   until [ -e stop ]; do
     if create kept-$((++n)) $n; then echo "kept-$n $n" >> acknowledged; else echo $n >> failed; fi
-    rewrite || true
+    if rewrite; then echo $n >> rewritten; fi
     sleep 1
   done
 }
@@ -63,14 +63,22 @@ write &
 writer=$!
 
 pid() { cat $HOSTS/$1/pid; }
-fault_kill() { kill -KILL $(pid $1); sleep 30; on $1 systemctl start etcd; }
-fault_pause() { kill -STOP $(pid $1); sleep 30; kill -CONT $(pid $1); }
-fault_partition() { ip link set $1 nomaster; sleep 30; ip link set $1 master hosts; }
+# outage HOST: lets half a minute pass, after which both other members must take writes.
+outage() {
+  local n
+  sleep 30
+  for n in 1 2 3; do
+    [ m$n = $1 ] || ETCDCTL_ENDPOINTS=https://10.0.0.$n:2379 eventually etcdctl put /without $1
+  done
+}
+fault_kill() { kill -KILL $(pid $1); outage $1; on $1 systemctl start etcd; }
+fault_pause() { kill -STOP $(pid $1); outage $1; kill -CONT $(pid $1); }
+fault_partition() { ip link set $1 nomaster; outage $1; ip link set $1 master hosts; }
 fault_restart() { on $1 systemctl restart etcd; }
 fault_wipe() { lose $1; on $1 documented operate/lost-data-1; }
-fault_archive() { chmod 0 archive; sleep 60; chmod 755 archive; }
+fault_archive() { chmod 0 archive; eventually prints 1 query 'max(etcd_backup_lag_seconds) > bool 45' '.value[1]'; chmod 755 archive; }
 # The process of m1 never ends, so that a leak has the whole run to show.
-FAULTS=("kill m2" "pause m1" "wipe m3" "partition m1" "archive m2" "restart m3" "partition m2" "kill m3" "wipe m2")
+FAULTS=("kill m2" "wipe m3" "pause m1" "archive m2" "partition m1" "restart m3" "partition m2" "kill m3" "wipe m2")
 
 id_of() { etcdctl member list | awk -F ', ' -v name=$1 '$3 == name {print $1}'; }
 lead() { etcdctl move-leader "$(id_of $1)"; }
@@ -101,6 +109,9 @@ wait $writer
 say "Kubernetes has all $(wc --lines < acknowledged) acknowledged objects; $(wc --lines < failed) others have failed"
 kubectl get configmaps --output json | jq --raw-output '.items[] | "\(.metadata.name) \(.data.value)"' | sort > stored
 prints "" comm -23 <(sort acknowledged) stored
+# A key's version counts its creation, the first rewrite, and those of the writer.
+etcdctl get /registry/configmaps/load/large- --prefix --write-out json |
+  jq --exit-status --argjson count "$(wc --lines < rewritten)" '[.kvs[].version] | min >= $count + 2'
 
 say "the members and a restore of the backup have the same keys"
 revision=$(etcdctl get none --write-out json | jq .header.revision)
@@ -120,8 +131,10 @@ prints "" etcdctl alarm list
 eventually etcdctl doctor
 
 if ((ROUNDS >= MIN_ROUNDS_FOR_GROWTH)); then
-  say "no peak of the last third is a quarter above that of the middle third"
+  say "no peak of the last third is a tenth above that of the middle third"
   awk -v rounds=$ROUNDS '
     { third = int((NR - 1) * 3 / rounds); for (n = 1; n <= 3; n++) if ($n > peak[third, n]) peak[third, n] = $n }
-    END { for (n = 1; n <= 3; n++) if (peak[2, n] > 1.25 * peak[1, n]) exit 1 }' usage
+    END { for (n = 1; n <= 3; n++) if (peak[2, n] > 1.1 * peak[1, n]) exit 1 }' usage
+else
+  say "growth is not checked: that needs ETCD_TEST_ROUNDS=$MIN_ROUNDS_FOR_GROWTH or more"
 fi
