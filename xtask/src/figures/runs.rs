@@ -51,6 +51,8 @@ pub(super) fn measure(
     ensure!(rustix::process::geteuid().is_root(), "the failovers need root: run it with sudo");
     let kubernetes = output(Command::new(kube_apiserver).arg("--version"));
     let kubernetes = kubernetes.context("name the API server with --kube-apiserver PATH")?;
+    let minor = kubernetes.split('.').nth(1).and_then(|minor| minor.parse().ok());
+    ensure!(minor >= Some(38), "the figures need Kubernetes 1.38 or later, not {kubernetes}");
     let directory = checkout.target.join(DIRECTORY);
     let etcd = go_etcd(checkout)?;
     let programs = Sha1::new_with_prefix(fs::read(server)?).chain_update(&kubernetes);
