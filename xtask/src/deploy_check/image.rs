@@ -197,11 +197,7 @@ fn lay_out(scratch: &Path, server: &Path, dockerfile: &Dockerfile, files: &Path)
     let line = dockerfile.layout.split(' ').map(rewrite_path).collect::<Vec<_>>().join(" ");
     let mut shell = Command::new("sh");
     run_checked(shell.args(["-euc", &line]).env("BUILT", built).current_dir(&layout))?;
-    for library in libraries(server)? {
-        let destination = files.join(library.trim_start_matches('/'));
-        fs::create_dir_all(destination.parent().context("a library has no parent directory")?)?;
-        fs::copy(&library, &destination).with_context(|| format!("copying {library}"))?;
-    }
+    add_libraries(server, files)?;
     for (name, text) in NSS_FILES {
         let path = files.join(name);
         fs::create_dir_all(path.parent().context("a file has no parent directory")?)?;
@@ -223,12 +219,18 @@ fn lay_out(scratch: &Path, server: &Path, dockerfile: &Dockerfile, files: &Path)
     Ok(())
 }
 
-/// The shared libraries and the loader of a debug build. A release has none.
-fn libraries(program: &Path) -> Result<Vec<String>> {
+/// Copies the program's shared libraries and loader into `root`, unless it has them. A release has none.
+pub(super) fn add_libraries(program: &Path, root: &Path) -> Result<()> {
     // ldd fails on some static programs.
     let text = String::from_utf8(Command::new("ldd").arg(program).output()?.stdout)?;
-    let libraries = text.lines().filter_map(library);
-    Ok(libraries.map(str::to_owned).collect())
+    for library in text.lines().filter_map(library) {
+        let destination = root.join(library.trim_start_matches('/'));
+        if !destination.exists() {
+            fs::create_dir_all(destination.parent().context("a library has no parent directory")?)?;
+            fs::copy(library, &destination).with_context(|| format!("copying {library}"))?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the path in a line of ldd's output. The vDSO has none.

@@ -67,6 +67,7 @@ pub(crate) fn run(context: &RunContext) -> Result<()> {
         identity: Some(&client),
     };
     fs::copy(&context.tools.etcd, root.path(ETCD)).context("copying etcd")?;
+    super::image::add_libraries(&context.tools.etcd, &root.host_path)?;
     let log = directory.join("log");
     let endpoints: Vec<_> = flag("listen-client-urls")?.split(',').map(str::to_owned).collect();
     // Runs etcd first. This server then migrates etcd's data, and finally restarts on its own data.
