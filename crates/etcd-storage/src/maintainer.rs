@@ -32,7 +32,7 @@ const BUSY_SHARE: u32 = 16;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The time between two parts of the index file of the active file.
 const ACTIVE_INDEX_PAUSE: Duration = Duration::from_secs(2);
-/// The time between the verifications of two files, which limits their reads to 16 MiB a second, and between two of the same file.
+/// The time between the verifications of two files, and between two of the same file.
 const SCRUB_PAUSE: Duration = Duration::from_secs(2);
 const SCRUB_PERIOD: Duration = Duration::from_secs(24 * 3600);
 /// How long all work rests after an error such as a full disk.
