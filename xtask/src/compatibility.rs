@@ -50,6 +50,11 @@ const RE_EXPORTS: &[&str] = &[
 /// The earlier and the current names of crates. The earlier one re-exports all of the current one.
 const RENAMED: [(&str, &str); 2] =
     [("etcd_figures", "etcd_metrics"), ("etcd_visitors", "etcd_test_certificates")];
+/// Crates and the dev-dependencies that only the programs of releases need, as TOML tables.
+const DROPPED_DEPENDENCIES: [(&str, &str); 2] = [
+    ("etcd-apply", "[dev-dependencies.tikv-jemallocator]\nworkspace = true\n"),
+    ("etcd-transport", "[dev-dependencies.etcd-visitors]\npath = '../deprecated/etcd-visitors'\n"),
+];
 /// The JSON format is unstable. A wrapper enables it for rustdoc alone, since build scripts that saw
 /// the variable would have everything compiled again. Without its private fields, a struct would seem
 /// open to literals.
@@ -68,15 +73,21 @@ pub(crate) struct Options {
 
 /// Compiles each release's programs against the last commit, and compares the public items.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
-    RELEASES.into_iter().try_for_each(|release| compile_programs(checkout, release))?;
+    let worktree = Worktree::new(checkout)?;
+    rocksdb::provide(&worktree.checkout)?;
+    worktree.add_dependencies()?;
+    for release in RELEASES {
+        worktree.take_programs(release)?;
+        worktree.add_imports()?;
+        say!("Compiling the examples and tests of commit {release:.7}");
+        worktree.cargo(&["check", "--workspace", "--examples", "--tests", "--keep-going"], &[])?;
+    }
     if options.programs {
         return Ok(());
     }
     if !cargo::has_command("semver-checks") {
         cargo::run(&checkout.root, &["install", "--locked", SEMVER_CHECKS])?;
     }
-    let worktree = Worktree::new(checkout)?;
-    rocksdb::provide(&worktree.checkout)?;
     let current = worktree.document("HEAD")?;
     restore_names(&current)?;
     for release in RELEASES.into_iter().rev() {
@@ -84,15 +95,6 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
         compare_items(checkout, release, &worktree.document(release)?, &current)?;
     }
     downstream::run(checkout)
-}
-
-fn compile_programs(checkout: &Checkout, release: &str) -> Result<()> {
-    let worktree = Worktree::new(checkout)?;
-    rocksdb::provide(&worktree.checkout)?;
-    worktree.take_programs(release)?;
-    worktree.add_imports()?;
-    say!("Compiling the examples and tests of commit {release:.7}");
-    worktree.cargo(&["check", "--workspace", "--examples", "--tests", "--keep-going"], &[])
 }
 
 /// Compares two directories of rustdoc's JSON.
@@ -234,15 +236,19 @@ impl Worktree<'_> {
         Ok(())
     }
 
-    /// Adds a program that imports [`RE_EXPORTS`], and the renamed crate that the release's tests use.
+    /// Adds a program that imports [`RE_EXPORTS`].
     fn add_imports(&self) -> Result<()> {
-        let crates = self.checkout.root.join("crates");
         let imports = RE_EXPORTS.join(" as _, ");
         let program = format!("//! Imports.\n#![allow(unused_imports)]\nuse {{{imports}}};\n");
-        fs::write(crates.join("etcd-server/tests/re_exports.rs"), program)?;
-        let manifest = crates.join("etcd-transport/Cargo.toml");
-        let table = "[dev-dependencies.etcd-visitors]\npath = \"../deprecated/etcd-visitors\"\n";
-        Ok(fs::write(&manifest, fs::read_to_string(&manifest)? + table)?)
+        Ok(fs::write(self.checkout.root.join("crates/etcd-server/tests/re_exports.rs"), program)?)
+    }
+
+    fn add_dependencies(&self) -> Result<()> {
+        for (package, table) in DROPPED_DEPENDENCIES {
+            let manifest = self.checkout.root.join("crates").join(package).join("Cargo.toml");
+            fs::write(&manifest, fs::read_to_string(&manifest)? + table)?;
+        }
+        Ok(())
     }
 
     fn remove(&self) -> Result<()> {
