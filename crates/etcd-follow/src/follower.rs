@@ -83,8 +83,8 @@ pub struct CutOver {
 /// its data as soon as writes to the source have stopped. A second signal aborts.
 ///
 /// # Errors
-/// An option is invalid, the source is unreachable at the start or rejects a request, or an I/O
-/// error occurs. If the source becomes unreachable later, this function waits for it.
+/// An option is invalid, the source is unreachable at the start, has keys of the v2 API or rejects a request,
+/// or an I/O error occurs. If the source becomes unreachable later, this function waits for it.
 pub fn follow(options: &Options) -> Result<CutOver, Error> {
     follow_with(options, &CutOverOptions::default())
 }
@@ -106,6 +106,7 @@ pub fn follow_with(options: &Options, cut_over: &CutOverOptions) -> Result<CutOv
         let source = Source::new(&options.source)?;
         // Check that the source is reachable before the directory is created.
         source.revision().await?;
+        source.ensure_no_v2_keys().await?;
         let output_dir = OutputDir::lock(&options.data_dir, cut_over.wal_dir.as_deref())?;
         plan.local_members.iter().try_for_each(|member| Bootstrap::reserve(&member.data_dir))?;
         let trigger = Trigger::listen(cut_over.trigger_file.clone(), cut_over.fence);

@@ -30,6 +30,8 @@ const PING_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) const RESPONSE_BYTES_MAX: usize = 256 << 20;
 /// The key for requests of which only the response header matters.
 const ANY_KEY: &[u8] = b"\0";
+/// The root of the v2 API answers with the first if it has keys, and with the second if they need a password.
+const V2_MARKERS: [&str; 2] = [r#""nodes":["#, r#""errorCode":110,"#];
 
 /// In a request, revision 0 means the latest revision.
 const LAST_REVISION: i64 = 0;
@@ -232,6 +234,22 @@ impl Source {
     /// The endpoint of a connection.
     pub(crate) fn endpoint(&self, connection: &Connection) -> &str {
         &self.endpoints[connection.index]
+    }
+
+    /// Fails if the current endpoint shows that the v2 API is in use. Snapshots and watches lack its keys, and
+    /// a fence does not stop its writes. An endpoint that speaks only gRPC passes.
+    pub(crate) async fn ensure_no_v2_keys(&self) -> Result<(), Error> {
+        let index = self.connection.lock().unwrap_or_else(PoisonError::into_inner).index;
+        let endpoint = &self.endpoints[index];
+        let response = self.dialer.get(endpoint, "/v2/keys", REQUEST_TIMEOUT).await;
+        let body = response.map(|it| it.into_body()).unwrap_or_default();
+        if !V2_MARKERS.iter().any(|marker| String::from_utf8_lossy(&body).contains(marker)) {
+            return Ok(());
+        }
+        Err(Error::Options(format!(
+            "{endpoint}/v2/keys has data of the v2 API, which ended with etcd 3.5, and cannot be copied. \
+             Move its clients to the v3 API. Then delete its keys, or restart etcd without --enable-v2"
+        )))
     }
 
     /// The header of a linearizable read.

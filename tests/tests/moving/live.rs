@@ -5,11 +5,12 @@ use etcd_proto::authpb::Permission;
 use etcd_tests::Release::{V3_4, V3_7};
 use etcd_tests::cluster::eventually;
 use etcd_tests::operator::{
-    TIMEOUT, add_wal_dir, assert_refuses, bootstrap, command, lone_member, serve,
+    TIMEOUT, add_wal_dir, assert_fails, assert_refuses, bootstrap, command, lone_member, serve,
+    succeed,
 };
 use etcd_tests::{
     Client, Cluster, ClusterConfig, Contents, Fixture, History, Member, Process, Release, Scrape,
-    Signal,
+    Signal, http_client,
 };
 use std::fs::{self, File};
 use tonic::Code;
@@ -68,6 +69,26 @@ fn three_hosts_move_and_return_without_a_failed_write_behind_the_proxy() {
     Contents::of(&cluster, cluster.wait_for_same_revision());
     record.check("etcd", &cluster.members[0].client().get_prefix("k/").expect("a range"));
     assert_eq!(client.leases(), Ok(vec![lease]));
+}
+
+#[test]
+fn a_source_is_refused_while_it_has_keys_of_the_v2_api() {
+    let fixture = Fixture::new();
+    let (mut source, mut target) = (lone_member(&fixture), lone_member(&fixture));
+    source.set_flag("--enable-v2", "true");
+    let client = serve(&mut source, Some(V3_4));
+    target.set_data_dir(fixture.home().join("new"));
+    let mut follow = bootstrap("follow --fence --cut-over", &target);
+    follow.args(["--from", &source.client_url]);
+    let key = format!("{}/v2/keys/leader?value=a", source.client_url);
+    let call = |method| http_client::request(method, &key, &[]).expect("a response").status;
+
+    assert_eq!(call("PUT"), 201);
+    assert_fails(&mut follow, "data of the v2 API");
+    assert!(!target.data_dir.exists());
+    client.put("k", "v").expect("there is no fence");
+    assert_eq!(call("DELETE"), 200);
+    assert!(succeed(&mut follow).contains("cut over at revision 2"));
 }
 
 /// The values fill several runs of pages, before the snapshot and after it.
