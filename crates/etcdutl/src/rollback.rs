@@ -1,7 +1,7 @@
 //! The command `rollback`.
 
 use etcd_cli::{Failure, ParsedArgs};
-use etcd_migration::{RollbackOptions, RollbackPlan};
+use etcd_migration::{DataPaths, EtcdVersion, Inspection, RollbackOptions, RollbackPlan};
 
 use crate::arguments;
 
@@ -32,6 +32,7 @@ pub(crate) fn rollback(parsed: &ParsedArgs) -> Result<String, Failure> {
     let Some(RollbackPlan { version, revision, suffix, last_entry, .. }) =
         etcd_migration::rollback(&paths, &options)?
     else {
+        options.version.map_or(Ok(()), |wanted| ensure_version(&paths, wanted))?;
         return Ok(format!("{data_dir} has etcd's format already; nothing was changed\n"));
     };
     let etcd = version.map_or("the earlier etcd".to_owned(), |it| format!("etcd {it}"));
@@ -51,4 +52,18 @@ pub(crate) fn rollback(parsed: &ParsedArgs) -> Result<String, Failure> {
          The earlier data are kept as *{suffix}: remove them when etcd works\n",
         wal_dir.unwrap_or_default()
     ))
+}
+
+/// Fails if a directory of etcd is known to be for another version than `wanted`.
+fn ensure_version(paths: &DataPaths, wanted: EtcdVersion) -> Result<(), Failure> {
+    let inspection = Inspection::of(paths, usize::MAX).ok();
+    match inspection.and_then(|it| it.cluster_version?.parse::<EtcdVersion>().ok()) {
+        Some(found) if found != wanted => Err(Failure::error(format!(
+            "{} has the format of etcd {found}, not {wanted}; nothing was changed\n\
+             To convert it, start this server on all members, wait until they are healthy, stop them, \
+             and run this command again",
+            paths.data_dir.display()
+        ))),
+        _ => Ok(()),
+    }
 }

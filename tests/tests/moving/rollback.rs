@@ -64,6 +64,24 @@ fn etcd_overwrites_an_uncommitted_entry_and_keeps_the_acknowledged_ones() {
     }
 }
 
+#[test]
+fn a_rollback_to_the_wrong_version_is_reported_and_can_be_corrected() {
+    let fixture = Fixture::new();
+    let mut member = lone_member(&fixture);
+    serve(&mut member, None).put("k", "v").expect("a put");
+    member.stop(etcd_tests::Signal::TERM);
+    succeed(&mut etcdutl("rollback --target-version 3.7", &member));
+    let mut correction = etcdutl("rollback --target-version 3.4", &member);
+    assert_fails(&mut correction, "has the format of etcd 3.7, not 3.4");
+
+    serve(&mut member, None);
+    member.stop(etcd_tests::Signal::TERM);
+    assert!(succeed(&mut correction).contains("start etcd 3.4"));
+    assert!(succeed(&mut correction).contains("nothing was changed"));
+    let client = serve(&mut member, Some(Release::V3_4));
+    assert!(client.get("k", Linearizable).expect("a get").is_some());
+}
+
 /// Returns a cluster whose third member is refused, and the commands that the refusal prints.
 fn refused_cluster() -> (Cluster, Vec<String>) {
     let mut cluster = uneven_cluster(|client| client.grant_role("ann", "undecided").is_ok());
