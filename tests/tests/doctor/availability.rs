@@ -38,7 +38,10 @@ fn a_member_that_is_down_is_found_here_and_in_etcd() {
         assert!(advice(&report).contains("systemctl start etcd"));
         assert!(program.is_none() || report["unchecked"][0].is_string(), "{report}");
         cluster.start_all();
-        assert_eq!(doctor.finds(&[])["failuresTolerated"], 1);
+        let report = doctor.finds(&[]);
+        assert_eq!(report["failuresTolerated"], 1);
+        let unchecked = report["unchecked"].to_string();
+        assert!(program.is_none() || unchecked.contains("the keys were compared"), "{report}");
     }
 }
 
