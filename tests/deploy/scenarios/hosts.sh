@@ -14,7 +14,7 @@ set_flags() {
 }
 
 for block in cargo-{1,2}; do skipped install/$block "it builds a release"; done
-for block in install-the-package-1 the-image-1; do skipped install/$block "dist-check runs it"; done
+for block in install/{install-the-package-1,the-image-1} migrate/debian-1; do skipped $block "dist-check runs it"; done
 for block in $CHECK/blocks/performance/*; do skipped "performance/${block##*/}" "it is a measurement"; done
 for block in the-gateway-1 the-grpc-proxy-1; do skipped proxies/$block "the proxies have their own tests"; done
 
