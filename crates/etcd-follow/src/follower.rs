@@ -106,12 +106,12 @@ pub fn follow_with(options: &Options, cut_over: &CutOverOptions) -> Result<CutOv
         let source = Source::new(&options.source)?;
         // Check that the source is reachable before the directory is created.
         source.revision().await?;
-        source.ensure_no_v2_keys().await?;
+        let progress = Progress::new();
+        source.ensure_no_v2_keys(&progress).await?;
         let output_dir = OutputDir::lock(&options.data_dir, cut_over.wal_dir.as_deref())?;
         plan.local_members.iter().try_for_each(|member| Bootstrap::reserve(&member.data_dir))?;
         let trigger = Trigger::listen(cut_over.trigger_file.clone(), cut_over.fence);
         let (trigger, requested) = (trigger.map_err(Error::io(&options.data_dir))?, SetOnce::new());
-        let progress = Progress::new();
         let follower = Follower {
             options,
             cut_over,

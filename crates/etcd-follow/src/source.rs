@@ -18,6 +18,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
 use crate::Error;
+use crate::progress::Progress;
 
 /// The timeout of small requests.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -237,11 +238,16 @@ impl Source {
     }
 
     /// Fails if the current endpoint shows that the v2 API is in use. Snapshots and watches lack its keys, and
-    /// a fence does not stop its writes. An endpoint that speaks only gRPC passes.
-    pub(crate) async fn ensure_no_v2_keys(&self) -> Result<(), Error> {
+    /// a fence does not stop its writes. A failed request is only reported, since an endpoint may speak only gRPC.
+    pub(crate) async fn ensure_no_v2_keys(&self, progress: &Progress) -> Result<(), Error> {
         let index = self.connection.lock().unwrap_or_else(PoisonError::into_inner).index;
         let endpoint = &self.endpoints[index];
         let response = self.dialer.get(endpoint, "/v2/keys", REQUEST_TIMEOUT).await;
+        if let Err(error) = &response {
+            progress.print(&format!(
+                "not checked: keys of the v2 API, which are not copied. Only etcd 3.4 and 3.5 can have any ({error})"
+            ));
+        }
         let body = response.map(|it| it.into_body()).unwrap_or_default();
         if !V2_MARKERS.iter().any(|marker| String::from_utf8_lossy(&body).contains(marker)) {
             return Ok(());

@@ -32,9 +32,15 @@ pub(crate) fn rollback(parsed: &ParsedArgs) -> Result<String, Failure> {
     let Some(RollbackPlan { version, revision, suffix, last_entry, .. }) =
         etcd_migration::rollback(&paths, &options)?
     else {
-        options.version.map_or(Ok(()), |wanted| ensure_version(&paths, wanted))?;
+        let inspection = options.version.and_then(|_| Inspection::of(&paths, usize::MAX).ok());
+        let found = inspection.and_then(|it| it.cluster_version);
+        ensure_version(&paths, found.as_deref(), options.version)?;
         return Ok(format!("{data_dir} has etcd's format already; nothing was changed\n"));
     };
+    // An interrupted rollback is finished for the version with which it began.
+    if !options.is_dry_run {
+        ensure_version(&paths, version.as_deref(), options.version)?;
+    }
     let etcd = version.map_or("the earlier etcd".to_owned(), |it| format!("etcd {it}"));
     let data = revision
         .map_or("without the writes since the move".to_owned(), |it| format!("at revision {it}"));
@@ -55,11 +61,14 @@ pub(crate) fn rollback(parsed: &ParsedArgs) -> Result<String, Failure> {
 }
 
 /// Fails if a directory of etcd is known to be for another version than `wanted`.
-fn ensure_version(paths: &DataPaths, wanted: EtcdVersion) -> Result<(), Failure> {
-    let inspection = Inspection::of(paths, usize::MAX).ok();
-    match inspection.and_then(|it| it.cluster_version?.parse::<EtcdVersion>().ok()) {
-        Some(found) if found != wanted => Err(Failure::error(format!(
-            "{} has the format of etcd {found}, not {wanted}; nothing was changed\n\
+fn ensure_version(
+    paths: &DataPaths,
+    found: Option<&str>,
+    wanted: Option<EtcdVersion>,
+) -> Result<(), Failure> {
+    match found.and_then(|it| it.parse::<EtcdVersion>().ok()).zip(wanted) {
+        Some((found, wanted)) if found != wanted => Err(Failure::error(format!(
+            "{} has the format of etcd {found}, not {wanted}\n\
              To convert it, start this server on all members, wait until they are healthy, stop them, \
              and run this command again",
             paths.data_dir.display()

@@ -70,9 +70,17 @@ fn a_rollback_to_the_wrong_version_is_reported_and_can_be_corrected() {
     let mut member = lone_member(&fixture);
     serve(&mut member, None).put("k", "v").expect("a put");
     member.stop(etcd_tests::Signal::TERM);
-    succeed(&mut etcdutl("rollback --target-version 3.7", &member));
+    let kills = Kills::build(&fixture);
+    for rename in (1..).take_while(|_| !member.data_dir.join("member/rollback").exists()) {
+        let mut mistaken = etcdutl("rollback --target-version 3.7", &member);
+        let status = mistaken.envs(kills.after_rename(rename)).status();
+        assert_eq!(status.expect("it runs").code(), None);
+    }
     let mut correction = etcdutl("rollback --target-version 3.4", &member);
-    assert_fails(&mut correction, "has the format of etcd 3.7, not 3.4");
+    // The first call finishes the interrupted rollback, and the second finds it finished.
+    for _ in 0..2 {
+        assert_fails(&mut correction, "has the format of etcd 3.7, not 3.4");
+    }
 
     serve(&mut member, None);
     member.stop(etcd_tests::Signal::TERM);
