@@ -131,10 +131,12 @@ prints "" etcdctl alarm list
 eventually etcdctl doctor
 
 if ((ROUNDS >= MIN_ROUNDS_FOR_GROWTH)); then
-  say "no peak of the last third is a tenth above that of the middle third"
+  say "the mean memory, and the peaks of descriptors and disk, rise by at most a tenth from the middle third to the last"
+  # Memory has spikes of a few seconds, which a sample hits only by chance.
   awk -v rounds=$ROUNDS '
-    { third = int((NR - 1) * 3 / rounds); for (n = 1; n <= 3; n++) if ($n > peak[third, n]) peak[third, n] = $n }
-    END { for (n = 1; n <= 3; n++) if (peak[2, n] > 1.1 * peak[1, n]) exit 1 }' usage
+    { third = int((NR - 1) * 3 / rounds); memory[third] += $1; level[third, 1] = memory[third] / ++samples[third] }
+    { for (n = 2; n <= 3; n++) if ($n > level[third, n]) level[third, n] = $n }
+    END { for (n = 1; n <= 3; n++) if (level[2, n] > 1.1 * level[1, n]) exit 1 }' usage
 else
   say "growth is not checked: that needs ETCD_TEST_ROUNDS=$MIN_ROUNDS_FOR_GROWTH or more"
 fi
