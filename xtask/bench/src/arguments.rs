@@ -44,9 +44,6 @@ pub(crate) struct Arguments {
     /// Number of keys in the large store.
     #[arg(long, default_value_t = 1_000_000)]
     keys: u64,
-    /// Number of keys at which `growth` stops: a power of ten from 10,000 to 100,000,000.
-    #[arg(long, default_value_t = 1_000_000)]
-    growth_to: u64,
     /// Number of pods that `size` stores.
     #[arg(long, default_value_t = 390_000, value_parser = clap::value_parser!(u64).range(10..1_000_000_000))]
     pods: u64,
@@ -87,9 +84,6 @@ pub(crate) struct Arguments {
     /// Write the results into this Markdown file, between two markers.
     #[arg(long, value_name = "FILE")]
     pub(crate) results: Option<PathBuf>,
-    /// Write plots of `growth`, `large-cluster`, `load-curve` and `soak` to this directory.
-    #[arg(long, value_name = "DIRECTORY")]
-    pub(crate) plot: Option<PathBuf>,
     /// Profile the leader with perf, and write the profile to this directory.
     #[arg(long, hide = true)]
     profile: Option<PathBuf>,
@@ -156,7 +150,6 @@ impl Arguments {
             rate: self.rate,
             value_bytes: self.value_size,
             keys: self.keys,
-            growth_to: self.growth_to,
             pods: Pods { count: self.pods, bytes: self.pod_size },
             nodes: self.nodes.clone(),
             pods_per_node: self.pods_per_node,
@@ -228,15 +221,15 @@ mod tests {
     fn a_load_chooses_its_scenario() {
         let scenarios = |words| parse(words).scenarios().map_err(|error| error.to_string());
         assert_eq!(scenarios("--load page"), Ok(vec![Scenario::Large]));
-        assert_eq!(scenarios("--only growth --load page"), Ok(vec![Scenario::Growth]));
+        assert_eq!(scenarios("--only requests,large --load get"), Ok(vec![Scenario::Requests]));
         assert!(scenarios("--load nonsense").is_err_and(|error| error.contains("nonsense")));
     }
 
     #[test]
     fn long_scenarios_are_opt_in() {
         let defaults = parse("").scenarios().unwrap_or_default();
-        assert!(defaults.contains(&Scenario::Requests) && !defaults.contains(&Scenario::Soak));
-        assert_eq!(parse("--only soak").scenarios().unwrap_or_default(), [Scenario::Soak]);
+        assert!(defaults.contains(&Scenario::Requests) && !defaults.contains(&Scenario::Size));
+        assert_eq!(parse("--only size").scenarios().unwrap_or_default(), [Scenario::Size]);
     }
 
     #[test]

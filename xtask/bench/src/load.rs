@@ -10,7 +10,6 @@ pub(crate) mod watchers;
 pub(crate) mod fill;
 pub(crate) mod pods;
 pub(crate) mod cluster_traffic;
-pub(crate) mod stall_tracker;
 
 use std::future::Future;
 use std::net::SocketAddr;

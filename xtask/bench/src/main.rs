@@ -58,9 +58,6 @@ async fn main() -> Result<()> {
     if let Some(path) = &arguments.results {
         report::write(path, &results)?;
     }
-    if let Some(directory) = &arguments.plot {
-        report::plot::draw(directory, &results)?;
-    }
     match failed {
         0 => Ok(()),
         failed => bail!("{failed} runs failed"),

@@ -18,40 +18,7 @@ pub(crate) struct Outcome {
 #[derive(Debug)]
 pub(crate) struct Measurement {
     pub(crate) load: String,
-    /// Set if the measurement is a point of a curve.
-    pub(crate) point: Option<Point>,
     pub(crate) figures: Figures,
-}
-
-/// Identifies the curve that a measurement belongs to.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Point {
-    pub(crate) chart: Chart,
-    /// The name of the curve.
-    pub(crate) curve: String,
-}
-
-/// The kind of a chart, which determines its x axis.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Chart {
-    /// The x axis is the number of stored keys.
-    Growth,
-    /// The x axis is the offered request rate.
-    Offered,
-    /// The x axis is the size of a Kubernetes cluster.
-    Nodes,
-}
-
-impl Chart {
-    /// Returns the name of the figure that is a point's x coordinate.
-    pub(crate) fn x_figure(self) -> &'static str {
-        match self {
-            Chart::Growth => "keys",
-            Chart::Offered => "rate",
-            Chart::Nodes => "nodes",
-        }
-    }
 }
 
 /// The samples of a run, one per second.
@@ -77,11 +44,9 @@ pub(crate) struct Sample {
 
 impl From<Measured> for Outcome {
     fn from(measured: Measured) -> Outcome {
-        let measurements = measured.into_iter().map(|(load, figures)| Measurement {
-            load: load.to_owned(),
-            point: None,
-            figures,
-        });
+        let measurements = measured
+            .into_iter()
+            .map(|(load, figures)| Measurement { load: load.to_owned(), figures });
         Outcome { measurements: measurements.collect(), timeline: None }
     }
 }

@@ -4,7 +4,6 @@ mod targets;
 pub(crate) mod results;
 mod baseline;
 pub(crate) mod table;
-pub(crate) mod plot;
 
 use std::fmt::Write;
 use std::fs;

@@ -20,8 +20,6 @@ pub(crate) struct RunConfig {
     pub(crate) value_bytes: usize,
     /// The number of keys in the large store.
     pub(crate) keys: u64,
-    /// The number of keys at which the `growth` scenario stops.
-    pub(crate) growth_to: u64,
     /// The contents of the store in the `size` scenario.
     pub(crate) pods: Pods,
     /// The sizes of the `large-cluster` scenario.

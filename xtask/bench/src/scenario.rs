@@ -7,13 +7,9 @@ mod control_plane;
 mod kubernetes;
 mod lease_keep_alive;
 mod compaction;
-mod growth;
 mod size;
-mod load_curve;
 mod sampler;
-mod soak;
 mod large_cluster;
-mod overload;
 pub(crate) mod etcd_benchmark;
 
 use std::time::{Duration, Instant};
@@ -55,8 +51,6 @@ pub(crate) enum Scenario {
     Requests,
     /// One member with many keys: pages, lists, memory, start.
     Large,
-    /// Three members: puts of several sizes, to keys in several orders.
-    Puts,
     /// Three members: leases kept alive.
     Leases,
     /// Three members: events to many watchers.
@@ -71,16 +65,8 @@ pub(crate) enum Scenario {
     Kubernetes,
     /// Three members or one: the traffic of a Kubernetes cluster of `--nodes`. Opt-in.
     LargeCluster,
-    /// One member: the same loads on a growing store. Opt-in.
-    Growth,
     /// One member with gigabytes of pods: disk, reads, snapshot, compaction, start. Opt-in.
     Size,
-    /// Three members: latency against offered load. Opt-in.
-    LoadCurve,
-    /// Three members: full load for the whole duration, with compactions. Opt-in.
-    Soak,
-    /// Three members: more requests than they can serve, from 10,000 connections. Opt-in.
-    Overload,
 }
 
 impl Scenario {
@@ -96,7 +82,6 @@ impl Scenario {
             Scenario::OrdinaryDay => ordinary_day::run(program, config, progress).await?,
             Scenario::Requests => requests(program, config, progress).await?,
             Scenario::Large => large(program, config, progress).await?,
-            Scenario::Puts => puts(program, config, progress).await?,
             Scenario::Leases => lease_keep_alive::run(program, config, progress).await?.into(),
             Scenario::Watch => watch_fanout::run(program, config, progress).await?.into(),
             Scenario::ControlPlane => control_plane::run(program, config, progress).await?.into(),
@@ -104,11 +89,7 @@ impl Scenario {
             Scenario::EtcdsTool => etcd_benchmark::run(program, config, progress).await?,
             Scenario::Kubernetes => kubernetes::run(program, config, progress).await?,
             Scenario::LargeCluster => large_cluster::run(program, config, progress).await?,
-            Scenario::Growth => growth::run(program, config, progress).await?,
             Scenario::Size => size::run(program, config, progress).await?,
-            Scenario::LoadCurve => load_curve::run(program, config, progress).await?,
-            Scenario::Soak => soak::run(program, config, progress).await?,
-            Scenario::Overload => overload::run(program, config, progress).await?,
         })
     }
 
@@ -120,16 +101,7 @@ impl Scenario {
 
     /// Whether the scenario runs without `--only`.
     pub(crate) fn runs_by_default(self) -> bool {
-        !matches!(
-            self,
-            Scenario::Kubernetes
-                | Scenario::LargeCluster
-                | Scenario::Growth
-                | Scenario::Size
-                | Scenario::LoadCurve
-                | Scenario::Soak
-                | Scenario::Overload
-        )
+        !matches!(self, Scenario::Kubernetes | Scenario::LargeCluster | Scenario::Size)
     }
 
     pub(crate) fn default_runs(self) -> usize {
@@ -142,26 +114,21 @@ impl Scenario {
             Scenario::OrdinaryDay => ordinary_day::LOADS.to_vec(),
             Scenario::Requests => REQUESTS.to_vec(),
             Scenario::Large => LARGE.to_vec(),
-            Scenario::Puts => PUTS.iter().map(|(name, ..)| *name).collect(),
             Scenario::Kubernetes => kubernetes::LOADS.to_vec(),
             Scenario::LargeCluster => large_cluster::LOADS.to_vec(),
-            Scenario::Growth => growth::LOADS.to_vec(),
             Scenario::Size => size::LOADS.to_vec(),
-            Scenario::LoadCurve => load_curve::LOADS.to_vec(),
             Scenario::EtcdsTool => etcd_benchmark::LOADS.to_vec(),
             Scenario::Idle
             | Scenario::Leases
             | Scenario::Watch
             | Scenario::ControlPlane
-            | Scenario::Compaction
-            | Scenario::Soak
-            | Scenario::Overload => Vec::new(),
+            | Scenario::Compaction => Vec::new(),
         }
     }
 
     /// Whether the scenario gets an extra run that counts disk syncs.
     pub(crate) fn counts_syncs(self) -> bool {
-        matches!(self, Scenario::Requests | Scenario::Puts)
+        self == Scenario::Requests
     }
 
     /// Estimates the duration of one run.
@@ -174,9 +141,7 @@ impl Scenario {
                 config.load_duration() * loads
                     + config.duration * (ordinary_day::IDLE_DURATIONS - 1)
             }
-            Scenario::Requests | Scenario::Puts | Scenario::EtcdsTool => {
-                config.load_duration() * loads
-            }
+            Scenario::Requests | Scenario::EtcdsTool => config.load_duration() * loads,
             Scenario::Kubernetes => SETUP_TIME + config.load_duration() * loads,
             Scenario::LargeCluster => {
                 let filled = |nodes: &u64| fill(10 * nodes * (1 + config.pods_per_node));
@@ -184,19 +149,9 @@ impl Scenario {
                 sizes.sum::<Duration>() * loads
             }
             Scenario::Large => fill(config.keys) + config.load_duration() * loads,
-            Scenario::Leases
-            | Scenario::Watch
-            | Scenario::ControlPlane
-            | Scenario::Soak
-            | Scenario::Overload => config.load_duration(),
+            Scenario::Leases | Scenario::Watch | Scenario::ControlPlane => config.load_duration(),
             Scenario::Compaction => fill(config.keys) + config.load_duration() * 2,
-            Scenario::Growth => growth::steps(config.growth_to)
-                .map(|(keys, _)| fill(keys) + config.load_duration() * loads)
-                .sum(),
             Scenario::Size => fill(config.pods.count) * (8 + 3 * loads),
-            Scenario::LoadCurve => {
-                config.load_duration() * loads * (1 + load_curve::PERCENT.len() as u32)
-            }
         };
         SETUP_TIME + work
     }
@@ -252,25 +207,6 @@ async fn requests(
             run.load("get while putting", Effect::Reads, config.load_config(10), reader).await;
         putting.finish().await?;
         result?;
-    }
-    Ok(run.finish())
-}
-
-/// The loads of [`Scenario::Puts`]: name, key order and value size.
-const PUTS: [(&str, Order, usize); 5] = [
-    ("put, random keys", Order::Random, 256),
-    ("put, one key", Order::One, 256),
-    ("put, 1 KiB", Order::Sequential, 1 << 10),
-    ("put, 1 KiB, random keys", Order::Random, 1 << 10),
-    ("put, 16 KiB", Order::Sequential, 16 << 10),
-];
-
-async fn puts(program: &Program, config: &RunConfig, progress: &ProgressBar) -> Result<Outcome> {
-    let mut run = ScenarioRun::start(program, 3, config, progress).await?;
-    let clients = config.clients as u64;
-    for (name, order, value_bytes) in PUTS {
-        let puts = Puts { keys: Keys { count: config.keys, order }, clients, value_bytes };
-        run.load(name, Effect::Writes, config.load_config(config.clients), puts).await?;
     }
     Ok(run.finish())
 }

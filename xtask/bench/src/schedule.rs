@@ -92,7 +92,6 @@ mod tests {
             rate: None,
             value_bytes: 1,
             keys: 1,
-            growth_to: 1,
             pods: crate::load::pods::Pods { count: 1, bytes: 1 },
             nodes: Vec::new(),
             pods_per_node: 0,

@@ -11,8 +11,6 @@ pub(crate) enum Order {
     Sequential,
     /// Each request picks a key uniformly at random.
     Random,
-    /// All clients use the same key.
-    One,
 }
 
 /// A key space of numbered keys.
@@ -34,7 +32,6 @@ impl Keys {
         let number = match self.order {
             Order::Sequential => (request * clients + client) % self.count,
             Order::Random => random.random_range(0..self.count),
-            Order::One => 0,
         };
         key(number)
     }

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::figures::{Figures, Ratio, Spread};
-use crate::outcome::{Measurement, Outcome, Point, Timeline};
+use crate::outcome::{Measurement, Outcome, Timeline};
 
 /// Every measurement, and under which circumstances it was taken.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -39,17 +39,15 @@ pub(crate) struct ProgramInfo {
 #[derive(Debug, Serialize, Deserialize)]
 struct Load {
     name: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    point: Option<Point>,
     /// Indexed by program, then by run.
     runs: Vec<Vec<Figures>>,
 }
 
 /// A timeline with the index of its program.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct ProgramTimeline {
-    pub(crate) program: usize,
-    pub(crate) timeline: Timeline,
+struct ProgramTimeline {
+    program: usize,
+    timeline: Timeline,
 }
 
 impl Results {
@@ -59,8 +57,8 @@ impl Results {
 
     /// Adds the outcome of one run. `program` is an index into `programs`.
     pub(crate) fn add(&mut self, program: usize, outcome: Outcome) {
-        for Measurement { load, point, figures } in outcome.measurements {
-            let load = self.load_mut(load, point);
+        for Measurement { load, figures } in outcome.measurements {
+            let load = self.load_mut(load);
             if load.runs.len() <= program {
                 load.runs.resize(program + 1, Vec::new());
             }
@@ -70,10 +68,10 @@ impl Results {
         self.timelines.extend(tagged);
     }
 
-    fn load_mut(&mut self, name: String, point: Option<Point>) -> &mut Load {
-        let index = self.loads.iter().position(|load| load.name == name && load.point == point);
+    fn load_mut(&mut self, name: String) -> &mut Load {
+        let index = self.loads.iter().position(|load| load.name == name);
         let index = index.unwrap_or_else(|| {
-            self.loads.push(Load { name, point, runs: Vec::new() });
+            self.loads.push(Load { name, runs: Vec::new() });
             self.loads.len() - 1
         });
         &mut self.loads[index]
@@ -113,19 +111,10 @@ impl Results {
         self.loads.iter().map(|load| load.name.as_str())
     }
 
-    /// Returns the loads that are points of a curve, each with its point.
-    pub(crate) fn points(&self) -> impl Iterator<Item = (&str, &Point)> {
-        self.loads.iter().filter_map(|load| Some((load.name.as_str(), load.point.as_ref()?)))
-    }
-
     /// The names of all figures that a load has on any program.
     pub(crate) fn figures(&self, load: &str) -> BTreeSet<&str> {
         let runs = self.loads.iter().filter(|candidate| candidate.name == load);
         runs.flat_map(|load| load.runs.iter().flatten()).flat_map(Figures::names).collect()
-    }
-
-    pub(crate) fn timelines(&self) -> &[ProgramTimeline] {
-        &self.timelines
     }
 
     /// Reads what [`Results::write`] wrote.

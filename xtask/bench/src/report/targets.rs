@@ -99,7 +99,4 @@ const FULL_LOAD: &[Target] = &[
     target("start", "start ms", Threshold::AtMost(0.3)),
     target("put during compaction", "of before", Threshold::OwnAtLeast(0.9)),
     target("put during compaction", "max ms", Threshold::OwnAtMost(50.0)),
-    target("growth", "put kept", Threshold::OwnAtLeast(0.7)),
-    target("growth", "page kept", Threshold::OwnAtLeast(0.7)),
-    target("growth", "one page kept", Threshold::OwnAtLeast(0.7)),
 ];

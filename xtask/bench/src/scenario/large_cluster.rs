@@ -19,7 +19,7 @@ use crate::load::cluster_traffic::ClusterTraffic;
 use crate::load::request_stats::milliseconds;
 use crate::load::watchers::{Epoch, Watchers};
 use crate::load::{LoadConfig, Phase, RunningLoad, Workload};
-use crate::outcome::{Chart, Measurement, Outcome, Point, Timeline};
+use crate::outcome::{Measurement, Outcome, Timeline};
 use crate::program::Program;
 use crate::resource_usage::Usage;
 use crate::run_config::{Purpose, RunConfig};
@@ -78,14 +78,13 @@ pub(crate) async fn run(
             if figures.kept_up() && (away.is_none() || figures.get(CATCH_UP).is_some()) {
                 carried = carried.max(nodes);
             }
-            let point = Some(Point { chart: Chart::Nodes, curve: curve.clone() });
             let figures = if counts_copies { figures.only(COPIES) } else { figures };
-            outcome.measurements.push(Measurement { load, point, figures });
+            outcome.measurements.push(Measurement { load, figures });
             outcome.timeline = (!counts_copies).then_some(timeline);
         }
         if !counts_copies {
             summary.set("most nodes carried", carried as f64);
-            outcome.measurements.push(Measurement { load: curve, point: None, figures: summary });
+            outcome.measurements.push(Measurement { load: curve, figures: summary });
         }
     }
     Ok(outcome)

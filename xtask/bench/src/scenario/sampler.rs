@@ -57,10 +57,6 @@ impl Sampler {
     }
 
     /// Returns the client of the first member.
-    pub(crate) fn admin(&self) -> &AdminClient {
-        &self.admins[0]
-    }
-
     pub(crate) fn finish(self) -> Timeline {
         self.timeline
     }
@@ -92,7 +88,7 @@ pub(crate) fn summarize(timeline: &Timeline, figures: &mut Figures) {
 
 /// Counts leader changes. A period without a leader is not a change, and a change that several
 /// members observe counts once.
-pub(crate) fn leader_changes(timeline: &Timeline) -> usize {
+fn leader_changes(timeline: &Timeline) -> usize {
     let seen = timeline.samples.iter().filter_map(|sample| {
         let first = *sample.leaders.iter().find(|leader| **leader != 0)?;
         // While members see different leaders the change is under way.
@@ -103,11 +99,11 @@ pub(crate) fn leader_changes(timeline: &Timeline) -> usize {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use super::*;
 
     /// Builds one sample per second. The first member's memory grows by 1 MiB with each sample.
-    pub(crate) fn timeline(leaders: &[[u64; 3]]) -> Timeline {
+    fn timeline(leaders: &[[u64; 3]]) -> Timeline {
         let samples = leaders.iter().enumerate().map(|(second, leaders)| Sample {
             seconds: second as f64,
             answers: 0,

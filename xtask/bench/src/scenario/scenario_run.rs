@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::figures::Figures;
 use crate::load::fill::fill;
 use crate::load::{LoadConfig, Workload, measure};
-use crate::outcome::{Measurement, Outcome, Point};
+use crate::outcome::{Measurement, Outcome};
 use crate::profiler;
 use crate::program::Program;
 use crate::run_config::{Purpose, RunConfig};
@@ -134,12 +134,7 @@ impl<'s> ScenarioRun<'s> {
             let _ = self.progress.suspend(|| writeln!(std::io::stderr(), "{load}: {figures}"));
         }
         let load = load.to_owned();
-        self.outcome.measurements.push(Measurement { load, point: None, figures });
-    }
-
-    /// Adds the figures of a load to the outcome as a point of a curve.
-    pub(crate) fn record_point(&mut self, load: String, point: Point, figures: Figures) {
-        self.outcome.measurements.push(Measurement { load, point: Some(point), figures });
+        self.outcome.measurements.push(Measurement { load, figures });
     }
 
     pub(crate) fn set_message(&self, what: &'static str) {
