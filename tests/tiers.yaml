@@ -19,6 +19,20 @@
     - "dns::"
 
 - tier: base
+  needs: IPv6
+  probe: grep -qx 0 /proc/sys/net/ipv6/conf/default/disable_ipv6
+  tests:
+    - "dns::peers::a_peer_url_may_have_an_ipv6_zone"
+    - "dns::peers::a_peer_is_reached_by_ipv4_while_ipv6_is_dropped"
+
+- tier: base
+  needs: a hard limit of 11,000 open files
+  probe: ulimit -Sn 11000
+  tests:
+    - "tls::stalled_handshakes::"
+    - "etcd-transport::handshake_limits::thousands_"
+
+- tier: base
   needs: Debian's dpkg
   probe: command -v dpkg-deb
   tests:
@@ -132,6 +146,12 @@
   probe: go version | grep -q ' go1\.26'
   tests:
     - "tls::go_x509::"
+
+- tier: extended
+  needs: the test data of Go's sources
+  probe: test -d "$(go env GOROOT)/src/crypto/x509/testdata/nist-pkits"
+  tests:
+    - "tls::go_x509::the_chains_of_pkits"
 
 - tier: extended
   needs: curl, openssl or promtool

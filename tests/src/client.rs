@@ -4,6 +4,7 @@ mod leases;
 mod members;
 mod users;
 
+use crate::wait::PATIENCE;
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::KeyValue;
@@ -19,8 +20,10 @@ use tokio::runtime::{Builder, Runtime};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Response, Status};
 
-/// Longer than the server's own request timeout of seven seconds.
-const DEADLINE: Duration = Duration::from_secs(12);
+/// Far longer than the server's own request timeout. A wait can still repeat a call that hangs.
+const DEADLINE: Duration = Duration::from_secs(PATIENCE.as_secs() / 3);
+/// Outlasts a stall of the machine. Only a connection into a partition reaches it.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection to one member. Its calls run on the calling thread, and so in the network
 /// namespace that the thread is in.
@@ -65,7 +68,7 @@ impl Client {
     pub fn new(url: &str) -> Client {
         let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
         let endpoint = Endpoint::from_shared(url.to_owned()).expect("a URL");
-        let endpoint = endpoint.connect_timeout(Duration::from_secs(2));
+        let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT);
         let guard = runtime.enter();
         let channel = endpoint.connect_lazy();
         drop(guard);

@@ -1,42 +1,18 @@
 //! A cluster of server processes.
 
 use crate::member::{Member, NetworkNamespace};
+use crate::wait::eventually;
 use crate::{Certificates, Network, ports};
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::time::{Duration, Instant};
 use tempfile::TempDir;
-
-/// A healthy cluster elects a leader within this time.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
-
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The members' addresses in network namespaces, as in `fixtures/etcd.conf`.
 pub const ADDRESSES: [Ipv4Addr; 3] =
     [Ipv4Addr::new(10, 0, 52, 13), Ipv4Addr::new(10, 0, 52, 14), Ipv4Addr::new(10, 0, 52, 6)];
 
-/// A process-wide lock on running servers. Tests take turns, because they check timing and the
-/// machine may be small.
-pub struct ServerLock {
-    _exclusive: Option<RwLockWriteGuard<'static, ()>>,
-    _shared: Option<RwLockReadGuard<'static, ()>>,
-}
-
-static SERVER_LOCK: RwLock<()> = RwLock::new(());
-
-impl ServerLock {
-    /// Waits for the lock.
-    pub fn take() -> ServerLock {
-        let guard = SERVER_LOCK.write().unwrap_or_else(PoisonError::into_inner);
-        ServerLock { _exclusive: Some(guard), _shared: None }
-    }
-
-    fn share() -> ServerLock {
-        let guard = SERVER_LOCK.read().unwrap_or_else(PoisonError::into_inner);
-        ServerLock { _exclusive: None, _shared: Some(guard) }
-    }
-}
+/// The election timeout of a cluster with several members, unless its test asks for the default. It
+/// outlasts the stalls of a busy machine. A leader that is killed or stopped is still replaced at once.
+pub const LONG_ELECTION_TIMEOUT: &str = "--election-timeout=5000";
 
 /// The configuration of a cluster.
 #[derive(Debug, Clone)]
@@ -45,7 +21,7 @@ pub struct ClusterConfig {
     flags: Vec<String>,
     layout: Layout,
     security: Security,
-    is_concurrent: bool,
+    has_default_timeouts: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,7 +47,7 @@ impl ClusterConfig {
             flags: Vec::new(),
             layout: Layout::Loopback,
             security: Security::Plain,
-            is_concurrent: false,
+            has_default_timeouts: false,
         }
     }
 
@@ -86,11 +62,11 @@ impl ClusterConfig {
         ClusterConfig { size, ..self }
     }
 
-    /// Lets the cluster run beside others with this setting: for tests that mostly wait, and whose
-    /// time limits are generous.
+    /// Keeps the default election timeout, for a test that waits for it or for a time that follows
+    /// from it. Such a test must expect an election at any moment.
     #[must_use]
-    pub fn concurrent(self) -> ClusterConfig {
-        ClusterConfig { is_concurrent: true, ..self }
+    pub fn default_timeouts(self) -> ClusterConfig {
+        ClusterConfig { has_default_timeouts: true, ..self }
     }
 
     /// Adds a flag to every member.
@@ -124,7 +100,6 @@ pub struct Cluster {
     pub certificates: Option<Certificates>,
     /// A directory for the test's files.
     pub home: TempDir,
-    _server_lock: ServerLock,
 }
 
 impl Cluster {
@@ -146,8 +121,6 @@ impl Cluster {
     ///
     /// When its files or its network cannot be made.
     pub fn prepare(config: &ClusterConfig) -> Cluster {
-        let server_lock =
-            if config.is_concurrent { ServerLock::share() } else { ServerLock::take() };
         let home = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
         let addresses: Vec<_> = (0..config.size).map(address).collect();
         let network = match config.layout {
@@ -170,8 +143,7 @@ impl Cluster {
             Member::new(&format!("m{}", number + 1), home.path(), namespace)
         });
         let members = members.collect();
-        let mut cluster =
-            Cluster { members, network, certificates, home, _server_lock: server_lock };
+        let mut cluster = Cluster { members, network, certificates, home };
         cluster.set_urls(config.security);
         cluster.set_arguments(config);
         cluster
@@ -206,6 +178,9 @@ impl Cluster {
     fn set_arguments(&mut self, config: &ClusterConfig) {
         let initial_cluster = self.initial_cluster();
         let mut flags = config.flags.clone();
+        if config.size > 1 && !config.has_default_timeouts {
+            flags.insert(0, LONG_ELECTION_TIMEOUT.to_owned());
+        }
         if let Some(certificates) = &self.certificates {
             flags.extend(client_tls_flags(certificates));
             if config.security == Security::ClientsAndPeers {
@@ -267,7 +242,7 @@ impl Cluster {
     /// When none does in time.
     #[track_caller]
     pub fn leader(&self) -> usize {
-        eventually(LEADER_TIMEOUT, "a leader", || {
+        eventually("a leader", || {
             self.members
                 .iter()
                 .position(|member| member.is_started() && matches!(member.role(), Ok((_, true))))
@@ -288,11 +263,11 @@ impl Cluster {
     ///
     /// # Panics
     ///
-    /// When the revisions do not converge within 30 seconds.
+    /// When the revisions do not converge.
     #[track_caller]
     pub fn wait_for_same_revision(&self) -> i64 {
         let clients: Vec<_> = self.members.iter().map(Member::client).collect();
-        eventually(Duration::from_secs(30), "one revision on all members", || {
+        eventually("one revision on all members", || {
             let revisions: Result<Vec<i64>, _> = clients
                 .iter()
                 .map(|client| {
@@ -338,21 +313,4 @@ fn flags_with(certificates: &Certificates, prefix: &str, cert_auth: &str) -> [St
         format!("{prefix}key-file={}", certificates.server_key.display()),
         format!("{prefix}trusted-ca-file={}", certificates.ca.display()),
     ]
-}
-
-/// Polls `probe` until it returns a value.
-///
-/// # Panics
-///
-/// When it returns none within `limit`.
-#[track_caller]
-pub fn eventually<T>(limit: Duration, what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + limit;
-    loop {
-        if let Some(value) = probe() {
-            return value;
-        }
-        assert!(Instant::now() < deadline, "{what}: not within {limit:?}");
-        std::thread::sleep(POLL_INTERVAL);
-    }
 }

@@ -1,22 +1,20 @@
 //! A fixture for tests that configure their members themselves.
 
-use crate::{Member, ServerLock};
+use crate::Member;
 use std::path::Path;
 use tempfile::TempDir;
 
-/// A temporary directory, and the lock on running servers.
+/// A temporary directory.
 pub struct Fixture {
     home: TempDir,
-    _server_lock: ServerLock,
 }
 
 impl Fixture {
-    /// Waits for the lock and creates an empty directory.
-    #[expect(clippy::new_without_default, reason = "it waits for the lock")]
+    /// Creates an empty directory.
+    #[expect(clippy::new_without_default, reason = "it creates a directory")]
     pub fn new() -> Fixture {
-        let server_lock = ServerLock::take();
         let home = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
-        Fixture { home, _server_lock: server_lock }
+        Fixture { home }
     }
 
     /// The directory, which is deleted on drop.

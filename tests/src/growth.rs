@@ -1,13 +1,8 @@
 //! Starts a prepared cluster one member at a time, as kubeadm does. Each member's `--initial-cluster`
 //! lists only itself and those before it.
 
-use std::time::Duration;
-
-use crate::cluster::eventually;
+use crate::wait::eventually;
 use crate::{Client, Cluster, Failure, Member};
-
-/// Members must have been connected for five seconds before another can be added.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Bootstraps a cluster of the first `count` members.
 pub fn found(cluster: &mut Cluster, count: usize) {
@@ -31,7 +26,7 @@ pub fn add_stopped(cluster: &mut Cluster, via: usize) {
         let new = &cluster.members[index];
         let running = || cluster.members.iter().filter(|member| member.is_started());
         // A request that fails may still take effect, and the new member may ask any other.
-        eventually(TIMEOUT, "the addition of a member", || {
+        eventually("the addition of a member", || {
             let _ = add(&client, new);
             running().all(|member| lists(member, new)).then_some(())
         });

@@ -6,7 +6,7 @@
 //! - [`Cluster`] runs members on loopback, or each in its own network namespace ([`Network`]).
 //! - [`growth`] grows a cluster from one member; [`data_directory`] copies, restores and damages data.
 //! - [`Client`] is a blocking gRPC client; [`Etcdctl`] and [`Etcdutl`] run etcd's own tools.
-//! - [`random`] provides random numbers from a printed seed; [`tier`] says which programs a test may use.
+//! - [`random`] provides random numbers from a fixed or given seed; [`tier`] says which programs a test may use.
 //! - [`revision_files`] lists the files of a member's store.
 //! - [`SmallDisk`] can be filled, [`StalledDisk`] blocks syncs, [`VolatileDisk`] simulates a power failure, and
 //!   [`FaultyDisk`](disks::faulty_disk::FaultyDisk) fails one chosen call.
@@ -18,7 +18,7 @@
 //! - [`WatchRecorder`] records watch events across member failures; [`lease_expiry`] bounds the
 //!   expiry of a lease; [`MachineClock`] converts the timestamps of other processes.
 //! - [`stalled_clients`] opens streams and never reads them; [`Latencies`] prints percentiles.
-//! - [`Slowdown`] stretches limits of real time while other programs take the processors.
+//! - [`wait`] has the waits and the stopwatch; [`Slowdown`] scales a load to the processor time that is left.
 //! - [`Release`] lists the versions of etcd whose data directories this project takes over.
 //! - [`Contents`] is the state that clients can read, for comparing two clusters.
 //! - [`http_client`] is a plain HTTP client.
@@ -33,6 +33,7 @@
 //!
 //! Never in it: access to the server other than through its flags, ports, log and exit status.
 
+pub mod wait;
 pub mod random;
 pub mod tier;
 pub mod ports;
@@ -65,7 +66,7 @@ pub use clients::raw_client;
 pub use clients::raw_client::{Call, Outcome, RawClient};
 pub use clients::stalled_clients;
 pub use clients::wire;
-pub use cluster::{Cluster, ClusterConfig, ServerLock};
+pub use cluster::{Cluster, ClusterConfig};
 pub use disks::bad_sector::BadSector;
 pub use disks::data_directory;
 pub use disks::faulty_disk;

@@ -1,14 +1,12 @@
 //! One member: how it is started, where it is reached, and its process.
 
 use crate::process::{Process, Signal, command_without_etcd_env, server_program};
+use crate::wait::eventually;
 use crate::{Client, Failure};
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
-
-/// Long enough for a slow machine.
-const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A member logs this line after it has published itself through raft.
 const READY_LINE: &str = "ready to serve client requests";
@@ -156,7 +154,7 @@ impl Member {
     /// When the process exits or the wait times out.
     #[track_caller]
     pub fn wait_until_ready(&self) {
-        self.process().wait_for_line(READY_LINE, READY_TIMEOUT);
+        self.process().wait_for_line(READY_LINE);
     }
 
     /// Starts the member, waits until it is ready, and returns a client.
@@ -234,14 +232,23 @@ impl Member {
         Client::new(&self.client_url)
     }
 
+    /// The member's id.
+    ///
+    /// # Panics
+    ///
+    /// When the member does not serve.
+    #[track_caller]
+    pub fn id(&self) -> u64 {
+        eventually("an id", || self.role().ok()).0
+    }
+
     /// Returns the member's id, and whether it reports itself as leader.
     ///
     /// # Errors
     ///
-    /// [`Failure`], when it does not respond within a second.
+    /// [`Failure`], when it does not respond within a second. Call it in a wait.
     pub fn role(&self) -> Result<(u64, bool), Failure> {
-        let client = self.client().with_deadline(Duration::from_secs(1));
-        let status = client.status()?;
+        let status = self.client().with_deadline(Duration::from_secs(1)).status()?;
         let id = status.header.unwrap_or_default().member_id;
         Ok((id, status.leader == id))
     }

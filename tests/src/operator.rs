@@ -2,12 +2,9 @@
 //! Each function panics if its step has another outcome.
 
 use crate::process::{built_program, command_without_etcd_env};
+use crate::wait::PATIENCE;
 use crate::{Client, Fixture, Member, Release};
 use std::process::Command;
-use std::time::Duration;
-
-/// The timeout of a step, long enough for a slow machine.
-pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A lone member that elects itself soon.
 pub fn lone_member(fixture: &Fixture) -> Member {
@@ -30,7 +27,7 @@ pub fn remove_guard(member: &Member) {
 pub fn serve(member: &mut Member, release: Option<Release>) -> Client {
     member.program = release.map(Release::server);
     let client = member.start_serving();
-    crate::cluster::eventually(TIMEOUT, "a cluster version", || {
+    crate::wait::eventually("a cluster version", || {
         let version = crate::clients::http_client::request(
             "GET",
             &format!("{}/version", member.client_url),
@@ -47,9 +44,9 @@ pub fn assert_refuses(member: &mut Member, release: Option<Release>, reason: &st
     member.program = release.map(Release::server);
     member.start();
     let mut process = member.take_process();
-    assert_eq!(process.find_line("ready to serve client requests", TIMEOUT), None);
-    assert!(!process.wait_for_exit(TIMEOUT).success());
-    process.wait_for_line(reason, TIMEOUT);
+    assert_eq!(process.find_line("ready to serve client requests", PATIENCE), None);
+    assert!(!process.wait_for_exit().success());
+    process.wait_for_line(reason);
 }
 
 /// This project's `etcdutl` with these words.

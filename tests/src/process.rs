@@ -1,5 +1,6 @@
 //! A server process: starts it, captures its log, and stops it.
 
+use crate::wait::PATIENCE;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use std::ffi::OsStr;
 use std::fs::File;
@@ -29,17 +30,14 @@ pub fn server_program() -> PathBuf {
 }
 
 /// Returns the path of a program of this project, `target/PROFILE/NAME`. The calling program must
-/// be in `target/PROFILE` or in its `deps` or `examples` directory.
+/// be in `target/PROFILE` or in its `deps` directory.
 ///
 /// # Panics
 ///
 /// When the file does not exist.
 pub fn built_program(name: &str) -> PathBuf {
     let own = std::env::current_exe().expect("a running program has a path");
-    let mut directories = own
-        .ancestors()
-        .skip(1)
-        .filter(|directory| !directory.ends_with("deps") && !directory.ends_with("examples"));
+    let mut directories = own.ancestors().skip(1).filter(|directory| !directory.ends_with("deps"));
     let program = directories.next().expect("programs are in a directory").join(name);
     assert!(program.is_file(), "{} is not there: `cargo build -p {name}`", program.display());
     program
@@ -179,10 +177,10 @@ impl Process {
     ///
     /// When the process exits or the wait times out.
     #[track_caller]
-    pub fn wait_for_line(&self, part: &str, limit: Duration) -> String {
-        let Some(line) = self.find_line(part, limit) else {
+    pub fn wait_for_line(&self, part: &str) -> String {
+        let Some(line) = self.find_line(part, PATIENCE) else {
             let ended = if self.log.lock().ended { "it ended" } else { "it runs" };
-            panic!("{}: no line with {part:?} within {limit:?}; {ended}", self.name);
+            panic!("{}: no line with {part:?} within {PATIENCE:?}; {ended}", self.name);
         };
         line
     }
@@ -216,15 +214,15 @@ impl Process {
     ///
     /// When the wait times out.
     #[track_caller]
-    pub fn wait_for_exit(&mut self, limit: Duration) -> ExitStatus {
-        let deadline = Instant::now() + limit;
+    pub fn wait_for_exit(&mut self) -> ExitStatus {
+        let deadline = Instant::now() + PATIENCE;
         let mut state = self.log.lock();
         while !state.ended {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 drop(state);
                 self.show_log();
-                panic!("{} still runs after {limit:?}", self.name);
+                panic!("{} still runs after {PATIENCE:?}", self.name);
             }
             state = self
                 .log
@@ -245,7 +243,7 @@ impl Process {
     #[track_caller]
     pub fn stop(&mut self, signal: Signal) {
         self.signal(signal);
-        let status = self.wait_for_exit(Duration::from_secs(20));
+        let status = self.wait_for_exit();
         if status.signal() != Some(signal.as_raw()) {
             self.show_log();
             panic!("{} ended with {status} after {signal:?}", self.name);

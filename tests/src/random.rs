@@ -1,9 +1,12 @@
 //! Reproducible randomness: the seed and the number of rounds of a random test.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 const SEED_VARIABLE: &str = "ETCD_TEST_SEED";
+const FIXED_SEED: u64 = 1;
 const ROUNDS_VARIABLE: &str = "ETCD_TEST_ROUNDS";
 
 /// Returns `full` under `cargo xtask test --full`, which sets `ETCD_TEST_FULL`, and else `usual`.
@@ -31,11 +34,13 @@ pub fn given_seed() -> Option<u64> {
     Some(text.parse().expect("ETCD_TEST_SEED is a number"))
 }
 
-/// Returns a generator with the [`given_seed`], or else a random one. Prints the seed, so that a
-/// failed test can be reproduced.
+/// Returns a generator with the [`given_seed`], or else a fixed one. Each further call takes the next
+/// seed. Prints the seed, so that a failed test can be reproduced.
 #[expect(clippy::print_stderr, reason = "the seed of a failed test is for a person")]
 pub fn rng() -> StdRng {
-    let seed = given_seed().unwrap_or_else(rand::random);
+    static CALLS: AtomicU64 = AtomicU64::new(0);
+    let earlier_calls = CALLS.fetch_add(1, Ordering::Relaxed);
+    let seed = given_seed().unwrap_or(FIXED_SEED).wrapping_add(earlier_calls);
     eprintln!("{SEED_VARIABLE}={seed}");
     StdRng::seed_from_u64(seed)
 }

@@ -3,17 +3,14 @@
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use etcd_proto::etcdserverpb::{self as pb, request_op::Request};
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::{server_is_ours, server_program};
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Client, Member, Scrape, Signal, http_client};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The complete lines of a log.
 pub(crate) fn lines(path: &Path) -> Vec<Value> {
@@ -84,9 +81,7 @@ fn the_log_is_rotated_and_comes_back_when_it_is_moved_deleted_or_blocked() {
     let client = member.start_serving();
     let put = || {
         let revision = client.put("k", "v").expect("a put");
-        eventually(PATIENCE, "the line", || {
-            lines(&path).pop().filter(|it| it["revision"] == revision)
-        });
+        eventually("the line", || lines(&path).pop().filter(|it| it["revision"] == revision));
     };
     (0..45).for_each(|_| write_long_line(&client));
     put();
@@ -106,9 +101,9 @@ fn the_log_is_rotated_and_comes_back_when_it_is_moved_deleted_or_blocked() {
     put();
     fs::remove_file(&path).and_then(|()| fs::create_dir(&path)).expect("blocked");
     client.put("k", "v").expect("a put");
-    eventually(PATIENCE, "the metric", || (dropped(&member) == 1).then_some(()));
+    eventually("the metric", || (dropped(&member) == 1).then_some(()));
     fs::remove_dir(&path).expect("unblocked");
-    assert_eq!(eventually(PATIENCE, "the count", || lines(&path).pop())["dropped"], 1);
+    assert_eq!(eventually("the count", || lines(&path).pop())["dropped"], 1);
 }
 
 #[test]
@@ -156,8 +151,8 @@ fn unknown_callers_are_summed_up_and_a_lease_names_its_audited_keys() {
     }
     member.process().signal(Signal::TERM);
     let mut process = member.take_process();
-    process.wait_for_exit(PATIENCE);
-    process.wait_for_line("\"repeated\"", PATIENCE);
+    process.wait_for_exit();
+    process.wait_for_line("\"repeated\"");
     let found = process.lines().into_iter().filter(|it| it.starts_with("{\"time\""));
     let found = Vec::from_iter(found.map(|it| serde_json::from_str::<Value>(&it).expect("JSON")));
     assert_eq!(
@@ -191,6 +186,6 @@ fn the_last_lines_are_written_after_a_fatal_error() {
     // A login writes to the Raft log.
     let login = br#"{"name": "root", "password": "secret"}"#;
     http_client::send("POST", &format!("{}/v3/auth/authenticate", member.client_url), &[], login);
-    assert_eq!(process.wait_for_exit(PATIENCE).code(), Some(1));
-    process.wait_for_line("\"repeated\"", Duration::ZERO);
+    assert_eq!(process.wait_for_exit().code(), Some(1));
+    process.wait_for_line("\"repeated\"");
 }

@@ -9,8 +9,8 @@ mod security_doc;
 
 use calls::{ANONYMOUS_CALLS, ANY_USER_CALLS, CallResult, Calls};
 use etcd_proto::etcdserverpb as pb;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::{Signal, server_is_ours};
+use etcd_tests::wait::eventually;
 use fixture::{Fixture, jwt};
 use pb::request_op::Request as Operation;
 use std::time::Duration;
@@ -97,14 +97,20 @@ fn forged_truncated_and_revoked_tokens_are_rejected() {
 }
 
 #[test]
-fn a_token_is_invalid_after_its_ttl_a_restart_or_disabling_auth() {
-    let mut fixture = Fixture::start(&["--auth-token-ttl=2"]);
+fn a_token_is_invalid_after_its_ttl() {
+    const TTL: Duration = Duration::from_secs(5);
+    let fixture = Fixture::start(&["--auth-token-ttl=5"]);
     let ann = fixture.login("ann", "ann");
     assert_eq!(fixture.get("a", Some(&ann)), Ok(()));
+    // Polling for the expiry would refresh the token's TTL. etcd looks for expired tokens each second.
+    std::thread::sleep(TTL + Duration::from_secs(2));
+    assert_eq!(fixture.get("a", Some(&ann)), Err((Code::Unauthenticated, INVALID.to_owned())));
+}
+
+#[test]
+fn a_token_is_invalid_after_a_restart_or_disabling_auth() {
+    let mut fixture = Fixture::start(&[]);
     let invalid = Err((Code::Unauthenticated, INVALID.to_owned()));
-    // Polling for the expiry would refresh the token's TTL.
-    std::thread::sleep(Duration::from_secs(4));
-    assert_eq!(fixture.get("a", Some(&ann)), invalid);
     let root = fixture.login("root", "root");
     fixture.restart(Signal::TERM);
     assert_eq!(fixture.get("a", Some(&root)), invalid, "a restart invalidates all tokens");
@@ -277,7 +283,7 @@ fn no_secret_is_in_the_log() {
     assert_eq!(rejected, Err((Code::Unauthenticated, INVALID.to_owned())));
     fixture.try_login("ann", "a-wrong-password");
     fixture.login("ann", "a-new-password");
-    let log = eventually(Duration::from_secs(30), "the failed login in the log", || {
+    let log = eventually("the failed login in the log", || {
         Some(fixture.log()).filter(|log| log.contains("invalid authentication was requested"))
     });
     for secret in ["a-new-password", "a-wrong-password", "$2a$", &token, &fixture.root] {

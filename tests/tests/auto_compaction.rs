@@ -1,15 +1,12 @@
 //! History older than the configured retention is compacted automatically.
 
 use etcd_proto::etcdserverpb::RangeRequest;
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Cluster, ClusterConfig, Signal};
-use std::time::Duration;
 use tonic::Code;
 
 /// The compactor runs every tenth of the retention period.
 const RETENTION_FLAG: &str = "--auto-compaction-retention=5s";
-/// Long enough for an election and several runs of the compactor.
-const TIMEOUT: Duration = Duration::from_secs(40);
 
 fn is_compacted(client: &Client, revision: i64) -> bool {
     let range = RangeRequest { key: b"key".to_vec().into(), revision, ..RangeRequest::default() };
@@ -26,7 +23,7 @@ fn is_compacted(client: &Client, revision: i64) -> bool {
 
 /// Puts until `revision` is compacted, and returns the revision of the last put.
 fn put_until_compacted(client: &Client, revision: i64) -> i64 {
-    eventually(TIMEOUT, "a compaction", || {
+    eventually("a compaction", || {
         let newest = client.put("key", "value").expect("a healthy cluster");
         is_compacted(client, revision).then_some(newest)
     })
@@ -43,11 +40,11 @@ fn each_leader_compacts_old_revisions() {
 
     cluster.members[leader].stop(Signal::KILL);
     let client = cluster.members[(leader + 1) % 3].client();
-    let second = eventually(TIMEOUT, "a new leader", || client.put("key", "value").ok());
+    let second = eventually("a new leader", || client.put("key", "value").ok());
     let newest = put_until_compacted(&client, second);
     assert!(!is_compacted(&client, newest), "recent revisions are kept");
     for member in cluster.members.iter().filter(|member| member.is_started()) {
-        eventually(TIMEOUT, "the compaction on every member", || {
+        eventually("the compaction on every member", || {
             is_compacted(&member.client(), second).then_some(())
         });
     }

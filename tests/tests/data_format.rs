@@ -1,10 +1,10 @@
 //! Data directories and backup archives of every earlier format open whole.
 
 use etcd_tests::backup::Archive;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::Signal;
 use etcd_tests::revision_files::{TEMPORARY, files, has_compressed, has_no_leftovers};
-use etcd_tests::{Client, Etcdctl, ServerLock, member::Member};
+use etcd_tests::wait::{PATIENCE, eventually};
+use etcd_tests::{Client, Etcdctl, member::Member};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -68,8 +68,6 @@ const LARGE_FORMAT_1: &str = "fixtures/data-format-1-large.tar.gz";
 const LARGE_REVISION: i64 = 142;
 const LARGE_HASH: u32 = 161_334_679;
 
-const TIMEOUT: Duration = Duration::from_secs(120);
-
 fn unpack(fixture: &str) -> tempfile::TempDir {
     let home = tempfile::tempdir().expect("a temporary folder");
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(fixture);
@@ -84,7 +82,7 @@ fn kill_in_conversion() -> Option<(tempfile::TempDir, Member)> {
     let home = unpack(LARGE_FORMAT_1);
     let mut member = Member::standalone(home.path());
     member.start();
-    let deadline = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + PATIENCE;
     while files(&member, TEMPORARY).is_empty() && !has_compressed(&member) {
         assert!(Instant::now() < deadline, "no conversion began");
         std::thread::sleep(Duration::from_millis(1));
@@ -95,12 +93,11 @@ fn kill_in_conversion() -> Option<(tempfile::TempDir, Member)> {
 
 #[test]
 fn data_of_format_1_are_converted_to_format_2() {
-    let _server_lock = ServerLock::take();
-    let (_home, mut member) = eventually(TIMEOUT, "a kill in a conversion", kill_in_conversion);
+    let (_home, mut member) = eventually("a kill in a conversion", kill_in_conversion);
     let oldest = member.data_dir.join("member/state/00000001/revisions-0000000000000001");
     for _ in 0..2 {
-        let client = member.start_serving().with_deadline(TIMEOUT);
-        eventually(TIMEOUT, "a compressed file", || {
+        let client = member.start_serving();
+        eventually("a compressed file", || {
             (oldest.metadata().ok()?.len() < 1 << 20 && has_no_leftovers(&member)).then_some(())
         });
         assert_eq!(client.hash_kv(LARGE_REVISION).expect("the revision is there").hash, LARGE_HASH);
@@ -149,7 +146,6 @@ fn an_archive_of_release_0_1_3_is_restored_and_continued() {
 
 /// Returns the history of the deleted key.
 fn restore_and_continue(data: &Written, backup: &str) -> String {
-    let _server_lock = ServerLock::take();
     let (home, backup) = (unpack(data.fixture), unpack(backup));
     let archive = Archive::in_directory(&backup.path().join("archive"));
     let key_file = backup.path().join("backup.key").display().to_string();
@@ -167,7 +163,7 @@ fn restore_and_continue(data: &Written, backup: &str) -> String {
     let revision = member.start_serving().put("new", "value").expect("it serves");
     assert_eq!((archive.wait_for(revision), archive.ranges().len()), (timeline, ranges));
     // The first change is only in the archive.
-    let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]).with_long_timeouts();
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
     etcdctl.succeed(&["history", "k7"])
 }
 
@@ -181,14 +177,13 @@ fn check_contents(client: &Client, written: &Written) {
 }
 
 fn check_opens_whole(written: &Written) {
-    let _server_lock = ServerLock::take();
     let home = unpack(written.fixture);
     let mut member = Member::standalone(home.path());
     // The second start is on what the first has made of it.
     for writes in 0..2 {
         member.start();
         member.wait_until_ready();
-        let client = member.client().with_deadline(TIMEOUT);
+        let client = member.client();
         check_contents(&client, written);
         let members = client.members().expect("readable").members;
         assert_eq!(members.iter().map(|member| member.id).collect::<Vec<_>>(), [written.member]);

@@ -1,13 +1,13 @@
 //! DNS SRV discovery, and the routes and source addresses of peer connections.
 
 use etcd_test_certificates::Authority;
-use etcd_tests::cluster::{ADDRESSES, eventually};
+use etcd_tests::cluster::ADDRESSES;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Signal};
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::Ipv4Addr;
 use std::process::Command;
-use std::time::Duration;
 
 mod server;
 mod etc_override;
@@ -18,9 +18,6 @@ mod clients;
 
 use etc_override::EtcOverride;
 use server::Server;
-
-/// Longer than a cluster takes to form.
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The port on which members listen for each other.
 const PEER_PORT: u16 = 2380;
@@ -39,7 +36,7 @@ fn check_srv_discovery(cluster: &mut Cluster, flags: &[&str]) {
     cluster.start_all();
     let urls: BTreeSet<String> =
         (1..=3).map(|number| format!("http://m{number}.{}:{PEER_PORT}", server::DOMAIN)).collect();
-    let members = eventually(TIMEOUT, "all members", || {
+    let members = eventually("all members", || {
         let members = cluster.members[0].client().members().ok()?.members;
         members.iter().all(|member| !member.name.is_empty()).then_some(members)
     });
@@ -79,9 +76,9 @@ fn discovery_fails_without_srv_records() {
     member.start();
     for service in ["_etcd-server-ssl-x", "_etcd-server-x"] {
         let text = format!("error querying DNS SRV records for {service}");
-        member.process().wait_for_line(&text, TIMEOUT);
+        member.process().wait_for_line(&text);
     }
-    assert_eq!(member.take_process().wait_for_exit(TIMEOUT).code(), Some(1));
+    assert_eq!(member.take_process().wait_for_exit().code(), Some(1));
 }
 
 #[test]

@@ -3,16 +3,11 @@
 use etcd_bolt::{BoltReader, Content};
 use etcd_proto::etcdserverpb::DowngradeInfo;
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Fixture, Member, Scrape, Signal, http_client};
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
 use std::path::Path;
-use std::time::Duration;
-
-/// Long enough for the leader's version check, which runs every four seconds, and for the followers
-/// to store the new version.
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The length of the checksum at the end of a snapshot file.
 const CHECKSUM_BYTES: u64 = 32;
@@ -29,7 +24,7 @@ fn versions(member: &Member) -> (String, String) {
 #[track_caller]
 fn wait_for(member: &Member, version: &str) {
     let wanted = (version.to_owned(), version.to_owned());
-    eventually(TIMEOUT, version, || (versions(member) == wanted).then_some(()));
+    eventually(version, || (versions(member) == wanted).then_some(()));
     let status = member.client().status().expect("a status");
     assert_eq!(status.storage_version, version);
 }

@@ -1,9 +1,9 @@
 //! Acknowledged writes survive crashes, network partitions and power failures on every member.
 
 use etcd_proto::etcdserverpb::CompactionRequest;
-use etcd_tests::cluster::eventually;
 use etcd_tests::history::Record;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Cluster, ClusterConfig, History, Member, Signal, VolatileDisk, random};
 use rand::RngExt;
 use std::time::Duration;
@@ -28,7 +28,7 @@ fn every_acknowledged_put_survives_members_that_are_killed_and_restarted() {
     let mut cluster = Cluster::start(&loopback(3));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
     for round in 0..rounds {
-        history.wait_for_more(PROGRESS, Duration::from_secs(20));
+        history.wait_for_more(PROGRESS);
         let victim = match round {
             _ if round % 2 == 0 => Victim::Leader,
             _ if round % 5 == 0 => Victim::All,
@@ -43,13 +43,13 @@ fn every_acknowledged_put_survives_members_that_are_killed_and_restarted() {
         kill(&mut cluster, &victims, signal);
         cluster.start_all();
     }
-    history.wait_for_more(PROGRESS, Duration::from_secs(20));
+    history.wait_for_more(PROGRESS);
     check(&cluster, &history.finish());
 }
 
 #[test]
 fn a_member_partitioned_beyond_log_retention_catches_up_by_snapshot() {
-    let config = ClusterConfig::namespaces().concurrent().flag("--snapshot-count=100");
+    let config = ClusterConfig::namespaces().default_timeouts().flag("--snapshot-count=100");
     let cluster = Cluster::start(&config.flag("--snapshot-catchup-entries=20"));
     let network = cluster.network.as_ref().expect("the members have namespaces");
     let leader = cluster.leader();
@@ -61,17 +61,15 @@ fn a_member_partitioned_beyond_log_retention_catches_up_by_snapshot() {
     if server_is_ours() {
         // The leader retains in-flight entries until it drops the connection to the member.
         let leader = cluster.members[leader].process();
-        leader.wait_for_line("no answer for ", Duration::from_secs(20));
+        leader.wait_for_line("no answer for ");
     }
-    history.wait_for_more(500, Duration::from_secs(60));
+    history.wait_for_more(500);
     assert!(
         cluster.members[partitioned].process().find_line("applied snapshot", NO_WAIT).is_none()
     );
     network.heal(partitioned);
-    cluster.members[partitioned]
-        .process()
-        .wait_for_line("applied snapshot", Duration::from_secs(30));
-    history.wait_for_more(PROGRESS, Duration::from_secs(20));
+    cluster.members[partitioned].process().wait_for_line("applied snapshot");
+    history.wait_for_more(PROGRESS);
     check(&cluster, &history.finish());
 }
 
@@ -79,10 +77,10 @@ fn a_member_partitioned_beyond_log_retention_catches_up_by_snapshot() {
 fn a_member_a_few_entries_behind_catches_up_from_the_log_though_the_others_were_restarted() {
     let mut cluster = Cluster::start(&loopback(3));
     let history = History::start(&cluster.client_urls(), 1, PREFIX);
-    history.wait_for_more(PROGRESS, Duration::from_secs(20));
+    history.wait_for_more(PROGRESS);
     let lagging = (cluster.leader() + 1) % 3;
     cluster.members[lagging].stop(Signal::KILL);
-    history.wait_for_more(PROGRESS, Duration::from_secs(20));
+    history.wait_for_more(PROGRESS);
     let others = [(lagging + 1) % 3, (lagging + 2) % 3];
     kill(&mut cluster, &others, Signal::KILL);
     for at in others {
@@ -92,7 +90,7 @@ fn a_member_a_few_entries_behind_catches_up_from_the_log_though_the_others_were_
         cluster.members[at].wait_until_ready();
     }
     cluster.start_all();
-    history.wait_for_more(PROGRESS, Duration::from_secs(20));
+    history.wait_for_more(PROGRESS);
     check(&cluster, &history.finish());
     let snapshot_line = cluster.members[lagging].process().find_line("applied snapshot", NO_WAIT);
     assert_eq!(snapshot_line, None, "it was sent a snapshot instead of a few entries");
@@ -105,12 +103,12 @@ fn an_installed_snapshot_survives_a_kill() {
     let lagging = (cluster.leader() + 1) % 3;
     cluster.members[lagging].stop(Signal::KILL);
     let history = History::start(&cluster.client_urls(), 1, PREFIX);
-    history.wait_for_more(500, Duration::from_secs(60));
+    history.wait_for_more(500);
     cluster.members[lagging].start();
-    cluster.members[lagging].process().wait_for_line("applied snapshot", Duration::from_secs(30));
+    cluster.members[lagging].process().wait_for_line("applied snapshot");
     kill(&mut cluster, &[lagging], Signal::KILL);
     cluster.start_all();
-    history.wait_for_more(PROGRESS, Duration::from_secs(20));
+    history.wait_for_more(PROGRESS);
     kill(&mut cluster, &[0, 1, 2], Signal::KILL);
     cluster.start_all();
     check(&cluster, &history.finish());
@@ -138,13 +136,13 @@ fn acknowledged_puts_survive_power_failures_during_snapshot_catch_up() {
     for _ in 0..random::rounds(random::usual_or_full(5, 16)) {
         let lagging = (cluster.leader() + 1) % 3;
         lose_power(&mut cluster, &disks, &[lagging]);
-        history.wait_for_more(300, Duration::from_secs(60));
+        history.wait_for_more(300);
         cluster.members[lagging].start();
         // One cut must follow a snapshot, however fast the puts are. The others come at random.
         if snapshots == 0 {
             cluster.members[lagging].wait_until_ready();
         } else {
-            history.wait_for_more(random.random_range(1..400), Duration::from_secs(60));
+            history.wait_for_more(random.random_range(1..400));
         }
         let process = cluster.members[lagging].process();
         snapshots += usize::from(process.find_line("applied snapshot", NO_WAIT).is_some());
@@ -152,12 +150,12 @@ fn acknowledged_puts_survive_power_failures_during_snapshot_catch_up() {
         cluster.start_all();
     }
     assert!(snapshots > 0, "no member caught up by snapshot");
-    history.wait_for_more(PROGRESS, Duration::from_secs(20));
+    history.wait_for_more(PROGRESS);
     check(&cluster, &history.finish());
 }
 
 fn loopback(size: usize) -> ClusterConfig {
-    ClusterConfig::loopback(size).concurrent()
+    ClusterConfig::loopback(size)
 }
 
 /// Starts a cluster in which each member has its own volatile disk.
@@ -184,7 +182,7 @@ fn cut_power_repeatedly(size: usize) {
     let (mut cluster, disks) = with_volatile_disks(&loopback(size).flag("--snapshot-count=60"));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
     for round in 0..random::rounds(random::usual_or_full(4, 15)) {
-        history.wait_for_more(PROGRESS, Duration::from_secs(20));
+        history.wait_for_more(PROGRESS);
         overwrite(&cluster.members[random.random_range(0..size)], random.random_range(10..400));
         let victims: Vec<usize> = match round % 3 {
             0 => (0..size).collect(),
@@ -193,7 +191,7 @@ fn cut_power_repeatedly(size: usize) {
         lose_power(&mut cluster, &disks, &victims);
         cluster.start_all();
     }
-    history.wait_for_more(PROGRESS, Duration::from_secs(20));
+    history.wait_for_more(PROGRESS);
     check(&cluster, &history.finish());
 }
 
@@ -229,7 +227,7 @@ fn kill(cluster: &mut Cluster, victims: &[usize], signal: Signal) {
     }
     for &at in victims {
         let mut process = cluster.members[at].take_process();
-        process.wait_for_exit(Duration::from_secs(20));
+        process.wait_for_exit();
     }
 }
 
@@ -242,7 +240,7 @@ fn check(cluster: &Cluster, record: &Record) {
     for (member, client) in cluster.members.iter().zip(&clients) {
         let stored = client.get_prefix(PREFIX).expect("a serializable read needs no quorum");
         record.check(&member.name, &stored);
-        let hash = eventually(Duration::from_secs(5), "a hash", || client.hash_kv(revision).ok());
+        let hash = eventually("a hash", || client.hash_kv(revision).ok());
         hashes.push((hash.hash, hash.compact_revision));
     }
     assert!(hashes.iter().all(|hash| *hash == hashes[0]), "the members differ: {hashes:?}");

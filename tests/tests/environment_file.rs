@@ -1,13 +1,13 @@
 //! A three-member TLS cluster starts from an existing etcd deployment's environment file,
 //! `fixtures/etcd.conf`, and gets the same ids as under etcd.
 
-use etcd_tests::cluster::{ADDRESSES, eventually};
+use etcd_tests::cluster::ADDRESSES;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Certificates, Client, Etcdctl, Member, Network, NetworkNamespace, ServerLock};
+use etcd_tests::wait::eventually;
+use etcd_tests::{Certificates, Client, Etcdctl, Member, Network, NetworkNamespace};
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
-use std::time::Duration;
 use tempfile::TempDir;
 
 const CONFIGURATION: &str = include_str!("../fixtures/etcd.conf");
@@ -27,7 +27,6 @@ struct ExampleCluster {
     network: Network,
     certificates: Certificates,
     home: TempDir,
-    _server_lock: ServerLock,
 }
 
 /// How the configuration reaches a member.
@@ -41,7 +40,6 @@ enum ConfigSource {
 
 impl ExampleCluster {
     fn start(source: ConfigSource) -> ExampleCluster {
-        let server_lock = ServerLock::take();
         let home = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
         let network = Network::new(&ADDRESSES);
         let mut addresses = ADDRESSES.map(IpAddr::from).to_vec();
@@ -69,7 +67,7 @@ impl ExampleCluster {
         for member in &members {
             member.wait_until_ready();
         }
-        ExampleCluster { members, network, certificates, home, _server_lock: server_lock }
+        ExampleCluster { members, network, certificates, home }
     }
 
     fn check_ids(&self) {
@@ -78,7 +76,7 @@ impl ExampleCluster {
             let list = std::thread::spawn(move || {
                 Network::enter(&namespace);
                 let client = Client::new("http://127.0.0.1:2379");
-                eventually(Duration::from_secs(15), "all members published", || {
+                eventually("all members published", || {
                     let list = client.members().expect("a served member lists members");
                     let all_published = list.members.iter().all(|m| !m.name.is_empty());
                     all_published.then_some(list)
@@ -143,7 +141,7 @@ fn three_members_start_from_the_environment_and_get_etcds_ids() {
             }
             let without =
                 etcdctl.clone().with_endpoints(&[url]).with_authority(&cluster.certificates);
-            let error = without.fail(&["--command-timeout=1s", "get", &key]);
+            let error = without.fail(&["--dial-timeout=2s", "--command-timeout=1s", "get", &key]);
             assert!(!error.is_empty(), "it says why");
         }
         for number in 0..MEMBERS.len() {
@@ -155,7 +153,7 @@ fn three_members_start_from_the_environment_and_get_etcds_ids() {
     }
     // The member also logs the rejected client.
     let part = "rejected connection on client endpoint";
-    cluster.members[0].process().wait_for_line(part, Duration::from_secs(6));
+    cluster.members[0].process().wait_for_line(part);
     assert!(
         cluster.home.path().join("etcd01.etcd").is_dir(),
         "the data directory is the one named"

@@ -1,16 +1,13 @@
 //! The cluster keeps serving after its leader is killed or stopped.
 
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Client, Cluster, ClusterConfig, Failure, History, Signal};
-use std::time::{Duration, Instant};
+use etcd_tests::wait::eventually;
+use etcd_tests::{Cluster, ClusterConfig, Failure, History, Member, Signal};
+use std::time::Duration;
 use tonic::Code;
 
-/// A put through another member succeeds within this time of the leader's death.
-const TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The timeout of one attempt. A put that was forwarded to the dead leader gets no response.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(300);
+/// The timeout of one attempt. A put that was forwarded to the dead leader may get no response.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 const ROUNDS: usize = 4;
 
@@ -34,42 +31,33 @@ fn is_etcd_error(failure: &Failure) -> bool {
     !is_dropped && ETCD_FAILURES.iter().any(known)
 }
 
-/// Retries a put until it succeeds, and returns the time since `started`. Every failure must be an
-/// etcd error or the client's own timeout.
-fn first_success(client: &Client, started: Instant) -> Duration {
-    eventually(TIMEOUT, "a put through another member", || {
-        match client.put("after", "the leader's death") {
-            Ok(_) => Some(started.elapsed()),
-            Err(failure) => {
-                let is_client_timeout = failure.message.starts_with("no answer within");
-                assert!(
-                    is_client_timeout || is_etcd_error(&failure),
-                    "not an etcd error: {failure}"
-                );
-                None
-            }
+/// Retries a put until it succeeds. Every failure must be an etcd error or the client's own timeout.
+fn wait_for_put(member: &Member) {
+    let client = member.client().with_deadline(ATTEMPT_TIMEOUT);
+    eventually("a put through another member", || {
+        let result = client.put("after", "the leader's death");
+        if let Err(failure) = &result {
+            let is_client_timeout = failure.message.starts_with("no answer within");
+            assert!(is_client_timeout || is_etcd_error(failure), "not an etcd error: {failure}");
         }
-    })
+        result.ok()
+    });
 }
 
+/// `partial_failures` checks that this server does not wait for the election timeout.
 #[test]
-fn a_put_through_another_member_succeeds_soon_after_the_leader_was_killed() {
+fn a_put_through_another_member_succeeds_after_the_leader_was_killed() {
     let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     for _ in 0..ROUNDS {
         let leader = cluster.leader();
         let others = [(leader + 1) % 3, (leader + 2) % 3];
-        let clients = others.map(|at| cluster.members[at].client().with_deadline(ATTEMPT_TIMEOUT));
-        for client in &clients {
+        for at in others {
+            let client = cluster.members[at].client();
             client.put("before", "the leader's death").expect("a healthy cluster");
         }
         cluster.members[leader].stop(Signal::KILL);
-        let started = Instant::now();
-        for client in &clients {
-            let took = first_success(client, started);
-            assert!(took < TIMEOUT, "the first put succeeded only after {took:?}");
-        }
-        cluster.members[leader].start();
-        cluster.members[leader].wait_until_ready();
+        others.into_iter().for_each(|at| wait_for_put(&cluster.members[at]));
+        cluster.start_all();
     }
 }
 
@@ -81,9 +69,9 @@ fn clients_of_followers_see_only_etcd_errors_during_failover() {
         let others = [(leader + 1) % 3, (leader + 2) % 3];
         let urls = others.map(|at| cluster.members[at].client_url.clone());
         let history = History::start_with_long_timeout(&urls, 6, "failover/");
-        history.wait_for_more(20, Duration::from_secs(10));
+        history.wait_for_more(20);
         cluster.members[leader].stop(Signal::KILL);
-        history.wait_for_more(20, Duration::from_secs(20));
+        history.wait_for_more(20);
         let record = history.finish();
         for (failure, after) in &record.failures {
             assert!(is_etcd_error(failure), "not an etcd error: {failure} ({after:?})");
@@ -102,16 +90,12 @@ fn clients_of_followers_see_only_etcd_errors_during_failover() {
 
 #[test]
 fn a_leader_transfers_leadership_on_sigterm() {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).flag("--election-timeout=5000"));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
-    let others = [(leader + 1) % 3, (leader + 2) % 3];
-    let clients = others.map(|at| cluster.members[at].client().with_deadline(ATTEMPT_TIMEOUT));
-    cluster.members[leader].process().signal(Signal::TERM);
-    let started = Instant::now();
-    // Waiting for the election timeout would exceed `TIMEOUT`.
-    for client in clients {
-        first_success(&client, started);
-    }
+    // The successor must be connected.
+    cluster.members.iter().for_each(wait_for_put);
     let mut process = cluster.members[leader].take_process();
-    process.wait_for_exit(Duration::from_secs(10));
+    process.stop(Signal::TERM);
+    process.wait_for_line("leadership transfer finished");
+    [1, 2].into_iter().for_each(|step| wait_for_put(&cluster.members[(leader + step) % 3]));
 }

@@ -11,17 +11,14 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// A member that cannot run exits within this time.
-const EXIT_TIMEOUT: Duration = Duration::from_secs(15);
-
 /// Starts a member that must log `part` and exit with `code`. With code 1, `part` must be in the
 /// last line.
 #[track_caller]
 fn check_start_fails(member: &mut Member, code: i32, part: &str) {
     member.start();
     let mut process = member.take_process();
-    let status = process.wait_for_exit(EXIT_TIMEOUT);
-    process.wait_for_line(part, Duration::ZERO);
+    let status = process.wait_for_exit();
+    process.wait_for_line(part);
     assert_eq!(status.code(), Some(code), "the exit code");
     let lines = process.lines();
     // The operator must get an error message, not a stack trace.
@@ -166,7 +163,7 @@ fn an_unreadable_data_directory_is_left_unchanged() {
     }
     member.start();
     let mut process = member.take_process();
-    let status = process.wait_for_exit(EXIT_TIMEOUT);
+    let status = process.wait_for_exit();
     assert!(!status.success(), "it must not run on data that it cannot read");
     assert!(process.find_line("ready to serve", Duration::ZERO).is_none());
     for file in [&log, &database] {
@@ -220,7 +217,7 @@ fn a_damaged_log_is_noticed_and_the_rest_of_the_data_is_left_alone() {
     }
     member.start();
     let mut process = member.take_process();
-    let status = process.wait_for_exit(EXIT_TIMEOUT);
+    let status = process.wait_for_exit();
     assert!(
         process.find_line("ready to serve", Duration::ZERO).is_none(),
         "it serves corrupt data"
@@ -257,7 +254,7 @@ fn corruption_found_by_a_compaction_is_logged_and_not_fatal() {
     let revision = client.put("needle", "another").expect("the member serves");
     client.compact(CompactionRequest { revision, physical: true }).expect("a compaction");
     assert_eq!(client.get_prefix("needle").expect("a list")[0].value, "another");
-    let message = member.process().wait_for_line("a damaged block", Duration::from_secs(20));
+    let message = member.process().wait_for_line("a damaged block");
     assert!(message.contains(&*path.to_string_lossy()), "it names the path: {message}");
 }
 

@@ -1,7 +1,7 @@
 //! The observable effects of the flags for logging, memory locking, discovery and profiling.
 
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Fixture, Member, Scrape, Signal, http_client, ports};
 use serde_json::Value;
 use std::fs;
@@ -11,8 +11,6 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// How long to wait for a log line or for a member to exit.
-const TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait to confirm that something does not happen.
 const QUIET_PERIOD: Duration = Duration::from_millis(300);
 
@@ -26,7 +24,7 @@ fn a_slow_request_is_logged_with_its_key_but_not_its_value() {
     let fixture = Fixture::new();
     let member = fixture.start(&["--warning-unary-request-duration=1ns"]);
     member.client().put("somekey", "somevalue").expect("the member serves");
-    let line = member.process().wait_for_line("/etcdserverpb.KV/Put", TIMEOUT);
+    let line = member.process().wait_for_line("/etcdserverpb.KV/Put");
     assert!(!line.contains("somevalue"), "{line}");
     let line = fields(&line);
     assert_eq!(
@@ -44,7 +42,7 @@ fn a_slow_request_is_logged_with_its_key_but_not_its_value() {
         assert!(line[field].is_string(), "{field}: {line}");
     }
     member.client().members().expect("the member serves");
-    let line = member.process().wait_for_line("/etcdserverpb.Cluster/MemberList", TIMEOUT);
+    let line = member.process().wait_for_line("/etcdserverpb.Cluster/MemberList");
     assert_eq!(fields(&line)["request count"], -1);
 }
 
@@ -61,7 +59,7 @@ fn a_slow_apply_is_logged() {
     let fixture = Fixture::new();
     let member = fixture.start(&["--warning-apply-duration=1ns"]);
     member.client().put("somekey", "somevalue").expect("the member serves");
-    let line = member.process().wait_for_line("somekey", TIMEOUT);
+    let line = member.process().wait_for_line("somekey");
     assert!(!line.contains("somevalue"), "{line}");
     let line = fields(&line);
     assert_eq!(line["msg"], "apply request took too long");
@@ -91,10 +89,10 @@ fn a_full_log_file_is_rotated_and_compressed() {
         "--log-rotation-config-json={\"maxsize\":1,\"maxbackups\":1,\"compress\":true}",
     ]);
     member.start();
-    eventually(TIMEOUT, "a compressed log file", || {
+    eventually("a compressed log file", || {
         (files(fixture.home(), "member-", ".log.gz").len() == 1).then_some(())
     });
-    eventually(TIMEOUT, "lines in the new file", || {
+    eventually("lines in the new file", || {
         let text = fs::read_to_string(&log).ok()?;
         text.contains("ready to serve client requests").then_some(())
     });
@@ -119,7 +117,7 @@ fn flags_without_effect_are_logged_in_one_line_with_reasons() {
     }
     let fixture = Fixture::new();
     let member = fixture.start(&["--max-wals=7", "--backend-batch-limit=1"]);
-    let line = fields(&member.process().wait_for_line("have no effect here", TIMEOUT));
+    let line = fields(&member.process().wait_for_line("have no effect here"));
     for flag in ["max-wals", "backend-batch-limit"] {
         assert!(line[flag].as_str().is_some_and(|why| !why.is_empty()), "{flag}: {line}");
     }
@@ -133,12 +131,12 @@ fn readiness_is_sent_to_an_abstract_socket() {
     let name = fixture.home().file_name().expect("a unique name").display().to_string();
     let address = SocketAddr::from_abstract_name(&name).expect("a short name");
     let socket = UnixDatagram::bind_addr(&address).expect("the name is free");
-    socket.set_read_timeout(Some(TIMEOUT)).expect("a time limit");
+    socket.set_nonblocking(true).expect("a socket");
     let mut member = fixture.member(&[]);
     member.environment.push(("NOTIFY_SOCKET".to_owned(), format!("@{name}")));
     member.start_serving();
     let mut message = [0; 7];
-    socket.recv(&mut message).expect("a notification");
+    eventually("a notification", || socket.recv(&mut message).ok());
     assert_eq!(&message, b"READY=1");
 }
 
@@ -181,7 +179,7 @@ fn members_find_each_other_at_a_discovery_service() {
     let service = fixture.start(&[]);
     let mut early = discovery_member(&fixture, "early", &service);
     early.start();
-    let status = early.take_process().wait_for_exit(TIMEOUT);
+    let status = early.take_process().wait_for_exit();
     assert_eq!(status.code(), Some(1), "the cluster size is not configured");
     let size = "/_etcd/registry/token/_config/size";
     service.client().put(size, "3").expect("the member serves");
@@ -195,7 +193,7 @@ fn members_find_each_other_at_a_discovery_service() {
     for member in &members {
         member.wait_until_ready();
     }
-    let names = eventually(TIMEOUT, "all names", || {
+    let names = eventually("all names", || {
         let list = members[0].client().members().ok()?.members;
         let names: Vec<String> = list.into_iter().map(|member| member.name).collect();
         names.iter().all(|name| !name.is_empty()).then_some(names)
@@ -203,8 +201,8 @@ fn members_find_each_other_at_a_discovery_service() {
     assert_eq!(names.len(), 3, "{names:?}");
     let mut late = discovery_member(&fixture, "late", &service);
     late.start();
-    late.process().wait_for_line("discovery: cluster is full", TIMEOUT);
-    assert_eq!(late.take_process().wait_for_exit(TIMEOUT).code(), Some(1));
+    late.process().wait_for_line("discovery: cluster is full");
+    assert_eq!(late.take_process().wait_for_exit().code(), Some(1));
     // A member that has data skips discovery.
     members[1].stop(Signal::TERM);
     members[1].start();
@@ -339,7 +337,7 @@ fn log_times_follow_the_time_zone() {
     member.environment.push(("TZ".to_owned(), format!(":{}", zone.display())));
     let before = chrono::Utc::now();
     member.start();
-    let line = fields(&member.process().wait_for_line("ready to serve client requests", TIMEOUT));
+    let line = fields(&member.process().wait_for_line("ready to serve client requests"));
     let text = line["ts"].as_str().expect("a time");
     assert!(text.ends_with("+0900"), "{text}");
     let time = chrono::DateTime::parse_from_str(text, "%Y-%m-%dT%H:%M:%S%.6f%z").expect("a time");

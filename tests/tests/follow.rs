@@ -2,9 +2,9 @@
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::Event;
-use etcd_tests::cluster::eventually;
 use etcd_tests::data_directory::DataCopy;
 use etcd_tests::process::{built_program, command_without_etcd_env, server_is_ours};
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{
     Churn, Client, Cluster, ClusterConfig, Fixture, Member, Process, Release, Signal,
 };
@@ -12,12 +12,8 @@ use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
 use std::fs::File;
 use std::path::Path;
-use std::time::Duration;
 use tokio_stream::StreamExt as _;
 use tonic::transport::Endpoint;
-
-/// The timeout of each step, long enough for a slow machine.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Enough revisions to exercise the watch that follows the snapshot.
 const REVISIONS: i64 = 300;
@@ -33,15 +29,15 @@ fn a_client_resumes_its_watch_on_the_new_cluster() {
     let old = source.client();
     let listed = await_revision(&old, REVISIONS);
     let (mut target, mut follow) = follow(&fixture, &source, &["--verify"]);
-    follow.wait_for_line("caught up", TIMEOUT);
+    follow.wait_for_line("caught up");
 
     let seen = events(&source.client_url, listed + 1, listed + REVISIONS);
     let last_seen = revision(seen.last().expect("at least one event"));
     follow.signal(Signal::TERM);
-    follow.wait_for_line("cutting over once nothing writes", TIMEOUT);
+    follow.wait_for_line("cutting over once nothing writes");
     await_revision(&old, last_seen + REVISIONS);
     churn.finish();
-    assert!(follow.wait_for_exit(TIMEOUT).success(), "it has cut over");
+    assert!(follow.wait_for_exit().success(), "it has cut over");
 
     target.start();
     target.wait_until_ready();
@@ -68,7 +64,7 @@ fn three_members_are_followed_while_their_leader_is_killed() {
     if !server_is_ours() {
         return;
     }
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(6));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(6).default_timeouts());
     let mut targets = cluster.members.split_off(3);
     let initial = |members: &[Member]| {
         let entries = members.iter().map(|member| format!("{}={}", member.name, member.peer_url));
@@ -85,17 +81,17 @@ fn three_members_are_followed_while_their_leader_is_killed() {
     let new = cluster.home.path().join("new");
     let flags = [format!("--initial-cluster={target_cluster}"), "--verify".to_owned()];
     let mut follow = start_follow(cluster.home.path(), &urls.join(","), &new, &flags);
-    follow.wait_for_line("caught up", TIMEOUT);
+    follow.wait_for_line("caught up");
 
     let leader = cluster.leader();
     cluster.members[leader].stop(Signal::KILL);
     let survivor = cluster.members[(leader + 1) % 3].client();
-    let seen = eventually(TIMEOUT, "an answer", || survivor.status().ok()?.header).revision;
+    let seen = eventually("an answer", || survivor.status().ok()?.header).revision;
     await_revision(&survivor, seen + REVISIONS);
     cluster.start_all();
     churn.finish();
     follow.signal(Signal::TERM);
-    assert!(follow.wait_for_exit(TIMEOUT).success(), "it has cut over");
+    assert!(follow.wait_for_exit().success(), "it has cut over");
 
     for target in &mut targets {
         target.set_flag("--initial-cluster", &target_cluster);
@@ -125,7 +121,7 @@ fn a_restored_source_is_copied_again() {
     source.wait_until_ready();
     let lost = source.client().put("lost", "2").expect("a put");
     let (mut target, mut follow) = follow(&fixture, &source, &[]);
-    follow.wait_for_line(&format!("caught up at revision {lost}"), TIMEOUT);
+    follow.wait_for_line(&format!("caught up at revision {lost}"));
 
     source.stop(Signal::KILL);
     backup.install(&source);
@@ -133,9 +129,9 @@ fn a_restored_source_is_copied_again() {
     source.wait_until_ready();
     let client = source.client();
     assert_eq!(client.put("other", "3").expect("a put"), lost, "the revision is reused");
-    follow.wait_for_line("restarting the copy", TIMEOUT);
+    follow.wait_for_line("restarting the copy");
     follow.signal(Signal::TERM);
-    assert!(follow.wait_for_exit(TIMEOUT).success(), "it has cut over");
+    assert!(follow.wait_for_exit().success(), "it has cut over");
     target.start();
     target.wait_until_ready();
     assert_same(&client, &target.client());
@@ -154,11 +150,7 @@ fn a_source_that_was_compacted_at_its_last_revision_is_verified() {
     let revision = client.put("k", "2").expect("a put");
     client.compact(pb::CompactionRequest { revision, physical: true }).expect("a compaction");
     let (_target, mut follow) = follow(&fixture, &source, &["--verify", "--cut-over"]);
-    assert!(
-        follow.wait_for_exit(TIMEOUT).success(),
-        "it has cut over: {}",
-        follow.lines().join("\n")
-    );
+    assert!(follow.wait_for_exit().success(), "it has cut over: {}", follow.lines().join("\n"));
 }
 
 /// Starts a single-member source: an etcd `release`, or the server under test for `None`.
@@ -190,7 +182,7 @@ fn start_follow(home: &Path, from: &str, data_dir: &Path, flags: &[String]) -> P
 /// Waits until the member reaches at least `revision`, and returns its current revision.
 #[track_caller]
 fn await_revision(client: &Client, revision: i64) -> i64 {
-    eventually(TIMEOUT, "more revisions", || {
+    eventually("more revisions", || {
         let reached = client.status().ok()?.header?.revision;
         (reached >= revision).then_some(reached)
     })
@@ -236,7 +228,7 @@ fn events(url: &str, first: i64, last: i64) -> Vec<Event> {
         }
         events
     };
-    let within = async { tokio::time::timeout(TIMEOUT, received).await };
+    let within = async { tokio::time::timeout(PATIENCE, received).await };
     runtime.expect("a runtime").block_on(within).expect("events in time")
 }
 

@@ -1,6 +1,7 @@
 //! The JSON gateway returns the same responses as that of a real etcd.
 
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::PATIENCE;
 use etcd_tests::{Certificates, Cluster, ClusterConfig, Fixture, http_client, http_script, random};
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -10,7 +11,6 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::PathBuf;
-use std::time::Duration;
 
 mod tls;
 mod websocket;
@@ -162,7 +162,7 @@ fn an_oversized_body_is_rejected_before_it_is_fully_read() {
     let member = fixture.start(&[]);
     let address = member.client_url.strip_prefix("http://").expect("a plain URL");
     let mut stream = TcpStream::connect(address).expect("the member listens");
-    stream.set_read_timeout(Some(Duration::from_secs(20))).expect("a time limit");
+    stream.set_read_timeout(Some(PATIENCE)).expect("a time limit");
     // The client announces a much longer body than it sends.
     let head =
         format!("POST /v3/kv/put HTTP/1.1\r\nHost: {address}\r\nContent-Length: 268435456\r\n\r\n");

@@ -6,14 +6,13 @@ use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_proto::healthpb::health_check_response::ServingStatus;
 use etcd_proto::healthpb::health_client::HealthClient;
 use etcd_proto::healthpb::{HealthCheckRequest, HealthCheckResponse, HealthListRequest};
+use etcd_tests::wait::PATIENCE;
 use etcd_tests::{Cluster, ClusterConfig, Fixture, Member, Signal};
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status, Streaming};
 
-/// How long to wait for an expected status.
-const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait to confirm that a stream sends nothing.
 const QUIET_PERIOD: Duration = Duration::from_millis(300);
 
@@ -77,7 +76,7 @@ fn health_is_reported_for_the_server_but_not_per_service() {
         let rejected = prober.check(service).expect_err("refused");
         assert_eq!((rejected.code(), rejected.message()), (Code::NotFound, "unknown service"));
         let mut stream = prober.watch(service);
-        assert_eq!(prober.next(&mut stream, TIMEOUT), Some(ServingStatus::ServiceUnknown));
+        assert_eq!(prober.next(&mut stream, PATIENCE), Some(ServingStatus::ServiceUnknown));
         assert_eq!(prober.next(&mut stream, QUIET_PERIOD), None);
     }
     let mut client = HealthClient::new(prober.channel.clone());
@@ -102,7 +101,7 @@ fn alarms_do_not_affect_health() {
 
 #[test]
 fn quorum_loss_does_not_affect_health() {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     for lost in [1, 2] {
         cluster.members[lost].stop(Signal::KILL);
     }
@@ -127,10 +126,10 @@ fn a_member_reports_not_serving_during_defragmentation_with_the_feature_gate() {
     fill(&member);
     let prober = Prober::of(&member);
     let mut stream = prober.watch("");
-    assert_eq!(prober.next(&mut stream, TIMEOUT), Some(ServingStatus::Serving));
+    assert_eq!(prober.next(&mut stream, PATIENCE), Some(ServingStatus::Serving));
     prober.defragment();
-    assert_eq!(prober.next(&mut stream, TIMEOUT), Some(ServingStatus::NotServing));
-    assert_eq!(prober.next(&mut stream, TIMEOUT), Some(ServingStatus::Serving));
+    assert_eq!(prober.next(&mut stream, PATIENCE), Some(ServingStatus::NotServing));
+    assert_eq!(prober.next(&mut stream, PATIENCE), Some(ServingStatus::Serving));
     assert_eq!(prober.check("").expect("a status"), ServingStatus::Serving);
 }
 
@@ -141,7 +140,7 @@ fn a_member_reports_serving_during_defragmentation_by_default() {
     fill(&member);
     let prober = Prober::of(&member);
     let mut stream = prober.watch("");
-    assert_eq!(prober.next(&mut stream, TIMEOUT), Some(ServingStatus::Serving));
+    assert_eq!(prober.next(&mut stream, PATIENCE), Some(ServingStatus::Serving));
     prober.defragment();
     assert_eq!(prober.next(&mut stream, QUIET_PERIOD), None);
 }

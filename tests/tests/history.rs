@@ -16,7 +16,7 @@ use etcd_tests::{Client, Cluster, ClusterConfig, Etcdctl, Member, Release, http_
 use serde_json::Value;
 
 fn etcdctl(member: &Member) -> Etcdctl {
-    Etcdctl::ours().with_endpoints(&[&member.client_url]).with_long_timeouts()
+    Etcdctl::ours().with_endpoints(&[&member.client_url])
 }
 
 fn txn(requests: impl Iterator<Item = Request>) -> pb::TxnRequest {
@@ -92,7 +92,7 @@ fn interrupt(member: &Member, arguments: &[&str], marker: &[u8], signal: Signal)
         }
         server.write_all(&buffer[..len]).expect("a running member");
     }
-    assert!(!process.wait_for_exit(Archive::TIMEOUT).success());
+    assert!(!process.wait_for_exit().success());
     process.lines().join("\n")
 }
 
@@ -158,7 +158,7 @@ fn an_archived_range_of_several_pages_is_undone_and_damage_is_logged() {
         std::fs::write(upload, "cut").expect("a writable file");
     }
     assert!(etcdctl.fail(&undo).contains("the archive cannot be read"));
-    member.process().wait_for_line("changes-000001 is cut short", Archive::TIMEOUT);
+    member.process().wait_for_line("changes-000001 is cut short");
 }
 
 #[test]

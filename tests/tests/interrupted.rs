@@ -8,9 +8,8 @@ mod snapshot_transfer;
 mod transaction;
 mod watch;
 
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, Signal};
-use std::time::Duration;
 
 /// Kills all members at once, and waits until they have exited.
 fn kill_all(cluster: &mut Cluster) {
@@ -18,7 +17,7 @@ fn kill_all(cluster: &mut Cluster) {
         member.process().signal(Signal::KILL);
     }
     for member in &mut cluster.members {
-        member.take_process().wait_for_exit(Duration::from_secs(20));
+        member.take_process().wait_for_exit();
     }
 }
 
@@ -29,8 +28,7 @@ fn check_equal(cluster: &Cluster) {
     let mut hashes = Vec::new();
     for member in &cluster.members {
         let client = member.client();
-        let timeout = Duration::from_secs(10);
-        let hash = eventually(timeout, "a hash", || client.hash_kv(revision).ok());
+        let hash = eventually("a hash", || client.hash_kv(revision).ok());
         hashes.push((hash.hash, hash.compact_revision));
     }
     assert!(hashes.iter().all(|hash| *hash == hashes[0]), "the members differ: {hashes:?}");

@@ -1,8 +1,8 @@
 //! The status codes and messages that clients get while there is no leader or no quorum.
 
 use etcd_proto::etcdserverpb as pb;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::{Stopwatch, eventually, within};
 use etcd_tests::{Cluster, ClusterConfig, Network, Signal};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
@@ -12,7 +12,7 @@ use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
 use pb::watch_client::WatchClient;
 use std::fmt;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tonic::{Request, Status};
 
@@ -81,22 +81,21 @@ impl Metadata {
 struct Outcome {
     operation: Operation,
     text: String,
-    took: Duration,
+    real_time: Duration,
+    running_time: Duration,
 }
 
 impl fmt::Debug for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}: {:?} after {:?}", self.operation, self.text, self.took)
+        write!(f, "{:?}: {:?} after {:?}", self.operation, self.text, self.real_time)
     }
 }
 
 impl Outcome {
     #[track_caller]
     fn assert_is(&self, text: &str, took: std::ops::Range<Duration>) {
-        assert!(
-            self.text == text && took.contains(&self.took),
-            "{self:?}, not {text:?} in {took:?}"
-        );
+        let is_in_time = self.real_time >= took.start && self.running_time < took.end;
+        assert!(self.text == text && is_in_time, "{self:?}, not {text:?} in {took:?}");
     }
 
     #[track_caller]
@@ -120,7 +119,7 @@ async fn send(
 ) -> Outcome {
     let origin = url.parse().expect("a URL");
     let mut client = KvClient::with_origin(connection, origin);
-    let started = Instant::now();
+    let stopwatch = Stopwatch::start();
     let key = bytes::Bytes::from_static(b"key");
     let get =
         |serializable| pb::RangeRequest { key: key.clone(), serializable, ..Default::default() };
@@ -132,7 +131,12 @@ async fn send(
         Operation::Get => status_text(client.range(metadata.with(get(false))).await),
         Operation::SerializableGet => status_text(client.range(metadata.with(get(true))).await),
     };
-    Outcome { operation, text, took: started.elapsed() }
+    Outcome {
+        operation,
+        text,
+        real_time: stopwatch.real_time(),
+        running_time: stopwatch.running_time(),
+    }
 }
 
 /// Sends a put, a linearizable read and a serializable read concurrently.
@@ -146,7 +150,7 @@ async fn send_all(url: &str, metadata: Metadata) -> [Outcome; 3] {
 #[track_caller]
 fn wait_until_leaderless(cluster: &Cluster, at: usize) {
     let client = cluster.members[at].client();
-    eventually(DETECTION_TIMEOUT, "the member knows that there is no leader", || {
+    within(DETECTION_TIMEOUT, "the member knows that there is no leader", || {
         client.status().ok().filter(|status| status.leader == 0)
     });
 }
@@ -168,7 +172,7 @@ fn check_leaderless(url: &str) {
 
 #[test]
 fn a_leader_without_followers_accepts_proposals_only_until_it_steps_down() {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     let leader = cluster.leader();
     let url = cluster.members[leader].client_url.clone();
     // The put makes sure that the leader is connected to its followers.
@@ -186,7 +190,7 @@ fn a_leader_without_followers_accepts_proposals_only_until_it_steps_down() {
 
 #[test]
 fn a_lone_follower_reports_timeouts_and_no_leader() {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
     let url = cluster.members[follower].client_url.clone();
@@ -202,7 +206,7 @@ fn a_lone_follower_reports_timeouts_and_no_leader() {
 
 #[test]
 fn a_partitioned_leader_reports_errors_and_rejoins_as_a_follower() {
-    let cluster = Cluster::start(&ClusterConfig::namespaces());
+    let cluster = Cluster::start(&ClusterConfig::namespaces().default_timeouts());
     let network = cluster.network.as_ref().expect("the members have namespaces");
     let leader = cluster.leader();
     network.partition(leader);
@@ -219,7 +223,7 @@ fn a_partitioned_leader_reports_errors_and_rejoins_as_a_follower() {
     local_client.join().expect("the responses match etcd's");
     network.heal(leader);
     let url = &cluster.members[leader].client_url;
-    eventually(DETECTION_TIMEOUT, "the old leader follows again", || {
+    eventually("the old leader follows again", || {
         let outcomes = runtime().block_on(send_all(url, Metadata::LeaderRequired));
         outcomes.iter().all(|outcome| outcome.text == OK).then_some(())
     });
@@ -245,7 +249,7 @@ fn check_followers(urls: &[String; 2]) -> [String; 2] {
 
 #[test]
 fn requests_on_followers_of_a_killed_leader_wait_for_the_next_one() {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     let leader = cluster.leader();
     let urls = [1, 2].map(|step| cluster.members[(leader + step) % 3].client_url.clone());
     cluster.members[leader].stop(Signal::KILL);
@@ -261,7 +265,8 @@ fn a_login_waits_for_the_next_leader() {
     if !etcd_tests::process::server_is_ours() {
         return;
     }
-    let cluster = Cluster::start(&ClusterConfig::loopback(3).flag("--bcrypt-cost=4"));
+    let cluster =
+        Cluster::start(&ClusterConfig::loopback(3).default_timeouts().flag("--bcrypt-cost=4"));
     let leader = cluster.leader();
     let follower = &cluster.members[(leader + 1) % 3];
     let client = follower.client();
@@ -284,7 +289,7 @@ fn a_login_waits_for_the_next_leader() {
 
 #[test]
 fn puts_on_followers_of_a_paused_leader_apply_at_most_once() {
-    let cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     let leader = cluster.leader();
     let followers = [1, 2].map(|step| (leader + step) % 3);
     let urls = followers.map(|at| cluster.members[at].client_url.clone());
@@ -294,9 +299,8 @@ fn puts_on_followers_of_a_paused_leader_apply_at_most_once() {
     }
     cluster.members[leader].process().signal(Signal::STOP);
     let puts = check_followers(&urls);
-    let next =
-        followers.iter().position(|&at| cluster.members[at].role().is_ok_and(|(_, leads)| leads));
-    let next = next.expect("one of the two leads now");
+    let leads = |at: &usize| cluster.members[*at].role().is_ok_and(|(_, leads)| leads);
+    let next = eventually("another leader", || followers.iter().position(leads));
     if !server_is_ours() {
         // The remaining follower never lost its connection to the new leader.
         assert_eq!(puts[1 - next], TIMED_OUT);
@@ -308,7 +312,7 @@ fn puts_on_followers_of_a_paused_leader_apply_at_most_once() {
     let url = &cluster.members[leader].client_url;
     // Two puts before, and two during the pause: each took effect once or never.
     let mut attempts = 4;
-    eventually(DETECTION_TIMEOUT, "the old leader follows", || {
+    eventually("the old leader follows", || {
         attempts += 1;
         let [put, get, _] = runtime().block_on(send_all(url, Metadata::Empty));
         (put.text == OK && get.text == OK).then_some(())
@@ -322,7 +326,7 @@ fn puts_on_followers_of_a_paused_leader_apply_at_most_once() {
 
 #[test]
 fn streams_that_require_a_leader_end_without_one_and_others_stay() {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
     let url: http::Uri = cluster.members[follower].client_url.parse().expect("a URL");
@@ -354,14 +358,17 @@ fn streams_that_require_a_leader_end_without_one_and_others_stay() {
         for lost in [leader, (leader + 2) % 3] {
             cluster.members[lost].stop(Signal::KILL);
         }
-        let started = Instant::now();
+        let stopwatch = Stopwatch::start();
         let (watch, keep_alives) = tokio::join!(watch.message(), keep_alives.message());
-        let took = started.elapsed();
+        let (took, running_time) = (stopwatch.real_time(), stopwatch.running_time());
         assert_eq!(
             (status_text(watch).as_str(), status_text(keep_alives).as_str()),
             (NO_LEADER, NO_LEADER)
         );
-        assert!((Duration::from_millis(2500)..DETECTION_TIMEOUT).contains(&took), "after {took:?}");
+        assert!(
+            took >= Duration::from_millis(2500) && running_time < DETECTION_TIMEOUT,
+            "after {took:?}"
+        );
         let still = tokio::time::timeout(IMMEDIATE, other.message()).await;
         assert!(still.is_err(), "a stream that requires no leader stays open: {still:?}");
 
@@ -372,7 +379,7 @@ fn streams_that_require_a_leader_end_without_one_and_others_stay() {
 
 #[test]
 fn in_flight_requests_get_a_response_when_a_member_stops() {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
     let url = cluster.members[follower].client_url.clone();
@@ -409,15 +416,15 @@ fn in_flight_requests_get_a_response_when_a_member_stops() {
             assert!(put.text != OK && get.text != OK, "{put:?}, {get:?}");
         }
     });
-    cluster.members[follower].take_process().wait_for_exit(DETECTION_TIMEOUT);
+    cluster.members[follower].take_process().wait_for_exit();
 }
 
 #[test]
 fn puts_continue_while_the_target_of_a_leader_transfer_is_unresponsive() {
-    let cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     let leader = cluster.leader();
     let target = (leader + 1) % 3;
-    let (target_id, _) = cluster.members[target].role().expect("an id");
+    let target_id = cluster.members[target].id();
     let url = cluster.members[leader].client_url.clone();
     cluster.members[target].process().signal(Signal::STOP);
     runtime().block_on(async {

@@ -13,7 +13,7 @@ mod reader;
 mod checker;
 
 use checker::{Outcome, expiry_deadline};
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Cluster, ClusterConfig, Member, Signal, Slowdown, WatchRecorder, random};
 use history::History;
 use keep_alive::{KeepAliveClient, LeaseSpec};
@@ -30,10 +30,6 @@ use tokio::sync::mpsc;
 const PREFIX: &str = "lease/";
 /// One in this many leases has several keys.
 const MULTI_KEY_EVERY: usize = 8;
-/// All leases are granted within this time, on a slow machine too.
-const GRANT_TIMEOUT: Duration = Duration::from_secs(120);
-/// A new leader is elected within this time after a kill.
-const FAILOVER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The scale of a run.
 struct Config {
@@ -108,13 +104,14 @@ struct Clients {
 fn leases_live_as_long_as_they_are_renewed_while_leaders_are_killed() {
     let mut random = random::rng();
     // A kill loses no unsynced write, and syncs would wait for the writes of other programs.
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).flag("--unsafe-no-fsync"));
+    let mut cluster =
+        Cluster::start(&ClusterConfig::loopback(3).default_timeouts().flag("--unsafe-no-fsync"));
     let mut slowdown = Slowdown::probe();
     let config = Config::from_env().slowed(slowdown.factor());
     let clients = Clients::start(&cluster, &config, slowdown.factor(), &mut random);
     clients.history.begin();
     let kills = kill_leaders(&mut cluster, &clients, &config, &mut random);
-    eventually(GRANT_TIMEOUT, "100 reads", || (clients.reader.responses() > 100).then_some(()));
+    eventually("100 reads", || (clients.reader.responses() > 100).then_some(()));
     clients.wait_for_expiries(&mut slowdown);
     // The clients still renew, so the live leases must exist.
     check_members(&cluster, &clients.history);
@@ -153,7 +150,7 @@ fn kill_leaders(
         kills.push(Instant::now());
         // Restart the member either at once, or after the next leader has led for a while.
         if random.random_bool(0.5) {
-            eventually(FAILOVER_TIMEOUT, "the next leader", || {
+            eventually("the next leader", || {
                 let mut others = cluster.members.iter().filter(|member| member.is_started());
                 others.any(|member| member.role().is_ok_and(|(_, leads)| leads)).then_some(())
             });
@@ -169,9 +166,7 @@ fn kill_leaders(
             _ => random.random_range(0.0_f64..1.0).powi(3),
         };
         clients.history.expect_no_violation_for(config.max_kill_interval.mul_f64(fraction));
-        eventually(GRANT_TIMEOUT, "a first expiry", || {
-            (clients.watcher.deletes() > 0).then_some(())
-        });
+        eventually("a first expiry", || (clients.watcher.deletes() > 0).then_some(()));
     }
     kills
 }
@@ -198,7 +193,7 @@ impl Clients {
         }
         runtime.block_on(async {
             for _ in 0..config.clients {
-                let one = tokio::time::timeout(GRANT_TIMEOUT, all_granted.recv()).await;
+                let one = tokio::time::timeout(PATIENCE, all_granted.recv()).await;
                 one.expect("in time").expect("the test holds a sender");
             }
         });

@@ -1,9 +1,9 @@
 //! Leases expire neither early nor late, even when the leader changes.
 
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
 use etcd_tests::peer_latency::{Link, PeerLatency};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::{Stopwatch, eventually, within};
 use etcd_tests::{
     Call, Client, Cluster, ClusterConfig, Etcdctl, Member, Network, Outcome, RawClient, Signal,
     Slowdown, wire,
@@ -18,8 +18,8 @@ const REVOKE_DELAY: Duration = Duration::from_secs(2);
 /// A new leader is elected within this time of the old one's death.
 const ELECTION_TIME: Duration = Duration::from_secs(4);
 
-/// The tolerance for measuring a lease's lifetime from the client.
-const SLACK: Duration = Duration::from_millis(100);
+/// The least TTL is one and a half election timeouts, rounded up.
+const MIN_TTL: i64 = 8;
 
 fn seconds(seconds: i64) -> Duration {
     Duration::from_secs(u64::try_from(seconds).expect("a positive number"))
@@ -42,7 +42,7 @@ fn has_key(client: &Client, key: &str) -> bool {
 /// Waits until a lease is revoked and returns the time at which that was observed.
 #[track_caller]
 fn wait_for_expiry(client: &Client, lease: i64, limit: Duration) -> Instant {
-    eventually(limit, "the expiry of a lease", || {
+    within(limit, "the expiry of a lease", || {
         let left = client.time_to_live(lease).ok()?.ttl;
         (left == -1 && !client.leases().ok()?.contains(&lease)).then(Instant::now)
     })
@@ -59,9 +59,11 @@ fn a_lease_is_granted_renewed_inspected_and_revoked_through_any_member() {
         let key = format!("key-{at}");
         put_keys(client, lease, &[&key]);
         for client in &clients {
+            let sent = Instant::now();
             assert_eq!(client.keep_alive(lease), Ok(30));
             let response = client.time_to_live(lease).expect("a response");
-            assert!((27..30).contains(&response.ttl), "{response:?}");
+            let least = 29 - sent.elapsed().as_secs().cast_signed();
+            assert!((least..30).contains(&response.ttl), "{response:?}");
             assert_eq!((response.id, response.granted_ttl), (lease, 30));
             assert_eq!(response.keys, std::slice::from_ref(&key));
         }
@@ -75,24 +77,24 @@ fn a_lease_is_granted_renewed_inspected_and_revoked_through_any_member() {
         assert_eq!(again.message, "etcdserver: requested lease not found");
     }
     assert_eq!(clients[0].grant(-5, -5), Ok(-5));
-    assert_eq!(clients[1].time_to_live(-5).expect("a response").granted_ttl, 2);
+    assert_eq!(clients[1].time_to_live(-5).expect("a response").granted_ttl, MIN_TTL);
 }
 
 #[test]
 fn a_lease_lives_only_while_it_is_renewed_through_a_follower() {
-    const TTL: i64 = 3;
+    const TTL: i64 = MIN_TTL;
     let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let follower = &clients(&cluster)[(cluster.leader() + 1) % 3];
+    let asked = Instant::now();
     let (kept, lost) = (follower.grant(1, TTL), follower.grant(2, TTL));
     let (kept, lost) = (kept.expect("a lease"), lost.expect("a lease"));
-    let granted = Instant::now();
     put_keys(follower, kept, &["kept"]);
     let revision = put_keys(follower, lost, &["c", "a", "b"]);
-    let expired = eventually(seconds(TTL) + REVOKE_DELAY, "the expiry of a lease", || {
+    let expired = within(seconds(TTL) + REVOKE_DELAY, "the expiry of a lease", || {
         assert_eq!(follower.keep_alive(kept), Ok(TTL));
         (follower.time_to_live(lost).expect("a response").ttl == -1).then(Instant::now)
     });
-    assert!(expired - granted + SLACK >= seconds(TTL), "it expired too early");
+    assert!(expired - asked >= seconds(TTL), "it expired too early");
     assert!(has_key(follower, "kept") && !has_key(follower, "a") && !has_key(follower, "c"));
     assert_eq!(cluster.wait_for_same_revision(), revision + 1, "one revision deletes all its keys");
     assert_eq!(follower.put("kept", "loose"), Ok(revision + 2));
@@ -103,18 +105,18 @@ fn a_lease_lives_only_while_it_is_renewed_through_a_follower() {
 #[test]
 fn a_new_leader_resets_a_lease_to_its_full_ttl() {
     const TTL: i64 = 6;
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     let leader = cluster.leader();
     let follower = cluster.members[(leader + 1) % 3].client();
     let lease = follower.grant(0, TTL).expect("a lease");
     let revision = put_keys(&follower, lease, &["b", "a", "c"]);
     // Let most of the TTL elapse before killing the leader.
-    eventually(seconds(TTL), "most of the TTL to elapse", || {
+    eventually("most of the TTL to elapse", || {
         (follower.time_to_live(lease).expect("a response").ttl <= 1).then_some(())
     });
     cluster.members[leader].stop(Signal::KILL);
     let died = Instant::now();
-    let response = eventually(ELECTION_TIME, "the new leader's response", || {
+    let response = eventually("the new leader's response", || {
         follower.time_to_live(lease).ok().filter(|response| response.ttl >= 0)
     });
     assert_eq!((response.granted_ttl, response.keys.len()), (TTL, 3));
@@ -135,7 +137,7 @@ fn a_new_leader_resets_a_lease_to_its_full_ttl() {
 #[test]
 fn a_continuously_renewed_lease_survives_failovers() {
     const TTL: i64 = 4;
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     let lease = cluster.members[0].client().grant(0, TTL).expect("a lease");
     put_keys(&cluster.members[0].client(), lease, &["mine"]);
     for _ in 0..3 {
@@ -166,7 +168,7 @@ fn a_continuously_renewed_lease_survives_failovers() {
 fn leases_survive_a_quorum_loss_longer_than_their_ttl() {
     const TTL: i64 = 4;
     const LEASES: i64 = 5;
-    let cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     let leader = cluster.leader();
     let followers = [(leader + 1) % 3, (leader + 2) % 3].map(|at| &cluster.members[at]);
     let client = cluster.members[leader].client();
@@ -181,7 +183,7 @@ fn leases_survive_a_quorum_loss_longer_than_their_ttl() {
     std::thread::sleep(seconds(TTL) * 2);
     followers.iter().for_each(|member| member.process().signal(Signal::CONT));
     for lease in 1..=LEASES {
-        let renewed = eventually(ELECTION_TIME, "a renewal", || client.keep_alive(lease).ok());
+        let renewed = eventually("a renewal", || client.keep_alive(lease).ok());
         assert_eq!(renewed, TTL, "lease {lease} is gone");
     }
 }
@@ -200,7 +202,7 @@ fn a_lease_survives_a_pause_of_the_only_member() {
     // The pause outlasts the lease.
     std::thread::sleep(seconds(TTL + 1));
     member.process().signal(Signal::CONT);
-    assert_eq!(eventually(seconds(30), "a renewal", || client.keep_alive(lease).ok()), TTL);
+    assert_eq!(eventually("a renewal", || client.keep_alive(lease).ok()), TTL);
 }
 
 /// The round trip rises slowly, so that responses keep arriving, and then falls at once.
@@ -209,13 +211,13 @@ fn spikes_of_latency_keep_no_lease_alive() {
     const TTL: i64 = 8;
     const STEP: Duration = Duration::from_millis(200);
     const STEPS_BETWEEN_SPIKES: u32 = 28;
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).concurrent());
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).default_timeouts());
     let latency = PeerLatency::between(&mut cluster, Duration::ZERO);
     cluster.start_all();
     let client = cluster.members[cluster.leader()].client();
     put_keys(&client, client.grant(0, TTL).expect("a lease"), &["lock"]);
     let start = Instant::now();
-    eventually(seconds(TTL * 10), "the expiry of a lease", || {
+    eventually("the expiry of a lease", || {
         let step = start.elapsed().div_duration_f64(STEP) as u32 % STEPS_BETWEEN_SPIKES;
         let round_trip = if step < 18 { STEP * step.min(12) } else { Duration::ZERO };
         latency.set(Link { round_trip, ..Link::default() });
@@ -226,13 +228,13 @@ fn spikes_of_latency_keep_no_lease_alive() {
 #[test]
 fn a_stale_leader_neither_renews_leases_nor_reports_them_expired() {
     const TTL: i64 = 2;
-    let cluster = Cluster::start(&ClusterConfig::namespaces());
+    let cluster = Cluster::start(&ClusterConfig::namespaces().default_timeouts());
     let network = cluster.network.as_ref().expect("namespaces");
     let old = cluster.leader();
     let next = (old + 1) % 3;
     let client = cluster.members[next].client();
     let lease = client.grant(0, TTL).expect("a lease");
-    let target = cluster.members[next].role().expect("its id").0;
+    let target = cluster.members[next].id();
     let (name, url) = (network.name(old).to_owned(), cluster.members[old].client_url.clone());
     network.drop_inbound(old);
     let later = Arc::new(AtomicI64::new(0));
@@ -257,9 +259,8 @@ fn a_stale_leader_neither_renews_leases_nor_reports_them_expired() {
     });
     // A request sent before the election may hang waiting for the old leader.
     let short_deadline_client =
-        cluster.members[next].client().with_deadline(Duration::from_millis(300));
-    let new_lease =
-        eventually(ELECTION_TIME, "another leader", || short_deadline_client.grant(0, 60).ok());
+        cluster.members[next].client().with_deadline(Duration::from_secs(1));
+    let new_lease = eventually("another leader", || short_deadline_client.grant(0, 60).ok());
     later.store(new_lease, Ordering::Release);
     let expired = wait_for_expiry(&client, lease, ELECTION_TIME + seconds(TTL) + REVOKE_DELAY);
     let (held_until, denied) = local.join().expect("no panic");
@@ -285,8 +286,8 @@ fn one_client_renews_very_many_leases_at_once_through_a_follower() {
 
 #[test]
 fn leases_and_their_keys_survive_killing_all_members() {
-    const TTL: i64 = 5;
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    const TTL: i64 = 10;
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     let client = cluster.members[0].client();
     let lease = client.grant(0, TTL).expect("a lease");
     let long = client.grant(0, 1000).expect("a lease");
@@ -295,15 +296,13 @@ fn leases_and_their_keys_survive_killing_all_members() {
     for member in &mut cluster.members {
         member.stop(Signal::KILL);
     }
-    cluster.start_all();
     let restarted = Instant::now();
+    cluster.start_all();
     let client = cluster.members[0].client();
-    let response =
-        eventually(ELECTION_TIME, "the new leader's response", || client.time_to_live(lease).ok());
+    let response = eventually("the new leader's response", || client.time_to_live(lease).ok());
     assert_eq!((response.granted_ttl, response.keys), (TTL, vec!["b".into()]));
     let expired = wait_for_expiry(&client, lease, ELECTION_TIME + seconds(TTL) + REVOKE_DELAY);
-    // The leader may have been elected before the last member was ready.
-    assert!(expired - restarted + ELECTION_TIME >= seconds(TTL));
+    assert!(expired - restarted >= seconds(TTL));
     assert!(has_key(&client, "a") && !has_key(&client, "b"));
     assert_eq!(cluster.wait_for_same_revision(), revision + 2);
     assert_eq!(client.leases(), Ok(vec![long]));
@@ -321,7 +320,7 @@ fn mass_lease_expiry_does_not_delay_puts() {
         let client = member.client();
         for _ in 0..LEASES / GRANTERS {
             // The lease may expire before its put.
-            eventually(seconds(60), "a key with a lease", || {
+            eventually("a key with a lease", || {
                 let lease = client.grant(0, TTL).ok()?;
                 client.put_leased(&format!("many/{lease}"), "1", lease).ok()
             });
@@ -330,10 +329,10 @@ fn mass_lease_expiry_does_not_delay_puts() {
     std::thread::scope(|scope| (0..GRANTERS).for_each(|_| drop(scope.spawn(grant))));
     let (client, mut slowest) = (member.client(), Duration::ZERO);
     let limit = seconds(TTL) + REVOKE_DELAY * 10 * slowdown.factor();
-    eventually(limit, "the expiry of all leases", || {
-        let sent = Instant::now();
+    within(limit, "the expiry of all leases", || {
+        let stopwatch = Stopwatch::start();
         client.put("other", "1").expect("a put");
-        slowest = slowest.max(sent.elapsed());
+        slowest = slowest.max(stopwatch.running_time());
         client.leases().expect("a list").is_empty().then_some(())
     });
     assert_eq!(client.get_prefix("many/").expect("a list").len(), 0);

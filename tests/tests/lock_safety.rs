@@ -20,15 +20,12 @@ mod nemesis;
 use checker::Outcome;
 use client::Workload;
 use clients::Clients;
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, random};
 use nemesis::{Fault, Kind, Target};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use std::time::{Duration, Instant};
-
-/// Bounds every wait, even on a slow machine. The checker verifies the timing afterwards.
-const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The number of acquisitions between two faults of a short run.
 const ACQUISITIONS_PER_FAULT: usize = 8;
@@ -98,14 +95,15 @@ struct Harness {
 #[test]
 fn locks_are_exclusive_and_abandoned_locks_expire() {
     let (config, mut random) = (Config::from_env(), random::rng());
-    let plan = ClusterConfig::namespaces().flag("--warning-unary-request-duration=1m");
+    let plan =
+        ClusterConfig::namespaces().default_timeouts().flag("--warning-unary-request-duration=1m");
     let cluster = Cluster::start(&plan);
     let clients = Clients::start(&cluster, config.clients, &config.workload, &mut random);
     let mut harness = Harness { cluster, clients, started: Instant::now(), fault_count: 0 };
     match config.time {
         None => {
             for fault in SHORT_RUN_FAULTS {
-                harness.clients.wait_for_acquisitions(ACQUISITIONS_PER_FAULT, TIMEOUT);
+                harness.clients.wait_for_acquisitions(ACQUISITIONS_PER_FAULT);
                 harness.inject(fault);
             }
         }
@@ -141,12 +139,10 @@ impl Harness {
     /// Waits until all leases have expired and the watcher has received the last event.
     fn wait_for_expiries(&mut self) {
         let client = self.cluster.members[nemesis::leader(&self.cluster)].client();
-        eventually(TIMEOUT, "the end of all leases", || {
-            client.leases().ok()?.is_empty().then_some(())
-        });
-        self.clients.wait_for_members(TIMEOUT);
-        let status = eventually(TIMEOUT, "a status", || client.status().ok()?.header);
-        eventually(TIMEOUT, "the last event", || {
+        eventually("the end of all leases", || client.leases().ok()?.is_empty().then_some(()));
+        self.clients.wait_for_members();
+        let status = eventually("a status", || client.status().ok()?.header);
+        eventually("the last event", || {
             (self.clients.watched_revision() >= status.revision).then_some(())
         });
     }

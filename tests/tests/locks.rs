@@ -10,6 +10,7 @@ use etcd_proto::v3electionpb::{
 };
 use etcd_proto::v3lockpb::lock_client::LockClient;
 use etcd_proto::v3lockpb::{LockRequest, UnlockRequest};
+use etcd_tests::wait::PATIENCE;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Signal};
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
@@ -17,13 +18,10 @@ use tokio::task::JoinHandle;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status, Streaming};
 
-/// Only an operation that hangs reaches this timeout.
-const TIMEOUT: Duration = Duration::from_secs(20);
-
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 async fn with_timeout<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(TIMEOUT, future).await.expect("no timeout")
+    tokio::time::timeout(PATIENCE, future).await.expect("no timeout")
 }
 
 /// Returns a lazily connected channel to each member.

@@ -2,7 +2,6 @@
 //!
 //! `cargo xtask parity` runs more of them. `ETCD_TEST_SEED` chooses others.
 
-use etcd_tests::ServerLock;
 use etcd_tests::parity::{self, Options, Outcome, Program, Progress, Subject};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::random::{given_seed, usual_or_full};
@@ -21,7 +20,6 @@ impl Progress for Silent {
 
 fn run(subject: Subject, sequences: u64) -> Outcome {
     // This test does not check timing, but must not disturb tests that do.
-    let _server_lock = ServerLock::take();
     let options = Options {
         seed: given_seed().unwrap_or(1),
         first: 0,

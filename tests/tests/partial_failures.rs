@@ -1,10 +1,10 @@
 //! A member that is killed, cut off in one direction or out of date harms no other.
 
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
 use etcd_tests::data_directory::DataCopy;
 use etcd_tests::peer_proxies::{PeerProxies, Traffic};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::{eventually, within};
 use etcd_tests::{Cluster, ClusterConfig, Member, Signal};
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ fn use_cluster(member: &Member, value: &str) {
 #[track_caller]
 fn wait_for_put(member: &Member) {
     let client = member.client().with_deadline(Duration::from_secs(1));
-    eventually(LIMIT, "a put through another member", || client.put("key", "at last").ok());
+    within(LIMIT, "a put through another member", || client.put("key", "at last").ok());
 }
 
 /// etcd waits for the election timeout.
@@ -62,14 +62,14 @@ fn an_unreachable_leader_of_two_members_is_replaced() {
 }
 
 fn check_unreachable_leader(size: usize) {
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(size));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(size).default_timeouts());
     let proxies = PeerProxies::start(&mut cluster);
     cluster.start_all();
     let leader = cluster.leader();
     let follower = cluster.members[(leader + 1) % size].client();
     let lease = follower.grant(0, 60).expect("a lease");
     proxies.set(leader, Traffic::Held);
-    let ttl = eventually(LIMIT * 2, "a renewal", || follower.keep_alive(lease).ok());
+    let ttl = eventually("a renewal", || follower.keep_alive(lease).ok());
     assert_eq!(ttl, 60);
     // The former leader hears its successor on streams that it has opened itself.
     cluster.members.iter().for_each(wait_for_put);
@@ -91,7 +91,7 @@ fn a_put_succeeds_although_the_stream_to_its_member_loses_its_entry() {
     let at_leader = cluster.members[leader].client();
     proxies.set(follower, Traffic::Dropped);
     let put = std::thread::spawn(move || client.put("lost", "value"));
-    eventually(LIMIT, "the commit", || at_leader.get("lost", Consistency::Linearizable).ok()?);
+    eventually("the commit", || at_leader.get("lost", Consistency::Linearizable).ok()?);
     proxies.set(follower, Traffic::Forwarded);
     put.join().expect("no panic").expect("the put");
     use_cluster(&cluster.members[follower], "after");
@@ -115,10 +115,10 @@ fn a_member_whose_disk_was_replaced_by_an_old_copy_votes_no_more_with_it() {
     copy.install(follower);
     follower.start();
     if !server_is_ours() {
-        follower.process().wait_for_line("is out of range [lastIndex(", LIMIT);
+        follower.process().wait_for_line("is out of range [lastIndex(");
         return;
     }
-    follower.process().wait_for_line("this member has lost data", LIMIT * 3);
+    follower.process().wait_for_line("this member has lost data");
 
     // With its vote, the stale member could lead without the entries that only the leader has.
     leader.stop(Signal::KILL);
@@ -128,10 +128,10 @@ fn a_member_whose_disk_was_replaced_by_an_old_copy_votes_no_more_with_it() {
     }
     follower.start();
     stale.start();
-    follower.process().wait_for_line("cannot rejoin", LIMIT * 3);
+    follower.process().wait_for_line("cannot rejoin");
     assert!(stale.stays_unready(Duration::from_secs(3)) && !follower.is_ready());
     leader.start_serving();
     follower.wait_until_ready();
     let read = || follower.client().get("key", Consistency::Linearizable).ok()?;
-    assert_eq!(eventually(LIMIT, "a get", read).value, "on two members 19");
+    assert_eq!(eventually("a get", read).value, "on two members 19");
 }

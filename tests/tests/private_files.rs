@@ -5,10 +5,6 @@ use etcd_tests::{Fixture, Signal};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-/// How long to wait for a log line.
-const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Lists a directory recursively, with the mode of each entry.
 fn modes(directory: &Path) -> Vec<(PathBuf, u32)> {
@@ -66,9 +62,8 @@ fn files_are_private_even_in_world_readable_directories() {
         client.put(&format!("k{number}"), "secret").expect("the member serves");
     }
     for directory in [&data, &wal_dir] {
-        let warning = member
-            .process()
-            .wait_for_line(&format!("{:?}", directory).replace('"', "\\\""), TIMEOUT);
+        let warning =
+            member.process().wait_for_line(&format!("{:?}", directory).replace('"', "\\\""));
         assert!(warning.contains("check file permission"), "{warning}");
         assert!(warning.contains("drwxr-xr-x"), "{warning}");
     }

@@ -3,14 +3,10 @@
 
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Cluster, ClusterConfig, Fixture, Scrape, Signal, http_client, ports};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
-use std::time::Duration;
-
-/// Long enough for a member to reconnect to its peers.
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 const OK: &str = "ok\n";
 const NOT_FOUND: &str = "404 page not found\n";
@@ -132,7 +128,7 @@ fn a_member_reports_unhealthy_while_an_alarm_is_active() {
 
 #[test]
 fn a_member_without_a_quorum_is_live_but_not_ready() {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     for lost in [1, 2] {
         cluster.members[lost].stop(Signal::KILL);
     }
@@ -142,20 +138,18 @@ fn a_member_without_a_quorum_is_live_but_not_ready() {
     check(url, "/readyz/linearizable_read", 503, NO_QUORUM);
     check(url, "/readyz?exclude=linearizable_read", 200, OK);
     cluster.members[1].start();
-    eventually(TIMEOUT, "the member is ready again", || {
+    eventually("the member is ready again", || {
         (send(url, "GET", "/readyz").0 == 200).then_some(())
     });
 }
 
 #[test]
 fn a_metrics_listener_serves_probes_even_without_a_quorum() {
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).default_timeouts());
     let url = format!("http://127.0.0.1:{}", ports::free());
     cluster.members[0].set_flag("--listen-metrics-urls", &url);
     cluster.members[0].start();
-    eventually(TIMEOUT, "the listener", || {
-        http_client::request("GET", &format!("{url}/livez"), &[])
-    });
+    eventually("the listener", || http_client::request("GET", &format!("{url}/livez"), &[]));
     check(&url, "/livez?verbose", 200, "[+]serializable_read ok\nok\n");
     check(&url, "/readyz/linearizable_read", 503, NO_QUORUM);
     for member in &mut cluster.members[1..] {
@@ -163,7 +157,7 @@ fn a_metrics_listener_serves_probes_even_without_a_quorum() {
     }
     // The last member to start may cause another election.
     cluster.members.iter().for_each(etcd_tests::Member::wait_until_ready);
-    eventually(TIMEOUT, "a quorum", || (send(&url, "GET", "/readyz").0 == 200).then_some(()));
+    eventually("a quorum", || (send(&url, "GET", "/readyz").0 == 200).then_some(()));
     let metrics = http_client::request("GET", &format!("{url}/metrics"), &[]).expect("a response");
     assert!(metrics.status == 200 && metrics.body.contains("\n# TYPE "), "{metrics:?}");
     check(&url, "/health", 200, "{\"health\":\"true\",\"reason\":\"\"}");
@@ -183,7 +177,7 @@ fn a_client_that_half_closes_still_gets_its_response() {
         for version in ["1.0", "1.1"] {
             let address = member.client_url.trim_start_matches("http://");
             let mut stream = TcpStream::connect(address).expect("it listens");
-            stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a socket");
+            stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
             let request = format!("GET {path} HTTP/{version}\r\nHost: {address}\r\n\r\n");
             stream.write_all(request.as_bytes()).expect("sent");
             stream.shutdown(Shutdown::Write).expect("a socket");

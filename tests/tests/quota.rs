@@ -7,20 +7,17 @@ use etcd_proto::etcdserverpb::{
     RequestOp, TxnRequest,
 };
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{
     Call, Client, Cluster, ClusterConfig, Etcdctl, Failure, Member, RawClient, Signal,
 };
 use prost::Message as _;
-use std::time::Duration;
 use tonic::Code;
 
 /// Sixteen bbolt pages. A new etcd database uses five.
 const SMALL_BYTES: usize = 16 * 4096;
 /// Thirteen pages, the quota that etcd's own tests use to fill a database.
 const TINY_BYTES: i64 = 13 * 4096;
-/// An alarm change reaches all members within this time.
-const ALARM_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn alarm(client: &Client, action: AlarmAction, member_id: u64) -> Vec<AlarmMember> {
     let request = AlarmRequest { action: action as i32, member_id, alarm: 1 };
@@ -33,7 +30,7 @@ fn alarms(client: &Client) -> Vec<AlarmMember> {
 
 #[track_caller]
 fn wait_for_alarm(client: &Client, member_id: u64) {
-    let raised = eventually(ALARM_TIMEOUT, "an alarm", || {
+    let raised = eventually("an alarm", || {
         let raised = alarms(client);
         (!raised.is_empty()).then_some(raised)
     });
@@ -72,7 +69,7 @@ fn txn(operation: Request) -> TxnRequest {
 fn one_member_over_quota_blocks_writes_through_all_members() {
     let mut cluster = with_a_small_member(2);
     let all = clients(&cluster);
-    let (small, _) = cluster.members[2].role().expect("the member runs");
+    let small = cluster.members[2].id();
     for client in &all {
         client.put("small", &value(1024)).expect("within the quota");
     }
@@ -110,9 +107,9 @@ fn one_member_over_quota_blocks_writes_through_all_members() {
         assert_no_space(client.put("another", ""));
     }
     assert_eq!(alarm(&all[1], AlarmAction::Deactivate, small).len(), 1);
-    cluster.members[1].process().wait_for_line("alarm disarmed", ALARM_TIMEOUT);
+    cluster.members[1].process().wait_for_line("alarm disarmed");
     for client in &all {
-        eventually(ALARM_TIMEOUT, "a put", || client.put("another", "").ok());
+        eventually("a put", || client.put("another", "").ok());
     }
 }
 
@@ -120,7 +117,7 @@ fn one_member_over_quota_blocks_writes_through_all_members() {
 fn an_alarm_disarmed_too_early_is_raised_again_by_the_next_put() {
     let cluster = with_a_small_member(0);
     let all = clients(&cluster);
-    let (small, _) = cluster.members[0].role().expect("the member runs");
+    let small = cluster.members[0].id();
     all[1].put("large", &value(SMALL_BYTES)).expect("no quota here");
     wait_for_alarm(&all[1], small);
     for _ in 0..3 {
@@ -200,12 +197,12 @@ fn compaction_and_defragmentation_free_space_under_a_tiny_quota() {
         assert!(status.db_size < TINY_BYTES * 3 / 4, "{status:?}");
     }
     assert_no_space(all[0].put("third", ""));
-    eventually(ALARM_TIMEOUT, "the end of all alarms", || {
+    eventually("the end of all alarms", || {
         etcdctl.succeed(&["alarm", "disarm"]);
         etcdctl.succeed(&["alarm", "list"]).is_empty().then_some(())
     });
     for client in &all {
-        eventually(ALARM_TIMEOUT, "a put", || client.put("fourth", &value(64)).ok());
+        eventually("a put", || client.put("fourth", &value(64)).ok());
     }
     assert_eq!(alarms(&all[0]), []);
     etcdctl.succeed(&["endpoint", "health"]);

@@ -1,17 +1,19 @@
 //! A linearizable read on any member sees every write that was acknowledged before it began.
 
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::{Stopwatch, eventually};
 use etcd_tests::{Client, Cluster, ClusterConfig, Network, Signal, StalledDisk};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tonic::Code;
 
 /// How many registers there are, each with one writer.
 const REGISTERS: usize = 3;
+/// Each member must answer more reads than this.
+const READS: usize = 50;
 
 /// Keys that writers change.
 #[derive(Default)]
@@ -26,16 +28,6 @@ struct Registers {
 
 fn key(register: usize) -> String {
     format!("register/{register}")
-}
-
-/// The results of one reader.
-#[derive(Debug, Default)]
-struct ReadStats {
-    /// Reads that succeeded.
-    fresh: usize,
-    /// The time of the last successful read.
-    last_success: Option<Instant>,
-    failures: Vec<String>,
 }
 
 impl Registers {
@@ -59,46 +51,41 @@ impl Registers {
         }
     }
 
-    /// Reads the registers through one member until stopped. Asserts that each response is at least
-    /// as new as the last put acknowledged before the request.
-    fn read(&self, url: &str) -> ReadStats {
+    /// Reads the registers through one member, until it has answered more than [`READS`] reads and
+    /// one after the stop. Asserts that each response is at least as new as the last put
+    /// acknowledged before the request.
+    fn read(&self, url: &str) {
         let client = Client::new(url);
-        let mut stats = ReadStats::default();
-        for turn in 0_usize.. {
-            if self.stopped.load(Ordering::SeqCst) {
-                break;
-            }
+        let (mut turn, mut answered) = (0, 0);
+        let mut read = || {
+            turn += 1;
             let register = turn % REGISTERS;
             let min_revision = self.revision[register].load(Ordering::SeqCst);
-            match client.get(&key(register), Consistency::Linearizable) {
-                Ok(response) => {
-                    let revision = response.map_or(0, |kv| kv.mod_revision);
-                    assert!(
-                        revision >= min_revision,
-                        "{url} answered {revision} after {min_revision}"
-                    );
-                    stats.fresh += 1;
-                    stats.last_success = Some(Instant::now());
-                }
-                Err(failure) => stats.failures.push(failure.to_string()),
-            }
+            let response = client.get(&key(register), Consistency::Linearizable).ok()?;
+            let revision = response.map_or(0, |kv| kv.mod_revision);
+            assert!(revision >= min_revision, "{url} answered {revision} after {min_revision}");
+            answered += 1;
+            (answered > READS).then_some(())
+        };
+        while !self.stopped.load(Ordering::SeqCst) {
+            read();
         }
-        stats
+        eventually("reads after the partition", read);
     }
 }
 
-fn reader(registers: &Arc<Registers>, namespace: &str, url: &str) -> JoinHandle<ReadStats> {
+fn reader(registers: &Arc<Registers>, namespace: &str, url: &str) -> JoinHandle<()> {
     let (registers, namespace, url) = (Arc::clone(registers), namespace.to_owned(), url.to_owned());
     std::thread::spawn(move || {
         Network::enter(&namespace);
-        registers.read(&url)
+        registers.read(&url);
     })
 }
 
 /// Waits until every register has `more` additional acknowledged puts.
 fn wait_for_writes(registers: &Registers, more: u64) {
     let before: Vec<u64> = registers.acknowledged.each_ref().map(load).to_vec();
-    eventually(Duration::from_secs(20), "more acknowledged writes", || {
+    eventually("more acknowledged writes", || {
         let now = registers.acknowledged.each_ref().map(load);
         now.iter().zip(&before).all(|(now, before)| *now >= before + more).then_some(())
     });
@@ -110,7 +97,7 @@ fn load(counter: &AtomicU64) -> u64 {
 
 #[test]
 fn linearizable_reads_are_never_stale_even_on_a_partitioned_leader() {
-    let cluster = Cluster::start(&ClusterConfig::namespaces());
+    let cluster = Cluster::start(&ClusterConfig::namespaces().default_timeouts());
     let network = cluster.network.as_ref().expect("the members have namespaces");
     let old_leader = cluster.leader();
     let registers = Arc::new(Registers::default());
@@ -130,11 +117,10 @@ fn linearizable_reads_are_never_stale_even_on_a_partitioned_leader() {
     network.partition(old_leader);
     wait_for_writes(&registers, 50);
     network.heal(old_leader);
-    let healed = Instant::now();
     wait_for_writes(&registers, 50);
     let client = cluster.members[old_leader].client();
     // The first read may fail with "leader changed".
-    eventually(Duration::from_secs(10), "the old leader follows again", || {
+    eventually("the old leader follows again", || {
         client.get(&key(0), Consistency::Linearizable).ok()
     });
     registers.stopped.store(true, Ordering::SeqCst);
@@ -142,17 +128,14 @@ fn linearizable_reads_are_never_stale_even_on_a_partitioned_leader() {
     for writer in writers {
         writer.join().expect("writers do not panic");
     }
-    for (number, reader) in readers.into_iter().enumerate() {
-        let stats = reader.join().expect("no read was stale");
-        assert!(stats.fresh > 50, "member {number} answered only {} reads", stats.fresh);
-        let last = stats.last_success.expect("a successful read");
-        assert!(last > healed, "member {number} never answered again: {:?}", stats.failures);
+    for reader in readers {
+        reader.join().expect("no read was stale, and each member answers again");
     }
 }
 
 #[test]
 fn without_a_quorum_serializable_reads_succeed_and_linearizable_reads_time_out() {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     cluster.members[0].client().put("key", "value").expect("a healthy cluster");
     cluster.wait_for_same_revision();
     cluster.members[1].stop(Signal::KILL);
@@ -161,14 +144,15 @@ fn without_a_quorum_serializable_reads_succeed_and_linearizable_reads_time_out()
     let kv = client.get("key", Consistency::Serializable).expect("it needs no quorum");
     assert_eq!(kv.expect("the key").value, "value");
 
-    let started = Instant::now();
+    let stopwatch = Stopwatch::start();
     let failure = client.get("key", Consistency::Linearizable).expect_err("there is no quorum");
     assert_eq!(
         (failure.code, failure.message.as_str()),
         (Code::Unavailable, "etcdserver: request timed out")
     );
-    let took = started.elapsed();
-    assert!((Duration::from_secs(6)..Duration::from_secs(9)).contains(&took), "after {took:?}");
+    let took = stopwatch.real_time();
+    assert!(took >= Duration::from_secs(6), "after {took:?}");
+    assert!(stopwatch.running_time() < Duration::from_secs(9), "after {took:?}");
     let failure = client.put("key", "other").expect_err("there is no quorum");
     assert!(
         [Code::DeadlineExceeded, Code::Unavailable].contains(&failure.code),
@@ -202,7 +186,7 @@ fn reads_do_not_wait_for_stalled_disks() {
     disks.remove(leader);
     disks.iter().for_each(StalledDisk::hold);
     let putting = std::thread::spawn(move || client.put("key", "after"));
-    eventually(Duration::from_secs(10), "both followers wait for their disks", || {
+    eventually("both followers wait for their disks", || {
         disks.iter().all(StalledDisk::has_blocked_sync).then_some(())
     });
     let check_all = |value: &str| {

@@ -4,13 +4,11 @@
 
 #![expect(clippy::print_stderr, reason = "the totals are for the page on performance")]
 
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::{command_without_etcd_env, server_is_ours};
 use etcd_tests::random::{rounds, usual_or_full};
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Member, Process, Scrape, Signal, golang};
-use std::time::Duration;
 
-const TIMEOUT: Duration = Duration::from_secs(120);
 const PASSWORD: &str = "secret";
 /// The operations that write, and so cannot be repeated by the library.
 const WRITES: [&str; 4] = ["put", "txn", "lock", "unlock"];
@@ -52,13 +50,13 @@ impl Run {
         }
         let log = tempfile::tempfile().expect("a temporary file");
         let clients = Process::start("steady", &command, log);
-        clients.wait_for_line("step 0:", TIMEOUT);
+        clients.wait_for_line("step 0:");
         Run { clients, cluster, steps: 0, reported_lines: 0 }
     }
 
     /// The leader, by its metric: a status may need a password.
     fn leader(&self) -> usize {
-        eventually(TIMEOUT, "a leader", || {
+        eventually("a leader", || {
             let leads = |member: &Member| {
                 Scrape::of(&member.client_url).value("etcd_server_is_leader") == 1.0
             };
@@ -72,7 +70,7 @@ impl Run {
         self.cluster.start_all();
         self.steps += 1;
         self.clients.signal(Signal::USR1);
-        self.clients.wait_for_line(&format!("step {}:", self.steps), TIMEOUT);
+        self.clients.wait_for_line(&format!("step {}:", self.steps));
         let lines = self.clients.lines_after(self.reported_lines);
         self.reported_lines += lines.len();
         lines.into_iter().filter(|line| line.starts_with("failed ")).collect()

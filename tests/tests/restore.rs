@@ -48,7 +48,7 @@ fn snapshots_of_every_server_are_restored() {
     let is_target = |server: &Option<Release>| server.is_none_or(|it| it >= Release::V3_6);
     let (mut numbers, step) = (0.., etcd_tests::random::usual_or_full(5, 1));
     for members in [1, 3] {
-        let mut cluster = Cluster::prepare(&ClusterConfig::loopback(members));
+        let mut cluster = Cluster::prepare(&ClusterConfig::loopback(members).default_timeouts());
         for backup in &backups {
             for target in servers.iter().copied().filter(is_target) {
                 for is_bumped in [false, true] {
@@ -68,7 +68,7 @@ fn etcd_starts_on_three_exports_of_one_member() {
     if !server_is_ours() {
         return;
     }
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     let revision = cluster.members[0].client().put("key", "value").expect("a put");
     cluster.wait_for_same_revision();
     cluster.members.iter_mut().for_each(|member| member.stop(Signal::TERM));

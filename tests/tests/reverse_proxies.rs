@@ -3,19 +3,16 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
-use etcd_tests::cluster::eventually;
 use etcd_tests::peer_proxies::{PeerProxies, Traffic};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Scrape, Signal};
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
-
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// Starts three members that reach each other only by HTTP/1.1 and its upgrades.
 fn behind_http1_proxies(config: &ClusterConfig) -> (Cluster, PeerProxies) {
@@ -30,13 +27,13 @@ fn behind_http1_proxies(config: &ClusterConfig) -> (Cluster, PeerProxies) {
 fn a_follower_forwards_calls_through_an_http1_proxy() {
     let (cluster, _proxies) = behind_http1_proxies(&ClusterConfig::loopback(3));
     let follower = cluster.members[(cluster.leader() + 1) % 3].client();
-    let lease = eventually(LIMIT, "a lease", || follower.grant(0, 600).ok());
-    assert_eq!(eventually(LIMIT, "a renewal", || follower.keep_alive(lease).ok()), 600);
-    let response = eventually(LIMIT, "a time to live", || follower.time_to_live(lease).ok());
+    let lease = eventually("a lease", || follower.grant(0, 600).ok());
+    assert_eq!(eventually("a renewal", || follower.keep_alive(lease).ok()), 600);
+    let response = eventually("a time to live", || follower.time_to_live(lease).ok());
     assert_eq!(response.granted_ttl, 600);
-    let (id, _) = cluster.members[0].role().expect("it serves");
+    let id = cluster.members[0].id();
     let url = cluster.members[0].advertised_peer_url();
-    eventually(LIMIT, "a change of the members", || follower.update_member(id, url).ok());
+    eventually("a change of the members", || follower.update_member(id, url).ok());
 }
 
 #[test]
@@ -49,13 +46,13 @@ fn a_snapshot_passes_an_http1_proxy() {
     let leader = &cluster.members[cluster.leader()];
     let first_index = || Scrape::of(&leader.client_url).value("etcd_raft_log_first_index");
     let missed = leader.client().status().expect("it serves").raft_index + 1;
-    eventually(LIMIT, "a purge of the log", || {
+    eventually("a purge of the log", || {
         let client = leader.client();
         (0..10).try_for_each(|_| client.put("key", "value").map(drop)).ok()?;
         (!server_is_ours() || first_index() > missed as f64).then_some(())
     });
     cluster.members[follower].start();
-    cluster.members[follower].process().wait_for_line("applied snapshot", LIMIT);
+    cluster.members[follower].process().wait_for_line("applied snapshot");
     cluster.wait_for_same_revision();
 }
 
@@ -90,7 +87,7 @@ fn a_dead_member_behind_a_grpc_proxy_costs_few_log_lines() {
     alive.iter().for_each(|member| member.wait_until_ready());
     let attempts = || requests.load(Ordering::Relaxed);
     let earlier = attempts();
-    eventually(LIMIT, "attempts to connect", || (attempts() > earlier + 60).then_some(()));
+    eventually("attempts to connect", || (attempts() > earlier + 60).then_some(()));
     let lines = alive.iter().flat_map(|member| member.process().lines());
     let lines: Vec<_> = lines.collect();
     let count = |part| lines.iter().filter(|line| line.contains(part)).count();

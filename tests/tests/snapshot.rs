@@ -4,14 +4,10 @@
 use etcd_bolt::{BoltReader, Content};
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};
-use etcd_tests::cluster::eventually;
 use etcd_tests::etcdutl::newest_server;
-use etcd_tests::{Client, Cluster, ClusterConfig, Etcdctl, Etcdutl, Member, ServerLock, Signal};
+use etcd_tests::wait::eventually;
+use etcd_tests::{Client, Cluster, ClusterConfig, Etcdctl, Etcdutl, Member, Signal};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-/// Long enough to agree on the cluster version, which a new cluster does after its first second.
-const VERSION_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Keys that may differ between two servers with the same history.
 const RAFT_META_KEYS: [&str; 2] = ["meta/consistent_index", "meta/term"];
@@ -22,7 +18,7 @@ fn etcdctl(member: &Member) -> Etcdctl {
 
 /// Waits until the member reports its storage version, which is unset at first.
 fn wait_for_version(client: &Client) {
-    eventually(VERSION_TIMEOUT, "the storage's version", || {
+    eventually("the storage's version", || {
         (client.status().ok()?.storage_version == "3.7.0").then_some(())
     });
 }
@@ -179,7 +175,6 @@ fn run_history(member: &mut Member, history: &[Step]) -> (Vec<String>, PathBuf) 
 /// Runs the same history on this server and on a real etcd, and compares hashes and snapshots. They
 /// run one after the other with the same name and URLs, so that their ids match.
 fn check_hashes(history: &[Step]) {
-    let _server_lock = ServerLock::take();
     let home = tempfile::tempdir().expect("a directory");
     let mut member = Member::standalone(home.path());
     let (ours, our_file) = run_history(&mut member, history);
@@ -281,15 +276,11 @@ fn defragmentation_reclaims_the_space_that_a_compaction_freed() {
     }
     let full = PUTS * i64::try_from(VALUE).expect("it is small");
     // A real etcd commits its backend only every 100 ms.
-    eventually(Duration::from_secs(10), "the size of all puts", || {
-        (sizes().0 > full).then_some(())
-    });
+    eventually("the size of all puts", || (sizes().0 > full).then_some(()));
     let revision = (PUTS + 1).to_string();
     let etcdctl = etcdctl(&cluster.members[0]);
     etcdctl.succeed(&["compact", &revision, "--physical"]);
-    eventually(Duration::from_secs(10), "the compaction to free space", || {
-        (sizes().1 < full / 5).then_some(())
-    });
+    eventually("the compaction to free space", || (sizes().1 < full / 5).then_some(()));
     etcdctl.succeed(&["defrag"]);
     assert!(sizes().0 < full / 5, "{:?}", sizes());
     let kept = client.get("k", etcd_tests::client::Consistency::Linearizable).expect("a range");

@@ -6,11 +6,11 @@ mod calls;
 
 use client::TracingClient;
 use collector::{Collector, ExportedSpan};
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::{Stopwatch, eventually};
 use etcd_tests::{Fixture, Member, Signal, ports};
 use std::net::TcpListener;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// A short export interval, so that tests need not wait.
 const EXPORT_DELAY_MS: &str = "100";
@@ -36,6 +36,15 @@ fn start(fixture: &Fixture, port: u16, samples_per_million: u32) -> Member {
     member.start();
     member.wait_until_ready();
     member
+}
+
+/// The member must not wait for its collector.
+#[track_caller]
+fn assert_stops_promptly(member: &mut Member) {
+    let stopwatch = Stopwatch::start();
+    member.stop(Signal::TERM);
+    let took = stopwatch.running_time();
+    assert!(took < Duration::from_secs(3), "{took:?}");
 }
 
 /// Finds the span of a put of this key.
@@ -113,9 +122,7 @@ fn an_unreachable_collector_does_not_affect_requests() {
     }
     // A real etcd tries to export the rest for half a minute.
     if server_is_ours() {
-        let started = Instant::now();
-        member.stop(Signal::TERM);
-        assert!(started.elapsed() < Duration::from_secs(3), "{:?}", started.elapsed());
+        assert_stops_promptly(&mut member);
     }
 }
 
@@ -135,9 +142,7 @@ fn an_unresponsive_collector_does_not_affect_requests() {
         .expect("it is dialled");
     client.put("k").expect("it serves");
     if server_is_ours() {
-        let started = Instant::now();
-        member.stop(Signal::TERM);
-        assert!(started.elapsed() < Duration::from_secs(3), "{:?}", started.elapsed());
+        assert_stops_promptly(&mut member);
     }
 }
 
@@ -154,7 +159,7 @@ fn export_resumes_after_the_collector_restarts() {
         drop(collector);
         client.put("nobody listens").expect("it serves");
         if server_is_ours() && key == "before" {
-            member.process().wait_for_line("spans cannot be exported", Duration::from_secs(20));
+            member.process().wait_for_line("spans cannot be exported");
         }
     }
 }
@@ -202,9 +207,9 @@ fn dropped_spans_are_reported_when_the_collector_is_back() {
     let mut client = TracingClient::new(&member.client_url);
     client.set_parent(TRACE, SPAN, "01");
     client.put("nobody listens").expect("it serves");
-    member.process().wait_for_line("spans cannot be exported", Duration::from_secs(20));
+    member.process().wait_for_line("spans cannot be exported");
     let collector = Collector::listen(port);
-    let line = eventually(Duration::from_secs(60), "a report", || {
+    let line = eventually("a report", || {
         client.put("k").expect("it serves");
         member.process().find_line("dropped spans", Duration::ZERO)
     });

@@ -4,14 +4,13 @@ use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use serde_json::Value;
 
 use super::s3_server::{BUCKET, CREDENTIAL};
 use super::state::State;
-use crate::cluster::eventually;
 use crate::process::built_program;
+use crate::wait::eventually;
 use crate::{Client, Member};
 
 /// A URL, with the variables that it needs.
@@ -22,9 +21,6 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// Far longer than any step of a small backup takes on a busy machine.
-    pub const TIMEOUT: Duration = Duration::from_secs(180);
-
     /// An archive in a directory, which is created.
     pub fn in_directory(path: &Path) -> Archive {
         std::fs::create_dir_all(path).expect("a writable directory");
@@ -95,7 +91,7 @@ impl Archive {
     /// Waits until a range ends at this revision, and returns its timeline.
     #[track_caller]
     pub fn wait_for(&self, revision: i64) -> String {
-        eventually(Archive::TIMEOUT, &format!("revision {revision} in the archive"), || {
+        eventually(&format!("revision {revision} in the archive"), || {
             Some(self.ranges().into_iter().rfind(|(_, range)| *range.end() == revision)?.0)
         })
     }
@@ -112,7 +108,7 @@ impl Archive {
         let home = tempfile::tempdir().expect("a temporary directory");
         let mut member = Member::standalone(home.path());
         self.restore(&member, &[&["--bump-revision=0"], arguments].concat()).expect("a restore");
-        read(&member.start_serving().with_deadline(Archive::TIMEOUT))
+        read(&member.start_serving())
     }
 
     /// The state of a restored member.

@@ -7,8 +7,8 @@ use std::process::Command;
 
 use super::Archive;
 use super::s3_server::BUCKET;
-use crate::cluster::eventually;
 use crate::tier::Tier;
+use crate::wait::eventually;
 use crate::{Process, golang, ports};
 
 const ACCOUNT: &str = "tests";
@@ -60,9 +60,7 @@ impl Azurite {
         let process = Process::start("azurite", &command, log);
         let mut create = Command::new("node");
         create.args(["--eval", CREATE, &address.to_string(), ACCOUNT, KEY, BUCKET]);
-        eventually(Archive::TIMEOUT, "a container", || {
-            create.output().ok().filter(|it| it.status.success())
-        });
+        eventually("a container", || create.output().ok().filter(|it| it.status.success()));
         Azurite { address, _process: process }
     }
 

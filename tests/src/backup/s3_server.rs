@@ -4,11 +4,10 @@ use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
-use crate::cluster::eventually;
 use crate::process::command_without_etcd_env;
 use crate::tier::Tier;
+use crate::wait::eventually;
 use crate::{Certificates, Process, golang, http_client, ports};
 
 pub(super) const BUCKET: &str = "backups";
@@ -67,7 +66,7 @@ impl S3Server {
         command.envs([("AWS_ACCESS_KEY_ID", CREDENTIAL), ("AWS_SECRET_ACCESS_KEY", CREDENTIAL)]);
         let log = File::create(home.join("s3.log")).expect("a writable directory");
         let process = Process::start("s3", &command, log);
-        eventually(Duration::from_secs(180), "the S3 server", || {
+        eventually("the S3 server", || {
             http_client::request("GET", &format!("http://{s3}/"), &[])?;
             let file = format!("http://{filer}/buckets/{BUCKET}/ready");
             http_client::send("PUT", &file, &[], b"yes").filter(|it| it.status == 201)

@@ -1,16 +1,13 @@
 //! A gRPC connection for raw messages, so that a script can send bytes that no stub would.
 
+use crate::wait::PATIENCE;
 use bytes::{Buf as _, BufMut as _, Bytes};
-use std::time::Duration;
 use tonic::client::Grpc;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::metadata::{AsciiMetadataKey, MetadataMap, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status, Streaming};
-
-/// Longer than any response takes, even on a slow machine.
-const DEADLINE: Duration = Duration::from_secs(20);
 
 /// The gRPC metadata of a call.
 pub type Metadata = Vec<(String, Bytes)>;
@@ -47,9 +44,9 @@ impl Connection {
             }
             Ok(())
         };
-        let outcome = tokio::time::timeout(DEADLINE, receive).await;
+        let outcome = tokio::time::timeout(PATIENCE, receive).await;
         let failure = outcome
-            .unwrap_or_else(|_| Err(Status::unknown(format!("no end within {DEADLINE:?}"))))
+            .unwrap_or_else(|_| Err(Status::unknown(format!("no end within {PATIENCE:?}"))))
             .err();
         (messages, failure)
     }

@@ -5,20 +5,17 @@
 
 use super::connection::{Connection, Metadata};
 use super::output::{Output, Show as _, show_status};
+use crate::wait::PATIENCE;
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::Event;
 use prost::Message as _;
-use std::time::Duration;
 use tokio::sync::mpsc::{Receiver, UnboundedSender, channel, unbounded_channel};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Status;
-
-/// The timeout for an expected response, long enough for a slow machine.
-const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// One watch stream.
 pub(super) struct Stream {
@@ -112,11 +109,11 @@ impl Stream {
         is_enough: impl Fn(&[pb::WatchResponse]) -> bool,
     ) -> Result<()> {
         while !is_enough(responses) {
-            match timeout(TIMEOUT, self.responses.recv()).await {
+            match timeout(PATIENCE, self.responses.recv()).await {
                 Ok(Some(Ok(message))) => responses.push(pb::WatchResponse::decode(message)?),
                 Ok(Some(Err(status))) => bail!("the end: {}", show_status(&status)),
                 Ok(None) => bail!("the end: Ok"),
-                Err(_) => bail!("nothing more within {TIMEOUT:?}"),
+                Err(_) => bail!("nothing more within {PATIENCE:?}"),
             }
         }
         Ok(())
@@ -128,7 +125,7 @@ impl Stream {
     ///
     /// When it does not, or a response comes.
     pub(super) async fn end(&mut self) -> Result<String> {
-        match timeout(TIMEOUT, self.responses.recv()).await {
+        match timeout(PATIENCE, self.responses.recv()).await {
             Ok(None) => Ok("the end: Ok\n".to_owned()),
             Ok(Some(Err(status))) => Ok(format!("the end: {}\n", show_status(&status))),
             Ok(Some(Ok(message))) => {
@@ -136,7 +133,7 @@ impl Stream {
                 pb::WatchResponse::decode(message)?.show(&mut output);
                 bail!("a response instead of the end:\n{}", output.text())
             }
-            Err(_) => bail!("the stream did not end within {TIMEOUT:?}"),
+            Err(_) => bail!("the stream did not end within {PATIENCE:?}"),
         }
     }
 }

@@ -4,16 +4,14 @@
 #![expect(clippy::print_stdout, reason = "it is a program for people")]
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use clap::Parser;
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Member, Signal, revision_files};
 
 /// Together enough for files that are old enough to be compressed.
 const KEYS: usize = 140;
 const VALUE_BYTES: usize = 500_000;
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Adds a member of each release to a cluster of the other, and compares their hashes.
 #[derive(Parser)]
@@ -40,15 +38,13 @@ fn check_snapshot(sender: Option<&Path>, receiver: Option<&Path>) {
     cluster.members[0].program = sender.map(Path::to_owned);
     cluster.start_all();
     let (leader, mut joiner) = (&cluster.members[0], Member::standalone(cluster.home.path()));
-    let client = leader.client().with_deadline(TIMEOUT);
+    let client = leader.client();
     for key in 0..KEYS {
         let value = format!("{key:09} ").repeat(VALUE_BYTES / 10);
         client.put(&format!("k{key}"), &value).expect("a put");
     }
     if sender.is_none() {
-        eventually(TIMEOUT, "a compressed file", || {
-            revision_files::has_compressed(leader).then_some(())
-        });
+        eventually("a compressed file", || revision_files::has_compressed(leader).then_some(()));
     }
 
     let members = format!("{},{}={}", cluster.initial_cluster(), joiner.name, joiner.peer_url);
@@ -57,13 +53,13 @@ fn check_snapshot(sender: Option<&Path>, receiver: Option<&Path>) {
     joiner.program = receiver.map(Path::to_owned);
     let id = client.add_learner(&joiner.peer_url).expect("a learner").member.expect("its id").id;
     joiner.start();
-    joiner.process().wait_for_line("applied snapshot", TIMEOUT);
-    eventually(TIMEOUT, "a promotion", || client.promote_member(id).ok());
+    joiner.process().wait_for_line("applied snapshot");
+    eventually("a promotion", || client.promote_member(id).ok());
 
-    let revision = eventually(TIMEOUT, "a put", || client.put("end", "").ok());
+    let revision = eventually("a put", || client.put("end", "").ok());
     let hash = |member: &Member| {
-        let client = member.client().with_deadline(TIMEOUT);
-        eventually(TIMEOUT, "a hash", || client.hash_kv(revision).ok()).hash
+        let client = member.client();
+        eventually("a hash", || client.hash_kv(revision).ok()).hash
     };
     let sent = hash(leader);
     assert_eq!(hash(&joiner), sent, "the members differ");

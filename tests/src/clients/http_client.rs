@@ -1,15 +1,12 @@
 //! A blocking HTTP client without TLS.
 
+use crate::wait::PATIENCE;
 use bytes::Bytes;
 use http::{HeaderMap, Request};
 use http_body_util::{BodyExt, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
-use std::time::Duration;
 use tokio::runtime::Builder;
-
-/// Longer than a member's own timeout for requests to its peers.
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An HTTP response.
 #[derive(Debug)]
@@ -53,7 +50,7 @@ pub fn send(method: &str, url: &str, headers: &[(&str, &str)], body: &[u8]) -> O
     let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
         let client = Client::builder(TokioExecutor::new()).build_http();
-        let response = tokio::time::timeout(TIMEOUT, client.request(request))
+        let response = tokio::time::timeout(PATIENCE, client.request(request))
             .await
             .expect("a response in time");
         let (head, body) = response.ok()?.into_parts();

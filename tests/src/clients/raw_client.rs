@@ -1,5 +1,6 @@
 //! A low-level gRPC client that can send arbitrary bytes and malformed or incomplete calls.
 
+use crate::wait::PATIENCE;
 use bytes::{BufMut, Bytes, BytesMut};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode};
 use http_body_util::BodyExt;
@@ -13,14 +14,10 @@ use std::io;
 use std::pin::Pin;
 use std::sync::mpsc::{self, Sender};
 use std::task::{Context, Poll};
-use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinHandle;
 use tonic::Code;
-
-/// Longer than a server takes for any response.
-const DEADLINE: Duration = Duration::from_secs(20);
 
 /// An HTTP/2 connection to one member.
 pub struct RawClient {
@@ -252,7 +249,7 @@ impl RawClient {
                 sender.ready().await.ok()?;
                 read(sender.send_request(request).await.ok()?).await
             };
-            match tokio::time::timeout(DEADLINE, response).await {
+            match tokio::time::timeout(PATIENCE, response).await {
                 Ok(outcome) => outcome.unwrap_or(Outcome::Broken),
                 Err(_) => Outcome::Timeout,
             }

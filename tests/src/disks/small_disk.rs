@@ -4,11 +4,11 @@ use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use rustix::fs::{FallocateFlags, fallocate};
 
-const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
+use crate::wait::PATIENCE;
 
 /// A small tmpfs that is unmounted on drop.
 pub struct SmallDisk {
@@ -36,7 +36,7 @@ impl SmallDisk {
             let reserves: Vec<_> = self.reserves().iter().flat_map(open).collect();
             for reserve in &reserves {
                 // The lock keeps the member from taking the space again. A paused one may hold it.
-                let deadline = Instant::now() + LOCK_TIMEOUT;
+                let deadline = Instant::now() + PATIENCE;
                 while reserve.try_lock().is_err() && Instant::now() < deadline {
                     std::thread::yield_now();
                 }

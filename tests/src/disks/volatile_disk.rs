@@ -9,8 +9,8 @@ use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
 use crate::Member;
-use crate::cluster::eventually;
 use crate::process::server_is_ours;
+use crate::wait::eventually;
 
 /// A program that shuts a file system down without flushing its journal. xfs and ext4 offer this
 /// ioctl for tests.
@@ -34,7 +34,6 @@ int main(int count, char **arguments) {
 
 /// The capacity of the disk. The image file is sparse.
 const BYTES: u64 = 4 << 30;
-const REMOUNT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An ext4 file system on a loop device, unmounted on drop.
 pub struct VolatileDisk {
@@ -87,7 +86,7 @@ impl VolatileDisk {
     /// When the disk is still in use, or does not recover.
     pub fn restore_power(&self) {
         // While another mount namespace still refers to the shut-down file system, a mount reuses it.
-        eventually(REMOUNT_TIMEOUT, "a file system that works", || {
+        eventually("a file system that works", || {
             run(Command::new("umount").arg(&self.path));
             self.mount();
             let probe = tempfile::tempfile_in(&self.path).map_err(|error| error.raw_os_error());

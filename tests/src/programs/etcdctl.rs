@@ -1,17 +1,17 @@
 //! Runs etcdctl, in two of etcd's versions and in this project's.
 
+use crate::wait::PATIENCE;
 use crate::{Certificates, Release, process};
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::{OnceLock, mpsc};
-use std::time::Duration;
 
-/// The timeout for one line of output, long enough for a slow machine.
-const LINE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Some commands of etcdctl have no timeout of their own.
-const EXIT_TIMEOUT: Duration = Duration::from_mins(5);
+/// The flags of etcdctl's timeouts, and their variables.
+const TIMEOUTS: [(&str, &str); 2] =
+    [("--dial-timeout", "ETCDCTL_DIAL_TIMEOUT"), ("--command-timeout", "ETCDCTL_COMMAND_TIMEOUT")];
+const LONG_TIMEOUT: &str = "60s";
 
 /// One version of etcdctl, and how it reaches a cluster.
 #[derive(Debug, Clone)]
@@ -21,6 +21,7 @@ pub struct Etcdctl {
     pub version: &'static str,
     environment: Vec<(&'static str, String)>,
     namespace: Option<String>,
+    has_default_timeouts: bool,
 }
 
 impl Etcdctl {
@@ -71,6 +72,7 @@ impl Etcdctl {
             version,
             environment: vec![("ETCDCTL_API", "3".to_owned()), itself],
             namespace: None,
+            has_default_timeouts: false,
         }
     }
 
@@ -82,12 +84,11 @@ impl Etcdctl {
         self
     }
 
-    /// Replaces the default timeouts of two and five seconds, which a busy machine exceeds.
+    /// Keeps etcdctl's own timeouts of two and five seconds, for a command that must time out. A busy
+    /// machine exceeds them.
     #[must_use]
-    pub fn with_long_timeouts(mut self) -> Etcdctl {
-        let names = ["ETCDCTL_DIAL_TIMEOUT", "ETCDCTL_COMMAND_TIMEOUT"];
-        self.environment.extend(names.map(|name| (name, "60s".to_owned())));
-        self
+    pub fn with_default_timeouts(self) -> Etcdctl {
+        Etcdctl { has_default_timeouts: true, ..self }
     }
 
     /// Trusts the CA of `certificates`.
@@ -139,7 +140,7 @@ impl Etcdctl {
             }
         });
         let awaited: Vec<_> =
-            (0..lines).map_while(|_| printed.recv_timeout(LINE_TIMEOUT).ok()).collect();
+            (0..lines).map_while(|_| printed.recv_timeout(PATIENCE).ok()).collect();
         // The process may have exited already.
         let _ = kill_process(Pid::from_child(&child), Signal::INT);
         let mut output = wait_for_exit(child, arguments);
@@ -159,8 +160,17 @@ impl Etcdctl {
         assert_eq!(self.namespace, None, "it runs in the test's namespace");
         let mut command = process::command_without_etcd_env("sh");
         command.args(["-c", r#"exec "$0" "$@" >&2"#]).arg(&self.program).args(arguments);
-        command.envs(self.environment.iter().map(|(name, value)| (name, value)));
+        command.envs(self.variables(arguments));
         process::Process::start("etcdctl", &command, tempfile::tempfile().expect("a log file"))
+    }
+
+    /// etcdctl refuses a variable beside its flag, so a timeout in `arguments` replaces the long one.
+    fn variables(&self, arguments: &[&str]) -> Vec<(&str, &str)> {
+        let has = |flag: &str| arguments.iter().any(|argument| argument.starts_with(flag));
+        let timeouts =
+            TIMEOUTS.into_iter().filter(|(flag, _)| !self.has_default_timeouts && !has(flag));
+        let others = self.environment.iter().map(|(name, value)| (*name, value.as_str()));
+        timeouts.map(|(_, variable)| (variable, LONG_TIMEOUT)).chain(others).collect()
     }
 
     fn start(&self, arguments: &[&str], input: &str) -> Child {
@@ -174,7 +184,7 @@ impl Etcdctl {
         };
         // A background job of a shell ignores SIGINT, and its children would inherit that.
         command.arg("--default-signal=INT").arg(&self.program).env("NO_PROXY", "*");
-        command.args(arguments).envs(self.environment.iter().map(|(name, value)| (name, value)));
+        command.args(arguments).envs(self.variables(arguments));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
         let mut stdin = child.stdin.take().expect("the stream is piped");
@@ -226,10 +236,10 @@ fn wait_for_exit(child: Child, arguments: &[&str]) -> Output {
     let pid = Pid::from_child(&child);
     let (sender, exited) = mpsc::channel();
     std::thread::spawn(move || sender.send(child.wait_with_output()).is_ok());
-    let Ok(output) = exited.recv_timeout(EXIT_TIMEOUT) else {
+    let Ok(output) = exited.recv_timeout(PATIENCE) else {
         // The process may have exited just now.
         let _ = kill_process(pid, Signal::KILL);
-        panic!("etcdctl {} has not ended within {EXIT_TIMEOUT:?}", arguments.join(" "));
+        panic!("etcdctl {} has not ended within {PATIENCE:?}", arguments.join(" "));
     };
     output.expect("a child can be waited for")
 }

@@ -1,14 +1,10 @@
 //! Runs `go/3.7/workload`: clients of etcd's Go library, which check their own results.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use crate::Process;
 use crate::process::command_without_etcd_env;
 use crate::programs::golang;
-
-/// Far longer than any workload takes on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// A running workload. It is killed when it is dropped.
 pub struct GoWorkload {
@@ -37,7 +33,7 @@ impl GoWorkload {
     /// Waits until it has reported this text.
     #[track_caller]
     pub fn wait_for(&self, text: &str) {
-        self.process.wait_for_line(text, TIMEOUT);
+        self.process.wait_for_line(text);
     }
 
     /// Waits until it exits, and returns its report.
@@ -47,7 +43,7 @@ impl GoWorkload {
     /// If a client got a wrong result, or none in time.
     #[track_caller]
     pub fn finish(mut self) -> String {
-        assert!(self.process.wait_for_exit(TIMEOUT).success(), "a Go client has failed");
+        assert!(self.process.wait_for_exit().success(), "a Go client has failed");
         self.process.lines().join("\n")
     }
 }

@@ -67,11 +67,7 @@ fn modified_at(file: &Path) -> Option<SystemTime> {
 pub fn target_folder() -> PathBuf {
     let own = std::env::current_exe().expect("a running program has a path");
     let profile = own.parent().expect("a program is in a directory");
-    let profile = if profile.ends_with("deps") || profile.ends_with("examples") {
-        profile.parent()
-    } else {
-        Some(profile)
-    };
+    let profile = if profile.ends_with("deps") { profile.parent() } else { Some(profile) };
     let target = profile.and_then(Path::parent);
     target.expect("programs are two directories deep").to_path_buf()
 }

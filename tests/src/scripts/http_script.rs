@@ -27,7 +27,6 @@
 
 use std::fmt::Write as _;
 use std::path::Path;
-use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, Request};
@@ -43,9 +42,7 @@ use tokio::time::timeout;
 use crate::Member;
 use crate::clients::http_client;
 use crate::scripts::transcript::Transcript;
-
-/// Longer than any request takes that gets a response.
-const TIMEOUT: Duration = Duration::from_secs(10);
+use crate::wait::PATIENCE;
 
 /// Fields that differ between runs, as a path suffix and a JSON field name.
 const VARYING: &[(&str, &str)] = &[
@@ -143,7 +140,7 @@ fn start(home: &Path, flags: &[String]) -> Member {
     member.start();
     member.wait_until_ready();
     let version = format!("{}/version", member.client_url);
-    crate::cluster::eventually(Duration::from_secs(15), "the storage's version", || {
+    crate::wait::eventually("the storage's version", || {
         let response = http_client::request("GET", &version, &[])?;
         response.body.contains("\"storage\":\"3.7.0\"").then_some(())
     });
@@ -166,7 +163,7 @@ impl Session {
         let side_requests: Vec<_> =
             call.side_requests.iter().map(|(p, b)| (p, self.substitute(b))).collect();
         let result = self.runtime.block_on(async {
-            timeout(TIMEOUT, exchange(&self.url, request, call.lines, &side_requests)).await
+            timeout(PATIENCE, exchange(&self.url, request, call.lines, &side_requests)).await
         });
         let Ok(result) = result else { return "no answer\n".to_owned() };
         let (status, headers, body) = match result {

@@ -59,7 +59,7 @@ impl SlowCluster {
     /// Starts `program`, or else the server under test, and then slows it down. Slow disks need FUSE.
     pub fn start(slowness: Slowness, program: Option<&Path>) -> SlowCluster {
         let size = if slowness.is_lone { 1 } else { 3 };
-        let mut cluster = Cluster::prepare(&ClusterConfig::loopback(size).concurrent());
+        let mut cluster = Cluster::prepare(&ClusterConfig::loopback(size).default_timeouts());
         cluster.members.iter_mut().for_each(|it| it.program = program.map(Path::to_owned));
         let links = PeerLatency::between(&mut cluster, Duration::ZERO);
         let mut disks =

@@ -14,7 +14,7 @@ use super::history::SharedHistory;
 use super::nemesis::Nemesis;
 use super::violation::{Property, Violation};
 use crate::backup::{Archive, BucketFault, BucketProxy, S3Server, State};
-use crate::cluster::eventually;
+use crate::wait::eventually;
 use crate::{Client, Failure};
 
 /// Where the members reach the test's own network namespace.
@@ -47,7 +47,7 @@ impl BackupCheck {
 
     /// Waits for the first base, since no earlier revision can be restored.
     pub(super) fn start_sampling(&mut self, nemesis: &Nemesis) {
-        eventually(Archive::TIMEOUT, "the first base", || self.archive.ranges().pop());
+        eventually("the first base", || self.archive.ranges().pop());
         let (urls, history) = (nemesis.cluster.client_urls(), nemesis.history.clone());
         self.sampler = Some(thread::spawn(move || sample_until_closed(&urls, &history)));
     }

@@ -10,7 +10,7 @@ use crate::{Cluster, Etcdctl};
 /// Runs the commands of etcdctl that the doctor advises without a condition. If it finds nothing, the members must have
 /// the same keys.
 pub(super) fn consult(cluster: &Cluster) -> Result<(), Violation> {
-    let etcdctl = Etcdctl::ours().with_endpoints(&cluster.client_urls());
+    let etcdctl = Etcdctl::ours().with_default_timeouts().with_endpoints(&cluster.client_urls());
     let arguments = ["doctor", "-w", "json", "--interval=150ms", "--command-timeout=300ms"];
     // Without a connection there is no report.
     let report: Value =

@@ -45,8 +45,8 @@ impl Nemesis {
         defect: Option<Defect>,
     ) -> Nemesis {
         let config = ClusterConfig::namespaces()
+            .default_timeouts()
             .size(members)
-            .concurrent()
             .flag(&format!("--snapshot-count={snapshot_count}"))
             .flag(&format!("--snapshot-catchup-entries={}", snapshot_count / 10))
             .flag("--watch-progress-notify-interval=200ms");
@@ -249,7 +249,7 @@ impl Nemesis {
     fn stop(&mut self, members: &[usize], signal: Signal, downtime: Duration) {
         members.iter().for_each(|&at| self.cluster.members[at].process().signal(signal));
         for &at in members {
-            self.cluster.members[at].take_process().wait_for_exit(TIMEOUT);
+            self.cluster.members[at].take_process().wait_for_exit();
         }
         sleep(downtime);
     }
@@ -310,7 +310,7 @@ impl Nemesis {
         let (member, urls) = (&self.cluster.members[target], self.cluster.client_urls());
         let (name, url) = (&*member.name, member.advertised_peer_url());
         self.leader()?;
-        let mut command = Etcdctl::ours().with_endpoints(&urls).spawn(&[
+        let mut command = Etcdctl::ours().with_default_timeouts().with_endpoints(&urls).spawn(&[
             "member",
             "replace",
             name,
@@ -318,11 +318,11 @@ impl Nemesis {
             "--peer-urls",
             url,
         ]);
-        command.wait_for_line("ETCD_INITIAL_CLUSTER_STATE", TIMEOUT);
+        command.wait_for_line("ETCD_INITIAL_CLUSTER_STATE");
         member.delete_data();
         growth::set_joining_flags(&mut self.cluster, target);
         self.supervise_until_writes(&[target], &[target])?;
-        let has_succeeded = command.wait_for_exit(TIMEOUT).success();
+        let has_succeeded = command.wait_for_exit().success();
         Property::Recovery.require(has_succeeded, || command.lines().join("; "))
     }
 

@@ -1,15 +1,11 @@
 //! The state of a cluster that clients can read, for comparing members and clusters.
 
-use crate::cluster::eventually;
+use crate::wait::eventually;
 use crate::{Client, Cluster};
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::KeyValue;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
-
-/// A started member applies its log within this time.
-const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The number of revisions at which HashKV is compared.
 const HASHES: i64 = 4;
@@ -51,7 +47,7 @@ impl Contents {
         for member in &cluster.members {
             let client = member.client();
             let what = format!("revision {revision} on {}", member.name);
-            let status = eventually(APPLY_TIMEOUT, &what, || {
+            let status = eventually(&what, || {
                 let status = client.status().ok()?;
                 (status.header.as_ref()?.revision >= revision).then_some(status)
             });
@@ -59,7 +55,7 @@ impl Contents {
                 learners.push(member);
                 continue;
             }
-            eventually(APPLY_TIMEOUT, "names of all members", || all_named(&client).then_some(()));
+            eventually("names of all members", || all_named(&client).then_some(()));
             let contents = Contents::read(&client, revision);
             match &first {
                 Some((name, other)) => contents.assert_same(&member.name, other, name),
@@ -148,7 +144,7 @@ fn hashes(client: &Client, revision: i64) -> Vec<Hash> {
 /// Retries, because only the leader knows the TTL and a new leader needs some time.
 fn granted_ttl(client: &Client, id: i64) -> i64 {
     let what = format!("the time to live of lease {id}");
-    let lease = eventually(APPLY_TIMEOUT, &what, || client.time_to_live(id).ok());
+    let lease = eventually(&what, || client.time_to_live(id).ok());
     assert!(lease.ttl > 0, "lease {id} is listed, but has expired: {lease:?}");
     lease.granted_ttl
 }

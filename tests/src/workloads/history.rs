@@ -1,5 +1,6 @@
 //! A workload of puts that records which were attempted and which were acknowledged.
 
+use crate::wait::PATIENCE;
 use crate::{Client, Failure};
 use etcd_proto::mvccpb::KeyValue;
 use std::collections::BTreeMap;
@@ -10,9 +11,6 @@ use std::time::{Duration, Instant};
 
 /// After this timeout a writer tries the next member. The put may still be applied.
 const PUT_DEADLINE: Duration = Duration::from_secs(3);
-
-/// Longer than the server's own request timeout of seven seconds.
-const LONG_DEADLINE: Duration = Duration::from_secs(15);
 
 /// Keeps the record from filling with failures while a member is down.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
@@ -49,7 +47,7 @@ impl History {
 
     /// Like [`History::start`], but the writers wait until the server itself times out.
     pub fn start_with_long_timeout(urls: &[String], writers: usize, prefix: &str) -> History {
-        History::with_deadline(urls, writers, prefix, LONG_DEADLINE)
+        History::with_deadline(urls, writers, prefix, PATIENCE)
     }
 
     /// Like [`History::start`], but a writer abandons each put after `deadline`.
@@ -82,17 +80,17 @@ impl History {
     ///
     /// # Panics
     ///
-    /// When that takes longer than `limit`.
+    /// When that takes longer than [`PATIENCE`].
     #[track_caller]
-    pub fn wait_for_more(&self, count: usize, limit: Duration) {
-        let deadline = Instant::now() + limit;
+    pub fn wait_for_more(&self, count: usize) {
+        let deadline = Instant::now() + PATIENCE;
         let mut record = self.shared.lock();
         let wanted = record.acknowledged + count;
         while record.acknowledged < wanted {
             let left = deadline.saturating_duration_since(Instant::now());
             assert!(
                 !left.is_zero(),
-                "{} of {count} puts not acknowledged within {limit:?}; last failure: {:?}",
+                "{} of {count} puts not acknowledged within {PATIENCE:?}; last failure: {:?}",
                 wanted - record.acknowledged,
                 record.failures.last()
             );

@@ -1,9 +1,7 @@
 //! Every call that is denied has its line in the audit log, and no line has a secret.
 
-use std::time::Duration;
-
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 
 use super::calls::Calls;
 use super::fixture::Fixture;
@@ -24,7 +22,7 @@ fn every_method_is_audited_with_its_user_and_its_denial() {
     let token = fixture.login("poor", "poor");
     for (name, result) in fixture.block_on(Calls::new(&fixture.channel, Some(&token)).all()) {
         let is_denied = result.is_err_and(|(_, text)| text.contains("permission denied"));
-        eventually(Duration::from_secs(30), name, || {
+        eventually(name, || {
             lines(&path).into_iter().find(|line| {
                 name.split(' ').any(|word| line["operation"] == word)
                     && line["user"] == "poor"

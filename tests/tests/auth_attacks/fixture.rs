@@ -1,14 +1,13 @@
 //! The test fixture: a member with authentication enabled, and the admin calls that tests need.
 
 use etcd_proto::etcdserverpb as pb;
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Cluster, ClusterConfig, Member, Signal};
 use pb::auth_client::AuthClient;
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
 use std::path::Path;
-use std::time::Duration;
 use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
 use tonic::transport::{Channel, Endpoint};
@@ -18,9 +17,6 @@ use super::calls::{CallResult, outcome, with_token};
 
 #[path = "jwt.rs"]
 pub(crate) mod jwt;
-
-/// The request timeout. Only a request that hangs reaches it.
-const DEADLINE: Duration = Duration::from_secs(60);
 
 /// A member with authentication enabled and three users, whose passwords equal their names: `root`;
 /// `ann`, who may read and write the range `[a, c)` and the key `k`, and write `w`; and `poor`, who
@@ -36,7 +32,7 @@ pub(crate) struct Fixture {
 
 fn channel(runtime: &Runtime, url: &str) -> Channel {
     let _guard = runtime.enter();
-    Endpoint::from_shared(url.to_owned()).expect("a URL").timeout(DEADLINE).connect_lazy()
+    Endpoint::from_shared(url.to_owned()).expect("a URL").timeout(PATIENCE).connect_lazy()
 }
 
 impl Fixture {
@@ -227,7 +223,7 @@ pub(crate) fn on_three_members(check: impl Fn(&[Fixture], &str)) {
     members[0].set_up();
     // Wait until every member enforces authentication.
     for member in &members {
-        eventually(Duration::from_secs(10), "authentication on all members", || {
+        eventually("authentication on all members", || {
             member.get("a", None).is_err().then_some(())
         });
     }

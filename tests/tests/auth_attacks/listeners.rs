@@ -3,18 +3,15 @@
 use etcd_proto::healthpb::HealthCheckRequest;
 use etcd_proto::healthpb::health_client::HealthClient;
 use etcd_test_certificates::{Authority, Identity};
+use etcd_tests::wait::PATIENCE;
 use etcd_tests::{Member, ports};
 use etcd_transport::{DialOptions, Dialer, Tls};
-use std::time::Duration;
 use tonic::transport::Channel;
 
 use super::calls::{CallResult, Calls};
 use super::fixture::{Fixture, jwt};
 use super::security_doc::{self, CLIENTS, METRICS, PEERS, Route};
 use super::{DENIED, EMPTY, INVALID, assert_all_rejected};
-
-/// The request timeout.
-const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Calls that need fewer permissions than their RPC does in general, as the other tests show.
 const ANONYMOUS_CALLS: &[&str] = &["empty Txn"];
@@ -63,7 +60,7 @@ impl Listeners {
     /// Returns the HTTP status of a GET, or `None` if the connection is rejected.
     fn http_status(&self, dialer: &Dialer, route: &Route) -> Option<u16> {
         let path = route.path.replace(['{', '}', '*'], "");
-        let request = dialer.get(self.url(route.listener), &path, TIMEOUT);
+        let request = dialer.get(self.url(route.listener), &path, PATIENCE);
         self.fixture.block_on(request).ok().map(|response| response.status().as_u16())
     }
 

@@ -1,12 +1,9 @@
 //! What etcdctl shows when its watch loses its permission.
 
 use etcd_proto::authpb::Permission;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::{command_without_etcd_env, server_is_ours};
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Process, Scrape};
-use std::time::Duration;
-
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn a_revoked_watch_ends_with_an_error_before_any_event() {
@@ -28,12 +25,12 @@ fn a_revoked_watch_ends_with_an_error_before_any_event() {
         command.args(["--endpoints", url, "--user=ann:secret", "watch", "k"]);
         Process::start("etcdctl", &command, tempfile::tempfile().expect("a temporary file"))
     });
-    eventually(TIMEOUT, "both watchers", || {
+    eventually("both watchers", || {
         (Scrape::of(url).value("etcd_debugging_mvcc_watcher_total") == 2.0).then_some(())
     });
-    let root = Etcdctl::newest().with_endpoints(&[url]).with_long_timeouts();
+    let root = Etcdctl::newest().with_endpoints(&[url]);
     root.succeed(&["--user=root:secret", "user", "revoke-role", "ann", "reader"]);
     for watch in watches {
-        watch.wait_for_line(super::DENIED, TIMEOUT);
+        watch.wait_for_line(super::DENIED);
     }
 }

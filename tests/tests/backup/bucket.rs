@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 
 use etcd_tests::Process;
 use etcd_tests::backup::{Archive, Azurite, BucketFault, BucketProxy, S3Server};
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 
 use super::setup::{Setup, assert_fails, change_everything};
 
@@ -18,7 +18,7 @@ fn the_backup_outlasts_the_faults_of_its_bucket() {
     setup.archive = Archive::in_bucket(server.address);
     proxy.set(BucketFault::Forbidden);
     setup.cluster.start_all();
-    let line = setup.member().process().wait_for_line("backup failed", Archive::TIMEOUT);
+    let line = setup.member().process().wait_for_line("backup failed");
     assert!(line.contains("403"), "{line}");
     proxy.set(BucketFault::None);
     let timeline = setup.archive.wait_for(1);
@@ -50,7 +50,7 @@ fn the_backup_outlasts_the_faults_of_its_bucket() {
     let unmerged = objects(&setup);
     proxy.set(BucketFault::None);
     setup.cluster.start_all();
-    eventually(Archive::TIMEOUT, "deletions", || (objects(&setup) < unmerged).then_some(()));
+    eventually("deletions", || (objects(&setup) < unmerged).then_some(()));
     assert_eq!(setup.archive.ranges(), [(timeline, 1..=last)]);
     for state in states {
         assert_eq!(setup.archive.restored(&["--to-revision", &state.revision.to_string()]), state);
@@ -75,9 +75,9 @@ fn a_locked_and_shared_bucket_is_written_merged_without_bases_and_read_through_a
     proxy.set(BucketFault::Unavailable);
     let mut restore =
         Process::start("restore", &setup.archive.command(&["restore", "--dry-run"]), log);
-    restore.wait_for_line("for the bucket", Archive::TIMEOUT);
+    restore.wait_for_line("for the bucket");
     proxy.set(BucketFault::None);
-    assert!(restore.wait_for_exit(Archive::TIMEOUT).success());
+    assert!(restore.wait_for_exit().success());
 
     // A new key needs a new base.
     let keys = setup.cluster.home.path().join("keys");

@@ -2,8 +2,7 @@
 
 use std::fs;
 
-use etcd_tests::backup::Archive;
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 
 use super::setup::{Setup, assert_fails, name};
 
@@ -65,7 +64,7 @@ fn a_lost_directory_is_reported_and_an_empty_one_is_filled_again() {
     setup.client().put("key", "").expect("a put");
     setup.wait_for_metric("etcd_backup_failures_total", 1.0);
     fs::create_dir(&setup.directory).expect("the member has not made it on its own disk");
-    eventually(Archive::TIMEOUT, "a new base", || {
+    eventually("a new base", || {
         setup.upload(1);
         setup.objects("total").pop()
     });

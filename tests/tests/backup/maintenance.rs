@@ -2,10 +2,9 @@
 
 use std::fs;
 
-use etcd_tests::backup::Archive;
-use etcd_tests::cluster::eventually;
 use etcd_tests::random::{rounds, usual_or_full};
 use etcd_tests::torture::preload;
+use etcd_tests::wait::eventually;
 
 use super::setup::{Setup, assert_fails, now};
 
@@ -26,7 +25,7 @@ fn small_objects_are_merged_and_an_interrupted_merge_is_finished() {
         setup.archive.run(&["verify"]).expect("no problem");
         assert_eq!(setup.archive.restored(&["--to-revision=6"]), early);
         setup.cluster.start_all();
-        eventually(Archive::TIMEOUT, "a merge", || (!input.exists()).then_some(()));
+        eventually("a merge", || (!input.exists()).then_some(()));
     }
     assert_eq!(setup.archive.restored(&[]), setup.state());
 }
@@ -45,9 +44,7 @@ fn kills_during_bases_and_expiry_cost_neither_the_last_state_nor_a_foreign_objec
         assert!(output.contains(&format!("restore revision {revision} ")), "{output}");
         setup.cluster.start_all();
     }
-    eventually(Archive::TIMEOUT, "an expiry", || {
-        (setup.upload(1) > 0 && !first.exists()).then_some(())
-    });
+    eventually("an expiry", || (setup.upload(1) > 0 && !first.exists()).then_some(()));
     let state = setup.state();
     setup.member().kill();
     assert_eq!(setup.archive.restored(&[]), state);
@@ -63,7 +60,7 @@ fn a_shorter_retention_deletes_nothing_until_it_is_confirmed() {
     setup.member().kill();
     setup.member().set_flag("--backup-retention", "10ms");
     setup.cluster.start_all();
-    let line = setup.member().process().wait_for_line("will delete history", Archive::TIMEOUT);
+    let line = setup.member().process().wait_for_line("will delete history");
     assert!(line.contains("--backup-retention=10ms,was=14d"), "{line}");
     setup.upload(30);
     assert_eq!(setup.objects("total"), std::slice::from_ref(&first));
@@ -71,9 +68,7 @@ fn a_shorter_retention_deletes_nothing_until_it_is_confirmed() {
     setup.member().kill();
     setup.member().set_flag("--backup-retention", "10ms,was=14d");
     setup.cluster.start_all();
-    eventually(Archive::TIMEOUT, "an expiry", || {
-        (setup.upload(1) > 0 && !first.exists()).then_some(())
-    });
+    eventually("an expiry", || (setup.upload(1) > 0 && !first.exists()).then_some(()));
     assert_eq!(setup.metric("etcd_backup_gaps_total"), 0.0, "an expiry is no loss");
 }
 
@@ -88,9 +83,7 @@ fn a_wrong_clock_expires_nothing_and_leaves_right_times_restorable() {
     for (bases, offset) in [2, 3, 4, 5, 6, 6, 6, 7].into_iter().zip(offsets) {
         clock.set_offset(offset);
         setup.upload(1);
-        eventually(Archive::TIMEOUT, "a base", || {
-            (setup.objects("total").len() >= bases).then_some(())
-        });
+        eventually("a base", || (setup.objects("total").len() >= bases).then_some(()));
         moments.extend(Some((setup.upload(1), now())).filter(|_| offset == 0));
     }
     setup.upload(1);

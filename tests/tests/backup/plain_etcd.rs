@@ -4,7 +4,7 @@ use std::fs::File;
 
 use etcd_proto::etcdserverpb::CompactionRequest;
 use etcd_tests::backup::{Archive, State};
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Fixture, Process, Release, Signal};
 
 use super::setup::directory_in_memory;
@@ -14,7 +14,7 @@ fn an_etcd_is_restored_with_its_leases_and_users() {
     let fixture = Fixture::new();
     let mut etcd = fixture.member(&[]);
     etcd.program = Some(Release::V3_7.server());
-    let client = etcd.start_serving().with_deadline(Archive::TIMEOUT);
+    let client = etcd.start_serving();
     let directory = directory_in_memory();
     let archive = Archive::in_directory(directory.path());
     let mut command =
@@ -39,19 +39,18 @@ fn an_etcd_is_restored_with_its_leases_and_users() {
         archive.run(&["restore", "--dry-run"]).ok()?;
         (archive.restored(&[]) == state).then_some(())
     };
-    eventually(Archive::TIMEOUT, "the leases and the compaction", is_restorable);
+    eventually("the leases and the compaction", is_restorable);
     assert_eq!(archive.restored(&["--to-revision=3"]), leased);
 
     // Each new copy begins a range.
-    let wait_for_ranges =
-        |count| eventually(Archive::TIMEOUT, "a base", || archive.ranges().get(count - 1).cloned());
+    let wait_for_ranges = |count| eventually("a base", || archive.ranges().get(count - 1).cloned());
     client.add_user("ann", "password").expect("a user");
     wait_for_ranges(2_usize);
     run.stop(Signal::KILL);
     let mut run = Process::start("backup", &command, log());
     assert_eq!(wait_for_ranges(3).0, timeline);
     run.signal(Signal::TERM);
-    assert!(run.wait_for_exit(Archive::TIMEOUT).success());
+    assert!(run.wait_for_exit().success());
     assert_eq!(is_restorable(), Some(()));
     let verdict = archive.run(&["verify", "--max-age=1h"]).expect("these gaps are no fault");
     assert!(verdict.ends_with("no problem found\n"), "{verdict}");

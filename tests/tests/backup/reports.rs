@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use etcd_tests::backup::{Archive, firing_alerts};
-use etcd_tests::cluster::eventually;
+use etcd_tests::backup::firing_alerts;
 use etcd_tests::random::{rng, usual_or_full};
+use etcd_tests::wait::eventually;
 use etcd_tests::{Etcdctl, Scrape, Signal};
 use rand::RngExt as _;
 use serde_json::Value;
@@ -24,15 +24,15 @@ enum Fault {
 
 impl Setup {
     fn etcdctl(&self) -> Etcdctl {
-        Etcdctl::ours().with_endpoints(&self.cluster.client_urls()).with_long_timeouts()
+        Etcdctl::ours().with_endpoints(&self.cluster.client_urls())
     }
 
     fn write(&self) -> i64 {
-        eventually(Archive::TIMEOUT, "a put", || self.client().put("key", "").ok())
+        eventually("a put", || self.client().put("key", "").ok())
     }
 
     fn elect(&self, member: usize) {
-        eventually(Archive::TIMEOUT, "the new leader", || {
+        eventually("the new leader", || {
             let (id, is_leader) = self.cluster.members[member].role().ok()?;
             self.etcdctl().run(&["move-leader", &format!("{id:x}")], "");
             is_leader.then_some(())
@@ -91,7 +91,7 @@ fn check(fault: Fault, expected: [&str; 2]) {
         setup.elect(random.random_range(0..3));
         let last = setup.write();
         setup.archive.wait_for(last);
-        eventually(Archive::TIMEOUT, "silence", || {
+        eventually("silence", || {
             (setup.findings().is_empty() && firing_alerts(&setup.cluster.members).is_empty())
                 .then_some(())
         });
@@ -100,7 +100,7 @@ fn check(fault: Fault, expected: [&str; 2]) {
 
         setup.cause(fault, random.random_range(0..3));
         for _ in 0..2 {
-            eventually(Archive::TIMEOUT, &format!("{expected:?}"), || {
+            eventually(&format!("{expected:?}"), || {
                 (0..10).for_each(|_| _ = setup.write());
                 let is_found = setup.findings().iter().any(|kind| kind == expected[0]);
                 (is_found && firing_alerts(&setup.cluster.members).contains(expected[1]))
@@ -141,7 +141,7 @@ fn a_lag_outlasts_the_leader_and_followers_check_the_bucket() {
     fs::remove_file(&setup.directory)
         .and_then(|()| fs::rename(other, &setup.directory))
         .expect("the archive");
-    eventually(Archive::TIMEOUT, "the end of the lag", || {
+    eventually("the end of the lag", || {
         let scrape = Scrape::of(&setup.cluster.members[0].client_url);
         (scrape.value("etcd_backup_lag_seconds") + scrape.value("etcd_backup_failing_seconds")
             == 0.0)
@@ -159,15 +159,13 @@ fn a_key_that_is_removed_too_early_and_a_lag_before_a_restart_are_reported() {
         fs::write(&file, keys).expect("a file");
         let bases = setup.objects("total").len();
         setup.cluster.start_all();
-        eventually(Archive::TIMEOUT, "a base", || {
-            (setup.objects("total").len() > bases).then_some(())
-        });
+        eventually("a base", || (setup.objects("total").len() > bases).then_some(()));
         setup.upload(1);
         setup.member().kill();
     }
     fs::write(&file, new).expect("a file");
     setup.cluster.start_all();
-    setup.member().process().wait_for_line("needs key", Archive::TIMEOUT);
+    setup.member().process().wait_for_line("needs key");
 
     // The names of the next uploads are taken by folders.
     setup.upload(1);
@@ -180,7 +178,7 @@ fn a_key_that_is_removed_too_early_and_a_lag_before_a_restart_are_reported() {
     setup.wait_for_metric("etcd_backup_lag_seconds", 3.0);
     setup.member().kill();
     setup.cluster.start_all();
-    setup.member().process().wait_for_line("uploading changes", Archive::TIMEOUT);
+    setup.member().process().wait_for_line("uploading changes");
     assert!(setup.metric("etcd_backup_lag_seconds") >= 3.0);
 }
 

@@ -4,8 +4,8 @@ use std::fs;
 
 use etcd_proto::etcdserverpb::RangeRequest;
 use etcd_tests::backup::{Archive, State};
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_program;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Etcdutl, Member, Release, Signal};
 use rand::distr::{Alphanumeric, SampleString as _};
 
@@ -47,7 +47,7 @@ fn a_destroyed_cluster_comes_back_with_a_bumped_revision_and_a_new_timeline() {
     }
     setup.cluster.start_all();
     let client = setup.client();
-    let after = eventually(Archive::TIMEOUT, "the state", || State::read(&client, 0).ok());
+    let after = eventually("the state", || State::read(&client, 0).ok());
     let revision = before.revision + 1_000_000_000;
     assert_eq!(after, State { revision, compact_revision: revision, hash: after.hash, ..before });
     let read = RangeRequest { key: "key".into(), serializable: true, ..Default::default() };
@@ -99,7 +99,7 @@ fn a_stop_uploads_what_a_compaction_has_removed() {
 #[test]
 fn a_command_that_spans_objects_is_restored_whole_or_not_at_all() {
     let mut setup = Setup::start(1);
-    let (client, mut random) = (setup.client(), rand::rng());
+    let (client, mut random) = (setup.client(), etcd_tests::random::rng());
     // Tombstones have their keys, so the deletion is as large as all puts.
     for _ in 0..5 {
         client
@@ -132,15 +132,13 @@ fn keys_are_rotated_and_a_wrong_one_is_named() {
     for (bases, file) in [(1, &old), (2, &both)] {
         setup.member().set_flag("--backup-key-file", file);
         setup.cluster.start_all();
-        eventually(Archive::TIMEOUT, "a base", || {
-            (setup.objects("total").len() == bases).then_some(())
-        });
+        eventually("a base", || (setup.objects("total").len() == bases).then_some(()));
         setup.upload(2);
         setup.member().kill();
     }
     setup.member().set_flag("--backup-key-file", "");
     setup.cluster.start_all();
-    setup.member().process().wait_for_line("wrong key", Archive::TIMEOUT);
+    setup.member().process().wait_for_line("wrong key");
     for object in setup.objects("") {
         assert!(!fs::read(object).expect("a file").windows(6).any(|it| it == b"secret"));
     }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb::CompactionRequest;
 use etcd_tests::backup::{Archive, State};
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Cluster, ClusterConfig, Member, Scrape};
 
 pub(super) struct Setup {
@@ -38,7 +38,7 @@ impl Setup {
     }
 
     pub(super) fn client(&self) -> Client {
-        self.cluster.members[0].client().with_deadline(Archive::TIMEOUT)
+        self.cluster.members[0].client()
     }
 
     pub(super) fn state(&self) -> State {
@@ -61,7 +61,7 @@ impl Setup {
 
     #[track_caller]
     pub(super) fn wait_for_metric(&self, name: &str, least: f64) {
-        eventually(Archive::TIMEOUT, name, || (self.metric(name) >= least).then_some(()));
+        eventually(name, || (self.metric(name) >= least).then_some(()));
     }
 
     /// The objects whose names have `part`, in order.
@@ -82,7 +82,7 @@ pub(super) fn name(object: &std::path::Path) -> &str {
 /// may fail any of the changes but that.
 pub(super) fn change_everything(client: &Client, round: i64) -> State {
     let name = format!("name{round}");
-    let put = || eventually(Archive::TIMEOUT, "a put", || client.put("key", &name).ok());
+    let put = || eventually("a put", || client.put("key", &name).ok());
     put();
     let _ = client.grant(round + 1, 3600);
     let _ = client.put_leased(&name, "leased", round + 1);
@@ -92,7 +92,7 @@ pub(super) fn change_everything(client: &Client, round: i64) -> State {
     let _ = client.grant_role(&name, &name);
     let _ = client.compact(CompactionRequest { revision: put(), physical: true });
     put();
-    eventually(Archive::TIMEOUT, "the state", || State::read(client, 0).ok())
+    eventually("the state", || State::read(client, 0).ok())
 }
 
 /// A stopping uploader waits only a few seconds, which a busy disk can take for one sync.

@@ -1,8 +1,8 @@
 //! A restore gives the state that was asked for, the same on every host, or fails.
 
 use etcd_tests::backup::Archive;
-use etcd_tests::cluster::eventually;
 use etcd_tests::torture::preload;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Member, Signal};
 
 use super::setup::{Setup, assert_fails};
@@ -32,7 +32,7 @@ fn an_idle_cluster_is_told_from_a_backup_that_has_ended() {
     assert_fails(setup.archive.run(&["verify", "--max-age=2h"]), &["complete only"]);
 
     clock.set_offset(-3600);
-    let output = eventually(Archive::TIMEOUT, "a heartbeat", || restore("2h").ok());
+    let output = eventually("a heartbeat", || restore("2h").ok());
     assert!(output.contains("restore revision 3 "), "{output}");
     setup.archive.run(&["verify", "--max-age=2h"]).expect("no problem");
     for flag in ["--max-age=0", "--max-age=-5m"] {
@@ -49,9 +49,7 @@ fn the_printed_target_names_changes_without_a_revision() {
     setup.upload(1);
     setup.client().add_user("ann", "password").expect("a user");
     let state = setup.state();
-    eventually(Archive::TIMEOUT, "the user", || {
-        (setup.archive.restored(&[]) == state).then_some(())
-    });
+    eventually("the user", || (setup.archive.restored(&[]) == state).then_some(()));
     let target = exact_target(&setup.archive, &["--bump-revision=0"]);
     setup.client().add_user("bob", "password").expect("a user");
     setup.upload(1);

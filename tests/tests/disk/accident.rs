@@ -2,10 +2,10 @@
 //! serves after the same accident to the same value, and none with a wrong value.
 
 use super::marked_store::overwrite;
-use super::workload::{self, KeyValues, TIMEOUT};
+use super::workload::{self, KeyValues};
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
 use etcd_tests::revision_files::{ROWS, files};
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Member, Release, Signal};
 use std::fs;
 use std::io::Read as _;
@@ -99,7 +99,7 @@ pub(super) fn kill_after(member: &mut Member, last: usize) {
         // A hash commits the pending writes.
         member.client().hash_kv(0).expect("a hash");
         let victim = Victim { place: Place::State, number: last };
-        eventually(TIMEOUT, "the last value in a file", || victim.locate(member).pop());
+        eventually("the last value in a file", || victim.locate(member).pop());
     }
     member.stop(Signal::KILL);
 }
@@ -108,13 +108,13 @@ pub(super) fn kill_after(member: &mut Member, last: usize) {
 pub(super) fn start_and_count(member: &mut Member, record: &KeyValues) -> Served {
     member.start();
     let served =
-        if member.stays_unready(TIMEOUT) { Served::default() } else { count(member, record) };
+        if member.stays_unready(PATIENCE) { Served::default() } else { count(member, record) };
     member.kill();
     served
 }
 
 pub(super) fn count(member: &Member, record: &KeyValues) -> Served {
-    let (client, mut served) = (member.client().with_deadline(TIMEOUT), Served::default());
+    let (client, mut served) = (member.client(), Served::default());
     for (key, value) in record {
         match client.get(key, Consistency::Linearizable) {
             Ok(Some(found)) if found.value == value => served.right += 1,

@@ -2,8 +2,8 @@
 
 use super::accident::{Place, Victim};
 use super::workload::{self, PUTS};
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Scrape, Signal};
 
 /// Data that the leader cannot read itself must not spread: no follower may accept it as valid.
@@ -25,14 +25,14 @@ fn a_follower_keeps_its_state_when_the_leaders_snapshot_is_damaged() {
     let metric = |name| Scrape::of(&cluster.members[leader].client_url).value(name);
     let last_index = metric("etcd_raft_log_last_index");
     let record = workload::run_from(&cluster.members[healthy].client(), PUTS);
-    eventually(workload::TIMEOUT, "a log purged past the member's last index", || {
+    eventually("a log purged past the member's last index", || {
         cluster.members[healthy].client().put("more", "").ok()?;
         (metric("etcd_raft_log_first_index") > last_index + 1.0).then_some(())
     });
     Victim { place: Place::State, number: PUTS + 20 }.overwrite(&cluster.members[leader], b"y");
 
     cluster.members[lagging].start();
-    let line = eventually(workload::TIMEOUT, "a snapshot", || {
+    let line = eventually("a snapshot", || {
         let mut lines = cluster.members[lagging].process().lines();
         lines.retain(|line| line.contains("database snapshot") || line.contains("ready to serve"));
         lines.into_iter().find(|line| !line.contains("receiving database snapshot"))
@@ -44,7 +44,7 @@ fn a_follower_keeps_its_state_when_the_leaders_snapshot_is_damaged() {
     drop(cluster.members[leader].take_process());
     cluster.members[lagging].wait_until_ready();
     let client = cluster.members[lagging].client();
-    eventually(workload::TIMEOUT, "the keys from the other one", || {
+    eventually("the keys from the other one", || {
         client.put("after", "").ok()?;
         (workload::read(&client) == record).then_some(())
     });

@@ -1,8 +1,8 @@
 //! What a lone member has after a crash, if its log is of no use.
 
-use etcd_tests::cluster::eventually;
-use etcd_tests::operator::{TIMEOUT, command, succeed};
+use etcd_tests::operator::{command, succeed};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Fixture, Member, Signal, data_directory};
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,7 @@ const SEGMENT: &str = "member/log/0000000000000001.segment";
 
 /// Puts values of a kilobyte, and returns the last revision.
 fn put(member: &Member, count: usize) -> i64 {
-    let client = member.client().with_deadline(TIMEOUT);
+    let client = member.client();
     let put = |n| client.put(&format!("k/{n}"), &format!("value {n}.{:1000}", "")).expect("a put");
     (0..count).map(put).last().expect("a put")
 }
@@ -31,7 +31,7 @@ fn rescue(member: &mut Member, finding: &str) -> usize {
     let text = succeed(command("salvage --to").args([&snapshot, &member.data_dir]));
     assert!(text.contains(finding), "{text}");
     data_directory::restore(member, &snapshot);
-    member.start_serving().with_deadline(TIMEOUT).get_prefix("k/").expect("a range").len()
+    member.start_serving().get_prefix("k/").expect("a range").len()
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn a_quiet_member_has_its_writes_in_its_state() {
     let (revision, copy) = (put(&member, 20), fixture.home().join("copy/member"));
     fs::create_dir_all(&copy).expect("a directory");
     let directory = copy.parent().expect("a parent");
-    eventually(TIMEOUT, "a flush", || {
+    eventually("a flush", || {
         let _ = fs::remove_dir_all(copy.join("state"));
         member.process().pause();
         let state = member.data_dir.join("member/state");

@@ -2,10 +2,11 @@
 
 use super::accident::{self, Place, Program, Served, Victim, check_rule};
 use super::case_selection::select;
-use super::workload::{self, KEYS, KeyValues, PUTS, TIMEOUT};
+use super::workload::{self, KEYS, KeyValues, PUTS};
 use etcd_tests::operator::{command, succeed};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::revision_files::ROWS;
+use etcd_tests::wait::PATIENCE;
 use etcd_tests::{Fixture, Member, Signal, data_directory};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -60,7 +61,7 @@ impl Subject {
         let mut member = workload::member(fixture, &home);
         member.program = program;
         let [earlier, intact] = ["earlier", "intact"].map(|name| home.join(name));
-        let client = member.start_serving().with_deadline(TIMEOUT);
+        let client = member.start_serving();
         workload::run(&client);
         member.process().pause();
         copy(&member.data_dir, &earlier);
@@ -171,14 +172,14 @@ fn check(member: &mut Member, record: &KeyValues, spared: usize, context: &str) 
     let serves = [(); 2].map(|()| {
         let before = files(&member.data_dir.join(STATE_DIR));
         member.start();
-        if !member.stays_unready(TIMEOUT) {
+        if !member.stays_unready(PATIENCE) {
             let served = accident::count(member, record);
             assert!(served.right >= spared && served.wrong == 0, "{served:?}: {context}");
             member.stop(Signal::KILL);
             return true;
         }
         let mut process = member.take_process();
-        assert_eq!(process.wait_for_exit(TIMEOUT).code(), Some(1), "{context}");
+        assert_eq!(process.wait_for_exit().code(), Some(1), "{context}");
         let lines = process.lines();
         let last = lines.last().expect("a message");
         let directory = member.data_dir.display().to_string();

@@ -3,10 +3,10 @@
 use super::accident::{Place, Victim};
 use super::workload;
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
 use etcd_tests::data_directory::corrupt_file;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::revision_files::{INDEX, files};
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Member, Signal};
 use std::fs;
 
@@ -39,7 +39,7 @@ fn check_recovered(
     let other = (index + 1) % 3;
     cluster.members[other].stop(Signal::KILL);
     let client = cluster.members[index].client();
-    eventually(workload::TIMEOUT, "a quorum", || client.put("after", "").ok());
+    eventually("a quorum", || client.put("after", "").ok());
     assert_eq!(&workload::read(&client), record);
     cluster.members[other].start();
     cluster.members[other].wait_until_ready();
@@ -100,8 +100,8 @@ fn a_member_that_reads_damaged_data_exits_and_recovers_on_restart() {
     let read_fails = |key: &String| client.get(key, Consistency::Serializable).is_err();
     assert!(record.keys().any(read_fails), "nothing read was damaged");
     let mut process = cluster.members[leader].take_process();
-    let status = process.wait_for_exit(workload::TIMEOUT);
-    process.wait_for_line("is damaged", workload::TIMEOUT);
+    let status = process.wait_for_exit();
+    process.wait_for_line("is damaged");
     assert_eq!(status.code(), Some(1));
 
     cluster.members[leader].start();

@@ -2,9 +2,10 @@
 
 use super::accident::{self, Place, Program, Served, Victim, check_rule};
 use super::case_selection::select;
-use super::workload::{self, KEYS, KeyValues, PUTS, TIMEOUT};
+use super::workload::{self, KEYS, KeyValues, PUTS};
 use etcd_tests::faulty_disk::{Errno, Fault, FaultPlan, FaultyDisk};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::PATIENCE;
 use etcd_tests::{Fixture, Member, Signal};
 use std::time::Duration;
 
@@ -50,7 +51,7 @@ fn served_with_bad_sector(program: Program, victim: Victim) -> Served {
     let disk = FaultyDisk::mount(fixture.home());
     let mut member = workload::member(&fixture, disk.path());
     member.program = program;
-    let record = workload::run(&member.start_serving().with_deadline(TIMEOUT));
+    let record = workload::run(&member.start_serving());
     member.stop(Signal::TERM);
     let sectors = victim.locate(&member);
     assert!(!sectors.is_empty(), "{victim:?} is in no file");
@@ -87,7 +88,7 @@ fn check(plan: Option<FaultPlan>) -> u64 {
         disk.plan(plan);
     }
     member.start();
-    let record = match member.stays_unready(TIMEOUT) {
+    let record = match member.stays_unready(PATIENCE) {
         true => KeyValues::new(),
         false => workload::run(&member.client()),
     };
@@ -98,7 +99,7 @@ fn check(plan: Option<FaultPlan>) -> u64 {
 
     for _ in 0..2 {
         member.start();
-        assert!(!member.stays_unready(TIMEOUT), "the restart failed: {context}");
+        assert!(!member.stays_unready(PATIENCE), "the restart failed: {context}");
         let stored = workload::read(&member.client());
         for (key, value) in &record {
             assert!(stored.get(key) == Some(value), "{key} was acknowledged: {context}");
@@ -111,7 +112,7 @@ fn check(plan: Option<FaultPlan>) -> u64 {
 /// Checks that the member still serves (and then kills it), or has exited with exactly one error.
 #[track_caller]
 fn check_serves_or_exits(member: &mut Member, context: &str) {
-    let serves = member.client().with_deadline(TIMEOUT).put("after", "").is_ok();
+    let serves = member.client().put("after", "").is_ok();
     let mut process = member.take_process();
     let lines = process.lines();
     let bytes: usize = lines.iter().map(String::len).sum();
@@ -119,7 +120,7 @@ fn check_serves_or_exits(member: &mut Member, context: &str) {
     if serves {
         return process.stop(Signal::KILL);
     }
-    let status = process.wait_for_exit(TIMEOUT);
+    let status = process.wait_for_exit();
     assert_eq!(status.code(), Some(1), "{context}");
     let is_error = |line: &String| {
         line.contains("\"level\":\"error\"") || line.contains("\"level\":\"fatal\"")

@@ -3,10 +3,10 @@
 
 use super::accident::{self, Place, Victim};
 use super::case_selection::select;
-use super::workload::{self, KEYS, KeyValues, PUTS, TIMEOUT};
-use etcd_tests::cluster::eventually;
+use super::workload::{self, KEYS, KeyValues, PUTS};
 use etcd_tests::faulty_disk::{Errno, Fault, FaultPlan, FaultyDisk};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Cluster, ClusterConfig, Signal};
 use std::time::Duration;
 
@@ -51,12 +51,12 @@ fn a_member_that_cannot_read_a_value_gets_all_keys_from_its_peers() {
         let disk = FaultyDisk::mount(cluster.home.path());
         cluster.members[0].set_data_dir(disk.path().join("data"));
         cluster.start_all();
-        let record = workload::run(&cluster.members[1].client().with_deadline(TIMEOUT));
+        let record = workload::run(&cluster.members[1].client());
         cluster.wait_for_same_revision();
         let member = &mut cluster.members[0];
         member.stop(Signal::TERM);
         victim.locate(member).iter().for_each(|(path, offset)| disk.add_bad_sector(path, *offset));
-        eventually(2 * TIMEOUT, "all keys", || {
+        eventually("all keys", || {
             member.keep_running();
             let served = member.is_ready().then(|| accident::count(member, &record))?;
             assert_eq!(served.wrong, 0, "{victim:?}");
@@ -103,11 +103,11 @@ fn check(role: Role, plan: Option<FaultPlan>) -> u64 {
     }
     cluster.members[lagging].start();
     // Any two surviving members form a quorum, possibly including the restarted one.
-    let client = cluster.members[other].client().with_deadline(TIMEOUT);
-    eventually(TIMEOUT, "a quorum", || client.put("k-meanwhile", "").ok());
+    let client = cluster.members[other].client();
+    eventually("a quorum", || client.put("k-meanwhile", "").ok());
     record.insert("k-meanwhile".to_owned(), String::new());
     // The member becomes ready once it has the snapshot, unless its own disk failed.
-    let failed = cluster.members[lagging].stays_unready(TIMEOUT);
+    let failed = cluster.members[lagging].stays_unready(PATIENCE);
     assert!(!failed || (role == Role::Receiver && plan.is_some()), "no restart: {role:?} {plan:?}");
     let calls = disks[faulty].calls() - before;
     let injected = disks[faulty].heal().unwrap_or_else(|| "nothing failed".to_owned());
@@ -117,7 +117,7 @@ fn check(role: Role, plan: Option<FaultPlan>) -> u64 {
     for member in &mut cluster.members {
         let mut process = member.take_process();
         process.signal(Signal::KILL);
-        process.wait_for_exit(TIMEOUT);
+        process.wait_for_exit();
     }
     cluster.start_all();
     cluster.wait_for_same_revision();

@@ -5,16 +5,13 @@ use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Cluster, ClusterConfig, Fixture, Member, Signal, SmallDisk};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use std::fs;
-use std::time::Duration;
 
-/// Within this time a member notices that its disk has filled up, or has room again.
-const DETECTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// etcd's error when its backend is out of space.
 const NO_SPACE_ERROR: &str = "mvcc: database space exceeded";
 
@@ -42,7 +39,7 @@ fn check_value(client: &Client, key: &str, value: &str) {
 
 #[track_caller]
 fn wait_until_puts_fail(client: &Client) {
-    eventually(DETECTION_TIMEOUT, "a rejected put", || {
+    eventually("a rejected put", || {
         client
             .put("more", "")
             .is_err_and(|error| error.to_string().contains(NO_SPACE_ERROR))
@@ -52,7 +49,7 @@ fn wait_until_puts_fail(client: &Client) {
 
 #[track_caller]
 fn wait_until_puts_succeed(client: &Client) {
-    eventually(DETECTION_TIMEOUT, "room for a key", || client.put("more", "").ok());
+    eventually("room for a key", || client.put("more", "").ok());
 }
 
 #[track_caller]
@@ -89,7 +86,7 @@ fn a_member_on_a_full_disk_serves_reads_and_accepts_puts_again_once_space_is_fre
 
     fs::remove_file(ballast).expect("the ballast");
     wait_until_puts_succeed(&client);
-    member.process().wait_for_line("the disk has free space again", DETECTION_TIMEOUT);
+    member.process().wait_for_line("the disk has free space again");
     check_value(&client, "k", "v");
 }
 
@@ -114,16 +111,15 @@ fn a_leader_whose_disk_fills_up_hands_over_to_one_that_has_room() {
     clients[first].put("k", "v").expect("there is room");
 
     let mut ballast = vec![disks[first].fill(LOW_SPACE_BYTES)];
-    let second = eventually(DETECTION_TIMEOUT, "another leader", || {
-        Some(cluster.leader()).filter(|leader| *leader != first)
-    });
-    cluster.members[first].process().wait_for_line("the disk is nearly full", DETECTION_TIMEOUT);
+    let second =
+        eventually("another leader", || Some(cluster.leader()).filter(|leader| *leader != first));
+    cluster.members[first].process().wait_for_line("the disk is nearly full");
     clients.iter().for_each(wait_until_puts_succeed);
     // Now the former leader cannot even follow, and the others continue without it.
     fs::remove_file(&ballast[0]).expect("the ballast");
     ballast[0] = disks[first].fill(0);
     let line = "takes no entries from the leader until there is room";
-    cluster.members[first].process().wait_for_line(line, DETECTION_TIMEOUT);
+    cluster.members[first].process().wait_for_line(line);
     clients[second].put("k", "w").expect("the others have room");
 
     let others = disks.iter().enumerate().filter(|(number, _)| *number != first);

@@ -3,12 +3,11 @@
 use super::marked_store::{
     KEYS, LARGE, SMALL, VICTIM, compact, fill, locate, overwrite, put, remove_indexes, served,
 };
-use super::workload::TIMEOUT;
 use etcd_proto::etcdserverpb::compare::CompareTarget;
 use etcd_proto::etcdserverpb::{Compare, DeleteRangeRequest, TxnRequest};
 use etcd_tests::client::Consistency::Linearizable;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{
     BadSector, Cluster, ClusterConfig, Etcdctl, Fixture, Member, Release, Signal, http_client,
 };
@@ -76,7 +75,7 @@ fn damage_of_a_compacted_value_costs_nothing_and_is_rewritten() {
         let client = member.start_serving();
         client.save_snapshot(&fixture.home().join("snapshot")).expect("a snapshot");
         assert_eq!(status(&member, "/readyz/data_corruption"), 200);
-        eventually(TIMEOUT, "the rewrite", || (!file.exists()).then_some(()));
+        eventually("the rewrite", || (!file.exists()).then_some(()));
         assert_eq!(served(&client, LARGE), (KEYS - 1, 0));
     }
 }
@@ -115,7 +114,7 @@ fn a_lost_value_fails_only_its_requests_until_it_is_deleted() {
         ["/readyz/data_corruption", "/readyz", "/livez"].map(|it| status(&member, it)),
         [503, 200, 200]
     );
-    member.process().wait_for_line("keeps running", TIMEOUT);
+    member.process().wait_for_line("keeps running");
     client.delete_prefix("padding").expect("a delete");
     compact(&client).expect("a compaction");
     client.defragment().expect("a defragmentation");
@@ -141,7 +140,7 @@ fn a_delete_under_a_prefix_quota_reads_no_value() {
     let mut member = fixture.member(&[&format!("--limits-file={}", limits.display())]);
     let mut sector = BadSector::under(&mut member, fixture.home());
     let client = member.start_serving();
-    member.process().wait_for_line("updated the quotas of prefixes", TIMEOUT);
+    member.process().wait_for_line("updated the quotas of prefixes");
     fill(&client, LARGE);
     client.put("k", "").expect_err("the prefix is full");
     let (file, offset) = locate(&member);
@@ -187,6 +186,6 @@ fn a_member_with_a_bad_sector_recovers_from_its_peers() {
     let (file, offset) = locate(member);
     sector.fail(&file, offset);
     member.start();
-    assert_eq!(member.take_process().wait_for_exit(TIMEOUT).code(), Some(1));
+    assert_eq!(member.take_process().wait_for_exit().code(), Some(1));
     assert_eq!(served(&member.start_serving(), LARGE), (KEYS, 0));
 }

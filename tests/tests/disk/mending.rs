@@ -2,20 +2,19 @@
 
 use etcd_tests::backup::Archive;
 use etcd_tests::client::Consistency::Linearizable;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Etcdctl, Fixture, Member, Signal};
 use serde_json::Value;
 
 use super::marked_store::{KEYS, LARGE, VICTIM, fill, locate, overwrite, served};
-use super::workload::TIMEOUT;
 
 /// Destroys the value that `fill` gave the victim in revision 2. Returns the line that the member logs about it.
 fn damage(member: &mut Member) -> String {
     member.stop(Signal::TERM);
     overwrite(locate(member), &[0; 100]);
     member.start_serving();
-    member.process().wait_for_line("keeps running", TIMEOUT)
+    member.process().wait_for_line("keeps running")
 }
 
 fn etcdctl(member: &Member) -> Etcdctl {
@@ -24,7 +23,7 @@ fn etcdctl(member: &Member) -> Etcdctl {
 
 /// The advice of the finding `damaged`; empty if there is none.
 fn advice(member: &Member) -> Vec<String> {
-    let report: Value = eventually(TIMEOUT, "a report", || {
+    let report: Value = eventually("a report", || {
         let output = etcdctl(member).run(&["doctor", "-wjson", "--interval=1ms"], "");
         let report: Value = serde_json::from_slice(&output.stdout).ok()?;
         (report["quorum"] == true && report["unchecked"][0].is_null()).then_some(report)
@@ -79,7 +78,7 @@ fn a_lost_current_value_is_named_and_taken_from_the_backup() {
     archive.wait_for(revision);
     damage(&mut member);
     let file = fixture.home().join("snapshot").display().to_string();
-    let error = etcdctl(&member).with_long_timeouts().fail(&["snapshot", "save", &file]);
+    let error = etcdctl(&member).fail(&["snapshot", "save", &file]);
     assert!(error.contains(VICTIM) && error.contains("a put of that key"), "{error}");
     assert!(!error.contains("restore"), "{error}");
     // First the value, and then the compaction.
@@ -100,7 +99,7 @@ fn undo_and_history_get_past_a_lost_value() {
     member.client().put(VICTIM, "today").expect("a put");
     member.client().delete_prefix("k").expect("a delete");
     damage(&mut member);
-    let etcdctl = etcdctl(&member).with_long_timeouts();
+    let etcdctl = etcdctl(&member);
 
     let plain = etcdctl.succeed(&["history", VICTIM]);
     assert_eq!(Vec::from_iter(plain.lines().map(|line| &line[..2])), ["2,", "4,", "5,"], "{plain}");

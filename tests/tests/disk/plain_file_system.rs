@@ -1,8 +1,8 @@
 //! A cluster runs on a file system without hard links or `fallocate`, such as vfat.
 
 use super::workload;
-use etcd_tests::cluster::eventually;
 use etcd_tests::faulty_disk::{Errno, FaultyDisk};
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Signal};
 use std::path::Path;
 
@@ -35,7 +35,7 @@ fn check(mut cluster: Cluster, directory: &Path) {
     cluster.wait_for_same_revision();
     let others = cluster.members.iter().enumerate().filter(|(index, _)| *index != lagging);
     let sent = |line: &String| line.contains("sent database snapshot");
-    eventually(workload::TIMEOUT, "the snapshot that the member must have needed", || {
+    eventually("the snapshot that the member must have needed", || {
         others.clone().find(|(_, member)| member.process().lines().iter().any(sent)).map(drop)
     });
 

@@ -157,7 +157,7 @@ fn lost_tables_lock_nobody_out_and_make_no_key_eternal() {
         data_directory::restore(&member, &snapshot);
         let is_open = member.start_serving().get("lock/1", Linearizable).is_ok();
         assert_eq!(is_open, report.contains("AUTHENTICATION IS OFF"), "{report}");
-        let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]).with_long_timeouts();
+        let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
         let leases = etcdctl.succeed(&["lease", "list", "--user=root:secret"]);
         assert!(leases.starts_with(&format!("found {COUNT} leases")), "{leases}");
         member.kill();

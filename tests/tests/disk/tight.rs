@@ -3,11 +3,10 @@
 use super::accident::Program;
 use super::case_selection::select;
 use super::marked_store::{compact, put};
-use super::workload::TIMEOUT;
 use etcd_proto::etcdserverpb::TxnRequest;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::random::usual_or_full;
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{
     Client, Cluster, ClusterConfig, Failure, Fixture, Member, Release, Signal, SmallDisk,
 };
@@ -33,7 +32,7 @@ fn write(client: &Client, keys: impl Iterator<Item = usize>, bytes: usize) -> Re
 }
 
 fn patient_client(member: &Member) -> Client {
-    member.client().with_deadline(TIMEOUT * 10)
+    member.client().with_deadline(PATIENCE * 2)
 }
 
 fn filled(members: usize, data_mib: usize, disk_mib: usize) -> (Vec<SmallDisk>, Cluster, Client) {
@@ -53,7 +52,7 @@ fn filled(members: usize, data_mib: usize, disk_mib: usize) -> (Vec<SmallDisk>, 
 
 fn delete_tenths(client: &Client, tenths: std::ops::Range<usize>) {
     for tenth in tenths {
-        eventually(TIMEOUT, "a delete", || client.delete_prefix(&tenth.to_string()).ok());
+        eventually("a delete", || client.delete_prefix(&tenth.to_string()).ok());
     }
     compact(client).expect("a compaction");
 }
@@ -78,7 +77,7 @@ fn rewrites_need_the_room_of_one_file_and_refuse_no_put() {
             client.put("k", "v").expect("a put");
         }
     });
-    eventually(TIMEOUT, "the space of the deleted keys", || {
+    eventually("the space of the deleted keys", || {
         (disks[0].free_bytes() + disks[0].reserved_bytes() > 110 * MIB).then_some(())
     });
 }
@@ -93,10 +92,10 @@ fn a_cluster_whose_disks_are_all_full_gets_out_by_deleting_and_compacting() {
     for (disk, member) in disks.iter().zip(&cluster.members).cycle().skip(cluster.leader()).take(3)
     {
         disk.fill(10 * MIB);
-        member.process().wait_for_line("the disk is full", TIMEOUT);
+        member.process().wait_for_line("the disk is full");
     }
     delete_tenths(&client, 0..9);
-    eventually(TIMEOUT, "a put", || client.put("k", "v").ok());
+    eventually("a put", || client.put("k", "v").ok());
     cluster.wait_for_same_revision();
 }
 
@@ -108,15 +107,15 @@ fn a_member_that_refuses_puts_uses_all_its_room_for_rewrites() {
     }
     let (disks, cluster, client) = filled(1, 98, 1024);
     disks[0].fill(44 * MIB);
-    cluster.members[0].process().wait_for_line("the disk is nearly full", TIMEOUT);
+    cluster.members[0].process().wait_for_line("the disk is nearly full");
     delete_tenths(&client, 0..2);
     client.defragment().expect("a defragmentation");
-    eventually(TIMEOUT, "a put", || client.put("k", "v").ok());
+    eventually("a put", || client.put("k", "v").ok());
 }
 
 /// Takes what the members give up, until each refuses puts and its disk has no byte free.
 fn fill_to_the_last_byte(disks: &[SmallDisk], cluster: &Cluster) {
-    eventually(TIMEOUT, "disks that stay full", || {
+    eventually("disks that stay full", || {
         disks.iter().for_each(|disk| drop(disk.fill_beside_reserves(0)));
         let is_noticed = |member: &Member| {
             member.process().lines().iter().any(|line| {
@@ -142,7 +141,7 @@ fn a_cluster_with_no_byte_free_restarts_and_gets_out_without_help() {
     for member in &cluster.members {
         patient_client(member).defragment().expect("a defragmentation");
     }
-    eventually(TIMEOUT, "a put", || client.put("k", "v").ok());
+    eventually("a put", || client.put("k", "v").ok());
     cluster.wait_for_same_revision();
 }
 
@@ -158,7 +157,7 @@ fn puts_go_on_for_a_while_after_another_program_has_filled_the_disk() {
     client.put("k", "v").expect("a put");
     compact(&client).expect("a compaction");
     if server_is_ours() {
-        eventually(TIMEOUT, "a reserve", || (disks[0].reserved_bytes() > 90 * MIB).then_some(()));
+        eventually("a reserve", || (disks[0].reserved_bytes() > 90 * MIB).then_some(()));
     }
     // Otherwise the member would give up its reserve to the program that is still writing.
     cluster.members[0].process().pause();
@@ -195,7 +194,7 @@ impl Life {
         member.program = program;
         member.set_data_dir(disk.path.join("data"));
         member.start();
-        if member.stays_unready(TIMEOUT) {
+        if member.stays_unready(PATIENCE) {
             return Err(None);
         }
         let (client, keys) = (patient_client(&member), self.live_mib * MIB / self.value_bytes);

@@ -4,10 +4,6 @@ use etcd_proto::etcdserverpb::CompactionRequest;
 use etcd_tests::{Client, Fixture, Member};
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::Duration;
-
-/// The time within which a member must serve or exit.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 const PREFIX: &str = "k";
 pub(crate) const PUTS: usize = 45;

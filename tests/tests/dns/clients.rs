@@ -1,8 +1,9 @@
 //! The proxies and etcdctl find members by SRV records.
 
+use super::EtcOverride;
 use super::server::{self, Server};
-use super::{EtcOverride, TIMEOUT};
-use etcd_tests::cluster::{ADDRESSES, eventually};
+use etcd_tests::cluster::ADDRESSES;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Member, NetworkNamespace, Signal, http_client};
 
 #[test]
@@ -23,15 +24,15 @@ fn the_gateway_uses_only_records_that_it_may_trust() {
     for name in ["blue", ""] {
         gateway.set_flag("--discovery-srv-name", name);
         gateway.start();
-        gateway.take_process().wait_for_line("no endpoints found", TIMEOUT);
+        gateway.take_process().wait_for_line("no endpoints found");
     }
     gateway.set_flag("--insecure-discovery", "true");
     gateway.start();
-    gateway.process().wait_for_line("ready to proxy client requests", TIMEOUT);
+    gateway.process().wait_for_line("ready to proxy client requests");
     let version = http_client::request("GET", &format!("http://{address}/version"), &[]);
     assert_eq!(version.expect("a response").status, 200);
     gateway.process().signal(Signal::TERM);
-    assert!(gateway.take_process().wait_for_exit(TIMEOUT).success());
+    assert!(gateway.take_process().wait_for_exit().success());
 }
 
 #[test]
@@ -50,14 +51,14 @@ fn the_grpc_proxy_and_etcdctl_find_members_by_a_short_name() {
     for (flag, error) in flags.into_iter().zip(["dns lookup errors", "no endpoints found"]) {
         proxy.arguments.push(flag.to_owned());
         proxy.start();
-        proxy.take_process().wait_for_line(error, TIMEOUT);
+        proxy.take_process().wait_for_line(error);
     }
     proxy.arguments.push(flags[2].to_owned());
     proxy.start();
-    eventually(TIMEOUT, "a put", || proxy.client().put("k", "v").ok());
+    eventually("a put", || proxy.client().put("k", "v").ok());
 
     let etcdctl = Etcdctl::ours().inside(namespace);
-    let get = ["get", "k", "--dial-timeout=60s", "--command-timeout=60s"];
+    let get = ["get", "k"];
     assert_eq!(etcdctl.succeed(&[&get[..], &flags].concat()), "k\nv\n");
     let error = etcdctl.fail(&["get", "k", flags[0]]);
     assert!(

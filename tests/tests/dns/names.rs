@@ -76,7 +76,7 @@ fn a_host_that_ends_in_a_number_is_verified_like_any_other() {
     let authority = certify(&mut cluster, &["etcd.1", "etcd.2", "etcd.3"]);
     start_at(&mut cluster, |number| format!("etcd.{number}"));
     if server_is_ours() {
-        let etcdctl = Etcdctl::ours().inside(&namespaces(&cluster)[0]);
+        let etcdctl = Etcdctl::ours().with_default_timeouts().inside(&namespaces(&cluster)[0]);
         let ca = format!("--cacert={}", authority.file().display());
         let error = etcdctl.fail(&["get", "k", "--endpoints=https://other.1:2380", &ca]);
         assert!(error.contains("valid for etcd.1, etcd.2, etcd.3, not other.1"), "{error}");

@@ -19,16 +19,6 @@ fn ip(namespace: &str, arguments: &str) {
     assert!(status.expect("iproute2 is installed").success(), "{arguments}");
 }
 
-#[expect(clippy::print_stderr, reason = "a skipped test says so")]
-fn has_ipv6() -> bool {
-    let disabled = std::fs::read_to_string("/proc/sys/net/ipv6/conf/default/disable_ipv6");
-    let has_ipv6 = disabled.is_ok_and(|text| text.trim() == "0");
-    if !has_ipv6 {
-        eprintln!("skipped: the kernel has no IPv6");
-    }
-    has_ipv6
-}
-
 /// Forms a cluster of members that advertise these hosts, by their number from 1.
 pub(super) fn start_at(cluster: &mut Cluster, host: impl Fn(usize) -> String) {
     for (member, number) in cluster.members.iter_mut().zip(1..) {
@@ -46,9 +36,6 @@ pub(super) fn start_at(cluster: &mut Cluster, host: impl Fn(usize) -> String) {
 #[test]
 fn a_peer_url_may_have_an_ipv6_zone() {
     let mut cluster = Cluster::prepare(&ClusterConfig::namespaces());
-    if !has_ipv6() {
-        return;
-    }
     for (namespace, number) in namespaces(&cluster).iter().zip(1..) {
         ip(namespace, &format!("address add fe80::{number}/64 dev eth0 nodad"));
     }
@@ -58,9 +45,6 @@ fn a_peer_url_may_have_an_ipv6_zone() {
 #[test]
 fn a_peer_is_reached_by_ipv4_while_ipv6_is_dropped() {
     let mut cluster = Cluster::prepare(&ClusterConfig::namespaces());
-    if !has_ipv6() {
-        return;
-    }
     let hosts = ADDRESSES.iter().zip(1..).map(|(ip, n)| format!("2001:db8::9 m{n}\n{ip} m{n}\n"));
     let hosts = hosts.collect::<Vec<_>>().concat();
     let mut overrides = Vec::new();
@@ -127,7 +111,7 @@ fn a_dead_proxy_is_logged_and_no_proxy_avoids_it() {
     let first = &mut cluster.members[0];
     first.environment.push(proxy.clone());
     first.start();
-    first.process().wait_for_line("proxyconnect tcp", crate::dns::TIMEOUT);
+    first.process().wait_for_line("proxyconnect tcp");
     assert!(!first.take_process().lines().concat().contains("hidden"), "the password is logged");
     first.delete_data();
     for member in &mut cluster.members {

@@ -1,9 +1,8 @@
 //! Members that are down, cut off, behind or not promoted, and a lost quorum.
 
 use super::visit::{Doctor, advice};
-use etcd_tests::cluster::eventually;
-use etcd_tests::operator::TIMEOUT;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{
     Cluster, ClusterConfig, History, Member, Release, Signal, SmallDisk, data_directory, growth,
     ports,
@@ -11,15 +10,14 @@ use etcd_tests::{
 
 #[test]
 fn a_healthy_cluster_under_load_has_no_finding() {
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).flag("--election-timeout=5000"));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
     // The disk of this machine may really be slow.
     let disk = SmallDisk::mount(cluster.home.path().join("disk"), 4096);
     cluster.members.iter_mut().for_each(|it| it.set_data_dir(disk.path.join(&it.name)));
     cluster.start_all();
     let history = History::start(&cluster.client_urls(), 6, "k/");
-    history.wait_for_more(200, TIMEOUT);
-    let text =
-        Doctor::of(&cluster).etcdctl.with_long_timeouts().succeed(&["doctor", "--interval=4s"]);
+    history.wait_for_more(200);
+    let text = Doctor::of(&cluster).etcdctl.succeed(&["doctor", "--interval=4s"]);
     assert!(text.starts_with("The cluster can take 1 failure: 3 of 3 voters serve.\n"), "{text}");
     assert!(text.ends_with("No findings.\n"), "{text}");
     history.finish();
@@ -28,7 +26,7 @@ fn a_healthy_cluster_under_load_has_no_finding() {
 #[test]
 fn a_member_that_is_down_is_found_here_and_in_etcd() {
     for program in [None, Some(Release::V3_4.server())] {
-        let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+        let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).default_timeouts());
         cluster.members.iter_mut().for_each(|member| member.program.clone_from(&program));
         cluster.start_all();
         cluster.members[0].stop(Signal::KILL);
@@ -54,9 +52,7 @@ fn a_member_that_has_missed_a_restore_is_not_taken_for_down() {
     let (doctor, snapshot) = (Doctor::of(&cluster), cluster.home.path().join("snapshot.db"));
     // After the restore of a snapshot without a version, a member has a name only once it has joined.
     let client = cluster.members[0].client();
-    eventually(TIMEOUT, "a version", || {
-        client.status().ok().filter(|it| !it.storage_version.is_empty())
-    });
+    eventually("a version", || client.status().ok().filter(|it| !it.storage_version.is_empty()));
     client.save_snapshot(&snapshot).expect("a snapshot");
     cluster.members.iter_mut().for_each(Member::kill);
     cluster.members[..2].iter().for_each(|member| data_directory::restore(member, &snapshot));
@@ -74,7 +70,7 @@ fn a_member_that_has_missed_a_restore_is_not_taken_for_down() {
 
 #[test]
 fn a_partition_is_no_reason_to_force_a_new_cluster() {
-    let cluster = Cluster::start(&ClusterConfig::namespaces());
+    let cluster = Cluster::start(&ClusterConfig::namespaces().default_timeouts());
     let (doctor, network) = (Doctor::of(&cluster), cluster.network.as_ref().expect("namespaces"));
     [(0, 1), (1, 0), (0, 2), (2, 0)].into_iter().for_each(|(from, to)| network.block(from, to));
     assert_eq!(doctor.finds(&["cut-off m1"])["failuresTolerated"], 0);
@@ -100,7 +96,7 @@ fn a_forgotten_learner_is_removed_or_promoted_unless_it_is_a_replica() {
 
     cluster.members[1].set_flag("--read-replica", "true");
     growth::add_stopped(&mut cluster, 0);
-    eventually(TIMEOUT, "a replica", || {
+    eventually("a replica", || {
         (doctor.finds(&[])["members"][1]["role"] == "replica").then_some(())
     });
     cluster.members[1].stop(Signal::TERM);
@@ -111,10 +107,10 @@ fn a_forgotten_learner_is_removed_or_promoted_unless_it_is_a_replica() {
 
 #[test]
 fn without_a_quorum_the_survivor_with_the_most_writes_is_named() {
-    let mut cluster = Cluster::start(&ClusterConfig::namespaces().size(4));
+    let mut cluster = Cluster::start(&ClusterConfig::namespaces().default_timeouts().size(4));
     let network = cluster.network.as_ref().expect("namespaces");
     cluster.members.iter().for_each(|it| {
-        drop(eventually(TIMEOUT, "a list", || {
+        drop(eventually("a list", || {
             it.client()
                 .members()
                 .ok()
@@ -123,7 +119,7 @@ fn without_a_quorum_the_survivor_with_the_most_writes_is_named() {
     });
     [0, 2, 3].into_iter().for_each(|from| network.block(from, 1));
     let client = cluster.members[0].client();
-    eventually(TIMEOUT, "a put", || client.put("late", "write").ok());
+    eventually("a put", || client.put("late", "write").ok());
     cluster.members[2..].iter_mut().for_each(|member| member.stop(Signal::KILL));
     let report = Doctor::of(&cluster).finds(&["no-quorum m1"]);
     assert!(advice(&report).contains("Of the members that run, m1 has the most."));
@@ -138,18 +134,15 @@ fn without_a_quorum_the_survivor_with_the_most_writes_is_named() {
 
 #[test]
 fn a_survivor_is_found_although_no_login_succeeds() {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(2).flag("--bcrypt-cost=4"));
+    let mut cluster =
+        Cluster::start(&ClusterConfig::loopback(2).default_timeouts().flag("--bcrypt-cost=4"));
     let doctor = Doctor::of(&cluster).flag("--user=root:secret");
     doctor.etcdctl.succeed(&["user", "add", "root:secret"]);
     doctor.etcdctl.succeed(&["auth", "enable"]);
     doctor.finds(&[]);
-    let error = doctor.etcdctl.clone().with_long_timeouts().fail(&[
-        "doctor",
-        "--user=root:wrong",
-        "--interval=1ms",
-    ]);
+    let error = doctor.etcdctl.clone().fail(&["doctor", "--user=root:wrong", "--interval=1ms"]);
     assert!(error.contains("authentication failed"), "{error}");
-    let output = doctor.etcdctl.clone().with_long_timeouts().run(&["doctor", "--interval=1ms"], "");
+    let output = doctor.etcdctl.clone().run(&["doctor", "--interval=1ms"], "");
     assert_eq!(output.status.code(), Some(1), "there is a quorum: {output:?}");
     assert!(String::from_utf8_lossy(&output.stderr).contains("--user"), "{output:?}");
     cluster.members[1].stop(Signal::KILL);
@@ -176,14 +169,14 @@ fn members_that_advertise_one_loopback_url_are_not_taken_for_down() {
     );
 
     let top = |doctor: &Doctor| {
-        let etcdctl = doctor.etcdctl.clone().with_long_timeouts();
+        let etcdctl = doctor.etcdctl.clone();
         let text = etcdctl.succeed(&["top", "-n", "1", "--interval=10ms", "--depth=0"]);
         text.matches(" leader ").count() + text.matches(" follower ").count()
     };
     assert_eq!([top(&all), top(&first)], [3, 1]);
 
     cluster.members[2].stop(Signal::KILL);
-    eventually(TIMEOUT, "a transfer", || {
+    eventually("a transfer", || {
         let (id, leads) = cluster.members[0].role().ok()?;
         let _ = cluster.members[1].client().move_leader(id);
         leads.then_some(())

@@ -4,9 +4,8 @@ use std::fs;
 
 use etcd_test_certificates::{Authority, Flaw};
 use etcd_tests::backup::{firing_alerts_if, firing_alerts_named};
-use etcd_tests::cluster::eventually;
-use etcd_tests::operator::TIMEOUT;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Fixture, Scrape, SmallDisk, ports};
 
 use super::visit::{Doctor, advice};
@@ -26,7 +25,7 @@ fn alerts_fire_while_a_follower_s_disk_is_full() {
     cluster.start_all();
     let wait_for = |expected: &[&str]| {
         let series = ["etcd_member_", "etcd_server_proposals_applied_total"];
-        eventually(TIMEOUT, &format!("the alerts {expected:?}"), || {
+        eventually(&format!("the alerts {expected:?}"), || {
             firing_alerts_named("Etcd.*", &series, &cluster.members)
                 .iter()
                 .eq(expected)
@@ -34,10 +33,10 @@ fn alerts_fire_while_a_follower_s_disk_is_full() {
         });
     };
     let ballast = small.fill(8 << 20);
-    cluster.members[2].process().wait_for_line("the disk is full", TIMEOUT);
+    cluster.members[2].process().wait_for_line("the disk is full");
     let client = cluster.members[0].client();
     for _ in 0..6 {
-        eventually(TIMEOUT, "a put", || client.put("key", &"x".repeat(1 << 20)).ok());
+        eventually("a put", || client.put("key", &"x".repeat(1 << 20)).ok());
     }
     wait_for(&["EtcdDiskFull", "EtcdDiskNearlyFull", "EtcdMemberBehind"]);
     fs::remove_file(ballast).expect("a file");
@@ -65,7 +64,7 @@ fn alerts_fire_for_the_metrics_of_other_faults() {
         assert_eq!(firing(healthy), [""; 0], "{metric}");
     }
     fs::create_dir(member.data_dir.join("member/state.disputed-7")).expect("a directory");
-    eventually(TIMEOUT, "the alert for disputed data", || {
+    eventually("the alert for disputed data", || {
         let firing = firing_alerts_if(&member, "etcd_member_kept_data", "1x60");
         firing.contains("EtcdDisputedDataReplaced").then_some(())
     });
@@ -77,8 +76,8 @@ fn the_doctor_cancels_no_call() {
     if !server_is_ours() {
         return;
     }
-    let cluster = Cluster::start(&ClusterConfig::loopback(3).flag("--election-timeout=5000"));
-    let etcdctl = Etcdctl::ours().with_endpoints(&cluster.client_urls()).with_long_timeouts();
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let etcdctl = Etcdctl::ours().with_endpoints(&cluster.client_urls());
     for _ in 0..5 {
         let output = etcdctl.run(&["doctor", "--interval=1ms"], "");
         assert!(String::from_utf8_lossy(&output.stdout).contains("voters"), "{output:?}");
@@ -118,8 +117,8 @@ fn an_expired_certificate_that_hides_the_cluster_is_to_be_renewed() {
     member.set_flag("--key-file", &identity.key.to_string_lossy());
     member.start_serving();
     let authority = format!("--cacert={}", expired.file().display());
-    let etcdctl = Etcdctl::ours().with_endpoints(&[url]);
-    let error = eventually(TIMEOUT, "the advice to renew", || {
+    let etcdctl = Etcdctl::ours().with_endpoints(&[url]).with_default_timeouts();
+    let error = eventually("the advice to renew", || {
         let error = etcdctl.fail(&["doctor", "--interval=1ms", "--command-timeout=1s", &authority]);
         error.contains("renew").then_some(error)
     });

@@ -3,14 +3,13 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use etcd_tests::backup::Archive;
-use etcd_tests::cluster::eventually;
 use etcd_tests::data_directory::{corrupt_file, restore, wipe};
-use etcd_tests::operator::{TIMEOUT, assert_fails, command, succeed};
+use etcd_tests::operator::{assert_fails, command, succeed};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::random::{rng, rounds, usual_or_full};
+use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Cluster, ClusterConfig, Etcdctl, Member, Scrape, Signal, ports};
 use rand::RngExt as _;
 use serde_json::Value;
@@ -28,7 +27,7 @@ struct Site {
 
 impl Site {
     fn start(members: usize) -> Site {
-        let mut cluster = Cluster::prepare(&ClusterConfig::loopback(members));
+        let mut cluster = Cluster::prepare(&ClusterConfig::loopback(members).default_timeouts());
         let archive = Archive::in_directory(&cluster.home.path().join("archive"));
         for member in &mut cluster.members {
             archive.configure(member, "10ms");
@@ -46,7 +45,7 @@ impl Site {
     /// Returns the revision, once the archive has it.
     fn put(&self, key: &str) -> i64 {
         let client = self.cluster.members[0].client();
-        let revision = eventually(TIMEOUT, "a put", || client.put(key, "value").ok());
+        let revision = eventually("a put", || client.put(key, "value").ok());
         self.archive.wait_for(revision);
         revision
     }
@@ -87,10 +86,11 @@ impl Site {
         let metrics =
             |it: &Member| format!("{}={}", it.client_url, it.flag("--listen-metrics-urls"));
         let metrics = Vec::from_iter(self.cluster.members.iter().map(metrics)).join(",");
-        let etcdctl = Etcdctl::ours().with_endpoints(&self.cluster.client_urls());
+        let etcdctl =
+            Etcdctl::ours().with_endpoints(&self.cluster.client_urls()).with_default_timeouts();
         let doctor =
             ["doctor", "--interval=10ms", "--command-timeout=500ms", "--metrics-urls", &metrics];
-        eventually(TIMEOUT, part, || {
+        eventually(part, || {
             let output = etcdctl.run(&doctor, "");
             let text =
                 String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -147,7 +147,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 fn keys(client: &Client) -> usize {
-    eventually(TIMEOUT, "the keys", || client.get_prefix("k").ok()).len()
+    eventually("the keys", || client.get_prefix("k").ok()).len()
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn the_advice_ends_with_the_newest_state_of_any_copies() {
         for survivor in site.cluster.members[..DAMAGED].iter_mut().filter(|it| it.data_dir.exists())
         {
             survivor.start();
-            survivor.process().wait_for_line("now serving peer/client/metrics", TIMEOUT);
+            survivor.process().wait_for_line("now serving peer/client/metrics");
         }
         let advice = site.advice_with("etcdutl compare");
         let verdict = site.compare(&advice);
@@ -272,7 +272,7 @@ fn a_survivor_that_is_behind_the_backup_is_pointed_out_before_and_after_it_is_fo
     survivor.kill();
     survivor.set_flag("--force-new-cluster", "true");
     survivor.start_serving();
-    let warning = survivor.process().wait_for_line("writes that this cluster lacks", TIMEOUT);
+    let warning = survivor.process().wait_for_line("writes that this cluster lacks");
     assert!(warning.contains(&old_timeline), "{warning}");
     site.advice_with("backup-has-more: m3 ");
     let new_timeline = site.archive.wait_for(own);
@@ -281,12 +281,12 @@ fn a_survivor_that_is_behind_the_backup_is_pointed_out_before_and_after_it_is_fo
     assert!(said.contains(&format!("{old_timeline} of the same cluster has more")), "{said}");
 
     let metrics = site.cluster.members[2].client_url.clone();
-    eventually(TIMEOUT, "the record of the first base", || {
+    eventually("the record of the first base", || {
         let oldest = Scrape::of(&metrics).value("etcd_backup_oldest_restorable_timestamp_seconds");
         (oldest > 0.0).then_some(())
     });
     // The next heartbeat comes only after a minute.
-    eventually(Duration::from_secs(45), "the new timeline as the last and only live one", || {
+    eventually("the new timeline as the last and only live one", || {
         let text = site.archive.run(&["describe", "--write-out=json"]).ok()?;
         let mut timelines: Vec<Value> = serde_json::from_str(&text).expect("JSON");
         timelines.sort_by_key(|it| it["completeUntil"].to_string());

@@ -4,10 +4,10 @@ use super::visit::{Doctor, advice};
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, CompactionRequest};
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
-use etcd_tests::operator::{TIMEOUT, command, succeed};
+use etcd_tests::operator::{command, succeed};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::torture::preload;
+use etcd_tests::wait::eventually;
 use etcd_tests::{
     Cluster, ClusterConfig, Etcdctl, Etcdutl, Member, Release, Scrape, Signal, SmallDisk,
     StalledDisk, growth, revision_files,
@@ -29,7 +29,7 @@ fn history_is_found_before_and_after_it_fills_the_quota() {
     while put().expect("a put") < 10 {}
     let index = || client.status().expect("a status").raft_index;
     // The cluster version is an entry, too.
-    cluster.members[0].process().wait_for_line("set initial cluster version", TIMEOUT);
+    cluster.members[0].process().wait_for_line("set initial cluster version");
     put().expect("a put");
     let (before, report) = (index(), doctor.finds(&["no-compaction"]));
     assert_eq!(index(), before, "the doctor writes nothing");
@@ -49,7 +49,7 @@ fn a_member_with_the_alarm_corrupt_gets_new_data() {
         return;
     }
     let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
-    let (member_id, _) = eventually(TIMEOUT, "an id", || cluster.members[1].role().ok());
+    let member_id = cluster.members[1].id();
     let alarm = AlarmRequest {
         action: AlarmAction::Activate as i32,
         member_id,
@@ -115,7 +115,7 @@ fn a_damaged_value_is_taken_from_the_log() {
             ["etcdutl", ref words @ ..] => drop(succeed(&mut command(&words.join(" ")))),
             ["etcdctl", ref words @ ..] => {
                 let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
-                etcdctl.with_long_timeouts().succeed(&[words, &["--yes"]].concat());
+                etcdctl.succeed(&[words, &["--yes"]].concat());
             }
             _ => panic!("unknown advice: {line}"),
         }
@@ -136,7 +136,7 @@ fn a_value_that_another_member_has_is_left_alone() {
     let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let (doctor, value) = (Doctor::of(&cluster), "v".repeat(12_000));
     for (key, value) in [("victim", &value), ("padding", &"x".repeat(1 << 20))] {
-        eventually(TIMEOUT, "a put", || cluster.members[1].client().put(key, value).ok());
+        eventually("a put", || cluster.members[1].client().put(key, value).ok());
     }
     cluster.members[2].stop(Signal::TERM);
     let member = &mut cluster.members[1];
@@ -182,10 +182,10 @@ fn a_member_falls_behind_while_its_disk_is_full() {
     cluster.start_all();
     let (doctor, client) = (Doctor::of(&cluster), cluster.members[0].client());
     let ballast = disk.fill(8 << 20);
-    cluster.members[2].process().wait_for_line("the disk is full", TIMEOUT);
+    cluster.members[2].process().wait_for_line("the disk is full");
     doctor.finds(&["full-disk m3"]);
     for _ in 0..6 {
-        eventually(TIMEOUT, "a put", || client.put("key", &"x".repeat(1 << 20)).ok());
+        eventually("a put", || client.put("key", &"x".repeat(1 << 20)).ok());
     }
     assert_eq!(doctor.finds(&["behind m3", "full-disk m3"])["failuresTolerated"], 0);
     fs::remove_file(ballast).expect("a file");
@@ -255,7 +255,7 @@ fn a_certificate_near_its_end_is_renewed() {
 #[test]
 fn an_upgrade_that_is_half_done_is_finished() {
     let (earlier, later) = (Release::V3_4.server(), Release::V3_5.server());
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(2));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(2).default_timeouts());
     cluster.members[0].program = Some(earlier);
     cluster.members[1].program = Some(later.clone());
     cluster.start_all();
@@ -278,7 +278,7 @@ fn a_backup_gets_old_while_its_directory_is_gone() {
     cluster.members[0].set_flag("--backup-url", &format!("file://{}", archive.display()));
     cluster.start_all();
     // Without its first base, the member would also be found to fail at making one.
-    eventually(TIMEOUT, "the first base", || {
+    eventually("the first base", || {
         let metrics = Scrape::of(&cluster.members[0].client_url);
         (metrics.value("etcd_backup_revision") >= 1.0).then_some(())
     });
@@ -302,7 +302,7 @@ fn different_keys_are_found_where_no_running_checksum_covers_them() {
     if !server_is_ours() {
         return;
     }
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).default_timeouts());
     for (member, value) in cluster.members.iter_mut().zip(["right", "right", "wrong"]) {
         let (home, file) =
             (tempfile::tempdir().expect("a directory"), member.data_dir.with_extension("db"));

@@ -1,7 +1,6 @@
 //! Runs `etcdctl doctor`, and the commands that it advises.
 
-use etcd_tests::cluster::eventually;
-use etcd_tests::operator::TIMEOUT;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, Etcdctl};
 use serde_json::Value;
 
@@ -30,8 +29,8 @@ impl Doctor {
     pub(super) fn finds(&self, expected: &[&str]) -> Value {
         let flags = self.flags.iter().map(String::as_str);
         let arguments: Vec<_> = ["doctor", "-w", "json"].into_iter().chain(flags).collect();
-        eventually(TIMEOUT, &format!("the findings {expected:?}"), || {
-            let output = self.etcdctl.run(&arguments, "");
+        eventually(&format!("the findings {expected:?}"), || {
+            let output = self.etcdctl.clone().with_default_timeouts().run(&arguments, "");
             eprintln!("{output:?}");
             let report: Value = serde_json::from_slice(&output.stdout).ok()?;
             let name = |it: &Value| {

@@ -4,11 +4,11 @@ use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Signal};
 
 #[test]
 fn commands_avoid_a_member_that_is_cut_off_and_write_once() {
-    let mut cluster = Cluster::start(&ClusterConfig::namespaces());
+    let mut cluster = Cluster::start(&ClusterConfig::namespaces().default_timeouts());
     let first = cluster.leader();
     let mut urls = cluster.client_urls();
     urls.rotate_left(first);
-    let etcdctl = Etcdctl::ours().with_endpoints(&urls).with_long_timeouts();
+    let etcdctl = Etcdctl::ours().with_endpoints(&urls);
     let network = cluster.network.as_ref().expect("the members have namespaces");
     for other in [(first + 1) % 3, (first + 2) % 3] {
         network.block(first, other);
@@ -28,9 +28,9 @@ fn commands_avoid_a_member_that_is_cut_off_and_write_once() {
 
 #[test]
 fn a_certificates_user_outlasts_changes_of_other_users() {
-    let cluster = Cluster::start(&ClusterConfig::loopback(1).client_tls().concurrent());
+    let cluster = Cluster::start(&ClusterConfig::loopback(1).client_tls());
     let certificates = cluster.certificates.as_ref().expect("the member uses TLS");
-    let etcdctl = Etcdctl::ours().with_endpoints(&cluster.advertised_urls()).with_long_timeouts();
+    let etcdctl = Etcdctl::ours().with_endpoints(&cluster.advertised_urls());
     let etcdctl = &etcdctl.with_authority(certificates).with_certificate(certificates);
     for user in ["root", "etcd client"] {
         etcdctl.succeed(&["user", "add", user, "--no-password"]);

@@ -6,7 +6,7 @@ use etcd_tests::{Etcdctl, Fixture};
 fn a_flag_with_a_pasted_dash_is_refused_and_other_dashes_are_data() {
     let fixture = Fixture::new();
     let member = fixture.start(&[]);
-    let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]).with_long_timeouts();
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
     etcdctl.succeed(&["put", "/other", "—anonymous"]);
     etcdctl.succeed(&["put", "--", "/value", "—lease"]);
     for flag in ["—prefix", "–-prefix", "−−prefix=true", "\u{200b}--prefix", "—prefx"] {

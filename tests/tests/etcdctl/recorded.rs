@@ -1,11 +1,10 @@
 //! etcdctl 3.4, 3.7 and this project's print the output that was recorded from etcd's programs.
 
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, process, script};
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 /// Columns of `endpoint status` that vary between clusters.
 const VARYING_COLUMNS: &[&str] = &[
@@ -25,7 +24,7 @@ const TTL_MARKERS: &[&str] = &["remaining(", "\"granted-ttl\":", "\"GrantedTTL\"
 
 /// No member crashes here, and a slow sync could change the leader in the middle of a script.
 fn three_members() -> ClusterConfig {
-    ClusterConfig::namespaces().concurrent().flag("--unsafe-no-fsync")
+    ClusterConfig::namespaces().flag("--unsafe-no-fsync")
 }
 
 /// Runs all scripts of a directory against a new cluster, in name order.
@@ -56,7 +55,7 @@ fn run(cluster: &Cluster, etcdctl: &Etcdctl, directory: &str, normalise: fn(&str
 }
 
 fn connected_to(cluster: &Cluster, etcdctl: &Etcdctl, urls: &[String]) -> Etcdctl {
-    let etcdctl = etcdctl.clone().with_endpoints(urls).with_long_timeouts();
+    let etcdctl = etcdctl.clone().with_endpoints(urls);
     match &cluster.certificates {
         Some(certificates) => etcdctl.with_certificate(certificates),
         None => etcdctl,
@@ -66,7 +65,7 @@ fn connected_to(cluster: &Cluster, etcdctl: &Etcdctl, urls: &[String]) -> Etcdct
 /// Waits for the storage version, which a new cluster sets after it agrees on the cluster version.
 fn wait_for_versions(cluster: &Cluster) {
     let etcdctl = connected_to(cluster, &Etcdctl::ours(), &cluster.advertised_urls());
-    eventually(Duration::from_secs(60), "the storage's version", || {
+    eventually("the storage's version", || {
         let status = etcdctl.succeed(&["endpoint", "status", "-w", "fields"]);
         let ready = status.matches("\"StorageVersion\" : \"3.7.0\"").count();
         (ready == cluster.members.len()).then_some(())
@@ -141,7 +140,8 @@ macro_rules! scripts_of_3_7 {
 
             #[test]
             fn grants_inspects_and_revokes_leases() {
-                check(&three_members(), &$program, "etcdctl-3.7-leases");
+                // The least TTL follows from the election timeout.
+                check(&three_members().default_timeouts(), &$program, "etcdctl-3.7-leases");
             }
 
             #[test]
@@ -192,7 +192,7 @@ fn check_members(program: &Etcdctl) {
     wait_for_versions(&cluster);
     // A cluster accepts new members only after its members have been connected for a while.
     let etcdctl = connected_to(&cluster, program, &cluster.advertised_urls()[..1]);
-    eventually(Duration::from_secs(60), "a cluster that accepts new members", || {
+    eventually("a cluster that accepts new members", || {
         let arguments =
             ["member", "add", "probe", "--peer-urls=http://10.0.52.90:2380", "-w", "json"];
         let output = etcdctl.run(&arguments, "");

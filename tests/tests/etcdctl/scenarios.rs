@@ -5,7 +5,7 @@ use etcd_tests::{Cluster, ClusterConfig, Etcdctl};
 
 /// Runs a script, in which every command must succeed. `$URL0` and `$PID0` are the leader's.
 fn check(name: &str, config: &ClusterConfig) {
-    let cluster = Cluster::start(&config.clone().concurrent());
+    let cluster = Cluster::start(&config.clone());
     let mut members: Vec<_> = cluster.members.iter().collect();
     members.rotate_left(cluster.leader());
     let urls: Vec<_> = members.iter().map(|member| member.client_url.as_str()).collect();

@@ -4,6 +4,7 @@ use super::cases::Case;
 use etcd_tests::process::{
     command_without_etcd_env, kill_on_parent_exit, server_is_ours, server_program,
 };
+use etcd_tests::wait::PATIENCE;
 use etcd_tests::{Certificates, Fixture, ports};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -16,10 +17,6 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// The time within which a server must serve or exit.
-const START_TIMEOUT: Duration = Duration::from_secs(25);
-/// The time within which a server must exit after a signal.
-const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long after reporting readiness etcd may still fail to start.
 const LATE_FAILURE_WINDOW: Duration = Duration::from_millis(400);
 /// How often the runner checks whether the process has exited.
@@ -162,14 +159,16 @@ impl ServerProcess {
     }
 
     fn wait_for_start(&mut self) -> Startup {
-        let deadline = Instant::now() + START_TIMEOUT;
+        let deadline = Instant::now() + PATIENCE;
         let mut message = [0; 256];
         loop {
             match self.ready.recv(&mut message) {
                 Ok(len) if message[..len].starts_with(b"READY=1") => return Startup::Ready,
                 Ok(_) => {}
+                // A stop of the process interrupts a read that has a timeout.
                 Err(error) => assert!(
-                    [ErrorKind::WouldBlock, ErrorKind::TimedOut].contains(&error.kind()),
+                    [ErrorKind::WouldBlock, ErrorKind::TimedOut, ErrorKind::Interrupted]
+                        .contains(&error.kind()),
                     "{error}"
                 ),
             }
@@ -193,7 +192,7 @@ impl ServerProcess {
     }
 
     fn wait_for_exit(&mut self) -> ExitStatus {
-        let deadline = Instant::now() + EXIT_TIMEOUT;
+        let deadline = Instant::now() + PATIENCE;
         let mut message = [0; 256];
         loop {
             if let Some(status) = self.child.try_wait().expect("a child can be waited for") {

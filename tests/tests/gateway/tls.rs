@@ -1,9 +1,9 @@
 //! The gateway over TLS, with HTTP/1.1 and HTTP/2. Client certificates authenticate no user there.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
+use etcd_tests::wait::PATIENCE;
 use etcd_tests::{Certificates, Cluster, ClusterConfig, http_client};
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Full};
@@ -16,7 +16,6 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-const TIMEOUT: Duration = Duration::from_secs(10);
 const H1: &[u8] = b"http/1.1";
 const H2: &[u8] = b"h2";
 
@@ -87,7 +86,7 @@ fn a_certificate_with_a_common_name_is_rejected_once_auth_is_enabled() {
     let runtime = Runtime::new().expect("a runtime");
     let send = |protocol, token: &str| {
         runtime.block_on(async {
-            timeout(TIMEOUT, range(&cluster, protocol, token)).await.expect("no timeout")
+            timeout(PATIENCE, range(&cluster, protocol, token)).await.expect("no timeout")
         })
     };
     for protocol in [H1, H2] {

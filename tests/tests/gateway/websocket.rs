@@ -1,7 +1,6 @@
 //! Gateway calls over a WebSocket.
 
-use std::time::Duration;
-
+use etcd_tests::wait::PATIENCE;
 use etcd_tests::{Cluster, ClusterConfig};
 use futures_util::{SinkExt, StreamExt};
 use serde_json::{Value, json};
@@ -11,8 +10,6 @@ use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{WebSocketStream, client_async};
-
-const TIMEOUT: Duration = Duration::from_secs(10);
 
 struct Socket(WebSocketStream<TcpStream>);
 
@@ -27,7 +24,7 @@ impl Socket {
             request.headers_mut().insert(name, value.parse().expect("a value"));
         }
         let stream = TcpStream::connect(address).await.expect("the member listens");
-        let opened = timeout(TIMEOUT, client_async(request, stream)).await.expect("no timeout");
+        let opened = timeout(PATIENCE, client_async(request, stream)).await.expect("no timeout");
         let (socket, response) = opened.expect("a WebSocket");
         let protocol = response.headers().get("sec-websocket-protocol");
         let protocol = protocol.map(|name| name.to_str().expect("text").to_owned());
@@ -40,7 +37,7 @@ impl Socket {
 
     /// Returns the next message, or `None` if the socket is closed.
     async fn receive(&mut self) -> Option<Value> {
-        match timeout(TIMEOUT, self.0.next()).await.expect("no timeout")? {
+        match timeout(PATIENCE, self.0.next()).await.expect("no timeout")? {
             Ok(Message::Text(text)) => Some(serde_json::from_str(&text).expect("JSON")),
             Ok(Message::Close(_))
             | Err(Error::ConnectionClosed | Error::Protocol(_) | Error::Io(_)) => None,

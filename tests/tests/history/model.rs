@@ -1,21 +1,18 @@
 //! Compares `history` and `undo` with a model, which is made of the requests and their revisions.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use etcd_proto::etcdserverpb::{self as pb, request_op::Request};
 use etcd_tests::backup::Archive;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Cluster, ClusterConfig, Member, Signal, random};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::Value;
 
 use super::{etcdctl, txn};
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A value and its lease; `None` for a key that does not exist.
 type Content = Option<(String, i64)>;
@@ -52,7 +49,7 @@ fn items(array: &Value) -> &[Value] {
 }
 
 fn patient(member: &Member) -> Client {
-    member.client().with_deadline(PATIENCE)
+    member.client()
 }
 
 /// Writes a random txn. It has a put, so it makes a revision.
@@ -239,7 +236,7 @@ fn run(archive: Option<&Archive>) {
         cluster.members[leader].stop(if rng.random() { Signal::KILL } else { Signal::TERM });
         let others = [1, 2].map(|step| &cluster.members[(leader + step) % 3]);
         for member in others {
-            eventually(PATIENCE, "a leader", || member.client().get_prefix("k/").ok());
+            eventually("a leader", || member.client().get_prefix("k/").ok());
         }
         model.write_concurrently(others, &mut rng);
         model.replace_lease(&patient(others[0]));

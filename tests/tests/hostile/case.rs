@@ -1,7 +1,7 @@
 //! A malformed or unusual request with its expected response, and the server that receives it.
 
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Call, Member, RawClient, ServerLock};
+use etcd_tests::{Call, Member, RawClient};
 use std::fmt::Write as _;
 use tempfile::TempDir;
 
@@ -42,19 +42,17 @@ impl Case {
 pub(crate) struct Server {
     pub(crate) member: Member,
     _home: TempDir,
-    _server_lock: ServerLock,
 }
 
 impl Server {
     /// Starts the member with `flags` in addition to the defaults.
     pub(crate) fn start(flags: &[&str]) -> Server {
-        let server_lock = ServerLock::take();
         let home = TempDir::with_prefix("etcd-test-").expect("a temporary folder");
         let mut member = Member::standalone(home.path());
         member.arguments.extend(flags.iter().map(|&flag| flag.to_owned()));
         member.start();
         member.wait_until_ready();
-        Server { member, _home: home, _server_lock: server_lock }
+        Server { member, _home: home }
     }
 
     pub(crate) fn connect(&self) -> RawClient {

@@ -1,10 +1,9 @@
 //! Calls that are begun and never finished.
 
 use super::case::Server;
-use etcd_tests::cluster::eventually;
 use etcd_tests::raw_client::PendingCall;
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Call, RawClient, Scrape, wire};
-use std::time::Duration;
 
 /// More than any sane client has.
 const STREAMS: usize = 1_000;
@@ -42,8 +41,7 @@ fn half_open_calls_block_no_other_calls_and_leak_no_sockets() {
     open.truncate(STREAMS / 2);
     server.check_serving();
     drop((open, connections));
-    let timeout = Duration::from_secs(10);
-    eventually(timeout, "no connection left behind", || {
+    eventually("no connection left behind", || {
         (server.member.process().sockets() <= before).then_some(())
     });
     server.check_serving();
@@ -58,7 +56,7 @@ fn very_many_watches_are_created_at_once_on_one_stream() {
     let call = (0..WATCHES).fold(Call::new("Watch/Watch"), |call, _| call.message(&create));
     let connection = server.connect();
     let stream = connection.open(call.unfinished());
-    eventually(Duration::from_secs(120), "all watchers", || {
+    eventually("all watchers", || {
         assert!(stream.is_pending(), "the stream has ended");
         let watchers =
             Scrape::of(&server.member.client_url).value("etcd_debugging_mvcc_watcher_total");
@@ -83,7 +81,7 @@ fn connections_that_send_nothing_or_garbage_do_not_affect_others() {
         let mut socket = connect();
         socket.write_all(garbage).expect("a write");
         socket.shutdown(std::net::Shutdown::Write).expect("it is open");
-        socket.set_read_timeout(Some(Duration::from_secs(20))).expect("a timeout");
+        socket.set_read_timeout(Some(PATIENCE)).expect("a timeout");
         // Whatever the server responds, it must close the connection.
         let mut response = Vec::new();
         match socket.read_to_end(&mut response) {

@@ -2,7 +2,7 @@
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::KeyValue;
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Cluster, ClusterConfig};
 use pb::request_op::Request;
 use std::time::Duration;
@@ -43,9 +43,7 @@ fn a_compaction_that_is_killed_again_and_again_is_finished_in_the_end() {
     for _ in 0..KILLS {
         for member in &cluster.members {
             let client = member.client();
-            eventually(Duration::from_secs(10), "the compaction on every member", || {
-                is_compacted(&client).then_some(())
-            });
+            eventually("the compaction on every member", || is_compacted(&client).then_some(()));
             let lines = member.process().lines();
             let is_done = lines.iter().any(|line| line.contains(DONE));
             assert!(!is_done, "{} was too fast to be killed in the middle", member.name);
@@ -59,7 +57,7 @@ fn a_compaction_that_is_killed_again_and_again_is_finished_in_the_end() {
     }
     cluster.start_all();
     for member in &cluster.members {
-        eventually(Duration::from_secs(30), "the end of the compaction", || {
+        eventually("the end of the compaction", || {
             member.process().find_line(DONE, Duration::from_millis(10))
         });
         let client = member.client();

@@ -5,12 +5,12 @@ use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use etcd_proto::etcdserverpb::CompactionRequest;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::random::{rng, rounds};
 use etcd_tests::revision_files::{
     ROWS, TEMPORARY, compressed_len, decompress, files, has_compressed, has_no_leftovers,
 };
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Client, Cluster, ClusterConfig, Fixture, Member, Signal, SmallDisk};
 use rand::RngExt as _;
 use rand::distr::{Alphanumeric, SampleString as _};
@@ -19,7 +19,6 @@ use rand::rngs::StdRng;
 /// Together enough for files that are old enough to be compressed.
 const KEYS: usize = 140;
 const VALUE_BYTES: usize = 500_000;
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Each round has one kill of each kind. The first member is never killed.
 #[test]
@@ -31,12 +30,12 @@ fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
     let writer = client(&cluster.members[0]);
     let put = |key: usize, round: usize| {
         let value = value(key, round);
-        eventually(TIMEOUT, "a put", || writer.put(&format!("k{key}"), &value).ok())
+        eventually("a put", || writer.put(&format!("k{key}"), &value).ok())
     };
     for key in 0..KEYS {
         put(key, 0);
     }
-    cluster.members[0].process().wait_for_line("compression of revisions is enabled", TIMEOUT);
+    cluster.members[0].process().wait_for_line("compression of revisions is enabled");
     // A member that is stopped before it has closed two files would have none to compress.
     cluster.wait_for_same_revision();
     for round in 1..=rounds(2) {
@@ -54,11 +53,11 @@ fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
         // A random half, so that files keep live rows and must be rewritten.
         let updated = rand::seq::index::sample(&mut random, KEYS, KEYS / 2).into_iter();
         let revision = updated.map(|key| put(key, round)).max().expect("some keys");
-        eventually(TIMEOUT, "the puts", || {
+        eventually("the puts", || {
             (client(member).status().ok()?.header?.revision >= revision).then_some(())
         });
         let before = files(member, ROWS);
-        eventually(TIMEOUT, "a compaction", || {
+        eventually("a compaction", || {
             let failure = writer.compact(CompactionRequest { revision, physical: false }).err();
             failure.is_none_or(|failure| failure.code == tonic::Code::OutOfRange).then_some(())
         });
@@ -72,10 +71,10 @@ fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
         wait_until_ready(member);
 
         // At the compact revision a member may answer from its cache; at a later one it reads.
-        let revision = eventually(TIMEOUT, "a put", || writer.put("round", "").ok());
+        let revision = eventually("a put", || writer.put("round", "").ok());
         let [expected, found] = [0, victim].map(|index| {
             let client = client(&cluster.members[index]);
-            let hash = eventually(TIMEOUT, "a hash", || client.hash_kv(revision).ok());
+            let hash = eventually("a hash", || client.hash_kv(revision).ok());
             (hash.hash, hash.compact_revision)
         });
         assert_eq!(found, expected, "round {round}");
@@ -97,14 +96,14 @@ fn a_disk_that_fills_up_during_a_compression_loses_nothing() {
     member.start_serving();
     let hash = |member: &Member, revision| {
         let client = client(member);
-        eventually(TIMEOUT, "a hash", || client.hash_kv(revision).ok()).hash
+        eventually("a hash", || client.hash_kv(revision).ok()).hash
     };
     let writer = client(&member);
     let revisions = (0..KEYS).map(|key| writer.put(&format!("k{key}"), &value(key, 0)));
     let revision = revisions.map(|put| put.expect("a put")).max().expect("some keys");
     let expected = hash(&member, revision);
 
-    eventually(TIMEOUT, "a pause in the middle of a file", || {
+    eventually("a pause in the middle of a file", || {
         member.stop(Signal::TERM);
         decompress(&member);
         member.start();
@@ -118,13 +117,13 @@ fn a_disk_that_fills_up_during_a_compression_loses_nothing() {
     });
     let ballast = disk.fill(0);
     member.process().signal(Signal::CONT);
-    member.process().wait_for_line("the disk is full", TIMEOUT);
+    member.process().wait_for_line("the disk is full");
     assert_eq!(hash(&member, revision), expected);
 
     member.stop(Signal::KILL);
     std::fs::remove_file(ballast).expect("the ballast");
     member.start_serving();
-    eventually(TIMEOUT, "a compressed file", || has_compressed(&member).then_some(()));
+    eventually("a compressed file", || has_compressed(&member).then_some(()));
     assert_eq!(hash(&member, revision), expected);
     check_files(&member);
 }
@@ -141,16 +140,16 @@ fn has_begun_to_compress(member: &Member) -> bool {
 }
 
 fn client(member: &Member) -> Client {
-    member.client().with_deadline(TIMEOUT)
+    member.client()
 }
 
 fn wait_until_ready(member: &Member) {
-    member.process().wait_for_line("ready to serve", TIMEOUT);
+    member.process().wait_for_line("ready to serve");
 }
 
 /// Returns as soon as the member's work has begun.
 fn wait_for(member: &Member, has_begun: impl Fn(&Member) -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + PATIENCE;
     while !has_begun(member) {
         assert!(Instant::now() < deadline, "the work did not begin: {:?}", files(member, ""));
         std::thread::sleep(Duration::from_millis(2));
@@ -169,7 +168,7 @@ fn kill_after(member: &mut Member, random: &mut StdRng, has_begun: impl Fn(&Memb
 /// Waits until the files hold no more than the member counts, and that is little more than is live.
 fn check_files(member: &Member) {
     assert!(!member.data_dir.join("member.damaged").exists(), "it got its data from the others");
-    eventually(TIMEOUT, "the removal of all unused files", || {
+    eventually("the removal of all unused files", || {
         let (rows, size) = (
             files(member, ROWS),
             etcd_tests::Scrape::of(&member.client_url).value("etcd_state_stored_bytes") as u64,

@@ -3,15 +3,14 @@
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::{Event, KeyValue};
-use etcd_tests::cluster::eventually;
 use etcd_tests::metrics::Scrape;
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Client, Cluster, ClusterConfig, GoWorkload, Member, random};
 use pb::request_op::Request;
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
 use rand::RngExt;
 use rand::rngs::StdRng;
-use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio_stream::StreamExt as _;
 use tonic::Streaming;
@@ -31,7 +30,6 @@ const MISSED: i64 = 60;
 const FIRST_REVISION: i64 = 2;
 /// How many revisions before the partition a watch may start.
 const EARLIER: i64 = 20;
-const TIMEOUT: Duration = Duration::from_secs(60);
 const FIRST_INDEX_METRIC: &str = "etcd_raft_log_first_index";
 
 struct WatchResult {
@@ -45,6 +43,7 @@ struct WatchResult {
 fn watches_miss_nothing_though_their_member_was_cut_off_for_long() {
     GoWorkload::build();
     let config = ClusterConfig::namespaces()
+        .default_timeouts()
         .flag("--snapshot-count=10")
         .flag("--snapshot-catchup-entries=5");
     let cluster = Cluster::start(&config);
@@ -101,7 +100,7 @@ fn check(cluster: &Cluster, before: i64, runtime: &Runtime, random: &mut StdRng)
     let network = cluster.network.as_ref().expect("the members have namespaces");
     network.partition(lagging);
     // After this purge the member can only catch up by snapshot.
-    eventually(TIMEOUT, "a log purged past the member's last index", || {
+    eventually("a log purged past the member's last index", || {
         put("missed");
         let first = Scrape::of(&cluster.members[leader].client_url).value(FIRST_INDEX_METRIC);
         (first > last_index as f64 + 1.0).then_some(())
@@ -122,7 +121,7 @@ fn check(cluster: &Cluster, before: i64, runtime: &Runtime, random: &mut StdRng)
     // The member serves throughout, and has caught up once it has this revision.
     let newest = put("missed");
     let serving = member.client();
-    eventually(TIMEOUT, "the return of the member", || {
+    eventually("the return of the member", || {
         put("meanwhile");
         let start = match random.random_ratio(1, 4) {
             true => compacted.max(FIRST_REVISION),
@@ -147,7 +146,7 @@ fn check(cluster: &Cluster, before: i64, runtime: &Runtime, random: &mut StdRng)
 fn connect(runtime: &Runtime, member: &Member) -> Channel {
     let endpoint = Endpoint::from_shared(member.client_url.clone()).expect("a URL");
     // Right after a cut some attempts still fail.
-    eventually(TIMEOUT, "a connection", || runtime.block_on(endpoint.connect()).ok())
+    eventually("a connection", || runtime.block_on(endpoint.connect()).ok())
 }
 
 /// Begins to watch all keys.
@@ -172,8 +171,8 @@ async fn collect_events(
 ) -> WatchResult {
     let mut result = WatchResult { start, revisions: Vec::new(), compacted: None };
     loop {
-        // The partition and the catch-up may each last up to `TIMEOUT`.
-        let response = tokio::time::timeout(TIMEOUT * 3, responses.next()).await;
+        // The partition and the catch-up may each last up to `PATIENCE`.
+        let response = tokio::time::timeout(PATIENCE * 3, responses.next()).await;
         let Ok(response) = response else {
             panic!("no more events from {start} on: {:?}", result.revisions);
         };

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use etcd_proto::etcdserverpb::CompactionRequest;
-use etcd_tests::cluster::eventually;
 use etcd_tests::peer_throttle::PeerThrottle;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::revision_files::has_no_leftovers;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Member, Scrape, Signal, random};
 use rand::RngExt;
 
@@ -17,7 +17,6 @@ use super::check_equal;
 
 /// Kills of each side, unless `ETCD_TEST_ROUNDS` says otherwise.
 const ROUNDS: usize = 2;
-const TIMEOUT: Duration = Duration::from_secs(60);
 const MIB: u64 = 1 << 20;
 const APPLIED: &str = "applied snapshot";
 
@@ -37,13 +36,12 @@ fn a_transfer_resumes_blocks_no_put_and_skips_files_that_the_member_has() {
     if !server_is_ours() {
         return;
     }
-    // Another leader would have other files, and a slow machine must not cause an election.
-    let mut scenario = Scenario::start("--election-timeout=5000");
+    let mut scenario = Scenario::start();
     let leader = scenario.cluster.leader();
     let lagging = (leader + 1) % 3;
     scenario.leave_behind(lagging, 12);
     scenario.start_until_stalled(lagging, 5 * MIB);
-    let received = eventually(TIMEOUT, "a partial snapshot", || {
+    let received = eventually("a partial snapshot", || {
         let directories = directories(&scenario.cluster.members[lagging]);
         let partial =
             directories.iter().find(|path| path.to_string_lossy().contains("receiving"))?;
@@ -80,7 +78,7 @@ fn check_kills(victim: Victim) {
     if !server_is_ours() {
         return;
     }
-    let (mut scenario, mut random) = (Scenario::start("--election-timeout=1000"), random::rng());
+    let (mut scenario, mut random) = (Scenario::start(), random::rng());
     let mut usual_time = Duration::ZERO;
     // The first round kills nobody. It measures how long a snapshot takes.
     for round in 0..=random::rounds(ROUNDS) {
@@ -92,7 +90,7 @@ fn check_kills(victim: Victim) {
         } else {
             let started = scenario.start_until_checkpoint(lagging, sender);
             if round == 0 {
-                scenario.cluster.members[lagging].process().wait_for_line(APPLIED, TIMEOUT);
+                scenario.cluster.members[lagging].process().wait_for_line(APPLIED);
                 usual_time = started.elapsed();
                 scenario.check();
                 continue;
@@ -114,8 +112,8 @@ fn check_kills(victim: Victim) {
 }
 
 impl Scenario {
-    fn start(flag: &str) -> Scenario {
-        let config = ClusterConfig::loopback(3).flag(flag).flag("--snapshot-count=10");
+    fn start() -> Scenario {
+        let config = ClusterConfig::loopback(3).flag("--snapshot-count=10");
         let mut cluster = Cluster::prepare(&config.flag("--snapshot-catchup-entries=2"));
         let throttle = PeerThrottle::start(&mut cluster);
         cluster.start_all();
@@ -124,14 +122,14 @@ impl Scenario {
 
     fn put(&self, member: usize, key: &str, value: &str) -> i64 {
         let client = self.cluster.members[member].client();
-        eventually(TIMEOUT, "a put", || client.put(key, value).ok())
+        eventually("a put", || client.put(key, value).ok())
     }
 
     /// Kills a member, and replaces so many values of 1 MiB. Returns when it needs a snapshot from any leader.
     fn leave_behind(&mut self, lagging: usize, values: usize) {
         self.cluster.members[lagging].stop(Signal::KILL);
         let others = [(lagging + 1) % 3, (lagging + 2) % 3];
-        let client = self.cluster.members[others[0]].client().with_deadline(TIMEOUT);
+        let client = self.cluster.members[others[0]].client();
         let revision = self.put(others[0], "small", "");
         if values > 0 {
             // It only keeps long runs small, so it may fail.
@@ -143,7 +141,7 @@ impl Scenario {
             self.put(others[0], &format!("large{key}"), &BASE64_STANDARD.encode(bytes));
         }
         let missed = client.status().expect("it serves").raft_index as f64;
-        eventually(TIMEOUT, "purged logs", || {
+        eventually("purged logs", || {
             self.put(others[0], "small", "");
             let mut scrapes =
                 others.iter().map(|at| Scrape::of(&self.cluster.members[*at].client_url));
@@ -155,14 +153,14 @@ impl Scenario {
     fn start_until_stalled(&mut self, lagging: usize, bytes: u64) {
         self.throttle.stall_after(lagging, bytes);
         self.cluster.members[lagging].start();
-        eventually(TIMEOUT, "a stalled snapshot", || self.throttle.has_stalled().then_some(()));
+        eventually("a stalled snapshot", || self.throttle.has_stalled().then_some(()));
     }
 
     /// Starts a member, and returns the time at which the sender begins a checkpoint for it.
     fn start_until_checkpoint(&mut self, lagging: usize, sender: usize) -> Instant {
         self.cluster.members[lagging].start();
         let members = &self.cluster.members;
-        eventually(TIMEOUT, "a checkpoint", || {
+        eventually("a checkpoint", || {
             (directories(&members[sender]).len() > 1 || has_applied(&members[lagging]))
                 .then(Instant::now)
         })
@@ -174,7 +172,7 @@ impl Scenario {
         self.cluster.members.iter().for_each(Member::wait_until_ready);
         check_equal(&self.cluster);
         for member in &self.cluster.members {
-            eventually(TIMEOUT, "no leftover files", || {
+            eventually("no leftover files", || {
                 (directories(member).len() == 1 && has_no_leftovers(member)).then_some(())
             });
         }
@@ -182,7 +180,7 @@ impl Scenario {
 
     /// The sent and the reused bytes of the first snapshot after so many lines of the log.
     fn sent(&self, leader: usize, lines: usize) -> (u64, u64) {
-        let line = eventually(TIMEOUT, "a sent snapshot", || {
+        let line = eventually("a sent snapshot", || {
             let lines = self.cluster.members[leader].process().lines_after(lines);
             lines.into_iter().find(|line| line.contains("sent database snapshot"))
         });

@@ -2,10 +2,10 @@
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::Event;
+use etcd_tests::wait::PATIENCE;
 use etcd_tests::{Cluster, ClusterConfig};
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
-use std::time::Duration;
 use tokio_stream::StreamExt as _;
 use tonic::transport::Endpoint;
 
@@ -18,7 +18,6 @@ const VALUE_BYTES: usize = 40_000;
 const STEP: i64 = 100;
 /// The replay must be interrupted at least this often.
 const MIN_KILLS: usize = 3;
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn a_watcher_that_resumes_after_its_last_event_gets_every_event_once() {
@@ -70,7 +69,7 @@ fn watch(url: &str, start: i64, kill_at: i64, kill: impl FnOnce()) -> Vec<i64> {
         let mut responses = client.watch(requests).await.expect("a stream").into_inner();
         let mut seen = Vec::new();
         while seen.last().is_none_or(|last| *last < kill_at) {
-            let response = tokio::time::timeout(RESPONSE_TIMEOUT, responses.next()).await;
+            let response = tokio::time::timeout(PATIENCE, responses.next()).await;
             let response =
                 response.expect("more events").expect("an open stream").expect("no error");
             assert!(!response.canceled, "{}", response.cancel_reason);
@@ -78,9 +77,7 @@ fn watch(url: &str, start: i64, kill_at: i64, kill: impl FnOnce()) -> Vec<i64> {
         }
         kill();
         // Buffered responses still arrive before the stream ends.
-        while let Ok(Some(Ok(response))) =
-            tokio::time::timeout(RESPONSE_TIMEOUT, responses.next()).await
-        {
+        while let Ok(Some(Ok(response))) = tokio::time::timeout(PATIENCE, responses.next()).await {
             seen.extend(response.events.iter().map(revision));
         }
         seen

@@ -8,7 +8,7 @@ use super::grpc::Grpc;
 use super::history::History;
 use super::json::Json;
 use super::probes::Probes;
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, WatchRecorder};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -97,9 +97,9 @@ impl Clients {
 
     /// Waits for `count` more acquisitions.
     #[track_caller]
-    pub(crate) fn wait_for_acquisitions(&mut self, count: usize, timeout: Duration) {
+    pub(crate) fn wait_for_acquisitions(&mut self, count: usize) {
         let wanted = self.history.count_holds() + count;
-        eventually(timeout, "locks", || {
+        eventually("locks", || {
             self.run_for(Duration::ZERO);
             (self.history.count_holds() >= wanted).then_some(())
         });
@@ -107,9 +107,9 @@ impl Clients {
 
     /// Waits until every member has acknowledged a probe that was sent after this call.
     #[track_caller]
-    pub(crate) fn wait_for_members(&mut self, timeout: Duration) {
+    pub(crate) fn wait_for_members(&mut self) {
         let (started, members) = (Instant::now(), self.go_clients.len());
-        eventually(timeout, "all members", || {
+        eventually("all members", || {
             self.run_for(Duration::ZERO);
             self.probes.all_responded(members, started).then_some(())
         });

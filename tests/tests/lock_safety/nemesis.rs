@@ -1,15 +1,12 @@
 //! Injects faults into the members and their local clients, one at a time.
 
 use super::clients::Clients;
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, Member, Signal};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use std::fmt;
 use std::time::Duration;
-
-/// Within this time after a fault every member serves again, on a slow machine too.
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The member that a fault affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,7 +94,7 @@ impl Fault {
                 followers().for_each(|at| cluster.members[at].process().signal(Signal::CONT));
             }
             Fault::TransferLeadership => {
-                let transferee = eventually(RECOVERY_TIMEOUT, "the follower", || {
+                let transferee = eventually("the follower", || {
                     cluster.members[follower].client().status().ok()?.header
                 });
                 // The transfer may fail, because the transferee must be up to date.
@@ -107,13 +104,13 @@ impl Fault {
                 for index in 0..cluster.members.len() {
                     let mut process = cluster.members[index].take_process();
                     process.signal(Signal::TERM);
-                    process.wait_for_exit(RECOVERY_TIMEOUT);
+                    process.wait_for_exit();
                     cluster.members[index].start();
-                    clients.wait_for_members(RECOVERY_TIMEOUT);
+                    clients.wait_for_members();
                 }
             }
         }
-        clients.wait_for_members(RECOVERY_TIMEOUT);
+        clients.wait_for_members();
     }
 }
 
@@ -123,7 +120,7 @@ pub(crate) fn leader(cluster: &Cluster) -> usize {
         let status = member.client().status().ok();
         status.is_some_and(|status| status.header.is_some_and(|own| own.member_id == status.leader))
     };
-    eventually(RECOVERY_TIMEOUT, "a leader", || cluster.members.iter().position(leads))
+    eventually("a leader", || cluster.members.iter().position(leads))
 }
 
 fn inject_on_member(

@@ -2,13 +2,9 @@
 
 use super::workload::{exists, get, move_leader, run_mixed_workload, txn};
 use etcd_proto::etcdserverpb as pb;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Scrape, Signal};
-use std::time::Duration;
-
-/// Longer than a cluster takes to recover.
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn scrape(cluster: &Cluster, index: usize) -> Scrape {
     Scrape::of(&cluster.members[index].client_url)
@@ -16,7 +12,7 @@ fn scrape(cluster: &Cluster, index: usize) -> Scrape {
 
 /// Returns a member's id, which metrics use as a label.
 fn id(cluster: &Cluster, index: usize) -> u64 {
-    cluster.members[index].role().expect("a response").0
+    cluster.members[index].id()
 }
 
 #[test]
@@ -31,7 +27,7 @@ fn a_change_of_the_leader_is_seen_by_all() {
     let next = (leader + 1) % 3;
     move_leader(&cluster.members[leader], id(&cluster, next));
     for (index, before) in before.iter().enumerate() {
-        eventually(TIMEOUT, "the new leader is seen", || {
+        eventually("the new leader is seen", || {
             let now = scrape(&cluster, index);
             let changes = "etcd_server_leader_changes_seen_total";
             let is_new = now.value(changes) == before.value(changes) + 1.0;
@@ -76,7 +72,7 @@ fn followers_count_the_operations_that_they_apply() {
 
 #[test]
 fn a_member_without_a_quorum_reports_no_leader_and_failed_proposals() {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     let leader = cluster.leader();
     let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
     let before = scrape(&cluster, leader);
@@ -85,7 +81,7 @@ fn a_member_without_a_quorum_reports_no_leader_and_failed_proposals() {
     }
     let client = cluster.members[leader].client();
     client.put("k", "v").expect_err("there is no quorum");
-    eventually(TIMEOUT, "it has no leader", || {
+    eventually("it has no leader", || {
         (scrape(&cluster, leader).value("etcd_server_has_leader") == 0.0).then_some(())
     });
     let failed = "etcd_server_proposals_failed_total";
@@ -95,7 +91,7 @@ fn a_member_without_a_quorum_reports_no_leader_and_failed_proposals() {
         lost.with_prefix("etcd_network_disconnected_peers_total{").map(|(_, n)| n).sum();
     assert!(lost >= 1.0, "the others are gone");
     cluster.members[others[0]].start();
-    eventually(TIMEOUT, "a leader again", || {
+    eventually("a leader again", || {
         (scrape(&cluster, leader).value("etcd_server_has_leader") == 1.0).then_some(())
     });
 }
@@ -128,9 +124,7 @@ fn traffic_between_members_is_counted_by_peer() {
     let known = after.0.with_prefix("etcd_network_known_peers{").count();
     assert_eq!(known, 3, "a member knows itself and both others");
     let trips = format!("etcd_network_peer_round_trip_time_seconds_count{{To=\"{to:x}\"}}");
-    eventually(TIMEOUT, "a round trip", || {
-        (scrape(&cluster, leader).value(&trips) >= 1.0).then_some(())
-    });
+    eventually("a round trip", || (scrape(&cluster, leader).value(&trips) >= 1.0).then_some(()));
 }
 
 #[test]
@@ -149,7 +143,7 @@ fn a_snapshot_to_a_member_that_was_away_is_counted_on_both_sides() {
     }
     if server_is_ours() {
         // The entries that the member needs must be purged from the log first.
-        eventually(TIMEOUT, "a log purge", || {
+        eventually("a log purge", || {
             client.put("k", "v").expect("a put");
             let first = scrape(&cluster, leader).value("etcd_raft_log_first_index");
             (first > before + 1.0).then_some(())
@@ -157,7 +151,7 @@ fn a_snapshot_to_a_member_that_was_away_is_counted_on_both_sides() {
     }
     cluster.members[lagging].start();
     cluster.members[lagging].wait_until_ready();
-    eventually(TIMEOUT, "the snapshot is counted", || {
+    eventually("the snapshot is counted", || {
         let (sent, received) = (scrape(&cluster, leader), scrape(&cluster, lagging));
         let sent = sent.value(&format!("etcd_network_snapshot_send_success{{To=\"{to:x}\"}}"));
         let name = "etcd_network_snapshot_receive_success";
@@ -214,7 +208,7 @@ fn every_series_that_dashboards_query_exists() {
         run_mixed_workload(member);
     }
     let leader = cluster.leader();
-    eventually(TIMEOUT, "every query finds something", || {
+    eventually("every query finds something", || {
         let scrape = scrape(&cluster, leader);
         let missing = QUERIED.iter().find(|query| scrape.with_prefix(query).next().is_none());
         missing.is_none().then_some(())

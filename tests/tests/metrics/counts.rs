@@ -3,13 +3,9 @@
 use super::workload::{WatchStream, delete, exists, get, put, snapshot_and_defragment, txn};
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Scrape, http_client};
 use prost::Message as _;
-use std::time::Duration;
-
-/// Longer than background work takes to show in the metrics.
-const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A member and its metrics at the start of the test.
 struct Fixture {
@@ -111,22 +107,20 @@ fn compactions_are_counted_when_they_are_carried_out() {
     }
     let revision = client.put("other", "").expect("a put");
     client.compact(pb::CompactionRequest { revision, physical: true }).expect("a compaction");
-    eventually(TIMEOUT, "the compaction is counted", || {
+    eventually("the compaction is counted", || {
         let increase = fixture.increase("etcd_debugging_mvcc_db_compaction_keys_total");
         (increase == 9.0).then_some(())
     });
     let now = fixture.scrape();
     assert_eq!(now.value("etcd_debugging_mvcc_compact_revision"), revision as f64);
     let times = "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count";
-    eventually(TIMEOUT, "its duration", || (fixture.increase(times) == 1.0).then_some(()));
+    eventually("its duration", || (fixture.increase(times) == 1.0).then_some(()));
     let pauses = "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds_count";
     assert!(now.value(pauses) >= 1.0, "the index was compacted");
     let last = "etcd_debugging_mvcc_db_compaction_last";
     let unix = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     let unix = unix.expect("after 1970").as_secs_f64();
-    eventually(TIMEOUT, "its timestamp", || {
-        ((unix - fixture.scrape().value(last)) < 60.0).then_some(())
-    });
+    eventually("its timestamp", || ((unix - fixture.scrape().value(last)) < 60.0).then_some(()));
 }
 
 #[test]
@@ -138,7 +132,7 @@ fn hashes_snapshots_and_defragmentations_are_timed() {
     client.hash_kv(0).expect("a hash");
     snapshot_and_defragment(&fixture.cluster.members[0]);
     let snapshots = "etcd_disk_backend_snapshot_duration_seconds_count";
-    eventually(TIMEOUT, "the snapshot", || (fixture.increase(snapshots) == 1.0).then_some(()));
+    eventually("the snapshot", || (fixture.increase(snapshots) == 1.0).then_some(()));
     fixture.check(&[
         ("etcd_mvcc_hash_duration_seconds_count", 1.0),
         ("etcd_mvcc_hash_rev_duration_seconds_count", 2.0),
@@ -170,7 +164,7 @@ fn leases_are_counted_from_grant_to_end() {
         ("etcd_debugging_server_lease_expired_total", 0.0),
     ]);
     client.grant(7, 1).expect("a lease");
-    eventually(TIMEOUT, "the lease expires", || {
+    eventually("the lease expires", || {
         let expired = fixture.increase("etcd_debugging_server_lease_expired_total");
         (expired == 1.0).then_some(())
     });
@@ -205,7 +199,7 @@ fn watchers_and_their_events_are_counted() {
     let control = "etcd_debugging_server_watch_send_loop_control_stream_duration_seconds_count";
     assert_eq!(fixture.increase(control), 2.0);
     drop(watch_streams);
-    eventually(TIMEOUT, "the watchers are gone", || {
+    eventually("the watchers are gone", || {
         (fixture.increase("etcd_debugging_mvcc_watcher_total") == 0.0).then_some(())
     });
     fixture.check(&[("etcd_debugging_mvcc_watch_stream_total", 0.0)]);
@@ -282,13 +276,13 @@ fn log_writes_and_backend_commits_are_timed() {
     let now = fixture.scrape();
     let committed = now.value("etcd_server_proposals_committed_total");
     assert!(committed - fixture.before.value("etcd_server_proposals_committed_total") >= 10.0);
-    eventually(TIMEOUT, "all is applied", || {
+    eventually("all is applied", || {
         let now = fixture.scrape();
         (now.value("etcd_server_proposals_applied_total") >= committed).then_some(())
     });
     assert_eq!(now.value("etcd_server_proposals_pending"), 0.0);
     let commits = "etcd_disk_backend_commit_duration_seconds_count";
-    eventually(TIMEOUT, "a commit", || (fixture.increase(commits) >= 1.0).then_some(()));
+    eventually("a commit", || (fixture.increase(commits) >= 1.0).then_some(()));
     assert!(now.value("etcd_mvcc_db_total_size_in_bytes") > 0.0, "something is stored");
     let in_use = now.value("etcd_mvcc_db_total_size_in_use_in_bytes");
     assert!(in_use > 0.0 && in_use <= now.value("etcd_mvcc_db_total_size_in_bytes"), "{in_use}");
@@ -356,7 +350,7 @@ fn a_member_exports_its_identity_and_configuration() {
                 InitialCorruptCheck=false";
     let config = ClusterConfig::loopback(1).flag("--quota-backend-bytes=123456789").flag(flag);
     let fixture = Fixture::start(&config);
-    let id = fixture.cluster.members[0].role().expect("a response").0;
+    let id = fixture.cluster.members[0].id();
     let now = fixture.scrape();
     assert_eq!(now.value(&format!("etcd_server_id{{server_id=\"{id:x}\"}}")), 1.0);
     for (series, value) in [
@@ -391,7 +385,7 @@ fn a_member_exports_its_identity_and_configuration() {
 fn alarms_are_exported_while_they_are_active() {
     let fixture = single_member();
     let client = fixture.cluster.members[0].client();
-    let member_id = fixture.cluster.members[0].role().expect("a response").0;
+    let member_id = fixture.cluster.members[0].id();
     let set_alarm = |action: pb::alarm_request::AlarmAction| {
         let request = pb::AlarmRequest { action: action as i32, member_id, alarm: 2 };
         client.alarm(request).expect("a response");

@@ -1,17 +1,13 @@
 //! Compares the names, types, labels and buckets of all metrics with those recorded from etcd.
 
 use super::workload::run_mixed_workload;
-use etcd_tests::cluster::eventually;
 use etcd_tests::metrics::Family;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Scrape};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
-use std::time::Duration;
-
-/// Longer than members take to measure their round-trip times.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The prefixes of the metrics that etcd does not have.
 const OWN_PREFIXES: &[&str] = &[
@@ -55,7 +51,7 @@ fn exported() -> BTreeMap<String, Family> {
         run_mixed_workload(member);
     }
     let leader = cluster.leader();
-    eventually(TIMEOUT, "a peer round trip", || {
+    eventually("a peer round trip", || {
         let scrape = Scrape::of(&cluster.members[leader].client_url);
         let trips = "etcd_network_peer_round_trip_time_seconds_count{";
         let trips = scrape.with_prefix(trips).map(|(_, count)| count).sum::<f64>();

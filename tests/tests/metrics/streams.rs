@@ -1,13 +1,9 @@
 //! The metrics of streams whose clients disconnect, gracefully or not.
 
 use super::workload::WatchStream;
-use etcd_tests::cluster::eventually;
 use etcd_tests::raw_client::PendingCall;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Call, Cluster, ClusterConfig, RawClient, Scrape, wire};
-use std::time::Duration;
-
-/// Longer than a server takes to see that a client is gone.
-const TIMEOUT: Duration = Duration::from_secs(10);
 
 const STREAMS: &str = "etcd_debugging_mvcc_watch_stream_total";
 
@@ -37,7 +33,7 @@ fn client_disconnects_are_not_counted_as_failures() {
     let member = &cluster.members[0];
     let url = &member.client_url;
     let streams = |count: f64| {
-        eventually(TIMEOUT, "the streams are counted", || {
+        eventually("the streams are counted", || {
             (Scrape::of(url).value(STREAMS) == count).then_some(())
         });
     };

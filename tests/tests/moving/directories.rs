@@ -3,8 +3,8 @@
 use super::kills::Kills;
 use etcd_tests::Release::{self, V3_7};
 use etcd_tests::operator::{
-    TIMEOUT, assert_fails, assert_refuses, bootstrap, command, etcdutl, listing, lone_member,
-    remove_guard, serve, succeed,
+    assert_fails, assert_refuses, bootstrap, command, etcdutl, listing, lone_member, remove_guard,
+    serve, succeed,
 };
 use etcd_tests::{Fixture, Signal};
 use std::process::Command;
@@ -99,7 +99,7 @@ fn an_etcd_that_starts_amid_an_import_costs_no_key() {
         member.stop(Signal::TERM);
         (member.program, member.environment) = (None, kills.after_rename(3));
         member.start();
-        member.take_process().wait_for_exit(TIMEOUT);
+        member.take_process().wait_for_exit();
         member.environment.clear();
         let snap = member.data_dir.join("member/snap");
         assert!(snap.with_extension("etcd").is_dir() && !snap.exists());

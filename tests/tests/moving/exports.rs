@@ -67,7 +67,7 @@ fn the_source_starts_and_is_exported_again_until_etcd_has_used_their_wal_dir() {
 #[test]
 fn an_export_with_member_changes_no_wal_dir_and_starts_only_once_it_is_finished() {
     for release in [V3_4, V3_7] {
-        let mut cluster = Cluster::prepare(&ClusterConfig::loopback(2));
+        let mut cluster = Cluster::prepare(&ClusterConfig::loopback(2).default_timeouts());
         cluster.members.iter_mut().for_each(add_wal_dir);
         cluster.start_all();
         let revision = cluster.members[0].client().put("k", "v").expect("a put");

@@ -3,10 +3,11 @@
 use crate::takeover::mount_points::Mount;
 use crate::takeover::rejection;
 use etcd_proto::etcdserverpb as pb;
-use etcd_tests::cluster::eventually;
-use etcd_tests::operator::{TIMEOUT, assert_fails, assert_refuses, command, etcdutl, succeed};
+use etcd_tests::operator::{assert_fails, assert_refuses, command, etcdutl, succeed};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Member, Signal, ports};
+use rand::distr::{Alphanumeric, SampleString};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 use std::os::unix::fs::chown;
@@ -17,8 +18,8 @@ const SMALL_QUOTA: &str = "100000";
 
 /// Stopped members with data directories in etcd's format, which hold more than [`SMALL_QUOTA`].
 fn stopped_etcd(size: usize, prepare: impl FnOnce(&Cluster)) -> Cluster {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(size).concurrent());
-    let value: String = (0..300_000).map(|_| rand::random_range('a'..='z')).collect();
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(size));
+    let value = Alphanumeric.sample_string(&mut etcd_tests::random::rng(), 300_000);
     cluster.members[0].client().put("k", &value).expect("a put");
     prepare(&cluster);
     cluster.members.iter_mut().for_each(Member::kill);
@@ -65,11 +66,11 @@ fn a_member_that_its_peers_reject_waits_until_they_answer_as_etcd() {
     });
     let member = &mut cluster.members[0];
     member.start();
-    eventually(TIMEOUT, "a waiting member", || {
+    eventually("a waiting member", || {
         peers.iter().for_each(|peer| drop(peer.accept()));
         member.process().lines().into_iter().find(|line| line.contains(WAITING))
     });
-    eventually(TIMEOUT, "an exit", || {
+    eventually("an exit", || {
         if let Ok((mut request, _)) = peers[0].accept() {
             let lines = BufReader::new(&request).lines().map_while(Result::ok);
             lines.take_while(|line| !line.is_empty()).for_each(drop);
@@ -78,7 +79,7 @@ fn a_member_that_its_peers_reject_waits_until_they_answer_as_etcd() {
         }
         member.process().has_exited().then_some(())
     });
-    member.process().wait_for_line("a running etcd answers", TIMEOUT);
+    member.process().wait_for_line("a running etcd answers");
     assert_not_imported(member);
 }
 
@@ -96,8 +97,8 @@ fn members_at_other_peer_urls_leave_the_data_to_etcd() {
         let reason = format!("FAIL  peer URLs: the data have {},", member.peer_url);
         assert_fails(&mut preflight(member), &reason);
         member.start();
-        member.process().wait_for_line("differ from --initial-advertise-peer-urls", TIMEOUT);
-        member.process().wait_for_line(WAITING, TIMEOUT);
+        member.process().wait_for_line("differ from --initial-advertise-peer-urls");
+        member.process().wait_for_line(WAITING);
         member.stop(Signal::TERM);
         assert!(rejection::files(&member.data_dir) == before, "files changed");
     }
@@ -123,13 +124,13 @@ fn a_member_that_has_left_its_stored_url_is_no_part_of_the_quorum() {
     let mut cluster = stopped_etcd(2, |_| ());
     let [other, moved] = &mut cluster.members[..] else { panic!("there are two members") };
     other.start();
-    other.process().wait_for_line(WAITING, TIMEOUT);
+    other.process().wait_for_line(WAITING);
     let url = format!("http://127.0.0.1:{}", ports::free());
     moved.set_flag("--listen-peer-urls", &url);
     moved.set_flag("--initial-advertise-peer-urls", &url);
     moved.start();
     let other_address = other.peer_url.trim_start_matches("http://");
-    eventually(TIMEOUT, "a member that waits only for itself", || {
+    eventually("a member that waits only for itself", || {
         assert_not_imported(moved);
         let mut lines = moved.process().lines().into_iter();
         lines.find(|line| line.contains(WAITING) && !line.contains(other_address))
@@ -160,7 +161,7 @@ fn a_member_over_its_quota_keeps_the_others_from_importing() {
     cluster.members[1].set_flag("--quota-backend-bytes", SMALL_QUOTA);
     assert_fails(&mut preflight(&cluster.members[1]), "FAIL  quota");
     assert_refuses(&mut cluster.members[1], None, "raise --quota-backend-bytes");
-    cluster.members[0].process().wait_for_line(WAITING, TIMEOUT);
+    cluster.members[0].process().wait_for_line(WAITING);
     cluster.members[0].kill();
     cluster.members.iter().for_each(assert_not_imported);
 
@@ -179,7 +180,7 @@ fn data_with_an_alarm_are_imported_over_the_quota() {
         return;
     }
     let mut cluster = stopped_etcd(1, |cluster| {
-        let member_id = cluster.members[0].role().expect("it runs").0;
+        let member_id = cluster.members[0].id();
         let action = pb::alarm_request::AlarmAction::Activate.into();
         let request = pb::AlarmRequest { action, member_id, alarm: pb::AlarmType::Nospace.into() };
         cluster.members[0].client().alarm(request).expect("an alarm");
@@ -197,7 +198,7 @@ fn a_voter_that_has_never_started_joins_after_the_import() {
     }
     let url = format!("http://127.0.0.1:{}", ports::free());
     let mut cluster = stopped_etcd(1, |cluster| {
-        eventually(TIMEOUT, "a new voter", || cluster.members[0].client().add_member(&url).ok());
+        eventually("a new voter", || cluster.members[0].client().add_member(&url).ok());
     });
     let mut second = Member::standalone(cluster.home.path());
     second.set_flag("--listen-peer-urls", &url);
@@ -205,7 +206,7 @@ fn a_voter_that_has_never_started_joins_after_the_import() {
     second.set_flag("--initial-cluster", &format!("{},alone={url}", cluster.initial_cluster()));
     second.set_flag("--initial-cluster-state", "existing");
     cluster.members[0].start();
-    cluster.members[0].process().wait_for_line("now serving peer", TIMEOUT);
+    cluster.members[0].process().wait_for_line("now serving peer");
     second.start_serving();
     assert_serve_the_key(&cluster.members);
 }

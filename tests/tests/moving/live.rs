@@ -3,11 +3,10 @@
 use super::kills::Kills;
 use etcd_proto::authpb::Permission;
 use etcd_tests::Release::{V3_4, V3_7};
-use etcd_tests::cluster::eventually;
 use etcd_tests::operator::{
-    TIMEOUT, add_wal_dir, assert_fails, assert_refuses, bootstrap, command, lone_member, serve,
-    succeed,
+    add_wal_dir, assert_fails, assert_refuses, bootstrap, command, lone_member, serve, succeed,
 };
+use etcd_tests::wait::eventually;
 use etcd_tests::{
     Client, Cluster, ClusterConfig, Contents, Fixture, History, Member, Process, Release, Scrape,
     Signal, http_client,
@@ -33,7 +32,7 @@ fn source_and_target(fixture: &Fixture, release: Release) -> (Member, Member) {
 
 #[test]
 fn three_hosts_move_and_return_without_a_failed_write_behind_the_proxy() {
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).default_timeouts());
     cluster.members.iter_mut().for_each(|member| member.program = Some(V3_7.server()));
     cluster.start_all();
     let mut proxy = Member::standalone(cluster.home.path());
@@ -42,8 +41,9 @@ fn three_hosts_move_and_return_without_a_failed_write_behind_the_proxy() {
     proxy.set_flag("--listen-addr", &proxy.client_url.replace("http://", ""));
     proxy.start();
     let client = proxy.client();
-    let lease = eventually(TIMEOUT, "the proxy", || client.grant(0, 3600).ok());
-    let history = History::with_deadline(std::slice::from_ref(&proxy.client_url), 4, "k/", TIMEOUT);
+    let lease = eventually("the proxy", || client.grant(0, 3600).ok());
+    let history =
+        History::start_with_long_timeout(std::slice::from_ref(&proxy.client_url), 4, "k/");
     for (name, release, flag) in
         [("new", None, "--verify"), ("back", Some(V3_7), "--target-version=3.7")]
     {
@@ -54,15 +54,15 @@ fn three_hosts_move_and_return_without_a_failed_write_behind_the_proxy() {
         }
         let mut hosts: Vec<_> =
             cluster.members.iter().map(|it| follow(it, it, &["--fence", flag])).collect();
-        hosts.iter().for_each(|host| drop(host.wait_for_line("caught up", TIMEOUT)));
+        hosts.iter().for_each(|host| drop(host.wait_for_line("caught up")));
         hosts[0].signal(Signal::TERM);
-        hosts.iter_mut().for_each(|host| assert!(host.wait_for_exit(TIMEOUT).success()));
+        hosts.iter_mut().for_each(|host| assert!(host.wait_for_exit().success()));
         let old = cluster.members[0].client();
         assert_eq!(old.delete_prefix("k/").expect_err("the fence").code, Code::DataLoss);
         assert_eq!(old.revoke(lease).expect_err("the fence").code, Code::DataLoss);
         cluster.members.iter_mut().for_each(Member::kill);
         cluster.start_all();
-        history.wait_for_more(50, TIMEOUT);
+        history.wait_for_more(50);
     }
     let record = history.finish();
     assert_eq!(record.failures, []);
@@ -94,7 +94,7 @@ fn a_source_is_refused_while_it_has_keys_of_the_v2_api() {
 /// The values fill several runs of pages, before the snapshot and after it.
 #[test]
 fn one_run_writes_the_databases_of_all_members_of_an_etcd() {
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(2));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(2).default_timeouts());
     let mut source = Member::standalone(cluster.home.path());
     let (client, value) = (serve(&mut source, None), "v".repeat(100_000));
     let put_eight = || {
@@ -110,10 +110,10 @@ fn one_run_writes_the_databases_of_all_members_of_an_etcd() {
     );
     let log = File::create(new.with_extension("follow")).expect("a log file");
     let mut host = Process::start("follow", &command, log);
-    host.wait_for_line("caught up", TIMEOUT);
+    host.wait_for_line("caught up");
     let revision = put_eight();
     host.signal(Signal::TERM);
-    assert!(host.wait_for_exit(TIMEOUT).success());
+    assert!(host.wait_for_exit().success());
     for member in &mut cluster.members {
         member.set_data_dir(new.join(&member.name));
         member.program = Some(V3_7.server());
@@ -129,17 +129,17 @@ fn a_failed_cut_over_lifts_the_fence_and_no_server_starts_on_its_directory() {
     let fixture = Fixture::new();
     let (source, mut target) = source_and_target(&fixture, V3_4);
     let mut host = follow(&source, &target, &["--fence"]);
-    host.wait_for_line("caught up", TIMEOUT);
+    host.wait_for_line("caught up");
     fs::write(target.flag("--wal-dir"), "in the way").expect("a file");
     host.signal(Signal::TERM);
-    assert!(!host.wait_for_exit(TIMEOUT).success());
-    host.wait_for_line("the fence is lifted", TIMEOUT);
+    assert!(!host.wait_for_exit().success());
+    host.wait_for_line("the fence is lifted");
     source.client().put("k2", "v").expect("a put");
     fs::remove_file(target.flag("--wal-dir")).expect("the file");
     assert_refuses(&mut target, None, "run it again");
     assert_refuses(&mut target, Some(V3_7), "member");
     let mut host = follow(&source, &target, &["--fence", "--cut-over", "--target-version=3.4"]);
-    assert!(host.wait_for_exit(TIMEOUT).success());
+    assert!(host.wait_for_exit().success());
     assert_eq!(serve(&mut target, Some(V3_4)).get_prefix("k").expect("a range").len(), 2);
 }
 
@@ -148,9 +148,9 @@ fn ctrl_c_ends_a_rehearsal_without_a_fence() {
     let fixture = Fixture::new();
     let (source, target) = source_and_target(&fixture, V3_7);
     let mut host = follow(&source, &target, &["--fence"]);
-    host.wait_for_line("caught up", TIMEOUT);
+    host.wait_for_line("caught up");
     host.signal(Signal::INT);
-    assert!(!host.wait_for_exit(TIMEOUT).success());
+    assert!(!host.wait_for_exit().success());
     source.client().put("later", "v").expect("the source takes writes");
     assert!(!target.data_dir.join("member").is_dir());
 }
@@ -162,22 +162,22 @@ fn with_a_trigger_file_no_signal_cuts_over() {
     let file = fixture.home().join("trigger");
     let flags = ["--fence", "--trigger-file", &file.to_string_lossy()];
     let mut host = follow(&source, &target, &flags);
-    host.wait_for_line("caught up", TIMEOUT);
+    host.wait_for_line("caught up");
     host.signal(Signal::TERM);
-    assert!(!host.wait_for_exit(TIMEOUT).success());
+    assert!(!host.wait_for_exit().success());
     source.client().put("k2", "v").expect("the source takes writes");
 
     fs::write(&file, "").expect("a file from a rehearsal");
     let mut host = follow(&source, &target, &flags);
-    assert!(!host.wait_for_exit(TIMEOUT).success());
-    host.wait_for_line("exists already", TIMEOUT);
+    assert!(!host.wait_for_exit().success());
+    host.wait_for_line("exists already");
     fs::remove_file(&file).expect("the file");
 
     let mut host = follow(&source, &target, &flags);
-    host.wait_for_line("caught up", TIMEOUT);
+    host.wait_for_line("caught up");
     fs::write(&file, "").expect("a file");
-    assert!(host.wait_for_exit(TIMEOUT).success());
-    host.wait_for_line("alarm disarm", TIMEOUT);
+    assert!(host.wait_for_exit().success());
+    host.wait_for_line("alarm disarm");
     assert!(host.lines().last().is_some_and(|line| line.contains("alarm disarm")));
     assert_eq!(serve(&mut target, None).get_prefix("k").expect("a range").len(), 2);
 }
@@ -196,7 +196,7 @@ fn the_cut_over_asks_only_for_the_leases_that_have_changed() {
     let client = source.client();
     (1..=200).for_each(|id| _ = client.grant(id, 1000 + id).expect("a lease"));
     let mut host = follow(&source, &target, &["--fence"]);
-    host.wait_for_line("caught up", TIMEOUT);
+    host.wait_for_line("caught up");
     host.pause();
     let before = calls(&source, "LeaseTimeToLive");
     [1, 2].into_iter().for_each(|id| client.revoke(id).expect("a revocation"));
@@ -204,7 +204,7 @@ fn the_cut_over_asks_only_for_the_leases_that_have_changed() {
     client.grant(201, 3333).expect("a lease");
     host.signal(Signal::TERM);
     host.signal(Signal::CONT);
-    assert!(host.wait_for_exit(TIMEOUT).success());
+    assert!(host.wait_for_exit().success());
     assert_eq!(calls(&source, "LeaseTimeToLive") - before, 2.0);
     let client = serve(&mut target, None);
     assert_eq!(client.leases().expect("the leases").len(), 200);
@@ -225,13 +225,13 @@ fn requests_that_fail_together_share_one_login() {
     client.grant_role("root", "root").expect("a grant");
     client.enable_auth().expect("there is a root");
     let host = follow(&source, &target, &["--fence", "--user=root:secret"]);
-    eventually(TIMEOUT, "a lease", || (calls(&source, "LeaseTimeToLive") > 0.0).then_some(()));
+    eventually("a lease", || (calls(&source, "LeaseTimeToLive") > 0.0).then_some(()));
     host.pause();
     source.kill();
     source.start();
     source.wait_until_ready();
     host.signal(Signal::CONT);
-    host.wait_for_line("caught up", TIMEOUT);
+    host.wait_for_line("caught up");
     // The watch may fail over once more.
     assert!(calls(&source, "Authenticate") <= 3.0);
 }
@@ -248,11 +248,11 @@ fn the_same_command_lifts_the_fence_of_a_killed_one_and_takes_over_its_wal_dir()
         for environment in steps {
             target.environment = environment;
             let mut host = follow(&source, &target, &["--fence", flag]);
-            host.wait_for_line("caught up", TIMEOUT);
+            host.wait_for_line("caught up");
             keys += 1;
             source.client().put(&format!("k{keys}"), "v").expect("no fence is left");
             host.signal(Signal::TERM);
-            let status = host.wait_for_exit(TIMEOUT);
+            let status = host.wait_for_exit();
             assert!(matches!(status.code(), None | Some(0)), "{status}");
             assert_eq!(
                 source.client().put("late", "v").expect_err("the fence").code,
@@ -264,7 +264,7 @@ fn the_same_command_lifts_the_fence_of_a_killed_one_and_takes_over_its_wal_dir()
         }
         assert!(keys > 2, "a run was killed");
         target.environment.clear();
-        assert!(!follow(&source, &target, &["--fence"]).wait_for_exit(TIMEOUT).success());
+        assert!(!follow(&source, &target, &["--fence"]).wait_for_exit().success());
         assert_eq!(source.client().put("late", "v").expect_err("it stays").code, Code::DataLoss);
         assert_eq!(serve(&mut target, release).get_prefix("k").expect("a range").len(), keys);
     }
@@ -275,7 +275,7 @@ fn a_log_that_has_come_into_the_wal_dir_of_a_killed_run_is_kept() {
     let fixture = Fixture::new();
     let (source, mut target) = source_and_target(&fixture, V3_7);
     target.environment = Kills::build(&fixture).after_rename(2);
-    assert_eq!(follow(&source, &target, &["--cut-over"]).wait_for_exit(TIMEOUT).code(), None);
+    assert_eq!(follow(&source, &target, &["--cut-over"]).wait_for_exit().code(), None);
     target.environment.clear();
     fs::remove_dir_all(target.flag("--wal-dir")).expect("a part of a log");
     let mut other = lone_member(&fixture);
@@ -284,8 +284,8 @@ fn a_log_that_has_come_into_the_wal_dir_of_a_killed_run_is_kept() {
     serve(&mut other, None).put("other", "v").expect("a put");
     other.kill();
     let mut host = follow(&source, &target, &["--cut-over"]);
-    assert!(!host.wait_for_exit(TIMEOUT).success());
-    host.wait_for_line("give an empty --wal-dir", TIMEOUT);
+    assert!(!host.wait_for_exit().success());
+    host.wait_for_line("give an empty --wal-dir");
     assert_eq!(serve(&mut other, None).get_prefix("other").expect("a range").len(), 1);
 }
 
@@ -307,10 +307,10 @@ fn check_change(release: Release, change: fn(&Client), check: fn(&Client)) {
         &target,
         &["--fence", "--user=root", "--password-file", &password.to_string_lossy()],
     );
-    host.wait_for_line("caught up", TIMEOUT);
+    host.wait_for_line("caught up");
     change(&client);
     host.signal(Signal::TERM);
-    assert!(host.wait_for_exit(TIMEOUT).success());
+    assert!(host.wait_for_exit().success());
     check(&serve(&mut target, None));
 }
 

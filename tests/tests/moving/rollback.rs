@@ -2,10 +2,10 @@
 
 use super::kills::Kills;
 use etcd_tests::client::Consistency::Linearizable;
-use etcd_tests::cluster::eventually;
 use etcd_tests::operator::{
-    TIMEOUT, assert_fails, assert_refuses, command, etcdutl, lone_member, serve, succeed,
+    assert_fails, assert_refuses, command, etcdutl, lone_member, serve, succeed,
 };
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Contents, Fixture, Member, Release, random};
 use std::process::Command;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use std::time::Duration;
 /// Returns a stopped cluster: the first member lags, the second has all acknowledged writes, and
 /// the third has also logged `last_request`.
 fn uneven_cluster(last_request: impl Fn(&etcd_tests::Client) -> bool) -> Cluster {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).flag("--election-timeout=5000"));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     cluster.members.swap(leader, 2);
     let client = cluster.members[2].client();
@@ -28,7 +28,7 @@ fn uneven_cluster(last_request: impl Fn(&etcd_tests::Client) -> bool) -> Cluster
         client.with_deadline(Duration::from_millis(200)),
         cluster.members[2].data_dir.join("member/log"),
     );
-    eventually(TIMEOUT, "an uncommitted entry", || {
+    eventually("an uncommitted entry", || {
         assert!(!last_request(&client), "there is no quorum");
         let mut grep = Command::new("grep");
         grep.args(["-rq", "undecided"]).arg(&log).status().ok()?.success().then_some(())
@@ -55,7 +55,7 @@ fn etcd_overwrites_an_uncommitted_entry_and_keeps_the_acknowledged_ones() {
         }
         cluster.members[..2].iter_mut().for_each(Member::start);
         let client = cluster.members[1].client();
-        let revision = eventually(TIMEOUT, "a put", || client.put("later", "v").ok());
+        let revision = eventually("a put", || client.put("later", "v").ok());
         cluster.start_all();
         Contents::of(&cluster, revision);
         let has = |key| client.get(key, Linearizable).expect("a get").is_some();
@@ -107,7 +107,7 @@ fn refused_cluster() -> (Cluster, Vec<String>) {
 #[track_caller]
 fn assert_has_acknowledged_writes(cluster: &Cluster) {
     let client = cluster.members[0].client();
-    Contents::of(cluster, eventually(TIMEOUT, "a put", || client.put("later", "v").ok()));
+    Contents::of(cluster, eventually("a put", || client.put("later", "v").ok()));
     assert!(client.get("acknowledged", Linearizable).expect("a get").is_some());
 }
 
@@ -141,7 +141,7 @@ fn a_refused_member_is_replaced_once_a_majority_is_rolled_back() {
         member.start();
     }
     let client = cluster.members[0].client();
-    eventually(TIMEOUT, "a put", || client.put("first", "v").ok());
+    eventually("a put", || client.put("first", "v").ok());
     client.remove_member(id).expect("a removal");
     let refused = &mut cluster.members[2];
     client.add_member(&refused.peer_url).expect("an addition");

@@ -2,7 +2,8 @@
 //! with kills. A server either has every key or refuses to start, and the way back stays open.
 
 use super::kills::Kills;
-use etcd_tests::operator::{TIMEOUT, add_wal_dir, command, etcdutl, lone_member, serve, succeed};
+use etcd_tests::operator::{add_wal_dir, command, etcdutl, lone_member, serve, succeed};
+use etcd_tests::wait::PATIENCE;
 use etcd_tests::{Fixture, Member, Release, random};
 use rand::RngExt as _;
 use std::process::Command;
@@ -122,7 +123,7 @@ impl Host {
             if self.try_start(release) {
                 self.check_and_stop();
             } else {
-                self.member.take_process().wait_for_line(reason, TIMEOUT);
+                self.member.take_process().wait_for_line(reason);
             }
         }
     }
@@ -130,7 +131,7 @@ impl Host {
     fn try_start(&mut self, release: Option<Release>) -> bool {
         self.member.program = release.map(Release::server);
         self.member.start();
-        !self.member.stays_unready(TIMEOUT)
+        !self.member.stays_unready(PATIENCE)
     }
 
     #[track_caller]

@@ -27,7 +27,7 @@ const CHANGES: [(&str, &str, &str); 10] = [
 ];
 
 fn enable_authentication(url: &str) -> Etcdctl {
-    let etcdctl = Etcdctl::ours().with_endpoints(&[url]).with_long_timeouts();
+    let etcdctl = Etcdctl::ours().with_endpoints(&[url]);
     etcdctl.succeed(&["user", "add", "root:hunter2"]);
     etcdctl.succeed(&["auth", "enable"]);
     etcdctl
@@ -89,7 +89,7 @@ fn a_start_waits_for_tokens_only_with_passwords_and_simple_tokens() {
         let mut cluster = Cluster::start(&ClusterConfig::loopback(2).flag("--bcrypt-cost=4"));
         let follower = 1 - cluster.leader();
         let (key, member) = (cluster.home.path().join("key"), &mut cluster.members[follower]);
-        let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]).with_long_timeouts();
+        let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
         etcdctl.succeed(&[&["user", "add"], root].concat());
         etcdctl.succeed(&["auth", "enable"]);
         member.kill();

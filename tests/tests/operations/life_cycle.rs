@@ -1,7 +1,7 @@
 //! The lines of etcd's log that scripts and alerts wait for.
 
-use super::log_reader::{TIMEOUT, id, wait_for};
-use etcd_tests::cluster::eventually;
+use super::log_reader::{id, wait_for};
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Fixture, Member, RawClient, Signal};
 
 const EVERY_START: &[&str] = &[
@@ -34,7 +34,7 @@ fn a_start_a_stop_a_restart_and_a_removal_have_etcds_lines() {
     check(member, &["starting local member", "set initial cluster version"]);
     member.process().signal(Signal::TERM);
     check(member, &["closing etcd server", "stopped serving peer traffic", "closed etcd server"]);
-    member.take_process().wait_for_exit(TIMEOUT);
+    member.take_process().wait_for_exit();
     member.start();
     check(member, EVERY_START);
     check(
@@ -49,7 +49,7 @@ fn a_start_a_stop_a_restart_and_a_removal_have_etcds_lines() {
     let ids =
         cluster.members.iter().map(|member| u64::from_str_radix(&id(member), 16).expect("an id"));
     let (ids, member): (Vec<_>, _) = (ids.collect(), &cluster.members[0]);
-    eventually(TIMEOUT, "the removal", || {
+    eventually("the removal", || {
         // A call that fails may still have removed the member.
         let _ = member.client().remove_member(ids[2]);
         (member.client().members().ok()?.members.len() == 2).then_some(())
@@ -67,7 +67,7 @@ fn maintenance_has_etcds_lines() {
         "--quota-backend-bytes=1000000",
         "--auto-compaction-retention=1s",
     ]);
-    let client = member.client().with_deadline(TIMEOUT);
+    let client = member.client();
     for _ in 0..5 {
         client.put("key", "value").expect("served");
     }

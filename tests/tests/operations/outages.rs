@@ -1,10 +1,10 @@
 //! The log tells of leaders, members, disks and clocks.
 
-use super::log_reader::{TIMEOUT, id, lines, wait_for};
+use super::log_reader::{id, lines, wait_for};
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::torture::preload;
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{
     Cluster, ClusterConfig, Fixture, Scrape, Signal, StalledDisk, http_client, ports,
 };
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 /// Waits until all running members have logged the current leader, and returns its index.
 fn logged_leader(cluster: &Cluster) -> usize {
-    eventually(TIMEOUT, "the leader in all logs", || {
+    eventually("the leader in all logs", || {
         let at = cluster.leader();
         let leader = &cluster.members[at];
         let (id, term) = (id(leader), leader.client().status().ok()?.raft_term);
@@ -41,7 +41,7 @@ fn members_connect_in_the_framed_protocol_with_and_without_tls() {
 
 #[test]
 fn a_survivor_logs_the_loss_of_two_leaders_and_the_recovery() {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     let ids: Vec<String> = cluster.members.iter().map(id).collect();
     for (at, member) in cluster.members.iter().enumerate() {
         for other in [1, 2] {
@@ -61,7 +61,7 @@ fn a_survivor_logs_the_loss_of_two_leaders_and_the_recovery() {
     if server_is_ours() {
         assert_eq!(wait_for(survivor, &["no leader: quorum is not active"])["voters"], 3);
         let mut failed_probes = 0;
-        eventually(TIMEOUT, "ten failed probes", || {
+        eventually("ten failed probes", || {
             let health =
                 http_client::request("GET", &format!("{}/health", survivor.client_url), &[])?;
             failed_probes += u32::from(health.body.contains("NO LEADER"));
@@ -76,14 +76,14 @@ fn a_survivor_logs_the_loss_of_two_leaders_and_the_recovery() {
 
 #[test]
 fn a_leader_logs_that_it_has_lost_its_quorum() {
-    let cluster = Cluster::start(&ClusterConfig::loopback(2));
+    let cluster = Cluster::start(&ClusterConfig::loopback(2).default_timeouts());
     // The leader may change before its follower is paused.
-    eventually(TIMEOUT, "a leader that steps down", || {
+    eventually("a leader that steps down", || {
         let leader = logged_leader(&cluster);
         let (leader, follower) = (&cluster.members[leader], &cluster.members[1 - leader]);
         follower.process().signal(Signal::STOP);
         let line = "stepped down to follower since quorum is not active";
-        let line = leader.process().find_line(line, TIMEOUT / 6);
+        let line = leader.process().find_line(line, PATIENCE / 12);
         follower.process().signal(Signal::CONT);
         line
     });
@@ -92,7 +92,7 @@ fn a_leader_logs_that_it_has_lost_its_quorum() {
 
 #[test]
 fn both_sides_log_a_partition_and_each_election_once() {
-    let cluster = Cluster::start(&ClusterConfig::namespaces());
+    let cluster = Cluster::start(&ClusterConfig::namespaces().default_timeouts());
     let network = cluster.network.as_ref().expect("the members have namespaces");
     let leader = logged_leader(&cluster);
     let (cut_off, other) = (&cluster.members[leader], &cluster.members[(leader + 1) % 3]);
@@ -101,10 +101,10 @@ fn both_sides_log_a_partition_and_each_election_once() {
     wait_for(cut_off, &["peer became inactive", &ids[1]]);
     wait_for(cut_off, &["raft.node: ", " lost leader "]);
     wait_for(other, &["peer became inactive", &ids[0]]);
-    eventually(TIMEOUT, "another leader", || other.client().put("key", "value").ok());
+    eventually("another leader", || other.client().put("key", "value").ok());
     network.heal(leader);
     logged_leader(&cluster);
-    eventually(TIMEOUT, "a peer that is active again", || {
+    eventually("a peer that is active again", || {
         (lines(other, &["peer became active", &ids[0]]).len() > 1).then_some(())
     });
     for member in &cluster.members {
@@ -120,9 +120,9 @@ fn late_heartbeats_and_slow_read_indexes_are_logged() {
     if !server_is_ours() {
         return;
     }
-    let cluster = Cluster::start(&ClusterConfig::loopback(2));
+    let cluster = Cluster::start(&ClusterConfig::loopback(2).default_timeouts());
     // The leader may change before it is paused.
-    eventually(TIMEOUT, "both lines", || {
+    eventually("both lines", || {
         let leader = cluster.leader();
         let (leader, follower) = (&cluster.members[leader], &cluster.members[1 - leader]);
         leader.process().pause();
@@ -130,7 +130,7 @@ fn late_heartbeats_and_slow_read_indexes_are_logged() {
         client.get("key", Consistency::Linearizable).expect_err("there is no quorum");
         leader.process().signal(Signal::CONT);
         lines(follower, &["waiting for ReadIndex response took too long"]).pop()?;
-        leader.process().find_line("leader failed to send out heartbeat on time", TIMEOUT / 18)
+        leader.process().find_line("leader failed to send out heartbeat on time", PATIENCE / 36)
     });
 }
 
@@ -141,7 +141,7 @@ fn changes_of_the_members_are_logged() {
     let [first, second] = &mut cluster.members[..] else { panic!("two members") };
     first.set_flag("--initial-cluster", &format!("m1={}", first.peer_url));
     second.set_flag("--initial-cluster-state", "existing");
-    let client = first.start_serving().with_deadline(TIMEOUT);
+    let client = first.start_serving();
     let url = format!("http://127.0.0.1:{}", ports::free());
     let added = client.add_learner(&url).expect("added").member.expect("a member").id;
     let hex = format!("{added:x}");
@@ -153,7 +153,7 @@ fn changes_of_the_members_are_logged() {
     client.update_member(added, &second.peer_url).expect("updated");
     assert_eq!(wait_for(first, &["\"updated member"])["updated-remote-peer-id"], hex);
     second.start_serving();
-    eventually(TIMEOUT, "a promotion", || client.promote_member(added).ok());
+    eventually("a promotion", || client.promote_member(added).ok());
     assert_eq!(wait_for(first, &["\"promote member"])["promoted-member-id"], hex);
     client.remove_member(added).expect("removed");
     assert_eq!(wait_for(first, &["\"removed member"])["removed-remote-peer-id"], hex);
@@ -173,7 +173,7 @@ fn a_sync_that_hangs_is_logged_before_it_returns() {
     let disk = StalledDisk::under(&mut member, fixture.home());
     let client = member.start_serving().with_deadline(Duration::from_millis(500));
     disk.hold();
-    eventually(TIMEOUT, "a sync", || {
+    eventually("a sync", || {
         client.put("key", "value").expect_err("the disk hangs");
         disk.has_blocked_sync().then_some(())
     });

@@ -1,8 +1,7 @@
 //! The field `leader_id` of etcd 3.8's response headers.
 
-use super::log_reader::TIMEOUT;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Fixture, Outcome, RawClient, wire};
 use prost::Message;
 
@@ -37,7 +36,7 @@ fn a_follower_names_the_leader_in_its_headers() {
         ("Cluster/MemberList", wire::all([]), 1),
     ] {
         // The leader may change between the two calls.
-        eventually(TIMEOUT, method, || {
+        eventually(method, || {
             let Outcome::Ok(messages) = client.call(method, &request) else { return None };
             let header = (0..depth).fold(messages[0].to_vec(), |message, _| {
                 Response::decode(&message[..]).expect("a response").header

@@ -1,8 +1,9 @@
 //! The log, signals, URLs and HTTP endpoints of one member.
 
-use super::log_reader::{TIMEOUT, id, lines, wait_for};
+use super::log_reader::{id, lines, wait_for};
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::PATIENCE;
 use etcd_tests::{Etcdctl, Fixture, Member, RawClient, Release, Scrape, Signal, http_client};
 use flate2::read::GzDecoder;
 use prost::Message as _;
@@ -17,7 +18,7 @@ fn get(member: &Member, path: &str) -> http_client::Response {
 fn send(member: &Member, bytes: &[u8]) -> TcpStream {
     let address = member.client_url.trim_start_matches("http://");
     let mut stream = TcpStream::connect(address).expect("the member listens");
-    stream.set_read_timeout(Some(TIMEOUT)).expect("a time limit");
+    stream.set_read_timeout(Some(PATIENCE)).expect("a time limit");
     stream.write_all(bytes).expect("sent");
     stream
 }
@@ -56,11 +57,10 @@ fn a_slow_read_is_logged_with_its_range_and_its_client() {
     }
     assert!(lines(&member, &["somevalue"]).is_empty());
     if server_is_ours() {
-        let client = client.with_deadline(TIMEOUT);
         client.add_user("root", "secret").expect("served");
         client.grant_role("root", "root").expect("served");
         client.enable_auth().expect("served");
-        let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]).with_long_timeouts();
+        let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
         etcdctl.succeed(&["get", "a", "user-end", "--user=root:secret"]);
         assert_eq!(wait_for(&member, &["apply request took too long", "user-end"])["user"], "root");
     }
@@ -72,7 +72,7 @@ fn compactions_and_defragmentations_are_logged() {
     let member = fixture.start(&["--bootstrap-defrag-threshold-megabytes=2"]);
     let line = wait_for(&member, &["Skipping defragmentation"]);
     assert_eq!(line["bootstrap-defrag-threshold-bytes"], 2 << 20);
-    let client = member.client().with_deadline(TIMEOUT);
+    let client = member.client();
     let revision = client.put("key", "value").expect("served");
     client.compact(pb::CompactionRequest { revision, physical: true }).expect("served");
     assert_eq!(wait_for(&member, &["finished scheduled compaction"])["compact-revision"], revision);

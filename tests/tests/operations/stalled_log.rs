@@ -1,9 +1,9 @@
 //! A log that nobody reads holds up nothing.
 
-use super::log_reader::{TIMEOUT, wait_for};
+use super::log_reader::wait_for;
 use etcd_proto::etcdserverpb::CompactionRequest;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Signal};
 use rustix::fs::{CWD, Mode, OFlags};
 use std::fs::File;
@@ -26,11 +26,10 @@ fn members_serve_and_stop_while_nobody_reads_their_log() {
     }
     cluster.start_all();
 
-    let put = |at: usize| {
-        eventually(TIMEOUT, "a put", || cluster.members[at].client().put("key", "value").ok())
-    };
+    let put =
+        |at: usize| eventually("a put", || cluster.members[at].client().put("key", "value").ok());
     let compaction = CompactionRequest { revision: put(0), physical: false };
-    cluster.members[0].client().with_deadline(TIMEOUT).compact(compaction).expect("served");
+    cluster.members[0].client().compact(compaction).expect("served");
     for (at, member) in cluster.members.iter().enumerate() {
         wait_for(member, &["finished scheduled compaction"]);
         put(at);

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::grpc_framing::{MessageReader, with_prefix};
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Member, Outcome, RawClient, Scrape, http_client, wire};
 use futures_util::{SinkExt as _, StreamExt as _};
 use http::{Request, Response};
@@ -13,14 +13,11 @@ use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use pb::request_op::Request as Op;
 use prost::Message;
-use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_tungstenite::client_async_with_config;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tonic::{Code, Status};
 
-/// Long enough for a busy machine.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
 pub(crate) const REFUSAL: &str = "etcdserver: memory budget exhausted, try again later";
 
 pub(crate) fn txn(operations: impl IntoIterator<Item = Op>) -> pb::TxnRequest {
@@ -59,7 +56,7 @@ pub(crate) fn used(member: &Member, pool: &str) -> f64 {
 }
 
 pub(crate) fn wait_for_metric(member: &Member, series: &str, value: f64) {
-    eventually(TIMEOUT, series, || {
+    eventually(series, || {
         let scrape = Scrape::of(&member.client_url);
         (scrape.has(series) && scrape.value(series) == value).then_some(())
     });

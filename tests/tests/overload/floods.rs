@@ -2,18 +2,16 @@
 //!
 //! `ETCD_TEST_MEMORY_MIB` selects the full form, which needs an optimized server and also checks times.
 
-use super::calls::{
-    Call, EVERYTHING_JSON, REFUSAL, TIMEOUT, connect, everything, fill, put, txn, used,
-};
+use super::calls::{Call, EVERYTHING_JSON, REFUSAL, connect, everything, fill, put, txn, used};
 use super::raw_floods::RawFlood;
 use super::small_requests::SmallRequests;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::leasepb::{LeaseInternalRequest, RenewAllRequest};
 use etcd_proto::raftpb::transfer_message::Step;
 use etcd_proto::raftpb::{FileData, TransferMessage};
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::stalled_clients::watch_from;
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Cluster, ClusterConfig, Member, Scrape, Signal, random};
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
@@ -75,7 +73,7 @@ fn a_flooded_member_stays_within_its_limit_and_serves_others() {
         "replication",
     ] {
         for member in &floods.cluster.members {
-            eventually(TIMEOUT, pool, || (used(member, pool) == 0.0).then_some(()));
+            eventually(pool, || (used(member, pool) == 0.0).then_some(()));
         }
     }
 }
@@ -225,7 +223,7 @@ impl Floods {
 
     /// Followers ask the leader for the keys of a lease.
     fn lease_keys_for_peers(&self) {
-        let (client, key_bytes) = (self.member().client().with_deadline(TIMEOUT), 10_000);
+        let (client, key_bytes) = (self.member().client().with_deadline(PATIENCE), 10_000);
         let (lease, keys) = (client.grant(0, 3600).expect("a lease"), self.size(50, 500));
         for key in 0..keys {
             client.put_leased(&format!("{key:0key_bytes$}"), "", lease).expect("a put");
@@ -296,7 +294,7 @@ impl Floods {
                 tokio::time::sleep(Duration::from_secs(self.size(1, 3))).await;
                 format!("{} of {clients} sent all", open.iter().flatten().count())
             });
-            eventually(TIMEOUT, pool, || (used(self.member(), pool) < 1e6).then_some(()));
+            eventually(pool, || (used(self.member(), pool) < 1e6).then_some(()));
         }
     }
 
@@ -329,7 +327,7 @@ impl Floods {
     {
         let (url, streams) = (&self.member().client_url, self.size(5, 100));
         let watchers = || Scrape::of(url).value("etcd_debugging_mvcc_watcher_total");
-        eventually(TIMEOUT, "no earlier watchers", || (watchers() == 0.0).then_some(()));
+        eventually("no earlier watchers", || (watchers() == 0.0).then_some(()));
         self.beside_small_requests(name, async {
             let open = (0..streams).map(|_| open_stream()).collect::<JoinSet<_>>().join_all().await;
             let mut created = 0;
@@ -413,7 +411,7 @@ impl Floods {
         let start = Instant::now();
         let outcome = self
             .runtime
-            .block_on(async { tokio::time::timeout(5 * TIMEOUT, load).await })
+            .block_on(async { tokio::time::timeout(4 * PATIENCE, load).await })
             .expect(name);
         let took = start.elapsed();
         let slowest = clients.into_iter().map(SmallRequests::stop).max().expect("a client");

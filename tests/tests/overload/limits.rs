@@ -1,15 +1,15 @@
 //! The limits of streams, connections and watchers.
 
 use super::calls::{
-    Call, REFUSAL, TIMEOUT, debug_page, enable_auth, everything, fill, log_in, put, txn, used,
+    Call, REFUSAL, debug_page, enable_auth, everything, fill, log_in, put, txn, used,
     wait_for_metric,
 };
 use super::floods::take_peak_mib;
 use etcd_proto::etcdserverpb::kv_client::KvClient;
 use etcd_proto::etcdserverpb::watch_client::WatchClient;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::stalled_clients::{self, watch_from};
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Cluster, ClusterConfig, Fixture, Scrape, Signal};
 use futures_util::future::{join_all, try_join_all};
 use http_body_util::BodyExt as _;
@@ -46,7 +46,7 @@ fn a_stalled_client_stays_until_others_lack_what_it_holds() {
     // Each of these gets its turn only when an earlier one has made way.
     let lists = vec![Call::grpc(url, "KV/Range", &everything()); 200];
     let _unread = runtime.block_on(join_all(lists.into_iter().map(Call::open)));
-    let line = member.process().wait_for_line(r#""limit":"stalled-client""#, TIMEOUT);
+    let line = member.process().wait_for_line(r#""limit":"stalled-client""#);
     assert!(line.contains(r#""remote":"127.0.0.1:"#), "{line}");
     runtime.block_on(async {
         // etcd's clients do not resume after a reset with CANCEL.
@@ -97,7 +97,7 @@ fn the_buffer_of_an_http1_connection_counts_after_a_large_request() {
     assert_eq!(&status, b"HTTP/1.1 200");
     assert!(used(&member, "streams") > 32768.0);
     drop(socket);
-    eventually(TIMEOUT, "a free buffer", || (used(&member, "streams") < 32768.0).then_some(()));
+    eventually("a free buffer", || (used(&member, "streams") < 32768.0).then_some(()));
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn entries_count_until_a_follower_has_acknowledged_them() {
     }
     let cluster = Cluster::start(&ClusterConfig::loopback(3).flag("--unsafe-no-fsync"));
     // On a slow machine, the leader may close its stream to the follower before the metric is read.
-    eventually(TIMEOUT, "an entry in the pool", || {
+    eventually("an entry in the pool", || {
         let leader = cluster.leader();
         let (leader, follower) =
             (&cluster.members[leader], cluster.members[(leader + 1) % 3].process());
@@ -156,9 +156,9 @@ fn idle_connections_make_way_and_watchers_are_bounded() {
     assert_eq!([next().cancel_reason, next().cancel_reason], ["", "etcdserver: too many watchers"]);
     let mut idle =
         TcpStream::connect(member.client_url.trim_start_matches("http://")).expect("a connection");
-    member.client().with_deadline(TIMEOUT).put("a", "").expect("a put on a third connection");
-    idle.set_read_timeout(Some(TIMEOUT)).expect("a socket");
-    assert_eq!(idle.read(&mut [0]).expect("it is closed"), 0);
+    member.client().with_deadline(PATIENCE).put("a", "").expect("a put on a third connection");
+    idle.set_read_timeout(Some(PATIENCE)).expect("a socket");
+    assert_eq!(idle.read_to_end(&mut Vec::new()).expect("it is closed"), 0);
     assert_eq!(next().events.len(), 1);
     let page = debug_page(&member);
     for pool in ["connections", "streams", "watchers"] {
@@ -209,7 +209,7 @@ fn the_log_names_the_user_of_a_stalled_stream() {
     let list = Call::grpc(&member.client_url, "KV/Range", &everything());
     let lists = vec![list.with_metadata("token", log_in(&member, "root")); 200];
     let _unread = runtime.block_on(join_all(lists.into_iter().map(Call::open)));
-    let line = eventually(TIMEOUT, "a stalled client", || {
+    let line = eventually("a stalled client", || {
         member
             .process()
             .lines()
@@ -237,5 +237,5 @@ fn the_log_names_a_client_that_uses_all_streams_of_its_connection() {
     assert!(!Scrape::of(&member.client_url).has(series));
     let _last = open();
     let logged = r#""limit":"max-concurrent-streams","remote":"127.0.0.1:"#;
-    member.process().wait_for_line(logged, TIMEOUT);
+    member.process().wait_for_line(logged);
 }

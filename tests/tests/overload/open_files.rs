@@ -1,8 +1,7 @@
 //! Clients cannot take the files that the storage needs.
 
-use super::calls::TIMEOUT;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::{server_is_ours, server_program};
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Fixture, http_client, ports};
 use std::net::TcpStream;
 
@@ -23,7 +22,7 @@ fn all_client_urls_share_the_limit_of_open_files() {
     let shell = ["-c", r#"ulimit -n 250 && exec "$0" "$@""#, &server];
     member.arguments.splice(..0, shell.map(str::to_owned));
     member.program = Some("sh".into());
-    let client = member.start_serving().with_deadline(TIMEOUT);
+    let client = member.start_serving().with_deadline(PATIENCE);
     client.put("k", "").expect("a put");
 
     let first = member.client_url.trim_start_matches("http://");
@@ -31,7 +30,7 @@ fn all_client_urls_share_the_limit_of_open_files() {
     let _open: Vec<_> =
         addresses.into_iter().map(|it| TcpStream::connect(it).expect("a connection")).collect();
     let sockets = || member.process().sockets();
-    eventually(TIMEOUT, "all connections", || (sockets() >= CONNECTIONS).then_some(()));
+    eventually("all connections", || (sockets() >= CONNECTIONS).then_some(()));
     for _ in 0..10 {
         client.put("k", &"v".repeat(1_000_000)).expect("a put");
     }

@@ -1,6 +1,6 @@
 //! Responses that are read page by page equal those that are read whole.
 
-use super::calls::{Call, EVERYTHING_JSON, TIMEOUT, everything, fill, put, txn, used};
+use super::calls::{Call, EVERYTHING_JSON, everything, fill, put, txn, used};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::grpc_framing::MessageReader;
@@ -134,7 +134,7 @@ fn a_large_list_is_paged_however_much_memory_there_is_and_logged_at_its_end() {
     let logged = format!("range_response_count:{KEYS} ");
     assert!(!member.process().lines().iter().any(|line| line.contains(&logged)));
     runtime.block_on(list.into_body().collect()).expect("a body");
-    member.process().wait_for_line(&logged, TIMEOUT);
+    member.process().wait_for_line(&logged);
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! The order in which requests are served while lists have filled their pool.
 
-use super::calls::{Call, TIMEOUT, debug_page, enable_auth, everything, fill, log_in};
+use super::calls::{Call, debug_page, enable_auth, everything, fill, log_in};
 use etcd_proto::etcdserverpb as pb;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Fixture, Member, Scrape, WatchRecorder, http_client};
 use futures_util::future::try_join_all;
 use http::Response;
@@ -31,7 +31,7 @@ fn fill_pool(member: &Member, runtime: &Runtime, list: Call) -> UnreadLists {
     for (list, sender) in vec![(list, sender); LISTS] {
         runtime.spawn(async move { sender.send(list.open().await) });
     }
-    let waiting = eventually(TIMEOUT, "all lists", || {
+    let waiting = eventually("all lists", || {
         unread.extend(later.try_iter());
         let waiting = Scrape::of(&member.client_url).value(WAITING) as usize;
         (waiting + unread.len() == LISTS).then_some(waiting)
@@ -60,7 +60,7 @@ fn the_list_of_one_user_passes_the_many_of_another() {
         ["flood", "root"].map(|user| list.clone().with_metadata("token", log_in(&member, user)));
     let lists = fill_pool(&member, &runtime, flood);
     let other = runtime.spawn(other.read(usize::MAX));
-    eventually(TIMEOUT, "the list of the other user", || {
+    eventually("the list of the other user", || {
         (debug_page(&member).contains(" lists  root\n")).then_some(())
     });
     // The next lists of the flood stay unread too, and fill the pool again.
@@ -88,9 +88,7 @@ fn lists_wait_in_a_long_queue_until_there_is_room() {
             .map(drop)
     };
     let more = runtime.spawn(try_join_all(vec![client; MORE].into_iter().map(list)));
-    eventually(TIMEOUT, "a long queue", || {
-        (Scrape::of(url).value(WAITING) >= MORE as f64).then_some(())
-    });
+    eventually("a long queue", || (Scrape::of(url).value(WAITING) >= MORE as f64).then_some(()));
     drop(lists);
     runtime.block_on(more).expect("no panic").expect("no list is refused");
 }
@@ -102,7 +100,7 @@ fn what_a_cluster_needs_to_live_passes_the_lists_that_wait() {
     }
     let fixture = Fixture::new();
     let member = fixture.start(&["--memory-limit=128MiB", "--stalled-client-timeout=0"]);
-    let (client, url) = (member.client().with_deadline(TIMEOUT), &member.client_url);
+    let (client, url) = (member.client().with_deadline(PATIENCE), &member.client_url);
     fill(&client, 800, 20_000);
     let (runtime, list) =
         (Runtime::new().expect("threads"), Call::grpc(url, "KV/Range", &everything()));
@@ -115,7 +113,7 @@ fn what_a_cluster_needs_to_live_passes_the_lists_that_wait() {
             }
         });
     }
-    eventually(TIMEOUT, "lists that wait", || {
+    eventually("lists that wait", || {
         (Scrape::of(url).value("etcd_budget_waiting{pool=\"lists\"}") > 0.0).then_some(())
     });
     let events = WatchRecorder::default();
@@ -124,7 +122,7 @@ fn what_a_cluster_needs_to_live_passes_the_lists_that_wait() {
     let revision = client.put_leased("w/1", "v", lease).expect("a put");
     assert_eq!(client.keep_alive(lease), Ok(600));
     assert_eq!(client.get_prefix("w/").expect("a small read").len(), 1);
-    eventually(TIMEOUT, "an event", || (events.revision() == revision).then_some(()));
+    eventually("an event", || (events.revision() == revision).then_some(()));
     let health = http_client::request("GET", &format!("{url}/health"), &[]).expect("a response");
     assert_eq!(health.status, 200);
     assert_eq!(client.alarm(pb::AlarmRequest::default()).expect("a list").alarms, []);

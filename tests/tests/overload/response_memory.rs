@@ -1,9 +1,9 @@
 //! A large response needs less than a megabyte while its client does not read it.
 
-use super::calls::{Call, EVERYTHING_JSON, TIMEOUT, everything, fill, put, txn, used};
+use super::calls::{Call, EVERYTHING_JSON, everything, fill, put, txn, used};
 use etcd_proto::etcdserverpb as pb;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Fixture, Member, Resources, Signal, send_queues};
 use http_body_util::BodyExt as _;
 use pb::request_op::Request as Op;
@@ -48,7 +48,7 @@ fn each_kind_of_response_reserves_and_takes_less_than_a_megabyte() {
         let each = (used(&member, "lists") - reserved) / CLIENTS as f64;
         assert!((1.0..MEGABYTE).contains(&each), "{name} reserve {each} bytes each");
         // The allocator returns free memory with a delay.
-        eventually(TIMEOUT, &format!("{name} of less than a megabyte"), || {
+        eventually(&format!("{name} of less than a megabyte"), || {
             (resident_bytes(&member) - resident < CLIENTS as f64 * MEGABYTE).then_some(())
         });
     }
@@ -66,18 +66,18 @@ fn the_kernel_holds_little_of_an_unread_response_and_the_budget_counts_it() {
     let (url, runtime) = (&member.client_url, Runtime::new().expect("threads"));
     // HTTP/1 has no flow control of its own, so the member writes until the socket is full.
     let unread = runtime.block_on(Call::http(url, "/v3/kv/range", EVERYTHING_JSON).open());
-    let counted = eventually(TIMEOUT, "a blocked write", || {
+    let counted = eventually("a blocked write", || {
         Some(used(&member, "streams")).filter(|bytes| *bytes > 100e3)
     });
     assert!(counted < MEGABYTE / 2.0, "{counted} bytes");
     // A send queue also has the bytes in flight, until the client's kernel acknowledges them.
-    eventually(TIMEOUT, "a send queue within the counted bytes", || {
+    eventually("a send queue within the counted bytes", || {
         let queued: usize = send_queues(url).values().sum();
         (50e3..counted).contains(&(queued as f64)).then_some(())
     });
     let body = runtime.block_on(unread.into_body().collect()).expect("a body").to_bytes();
     assert!(body.ends_with(br#""count":"1000"}"#));
-    eventually(TIMEOUT, "no blocked write", || (used(&member, "streams") < 100e3).then_some(()));
+    eventually("no blocked write", || (used(&member, "streams") < 100e3).then_some(()));
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn keys_that_were_deleted_elsewhere_do_not_make_an_empty_response_too_large() {
     }
     let fixture = Fixture::new();
     let member = fixture.start(&["--memory-limit=128MiB", "--unsafe-no-fsync"]);
-    let client = member.client().with_deadline(TIMEOUT);
+    let client = member.client().with_deadline(PATIENCE);
     // Eight bytes for each of them in each range would be over a quarter of the limit.
     fill(&client, 35_000, 3);
     client.delete_prefix("k/").expect("a delete");

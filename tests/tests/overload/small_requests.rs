@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 
 use etcd_tests::Member;
 use etcd_tests::client::Consistency;
-
-use super::calls::TIMEOUT;
+use etcd_tests::wait::PATIENCE;
 
 pub(crate) struct SmallRequests {
     /// The thread ends when this is dropped.
@@ -17,7 +16,7 @@ pub(crate) struct SmallRequests {
 
 impl SmallRequests {
     pub(crate) fn start(member: &Member) -> SmallRequests {
-        let client = member.client().with_deadline(TIMEOUT);
+        let client = member.client().with_deadline(PATIENCE);
         let lease = client.grant(0, 3600).expect("a lease");
         let (running, ended) = mpsc::channel();
         let thread = std::thread::spawn(move || {

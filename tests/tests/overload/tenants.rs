@@ -1,12 +1,12 @@
 //! The rates and quotas of users and key prefixes.
 
 use super::calls::{
-    Call, EVERYTHING_JSON, TIMEOUT, debug_page, enable_auth, everything, fill, log_in, put, txn,
+    Call, EVERYTHING_JSON, debug_page, enable_auth, everything, fill, log_in, put, txn,
     wait_for_metric,
 };
 use etcd_proto::etcdserverpb as pb;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Fixture, RawClient, Scrape, Signal, wire};
 use futures_util::future::join_all;
 use http_body_util::BodyExt as _;
@@ -73,7 +73,7 @@ fn a_flag_limits_the_requests_of_every_user() {
     let member = fixture.start(&["--max-user-requests-per-second=1"]);
     let (url, runtime) = (&member.client_url, Runtime::new().expect("threads"));
     // A single client would only be delayed. After twenty at once, the delay is too long.
-    let text = eventually(TIMEOUT, "a refusal", || {
+    let text = eventually("a refusal", || {
         let call = || Call::http(url, "/v3/kv/range", EVERYTHING_JSON).open();
         runtime.block_on(async {
             let responses = join_all((0..20).map(|_| call())).await;
@@ -97,13 +97,13 @@ fn rates_follow_their_file_and_name_who_exceeds_them() {
     let refusal = "Unavailable: etcdserver: rate limit exceeded, try again later";
     client.put("slow/1", &value).expect("the first put");
     replace(&file, "prefixes: {slow/: {misspelt: 1}}");
-    member.process().wait_for_line("unknown field `misspelt`", TIMEOUT);
+    member.process().wait_for_line("unknown field `misspelt`");
     assert_eq!(client.put("slow/2", "").expect_err("over the rate").to_string(), refusal);
     client.put("other", "").expect("another prefix");
     assert!(debug_page(&member).contains("Put slow/1"));
 
     replace(&file, "users: {root: {bytes-per-second: 1}}");
-    member.process().wait_for_line("reloaded the limits file", TIMEOUT);
+    member.process().wait_for_line("reloaded the limits file");
     client.put("slow/2", "").expect("the prefix is free again");
     enable_auth(&client, &["root"]);
     let (raw, token) = (RawClient::connect(&member.client_url), log_in(&member, "root"));
@@ -111,7 +111,7 @@ fn rates_follow_their_file_and_name_who_exceeds_them() {
         .message(&wire::bytes(1, b"slow/1"))
         .header("token", token.as_bytes());
     assert_eq!([get.clone(), get].map(|get| raw.send(get).to_string()), ["OK", refusal]);
-    eventually(TIMEOUT, "a line with the user and the address", || {
+    eventually("a line with the user and the address", || {
         let parts = ["a client has reached a limit", "root", "127.0.0.1:"];
         member
             .process()
@@ -144,7 +144,7 @@ fn a_prefix_quota_waits_for_all_members_and_is_the_same_on_each() {
     };
     cluster.members[follower].stop(Signal::TERM);
     replace(&file, "prefixes: {t/: {max-keys: 3, max-bytes: 100}}");
-    eventually(TIMEOUT, "a leader that waits", || {
+    eventually("a leader that waits", || {
         let mut lines = cluster
             .members
             .iter()

@@ -1,8 +1,8 @@
 //! The command lines are etcd's.
 
-use super::setup::{TIMEOUT, grpc_proxy, prepare, single, start, wait_for_connections};
-use etcd_tests::cluster::eventually;
+use super::setup::{grpc_proxy, prepare, single, start, wait_for_connections};
 use etcd_tests::process::server_program;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Release, Scrape, Signal, http_client, ports};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -46,8 +46,8 @@ fn a_wrong_flag_ends_the_process_with_a_message() {
         let flags: Vec<&str> = flags.split(' ').collect();
         let mut proxy = prepare(command, cluster.home.path(), &cluster.client_urls(), &flags);
         proxy.start();
-        proxy.process().wait_for_line(message, TIMEOUT);
-        assert_eq!(proxy.take_process().wait_for_exit(TIMEOUT).code(), Some(1), "{flags:?}");
+        proxy.process().wait_for_line(message);
+        assert_eq!(proxy.take_process().wait_for_exit().code(), Some(1), "{flags:?}");
     }
 }
 
@@ -61,8 +61,7 @@ fn both_listeners_serve_health_and_metrics() {
     proxy.client().put("k", "v").unwrap();
     for (url, profiles) in [(&proxy.client_url, 200), (&metrics, 404)] {
         for path in ["/health", "/proxy/health"] {
-            let health =
-                eventually(TIMEOUT, path, || Some(get(url, path)).filter(|it| it.status == 200));
+            let health = eventually(path, || Some(get(url, path)).filter(|it| it.status == 200));
             assert_eq!(health.body, r#"{"health":"true","reason":""}"#);
         }
         assert_eq!(Scrape::of(url).value("etcd_server_has_leader"), 1.0);
@@ -74,7 +73,7 @@ fn both_listeners_serve_health_and_metrics() {
     cluster.members[0].stop(Signal::KILL);
     assert_eq!((get(&metrics, "/health").status, get(&metrics, "/metrics").status), (503, 500));
     proxy.process().signal(Signal::TERM);
-    assert!(proxy.take_process().wait_for_exit(TIMEOUT).success());
+    assert!(proxy.take_process().wait_for_exit().success());
 }
 
 #[test]
@@ -86,5 +85,5 @@ fn auto_sync_finds_the_other_members() {
     wait_for_connections(&proxy, 3);
     assert_eq!(proxy.client().members().unwrap().members.len(), 3);
     cluster.members[0].stop(Signal::KILL);
-    eventually(TIMEOUT, "a put", || proxy.client().put("k", "v").ok());
+    eventually("a put", || proxy.client().put("k", "v").ok());
 }

@@ -1,7 +1,7 @@
 //! The gateway forwards connections to the members that are alive.
 
-use super::setup::{TIMEOUT, prepare, start};
-use etcd_tests::cluster::eventually;
+use super::setup::{prepare, start};
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Signal};
 use std::collections::BTreeSet;
 
@@ -15,18 +15,18 @@ fn the_gateway_survives_the_death_of_a_member_and_uses_it_again() {
         let reached = (0..6).map(|_| gateway.client().status().unwrap().header.unwrap().member_id);
         (reached.collect::<BTreeSet<u64>>().len() == count).then_some(())
     };
-    eventually(TIMEOUT, "three members", || reaches(3));
+    eventually("three members", || reaches(3));
     let clients = [(); 3].map(|()| gateway.client());
     let put_all = || {
         for client in &clients {
-            eventually(TIMEOUT, "a put", || client.put("k", "v").ok());
+            eventually("a put", || client.put("k", "v").ok());
         }
     };
     put_all();
     let leader = cluster.leader();
     cluster.members[leader].stop(Signal::KILL);
-    eventually(TIMEOUT, "two members", || reaches(2));
+    eventually("two members", || reaches(2));
     put_all();
     cluster.members[leader].start_serving();
-    eventually(TIMEOUT, "three members again", || reaches(3));
+    eventually("three members again", || reaches(3));
 }

@@ -18,7 +18,7 @@ fn undo_writes_no_value_from_outside_the_namespace() {
     let member = cluster.members[0].start_serving();
     archive.wait_for(1);
     let proxy = grpc_proxy(&cluster, &["--namespace=app/"]);
-    let etcdctl = Etcdctl::ours().with_endpoints(&[&proxy.client_url]).with_long_timeouts();
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&proxy.client_url]);
     for (key, value) in [("k/a", "outside"), ("app/k/a", "inside"), ("app/k/b", "kept")] {
         member.put(key, value).expect("a put");
     }

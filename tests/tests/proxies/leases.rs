@@ -1,9 +1,9 @@
 //! Renewals are joined, and only the cluster confirms them.
 
-use super::setup::{TIMEOUT, grpc_proxy, single};
+use super::setup::{grpc_proxy, single};
 use super::watch_stream::WatchStream;
 use etcd_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Call, Cluster, ClusterConfig, Outcome, RawClient, Scrape, Signal};
 use prost::Message as _;
 use std::time::Duration;
@@ -33,14 +33,14 @@ fn renewals_that_wait_together_are_one_and_each_gets_its_response() {
 
 #[test]
 fn renewals_survive_a_member_that_hangs_but_not_the_loss_of_the_quorum() {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     let proxy = grpc_proxy(&cluster, &[]);
-    let lease = eventually(TIMEOUT, "a lease", || proxy.client().grant(0, 600).ok());
+    let lease = eventually("a lease", || proxy.client().grant(0, 600).ok());
     let leader = cluster.leader();
     cluster.members[(leader + 1) % 3].process().signal(Signal::STOP);
     // Of three renewals in a row, one goes to that member first.
     let renew = |_| proxy.client().keep_alive(lease) == Ok(600);
-    eventually(TIMEOUT, "three renewals", || (0..3).all(renew).then_some(()));
+    eventually("three renewals", || (0..3).all(renew).then_some(()));
     cluster.members[(leader + 1) % 3].stop(Signal::KILL);
     let mut stream = WatchStream::open(&proxy, &[("hasleader", "true")]);
     stream.ask("k", 0);
@@ -62,7 +62,7 @@ fn renewals_and_puts_pass_watches_that_use_all_streams_of_a_connection() {
         stream.ask(key, 0);
         assert!(stream.next().unwrap().created);
     }
-    let client = proxy.client().with_deadline(TIMEOUT);
+    let client = proxy.client();
     client.put("c", "").unwrap();
     client.grant(1, 600).unwrap();
     assert_eq!(client.keep_alive(1), Ok(600));

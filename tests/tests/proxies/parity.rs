@@ -1,9 +1,11 @@
 //! The gRPC proxy responds as a member does, and as etcd's proxy does.
 
-use super::setup::{TIMEOUT, grpc_proxy, prepare, single, start};
+use std::time::Duration;
+
+use super::setup::{grpc_proxy, prepare, single, start};
 use etcd_tests::behaviour::{Script, Session};
 use etcd_tests::client::Consistency::Linearizable;
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::{eventually, within};
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Member, Release, Signal};
 
 /// Scripts that were recorded from a member of etcd. In most other scripts of watches, the batches
@@ -98,7 +100,7 @@ fn proxies_of_both_kinds_list_each_other_until_one_dies() {
     let flags = ["--resolver-prefix=proxies", "--resolver-ttl=2", "--namespace=app/"];
     let (mut ours, theirs) = (grpc_proxy(&cluster, &flags), go_proxy(&cluster, &flags));
     let list = |proxy: &Member, count: usize| {
-        eventually(TIMEOUT, "registered proxies", || {
+        eventually("registered proxies", || {
             let mut members = proxy.client().members().ok()?.members;
             members.sort_by_key(|member| member.client_urls.clone());
             (members.len() == count).then_some(members)
@@ -139,7 +141,7 @@ fn both_proxies_serve_leased_keys_without_a_member_until_the_other_revokes_them(
     let owners = [(&ours, "a", &theirs), (&theirs, "b", &ours), (&ours, "c", &ours)];
     for (owner, key, writer) in owners {
         writer.client().put(key, "old").unwrap();
-        eventually(TIMEOUT, "an owner", || {
+        eventually("an owner", || {
             assert_eq!(read(owner, key).unwrap(), "old");
             is_owned(&cluster.members[0], key).then_some(())
         });
@@ -158,12 +160,12 @@ fn both_proxies_serve_leased_keys_without_a_member_until_the_other_revokes_them(
     }
     cluster.start_all();
     for (owner, key, writer) in owners {
-        eventually(TIMEOUT, "a put", || writer.client().put(key, "new").ok());
-        assert_eq!(eventually(TIMEOUT, "a get", || read(owner, key).ok()), "new");
+        eventually("a put", || writer.client().put(key, "new").ok());
+        assert_eq!(eventually("a get", || read(owner, key).ok()), "new");
     }
     ours.process().signal(Signal::TERM);
-    assert!(ours.take_process().wait_for_exit(TIMEOUT).success());
-    eventually(TIMEOUT / 3, "a release before the lease expires", || {
+    assert!(ours.take_process().wait_for_exit().success());
+    within(Duration::from_secs(30), "a release before the lease expires", || {
         (!is_owned(&cluster.members[0], "missing")).then_some(())
     });
 }
@@ -173,13 +175,14 @@ fn leased_keys_are_no_longer_served_when_authentication_is_enabled() {
     let cluster = single();
     let proxy = grpc_proxy(&cluster, &["--experimental-leasing-prefix=owners/"]);
     let (client, member) = (proxy.client(), cluster.members[0].client());
-    eventually(TIMEOUT, "an owner", || {
+    eventually("an owner", || {
         client.get("k", Linearizable).unwrap();
         member.get("owners/k", Linearizable).unwrap()
     });
     member.add_user("root", "pw").unwrap();
     member.grant_role("root", "root").unwrap();
     member.enable_auth().unwrap();
-    let refused = eventually(TIMEOUT / 3, "a refusal", || client.get("k", Linearizable).err());
+    let refused =
+        within(Duration::from_secs(30), "a refusal", || client.get("k", Linearizable).err());
     assert_eq!(refused.message, "etcdserver: user name is empty");
 }

@@ -1,11 +1,11 @@
 //! A member pushes progress to clients like kube-apiserver, but not to the gRPC proxy.
 
-use super::setup::{TIMEOUT, grpc_proxy, single};
+use super::setup::{grpc_proxy, single};
 use super::watch_stream::WatchStream;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchProgressRequest};
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Fixture, Member, Scrape};
 
 /// Opens a stream with a watcher for each value of `progress_notify`, and asks for progress twice. Returns whether
@@ -36,7 +36,7 @@ fn progress_is_pushed_if_all_watchers_want_it_and_the_gate_is_on() {
     let fixture = Fixture::new();
     let mut member = fixture.start(&["--unsafe-no-fsync"]);
     // On a busy machine, the second request or the first put may come too late.
-    eventually(TIMEOUT, "a push", || gets_pushes(&member, &[true, true]).then_some(()));
+    eventually("a push", || gets_pushes(&member, &[true, true]).then_some(()));
     assert!(!gets_pushes(&member, &[true, false]));
     member.kill();
     member.set_flag("--feature-gates", "WatchProgressPush=false");

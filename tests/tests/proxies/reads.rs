@@ -1,12 +1,10 @@
 //! The cache, the order of reads, and the limits of messages.
 
-use super::setup::{
-    TIMEOUT, grpc_proxy, prepare, proxy_metric, single, start, wait_for_connections,
-};
+use super::setup::{grpc_proxy, prepare, proxy_metric, single, start, wait_for_connections};
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest};
 use etcd_tests::client::Consistency::{Linearizable, Serializable};
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Signal};
 use std::time::Duration;
 use tonic::Code;
@@ -27,7 +25,7 @@ fn a_cached_read_ends_with_a_write_through_the_proxy_or_with_its_age() {
         let proxy = grpc_proxy(&cluster, &["--namespace", namespace]);
         let (client, member) = (proxy.client(), cluster.members[0].client());
         let read = |consistency| client.get("k", consistency).unwrap().unwrap_or_default().value;
-        eventually(TIMEOUT, "a hit", || {
+        eventually("a hit", || {
             assert_eq!([read(Serializable), read(Serializable)], ["", ""]);
             (proxy_metric(&proxy, "cache_hits") > 0.0).then_some(())
         });
@@ -41,7 +39,7 @@ fn a_cached_read_ends_with_a_write_through_the_proxy_or_with_its_age() {
         member.put(&format!("{namespace}k"), "direct").unwrap();
         assert_eq!([read(Linearizable), read(Serializable)], ["direct", "direct"]);
         member.delete_prefix(&format!("{namespace}k")).unwrap();
-        eventually(TIMEOUT, "the deletion", || read(Serializable).is_empty().then_some(()));
+        eventually("the deletion", || read(Serializable).is_empty().then_some(()));
         assert_eq!(client.txn(nested_put(41)).is_ok(), namespace.is_empty());
     }
 }
@@ -64,7 +62,7 @@ fn with_ordering_only_the_first_serializable_read_needs_a_quorum() {
     );
     assert_eq!(unordered.client().get("k", Serializable), Ok(None));
     cluster.members[(leader + 1) % 3].start_serving();
-    eventually(TIMEOUT, "a read", || ordered.client().get("k", Serializable).ok());
+    eventually("a read", || ordered.client().get("k", Serializable).ok());
     cluster.members[(leader + 1) % 3].stop(Signal::KILL);
     assert_eq!(ordered.client().get("k", Serializable), Ok(None));
 }

@@ -1,12 +1,8 @@
 //! Starts proxies. The harness runs them as it runs members.
 
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Member, NetworkNamespace, Scrape, ports};
 use std::path::Path;
-use std::time::Duration;
-
-/// Only a failing test waits this long.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// A cluster of one member.
 pub(crate) fn single() -> Cluster {
@@ -33,7 +29,7 @@ pub(crate) fn start(mut proxy: Member) -> Member {
     proxy.start();
     let is_gateway = proxy.arguments[0] == "gateway";
     let line = if is_gateway { "ready to proxy client requests" } else { "started gRPC proxy" };
-    proxy.process().wait_for_line(line, TIMEOUT);
+    proxy.process().wait_for_line(line);
     proxy
 }
 
@@ -46,7 +42,7 @@ pub(crate) fn grpc_proxy(cluster: &Cluster, flags: &[&str]) -> Member {
 
 /// Waits until a gRPC proxy has made its four connections to so many members.
 pub(crate) fn wait_for_connections(proxy: &Member, members: usize) {
-    eventually(TIMEOUT, "connections to the members", || {
+    eventually("connections to the members", || {
         let lines = proxy.process().lines();
         let connections = lines.iter().filter(|line| line.contains("connected to endpoint"));
         (connections.count() >= 4 * members).then_some(())
@@ -66,7 +62,7 @@ pub(crate) fn wait_for_watchers(cluster: &Cluster, expected: usize) -> usize {
         true => Scrape::of(&member.client_url).value("etcd_debugging_mvcc_watcher_total") as usize,
         false => 0,
     };
-    eventually(TIMEOUT, &format!("{expected} watchers at the members"), || {
+    eventually(&format!("{expected} watchers at the members"), || {
         let counts: Vec<usize> = cluster.members.iter().map(watchers).collect();
         let busiest = (0..counts.len()).max_by_key(|member| counts[*member]);
         busiest.filter(|_| counts.iter().sum::<usize>() == expected)

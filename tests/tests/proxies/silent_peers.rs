@@ -1,11 +1,11 @@
 //! What the gRPC proxy does when a client or a member stops responding.
 
-use super::setup::{TIMEOUT, grpc_proxy, single, wait_for_watchers};
+use super::setup::{grpc_proxy, single, wait_for_watchers};
 use super::watch_stream::WatchStream;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCancelRequest, WatchProgressRequest};
 use etcd_tests::Signal;
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 
 #[test]
 fn keepalive_closes_the_connection_of_a_silent_client() {
@@ -36,11 +36,11 @@ fn a_hung_member_fails_keepalive_and_suspends_progress_requests() {
     assert_eq!(stream.revisions_until(revision), [revision]);
 
     member.pause();
-    pinging.process().wait_for_line("cannot connect to endpoint", TIMEOUT);
+    pinging.process().wait_for_line("cannot connect to endpoint");
     assert!(!proxy.process().lines().concat().contains("cannot connect to endpoint"));
     member.signal(Signal::CONT);
-    eventually(TIMEOUT, "a put", || pinging.client().put("other", "v").ok());
-    eventually(TIMEOUT, "the end of the back-off", || {
+    eventually("a put", || pinging.client().put("other", "v").ok());
+    eventually("the end of the back-off", || {
         let spare = stream.create("k", 0).watch_id;
         reports_progress(&mut stream, spare).then_some(())
     });

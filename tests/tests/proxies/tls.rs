@@ -1,6 +1,6 @@
 //! TLS on both sides of the gRPC proxy.
 
-use super::setup::{TIMEOUT, grpc_proxy, prepare, single, start};
+use super::setup::{grpc_proxy, prepare, single, start};
 use etcd_test_certificates::{Authority, Side};
 use etcd_tests::cluster::client_tls_flags;
 use etcd_tests::{Certificates, Cluster, ClusterConfig, Etcdctl, Signal};
@@ -32,16 +32,16 @@ fn each_side_has_its_own_certificates_and_the_proxy_is_no_user() {
     etcdctl.clone().with_certificate(&outer).succeed(&["put", "k", "v", "--dial-timeout=60s"]);
     etcdctl.with_authority(&outer).fail(&["get", "k", "--dial-timeout=1s", "--command-timeout=1s"]);
     assert!(proxy.client().status().is_err());
-    start(trusting(&outer)).process().wait_for_line("cannot connect to endpoint", TIMEOUT);
+    start(trusting(&outer)).process().wait_for_line("cannot connect to endpoint");
 
     // A certificate with a name is refused at the start, and when it replaces the running one.
     authority.issue_to("proxy", "root", Side::Client, &[]);
     let mut named = trusting(&inner);
     named.start();
-    named.process().wait_for_line("cert has non empty Common Name (root)", TIMEOUT);
-    assert_eq!(named.take_process().wait_for_exit(TIMEOUT).code(), Some(1));
+    named.process().wait_for_line("cert has non empty Common Name (root)");
+    assert_eq!(named.take_process().wait_for_exit().code(), Some(1));
     cluster.members[0].stop(Signal::KILL);
-    proxy.process().wait_for_line("cert has non empty Common Name (root)", TIMEOUT);
+    proxy.process().wait_for_line("cert has non empty Common Name (root)");
 }
 
 #[test]
@@ -82,6 +82,6 @@ fn the_listener_refuses_revoked_certificates_and_other_cipher_suites() {
     };
     assert!(is_served(76, "ECDHE-ECDSA-AES256-GCM-SHA384"));
     assert!(!is_served(77, "ECDHE-ECDSA-AES256-GCM-SHA384"));
-    proxy.process().wait_for_line("certificate serial 4d revoked", TIMEOUT);
+    proxy.process().wait_for_line("certificate serial 4d revoked");
     assert!(!is_served(76, "ECDHE-ECDSA-AES128-GCM-SHA256"));
 }

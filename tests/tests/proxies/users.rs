@@ -1,11 +1,11 @@
 //! Nothing that the proxy shares passes from one user to another.
 
 use super::leases::renewals;
-use super::setup::{TIMEOUT, grpc_proxy, proxy_metric, single, wait_for_watchers};
+use super::setup::{grpc_proxy, proxy_metric, single, wait_for_watchers};
 use super::watch_stream::WatchStream;
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, RangeRequest};
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Call, Cluster, Etcdctl, Member, Outcome, RawClient};
 use prost::Message as _;
 use tonic::Code;
@@ -59,7 +59,7 @@ fn a_cached_read_is_served_only_to_its_token_and_no_secret_is_logged() {
     let request = RangeRequest { key: "k".into(), serializable: true, ..Default::default() };
     let call = || Call::new("/etcdserverpb.KV/Range").message(&request.encode_to_vec());
     let read = |header, token: &str| code(raw.send(call().header(header, token.as_bytes())));
-    eventually(TIMEOUT, "a hit", || {
+    eventually("a hit", || {
         assert_eq!(read("authorization", &ann), Code::Ok);
         assert_eq!(read("authorization", &bob), Code::PermissionDenied);
         assert_eq!(read("token", &bob), Code::PermissionDenied);
@@ -69,7 +69,7 @@ fn a_cached_read_is_served_only_to_its_token_and_no_secret_is_logged() {
     });
     as_root(&proxy, "user revoke-role ann reader");
     assert_eq!(read("token", &ann), Code::PermissionDenied);
-    proxy.process().wait_for_line("UserRevokeRole", TIMEOUT);
+    proxy.process().wait_for_line("UserRevokeRole");
     let log = proxy.process().lines().concat();
     assert!(
         log.contains(r#"{\"name\":\"ann\"}"#) && !log.contains(PASSWORD) && !log.contains(&ann)

@@ -1,10 +1,10 @@
 //! A blocking call of Watch on a connection of its own, which is read only on demand.
 
-use super::setup::TIMEOUT;
 use etcd_proto::etcdserverpb::watch_client::WatchClient;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use etcd_tests::Member;
+use etcd_tests::wait::PATIENCE;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio_stream::wrappers::UnboundedReceiverStream;
@@ -50,7 +50,7 @@ impl WatchStream {
     }
 
     pub(crate) fn next(&mut self) -> Result<WatchResponse, Status> {
-        let response = async { tokio::time::timeout(TIMEOUT, self.responses.message()).await };
+        let response = async { tokio::time::timeout(PATIENCE, self.responses.message()).await };
         Ok(self.runtime.block_on(response).expect("a response in time")?.expect("an open call"))
     }
 

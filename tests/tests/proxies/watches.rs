@@ -1,10 +1,10 @@
 //! Watchers share watches, and each gets each event once.
 
-use super::setup::{TIMEOUT, grpc_proxy, proxy_metric, single, wait_for_watchers};
+use super::setup::{grpc_proxy, proxy_metric, single, wait_for_watchers};
 use super::watch_stream::{WatchStream, revisions};
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{CompactionRequest, WatchProgressRequest};
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Signal};
 
 #[test]
@@ -35,7 +35,7 @@ fn no_event_is_missed_or_repeated_when_members_die() {
     let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let proxy = grpc_proxy(&cluster, &[]);
     let client = proxy.client();
-    let put = || eventually(TIMEOUT, "a put", || client.put("k", "v").ok());
+    let put = || eventually("a put", || client.put("k", "v").ok());
     let mut streams = Vec::new();
     for signal in [Signal::KILL, Signal::TERM] {
         let mut stream = WatchStream::open(&proxy, &[]);

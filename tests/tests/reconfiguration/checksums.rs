@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::PathBuf;
 
-use super::recovery::{self, TIMEOUT, Writes};
+use super::recovery::{self, Writes};
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};
 use etcd_tests::client::Consistency::{Linearizable, Serializable};
-use etcd_tests::cluster::eventually;
 use etcd_tests::data_directory::{self, DataCopy};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{
     Cluster, ClusterConfig, Etcdctl, Etcdutl, Member, Release, Scrape, Signal, operator,
 };
@@ -21,7 +21,7 @@ fn snapshot(cluster: &Cluster, value: &str, command: &str) -> PathBuf {
     let mut member = Member::standalone(home.path());
     let client = member.start_serving();
     client.put("key", value).expect("a put");
-    let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]).with_long_timeouts();
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
     etcdctl.succeed(&command.split(' ').collect::<Vec<_>>());
     let file = cluster.home.path().join(format!("{value} {command}.db"));
     client.save_snapshot(&file).expect("a snapshot");
@@ -29,7 +29,7 @@ fn snapshot(cluster: &Cluster, value: &str, command: &str) -> PathBuf {
 }
 
 fn term(member: &Member) -> u64 {
-    eventually(TIMEOUT, "a status", || member.client().status().ok()).raft_term
+    eventually("a status", || member.client().status().ok()).raft_term
 }
 
 fn has_alarm(member: &Member) -> Option<bool> {
@@ -39,19 +39,22 @@ fn has_alarm(member: &Member) -> Option<bool> {
 
 fn doctor(members: &[Member]) -> String {
     let urls: Vec<_> = members.iter().map(|member| &member.client_url).collect();
-    let output = Etcdctl::ours().with_endpoints(&urls).run(&["doctor", "--interval=300ms"], "");
+    let output = Etcdctl::ours()
+        .with_endpoints(&urls)
+        .with_default_timeouts()
+        .run(&["doctor", "--interval=300ms"], "");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
 fn wait_for_difference(members: &[Member]) {
     let is_reported =
         |it: &Member| Scrape::of(&it.client_url).value("etcd_member_checksum_disputed") == 1.0;
-    eventually(TIMEOUT, "the difference", || members.iter().all(is_reported).then_some(()));
+    eventually("the difference", || members.iter().all(is_reported).then_some(()));
 }
 
 #[track_caller]
 fn wait_for_findings(members: &[Member], parts: &[&str]) {
-    eventually(TIMEOUT, &format!("{parts:?}"), || {
+    eventually(&format!("{parts:?}"), || {
         let text = doctor(members);
         parts.iter().all(|part| text.contains(part)).then_some(())
     });
@@ -66,7 +69,7 @@ fn choose(cluster: &mut Cluster, chosen: usize) {
         member.delete_data();
         member.set_flag("--initial-cluster-state", "existing");
         member.start_serving();
-        member.process().wait_for_line(recovery::CAUGHT_UP, TIMEOUT);
+        member.process().wait_for_line(recovery::CAUGHT_UP);
     }
     recovery::supervise_until_serving(&mut cluster.members);
 }
@@ -75,7 +78,7 @@ fn choose(cluster: &mut Cluster, chosen: usize) {
 #[track_caller]
 fn assert_all_are_right(cluster: &Cluster, replaced: &[usize]) {
     for (index, member) in cluster.members.iter().enumerate() {
-        let read = eventually(TIMEOUT, "a read", || member.client().get("key", Linearizable).ok());
+        let read = eventually("a read", || member.client().get("key", Linearizable).ok());
         assert_eq!(read.expect("the key").value, "right", "{}", member.name);
         let has_moved_data = member.data_dir.join("member.damaged").exists();
         assert_eq!(has_moved_data, replaced.contains(&index), "{}", member.name);
@@ -102,7 +105,7 @@ fn a_member_that_was_restored_with_another_value_lease_or_user_gets_the_data_of_
 
         recovery::supervise_until_serving(&mut cluster.members);
         let odd = &cluster.members[2];
-        let read = eventually(TIMEOUT, "a read", || odd.client().get("key", Linearizable).ok());
+        let read = eventually("a read", || odd.client().get("key", Linearizable).ok());
         assert_eq!(read.expect("the key").value, "right");
         assert!(odd.data_dir.join("member.damaged").exists());
     }
@@ -120,11 +123,11 @@ fn three_different_members_raise_corrupt_until_one_is_chosen() {
     cluster.members.iter_mut().for_each(Member::start);
     for member in &cluster.members {
         member.wait_until_ready();
-        eventually(TIMEOUT, "a refusal", || {
+        eventually("a refusal", || {
             let refused = member.client().get("key", Serializable).err();
             refused.filter(|it| it.message == "etcdserver: corrupt cluster")
         });
-        eventually(TIMEOUT, "the alarm", || has_alarm(member).filter(|is_raised| *is_raised));
+        eventually("the alarm", || has_alarm(member).filter(|is_raised| *is_raised));
     }
     let key = r#""key": 5 bytes from revision 2 on m1; 5 bytes from revision 2 on m2"#;
     let parts = ["different-data: ", key, "etcdctl snapshot save m1.db", "etcdctl move-leader"];
@@ -141,7 +144,7 @@ fn after_a_move_from_etcd_the_leader_that_lacks_a_key_does_not_outvote_the_other
     if !server_is_ours() {
         return;
     }
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).default_timeouts());
     let [odd, good] =
         ["get key", "put key right"].map(|command| snapshot(&cluster, "wrong", command));
     for (member, file) in cluster.members.iter_mut().zip([&odd, &good, &good]) {
@@ -153,7 +156,7 @@ fn after_a_move_from_etcd_the_leader_that_lacks_a_key_does_not_outvote_the_other
     }
     cluster.start_all();
     let key = r#""key": 5 bytes from revision 2 on m1; 5 bytes from revision 3 on m2, m3"#;
-    eventually(TIMEOUT, "the finding before the move", || {
+    eventually("the finding before the move", || {
         let text = doctor(&cluster.members);
         (text.contains("different-keys: ") && text.contains(key)).then_some(())
     });
@@ -174,7 +177,7 @@ fn after_a_move_from_etcd_the_leader_that_lacks_a_key_does_not_outvote_the_other
     cluster.members[0].stop(Signal::TERM);
     cluster.members[0].start_serving();
     recovery::lead(&cluster, 0);
-    eventually(TIMEOUT, "a member that gives up its data", || {
+    eventually("a member that gives up its data", || {
         cluster.members[2].keep_running();
         cluster.members.iter().any(|member| member.process().has_exited()).then_some(())
     });
@@ -209,7 +212,7 @@ fn write_beyond_retention(member: &Member) {
         lines.iter().filter(|it| it.contains("saved snapshot to disk")).count()
     };
     let before = snapshots();
-    eventually(TIMEOUT, "three snapshots", || {
+    eventually("three snapshots", || {
         (member.client().put("a", "").is_ok() && snapshots() > before + 2).then_some(())
     });
 }
@@ -217,7 +220,7 @@ fn write_beyond_retention(member: &Member) {
 #[track_caller]
 fn assert_values(cluster: &Cluster, values: [&str; 3]) {
     for (member, value) in cluster.members.iter().zip(values) {
-        let read = eventually(TIMEOUT, "a read", || member.client().get("key", Linearizable).ok());
+        let read = eventually("a read", || member.client().get("key", Linearizable).ok());
         assert_eq!(read.expect("the key").value, value, "{}", member.name);
     }
 }
@@ -237,8 +240,8 @@ fn a_late_member_outvotes_an_odd_leader_whose_data_are_then_not_advised() {
     let mut cluster = without_third_member(["wrong", "right", "right"]);
     recovery::lead(&cluster, 0);
     cluster.members[2].start();
-    cluster.members[0].process().wait_for_line(DIFFERS, TIMEOUT);
-    eventually(TIMEOUT, "its exit", || cluster.members[0].process().has_exited().then_some(()));
+    cluster.members[0].process().wait_for_line(DIFFERS);
+    eventually("its exit", || cluster.members[0].process().has_exited().then_some(()));
     let text = compare(&cluster, 0);
     assert!(text.contains("The most is revision 2: restore the snapshot"), "{text}");
 
@@ -268,7 +271,7 @@ fn an_odd_leader_and_its_copy_do_not_overwrite_the_last_good_member() {
 
     cluster.members[1].stop(Signal::TERM);
     [0, 2].iter().for_each(|index| write_beyond_retention(&cluster.members[*index]));
-    let advice = eventually(TIMEOUT, "the member that is down", || {
+    let advice = eventually("the member that is down", || {
         Some(doctor(&cluster.members)).filter(|text| text.contains("down: m2"))
     });
     cluster.members[1].start_serving();
@@ -312,8 +315,7 @@ fn disputed_data_that_the_quorum_has_replaced_are_kept_beside_earlier_ones_and_r
     assert_eq!(client.get("a", Linearizable), Ok(None), "it is the state before the snapshot");
 
     // The manual's steps bring back a value that the cluster has in an older version.
-    let etcdctl =
-        Etcdctl::ours().with_endpoints(&[&cluster.members[0].client_url]).with_long_timeouts();
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&cluster.members[0].client_url]);
     let undo = |arguments: &[&str]| {
         let source = ["undo", "--from-snapshot", file.to_str().expect("text"), "--force"];
         etcdctl.succeed(&[&source, arguments].concat())
@@ -331,7 +333,7 @@ fn disputed_data_that_the_quorum_has_replaced_are_kept_beside_earlier_ones_and_r
     cluster.members[2].start_serving();
     wait_for_findings(&cluster.members, &[finding]);
     fs::remove_dir_all(kept).expect("the kept state");
-    eventually(TIMEOUT, "the end of the finding", || {
+    eventually("the end of the finding", || {
         let text = doctor(&cluster.members);
         (text.contains("3 of 3 voters serve") && !text.contains("kept-data")).then_some(())
     });
@@ -348,7 +350,7 @@ fn a_disk_that_was_copied_after_an_election_does_not_serve_beside_earlier_copies
         let put = |member: &Member, prefix: &str, count| {
             let client = member.client();
             for number in 0..count {
-                eventually(TIMEOUT, "a put", || client.put(&format!("{prefix}{number}"), "").ok());
+                eventually("a put", || client.put(&format!("{prefix}{number}"), "").ok());
             }
         };
         recovery::lead(&cluster, 0);

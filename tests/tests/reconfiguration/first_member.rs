@@ -1,10 +1,10 @@
 //! The member from which a cluster has grown loses its data. Its flags and the start of the log both
 //! describe a cluster of that member alone.
 
-use super::membership;
-use super::recovery::{self, CAUGHT_UP, TIMEOUT, Writes};
+use super::recovery::{self, CAUGHT_UP, Writes};
 use etcd_tests::data_directory::{DataCopy, corrupt_file};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::PATIENCE;
 use etcd_tests::{Cluster, Signal, growth};
 
 /// One member takes `puts` and grows to three, of which the second leads.
@@ -20,13 +20,13 @@ fn grown_cluster(puts: usize) -> (Cluster, Writes) {
 /// Wipes the first member, and starts it while clients write to it.
 fn check_rejoin(cluster: &mut Cluster, early: &Writes) {
     let late = Writes::through(&cluster.members[1], "late/", 100);
-    let elected = format!("{:x} became leader", membership::id(cluster, 0));
+    let elected = format!("{:x} became leader", cluster.members[0].id());
     cluster.members[0].kill();
     cluster.members[0].delete_data();
     let writers = recovery::writers(&cluster.members[0], "own/");
     cluster.members[0].start_serving();
     late.check(&cluster.members[..1]);
-    writers.wait_for_more(20, TIMEOUT);
+    writers.wait_for_more(20);
     let own = Writes { prefix: "own/", record: writers.finish() };
     for writes in [early, &late, &own] {
         writes.check(&cluster.members);
@@ -71,14 +71,14 @@ fn after_a_second_bootstrap_it_exits_when_the_real_leader_reaches_it() {
     others.iter().for_each(|member| member.process().pause());
     first.start_serving();
     others.iter().for_each(|member| member.process().signal(Signal::CONT));
-    assert_eq!(first.take_process().wait_for_exit(TIMEOUT).code(), Some(1));
+    assert_eq!(first.take_process().wait_for_exit().code(), Some(1));
     let late = Writes::through(&others[0], "late/", 20);
 
     // It needs no peer to tell it again.
     others.iter().for_each(|member| member.process().pause());
     first.start();
-    assert!(first.stays_unready(TIMEOUT), "it serves its own cluster again");
-    assert_eq!(first.take_process().wait_for_exit(TIMEOUT).code(), Some(1));
+    assert!(first.stays_unready(PATIENCE), "it serves its own cluster again");
+    assert_eq!(first.take_process().wait_for_exit().code(), Some(1));
     others.iter().for_each(|member| member.process().signal(Signal::CONT));
 
     growth::set_joining_flags(&mut cluster, 0);

@@ -1,22 +1,20 @@
 //! `--force-new-cluster` turns the last surviving member into a single-member cluster.
 
 use super::membership;
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, History, Signal, process};
-use std::time::Duration;
 
-const TIMEOUT: Duration = Duration::from_secs(30);
 const PREFIX: &str = "solitude/";
 
 #[test]
 fn the_last_member_of_three_becomes_a_cluster_of_one_with_all_its_data() {
     let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
-    history.wait_for_more(200, TIMEOUT);
+    history.wait_for_more(200);
     let record = history.finish();
     // A member can apply entries before its own log has them. Without the third one, a commit needs that log.
     cluster.members[2].stop(Signal::KILL);
-    eventually(TIMEOUT, "a put", || cluster.members[0].client().put("last", "").ok());
+    eventually("a put", || cluster.members[0].client().put("last", "").ok());
     let before = cluster.members[0].client().status().expect("a status").header;
     for member in &mut cluster.members[..2] {
         member.stop(Signal::KILL);

@@ -1,12 +1,8 @@
 //! A cluster of one grows to three and five under load, and shrinks again.
 
 use super::membership;
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, History, Signal, process};
-use std::time::Duration;
-
-/// Within this time the cluster serves again, whatever happened.
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Concurrent writers. Each phase of a test uses its own key prefix.
 struct Load {
@@ -20,7 +16,7 @@ impl Load {
     }
 
     fn wait_for_progress(&self) {
-        self.history.wait_for_more(20, TIMEOUT);
+        self.history.wait_for_more(20);
     }
 
     /// Checks that every member has all acknowledged writes.
@@ -54,13 +50,13 @@ fn a_cluster_grows_to_five_and_removes_its_leader_without_losing_a_write() {
 
     // Remove the leader through another member.
     let leader = cluster.leader();
-    let (id, via) = (membership::id(&cluster, leader), (leader + 1) % 5);
+    let (id, via) = (cluster.members[leader].id(), (leader + 1) % 5);
     let load = Load::start(&[cluster.members[via].client_url.clone()], "departure/");
     load.wait_for_progress();
     let client = cluster.members[via].client();
     membership::retry_until_healthy(|| client.remove_member(id));
     let mut process = cluster.members[leader].take_process();
-    let status = process.wait_for_exit(TIMEOUT);
+    let status = process.wait_for_exit();
     assert!(status.success(), "a removed member must exit cleanly: {status}");
     let removed = cluster.members.remove(leader);
     load.wait_for_progress();
@@ -90,7 +86,7 @@ fn a_cluster_with_tls_grows_to_three_and_loses_its_leader() {
     let leader = cluster.leader();
     cluster.members[leader].stop(Signal::KILL);
     let client = cluster.members[(leader + 1) % 3].client();
-    eventually(TIMEOUT, "a put without the first leader", || client.put("a", "1").ok());
+    eventually("a put without the first leader", || client.put("a", "1").ok());
 }
 
 #[test]
@@ -100,14 +96,14 @@ fn a_cluster_of_two_shrinks_to_one() {
     membership::add(&mut cluster, 0, index);
     membership::start(&mut cluster, index);
     cluster.members[1].client().put("a", "1").expect("two serve");
-    let first = membership::id(&cluster, 0);
+    let first = cluster.members[0].id();
     // Remove the first member, whether or not it is the leader.
     let client = cluster.members[1].client();
     membership::retry_until_healthy(|| client.remove_member(first));
-    let status = cluster.members[0].take_process().wait_for_exit(TIMEOUT);
+    let status = cluster.members[0].take_process().wait_for_exit();
     assert!(status.success(), "{status}");
     cluster.members.remove(0);
-    eventually(TIMEOUT, "a put", || client.put("a", "2").ok());
+    eventually("a put", || client.put("a", "2").ok());
     assert_eq!(membership::member_list(&cluster, 0), [("m2".to_owned(), false)]);
     cluster.members[0].stop(Signal::KILL);
     cluster.start_all();

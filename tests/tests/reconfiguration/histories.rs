@@ -1,9 +1,9 @@
 //! Members of an old cluster return after a restore or `--force-new-cluster`.
 
-use super::recovery::{self, ELECTIONS, TIMEOUT, Writes};
-use etcd_tests::cluster::eventually;
+use super::recovery::{self, ELECTIONS, Writes};
 use etcd_tests::data_directory::DataCopy;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Cluster, Member, Signal, data_directory, growth};
 
 /// The old leader's messages race with the start of the forced member.
@@ -25,8 +25,8 @@ fn the_others_exit_beside_a_forced_member_until_that_is_taken_back() {
     forced.start_serving();
     for at in [0, 1, 0] {
         others[at].start();
-        assert!(others[at].stays_unready(TIMEOUT), "it serves after its removal");
-        others[at].take_process().wait_for_exit(TIMEOUT);
+        assert!(others[at].stays_unready(PATIENCE), "it serves after its removal");
+        others[at].take_process().wait_for_exit();
     }
     early.check(std::slice::from_ref(forced));
 
@@ -51,7 +51,7 @@ fn a_follower_that_is_behind_is_forced_while_the_old_leader_runs() {
         // One entry for each put, so the old commit index lies far beyond the forced member's log.
         let leader = cluster.members[1].client();
         for _ in 0..50 {
-            eventually(TIMEOUT, "a put", || leader.put("old/key", "").ok());
+            eventually("a put", || leader.put("old/key", "").ok());
         }
         for (is_forced, prefix) in [("true", "forced/"), ("false", "restarted/")] {
             cluster.members[0].set_flag("--force-new-cluster", is_forced);
@@ -87,7 +87,7 @@ fn an_old_member_does_not_serve_beside_a_restored_cluster_with_its_ids() {
     old.start();
     assert!(old.stays_unready(ELECTIONS), "the old member serves");
     new.check(restored);
-    old.process().wait_for_line("history mismatch", TIMEOUT);
+    old.process().wait_for_line("history mismatch");
 
     old.kill();
     old.delete_data();

@@ -2,12 +2,10 @@
 
 use super::membership;
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, History, Signal, http_client};
-use std::time::Duration;
 use tonic::Code;
 
-const TIMEOUT: Duration = Duration::from_secs(30);
 const PREFIX: &str = "learners/";
 const NOT_READY: &str =
     "etcdserver: can only promote a learner member which is in sync with leader";
@@ -17,7 +15,7 @@ const NOT_SUPPORTED: &str = "etcdserver: rpc not supported for learner";
 fn a_learner_is_promoted_once_it_is_in_sync_whatever_happens_to_it_before() {
     let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
-    history.wait_for_more(200, TIMEOUT);
+    history.wait_for_more(200);
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
     let index = membership::prepare(&mut cluster, "m4");
@@ -33,12 +31,12 @@ fn a_learner_is_promoted_once_it_is_in_sync_whatever_happens_to_it_before() {
     cluster.members[index].start();
     cluster.members[index].wait_until_ready();
     cluster.members[index].stop(Signal::KILL);
-    history.wait_for_more(200, TIMEOUT);
+    history.wait_for_more(200);
     membership::start(&mut cluster, index);
     check_learner(&cluster, index);
 
     let client = cluster.members[follower].client();
-    let response = eventually(TIMEOUT, "a learner in sync", || match client.promote_member(id) {
+    let response = eventually("a learner in sync", || match client.promote_member(id) {
         Ok(response) => Some(response),
         Err(failure) => {
             assert_eq!((failure.code, &*failure.message), (Code::FailedPrecondition, NOT_READY));
@@ -50,7 +48,7 @@ fn a_learner_is_promoted_once_it_is_in_sync_whatever_happens_to_it_before() {
     assert_eq!(failure.message, "etcdserver: can only promote a learner member");
     // The promoted member serves and votes like any other.
     let voter = cluster.members[index].client();
-    eventually(TIMEOUT, "a put through the new voter", || voter.put("a", "1").ok());
+    eventually("a put through the new voter", || voter.put("a", "1").ok());
     let record = history.finish();
     cluster.wait_for_same_revision();
     for member in &cluster.members {
@@ -62,9 +60,8 @@ fn a_learner_is_promoted_once_it_is_in_sync_whatever_happens_to_it_before() {
 /// Checks that a learner serves only its status, health checks and serializable reads.
 fn check_learner(cluster: &Cluster, index: usize) {
     let client = cluster.members[index].client();
-    let status = eventually(TIMEOUT, "a learner", || {
-        client.status().ok().filter(|status| status.is_learner)
-    });
+    let status =
+        eventually("a learner", || client.status().ok().filter(|status| status.is_learner));
     assert!(status.leader != 0);
     client.get("a", Consistency::Serializable).expect("a serializable read");
     for (path, status) in [("/health", 200), ("/livez", 200), ("/readyz", 503)] {
@@ -97,7 +94,7 @@ fn a_learner_does_not_count_towards_the_quorum() {
     client.remove_member(id).expect("a learner can always be removed");
     // On restart the learner finds out that it was removed.
     cluster.members[index].start();
-    let status = cluster.members[index].take_process().wait_for_exit(TIMEOUT);
+    let status = cluster.members[index].take_process().wait_for_exit();
     // etcd's exit code is not deterministic here.
     assert!(matches!(status.code(), Some(0 | 1)), "the member must exit by itself: {status}");
 }

@@ -1,9 +1,9 @@
 //! A member that lost data does not vote, and its repair does not cost the cluster its quorum.
 
-use super::recovery::{self, CANNOT_REJOIN, ELECTIONS, LOST_DATA, TIMEOUT, Writes};
-use etcd_tests::cluster::eventually;
+use super::recovery::{self, CANNOT_REJOIN, ELECTIONS, LOST_DATA, Writes};
 use etcd_tests::data_directory::{DataCopy, corrupt_file};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Cluster, Member, Signal, SmallDisk, growth};
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ fn two_followers_with_old_directories_recover_from_the_leader() {
         copy.install(member);
         member.start();
         // Started together, they could elect each other before either learns of its loss.
-        eventually(TIMEOUT, "contact with the leader", || {
+        eventually("contact with the leader", || {
             let is_told = member.process().find_line(LOST_DATA, Duration::ZERO).is_some();
             (is_told || member.is_ready() || member.process().has_exited()).then_some(())
         });
@@ -50,7 +50,7 @@ fn a_start_on_an_empty_volume_does_not_cost_a_member_its_vote() {
     let volume = member.data_dir.clone();
     member.set_data_dir(volume.with_extension("empty"));
     member.start();
-    let advice = member.process().find_line(CANNOT_REJOIN, TIMEOUT);
+    let advice = member.process().find_line(CANNOT_REJOIN, PATIENCE);
     member.kill();
     member.set_data_dir(volume);
     recovery::supervise_until_serving(&mut cluster.members[..2]);
@@ -65,7 +65,7 @@ fn the_logs_name_the_member_that_has_lost_data_and_not_its_peers() {
     }
     let mut cluster = Cluster::start(&recovery::config(3));
     recovery::lead(&cluster, 0);
-    let (id, _) = eventually(TIMEOUT, "an id", || cluster.members[1].role().ok());
+    let id = cluster.members[1].id();
     // Without the third member the second cannot rejoin.
     cluster.members[2].kill();
     Writes::through(&cluster.members[0], "key/", 1);
@@ -74,8 +74,8 @@ fn the_logs_name_the_member_that_has_lost_data_and_not_its_peers() {
     member.kill();
     member.delete_data();
     member.start();
-    member.process().wait_for_line(CANNOT_REJOIN, TIMEOUT);
-    let refusals = eventually(TIMEOUT, "a refusal in a log", || {
+    member.process().wait_for_line(CANNOT_REJOIN);
+    let refusals = eventually("a refusal in a log", || {
         let lines = cluster.members[..2].iter().flat_map(|member| member.process().lines());
         let refusals = Vec::from_iter(lines.filter(|line| line.contains("has not rejoined yet")));
         (!refusals.is_empty()).then_some(refusals)
@@ -101,7 +101,7 @@ fn a_wiped_member_with_state_new_and_silent_peers_elects_no_stale_member() {
     wiped.kill();
     wiped.delete_data();
     wiped.start();
-    wiped.process().wait_for_line("starting local member", TIMEOUT);
+    wiped.process().wait_for_line("starting local member");
     stale.start();
     assert!(stale.stays_unready(ELECTIONS), "two members serve without the acknowledged puts");
     intact.process().signal(Signal::CONT);
@@ -145,7 +145,7 @@ fn two_wiped_members_of_three_wait_for_a_forced_cluster() {
     }
     cluster.members[1..].iter_mut().for_each(Member::start);
     for member in &cluster.members[1..] {
-        member.process().wait_for_line("--force-new-cluster", TIMEOUT);
+        member.process().wait_for_line("--force-new-cluster");
         assert!(!member.is_ready(), "{} serves", member.name);
     }
     cluster.members.iter_mut().for_each(Member::kill);

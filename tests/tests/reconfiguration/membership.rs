@@ -1,13 +1,10 @@
 //! Helpers that change and inspect the membership of a running cluster on loopback.
 
 use etcd_proto::etcdserverpb::MemberAddResponse;
-use etcd_tests::cluster::{client_tls_flags, eventually, peer_tls_flags};
+use etcd_tests::cluster::{client_tls_flags, peer_tls_flags};
+use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Cluster, Failure, Member, NetworkNamespace, ports};
-use std::time::Duration;
 use tonic::Code;
-
-/// Members must have been connected for five seconds before another can be added.
-const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Prepares a member without adding it, and returns its index in `members`. It uses TLS if the
 /// cluster does.
@@ -85,7 +82,7 @@ pub(crate) fn start(cluster: &mut Cluster, index: usize) {
 
 /// Retries a membership change until the cluster has been healthy for long enough.
 pub(crate) fn retry_until_healthy<T>(mut request: impl FnMut() -> Result<T, Failure>) -> T {
-    eventually(TIMEOUT, "a healthy cluster", || match request() {
+    eventually("a healthy cluster", || match request() {
         Ok(response) => Some(response),
         Err(failure) => {
             let error = (failure.code, &*failure.message);
@@ -93,11 +90,6 @@ pub(crate) fn retry_until_healthy<T>(mut request: impl FnMut() -> Result<T, Fail
             None
         }
     })
-}
-
-/// The id of a member that serves.
-pub(crate) fn id(cluster: &Cluster, index: usize) -> u64 {
-    eventually(TIMEOUT, "an id", || cluster.members[index].role().ok()).0
 }
 
 /// Returns the members that `via` lists as `(name, is_learner)`, sorted by name.
@@ -115,7 +107,7 @@ pub(crate) fn start_as_printed(cluster: &mut Cluster, index: usize, printed: &st
     configure(cluster, index, rest.split_once('"').expect("a quoted value").0);
     // It exits if it asks a member that has not applied the addition yet.
     let member = &mut cluster.members[index];
-    eventually(TIMEOUT * 3, "the new member", || {
+    eventually("the new member", || {
         member.keep_running();
         member.is_ready().then_some(())
     });

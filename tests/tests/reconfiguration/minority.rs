@@ -1,15 +1,16 @@
 //! A leader that keeps a follower but loses its quorum steps down.
 
-use super::recovery::{TIMEOUT, Writes};
+use super::recovery::Writes;
 use etcd_proto::etcdserverpb::watch_client::WatchClient;
 use etcd_tests::stalled_clients::watch_from;
+use etcd_tests::wait::PATIENCE;
 use etcd_tests::{Cluster, ClusterConfig};
 use futures_util::stream::{self, StreamExt as _};
 use tonic::transport::Endpoint;
 
 #[test]
 fn watches_that_require_a_leader_end_on_the_small_side_of_a_split() {
-    let cluster = Cluster::start(&ClusterConfig::namespaces().size(5).concurrent());
+    let cluster = Cluster::start(&ClusterConfig::namespaces().default_timeouts().size(5));
     let mut members = [0, 1, 2, 3, 4];
     members.rotate_left(cluster.leader());
     let (minority, majority) = members.split_at(2);
@@ -34,7 +35,8 @@ fn watches_that_require_a_leader_end_on_the_small_side_of_a_split() {
             }
         }
         for mut watch in watches {
-            let end = tokio::time::timeout(TIMEOUT, watch.message()).await.expect("the watch ends");
+            let end =
+                tokio::time::timeout(PATIENCE, watch.message()).await.expect("the watch ends");
             assert_eq!(end.expect_err("no event").message(), "etcdserver: no leader");
         }
     });

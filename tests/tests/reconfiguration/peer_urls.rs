@@ -2,16 +2,13 @@
 
 use super::membership;
 use etcd_tests::{Cluster, ClusterConfig, Signal, ports};
-use std::time::Duration;
-
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn a_member_moves_to_another_peer_url_and_nobody_else_restarts() {
     let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     // Move every member in turn: any leader must reach it at its new URL.
     for index in 0..3 {
-        let id = membership::id(&cluster, index);
+        let id = cluster.members[index].id();
         let url = format!("http://127.0.0.1:{}", ports::free());
         let client = cluster.members[index].client();
         let taken = cluster.members[(index + 1) % 3].peer_url.clone();
@@ -31,7 +28,7 @@ fn a_member_moves_to_another_peer_url_and_nobody_else_restarts() {
         // With another member down, the quorum needs the moved one.
         let other = (index + 1) % 3;
         cluster.members[other].stop(Signal::KILL);
-        etcd_tests::cluster::eventually(TIMEOUT, "a put with the one that moved", || {
+        etcd_tests::wait::eventually("a put with the one that moved", || {
             cluster.members[index].client().put("b", &value).ok()
         });
         membership::start(&mut cluster, other);

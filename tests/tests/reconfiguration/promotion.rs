@@ -1,10 +1,10 @@
 //! A member that is listed as a voter has a vote.
 
 use super::membership;
-use super::recovery::{self, TIMEOUT, Writes};
-use etcd_tests::cluster::eventually;
+use super::recovery::{self, Writes};
 use etcd_tests::peer_latency::PeerLatency;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, History, growth};
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ fn start_with_learner(cluster: &mut Cluster) -> u64 {
     recovery::lead(cluster, 0);
     let [leader, follower, learner] = &cluster.members[..] else { unreachable!("three members") };
     let added = leader.client().add_learner(learner.advertised_peer_url()).expect("a learner");
-    eventually(TIMEOUT, "a listed learner", || growth::lists(follower, learner).then_some(()));
+    eventually("a listed learner", || growth::lists(follower, learner).then_some(()));
     growth::set_joining_flags(cluster, 2);
     cluster.start_all();
     added.member.expect("the new member").id
@@ -31,10 +31,10 @@ fn a_distant_learner_counts_towards_the_quorum_as_soon_as_it_is_promoted() {
     // Puts that do not wait for each other keep the learner a round trip behind.
     let load = History::with_deadline(&cluster.client_urls()[..1], 2, "load/", ROUND_TRIP / 4);
     let client = cluster.members[0].client();
-    eventually(TIMEOUT, "a promotion", || client.promote_member(id).ok());
+    eventually("a promotion", || client.promote_member(id).ok());
     let promoted = cluster.members[2].client();
-    eventually(TIMEOUT, "a voter", || promoted.status().ok().filter(|status| !status.is_learner));
-    eventually(TIMEOUT, "three listed voters", || {
+    eventually("a voter", || promoted.status().ok().filter(|status| !status.is_learner));
+    eventually("three listed voters", || {
         membership::member_list(&cluster, 1).iter().all(|(_, is_learner)| !is_learner).then_some(())
     });
     cluster.members[0].kill();
@@ -54,7 +54,7 @@ fn a_learner_that_is_down_is_not_promoted() {
     cluster.wait_for_same_revision();
     let logged = cluster.members[0].process().lines().len();
     cluster.members[2].kill();
-    eventually(TIMEOUT, "a closed connection", || {
+    eventually("a closed connection", || {
         let lines = cluster.members[0].process().lines_after(logged);
         lines.into_iter().find(|line| line.contains("peer became inactive"))
     });
@@ -62,5 +62,5 @@ fn a_learner_that_is_down_is_not_promoted() {
     let failure = client.promote_member(id).expect_err("it is down");
     assert!(failure.message.ends_with("in sync with leader"), "{failure}");
     cluster.start_all();
-    eventually(TIMEOUT, "a promotion", || client.promote_member(id).ok());
+    eventually("a promotion", || client.promote_member(id).ok());
 }

@@ -1,12 +1,11 @@
 //! Helpers for the tests in which members lose data or meet another history.
 
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
 use etcd_tests::history::Record;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, History, Member};
 use std::time::Duration;
 
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(45);
 /// How long a test watches for an election that must not happen. A slow machine can only hide one.
 pub(crate) const ELECTIONS: Duration = Duration::from_secs(4);
 
@@ -16,7 +15,7 @@ pub(crate) const CANNOT_REJOIN: &str = "cannot rejoin";
 
 /// Members that change their membership without waiting for five healthy seconds.
 pub(crate) fn config(size: usize) -> ClusterConfig {
-    ClusterConfig::loopback(size).concurrent().flag("--strict-reconfig-check=false")
+    ClusterConfig::loopback(size).default_timeouts().flag("--strict-reconfig-check=false")
 }
 
 /// Puts under one prefix.
@@ -30,7 +29,7 @@ impl Writes {
     pub(crate) fn through(member: &Member, prefix: &'static str, count: usize) -> Writes {
         let history = writers(member, prefix);
         while history.acknowledged() < count {
-            history.wait_for_more(1, TIMEOUT);
+            history.wait_for_more(1);
         }
         Writes { prefix, record: history.finish() }
     }
@@ -40,7 +39,7 @@ impl Writes {
     pub(crate) fn check(&self, members: &[Member]) {
         for member in members {
             let client = member.client();
-            eventually(TIMEOUT, "a read", || client.get("a", Consistency::Linearizable).ok());
+            eventually("a read", || client.get("a", Consistency::Linearizable).ok());
             self.record.check(&member.name, &client.get_prefix(self.prefix).expect("a read"));
         }
     }
@@ -53,7 +52,7 @@ pub(crate) fn writers(member: &Member, prefix: &str) -> History {
 
 /// Makes a member the leader.
 pub(crate) fn lead(cluster: &Cluster, index: usize) {
-    eventually(TIMEOUT, "a leadership transfer", || {
+    eventually("a leadership transfer", || {
         let (id, leads) = cluster.members[index].role().ok()?;
         if !leads {
             let _ = cluster.members[cluster.leader()].client().move_leader(id);
@@ -65,7 +64,7 @@ pub(crate) fn lead(cluster: &Cluster, index: usize) {
 /// Keeps the members running, as a supervisor does, until each acknowledges a put.
 #[track_caller]
 pub(crate) fn supervise_until_serving(members: &mut [Member]) {
-    eventually(TIMEOUT, "a put through each member", || {
+    eventually("a put through each member", || {
         members.iter_mut().for_each(Member::keep_running);
         let serves = |member: &Member| member.is_ready() && member.client().put("a", "").is_ok();
         members.iter().all(serves).then_some(())
@@ -77,5 +76,5 @@ pub(crate) fn supervise_until_serving(members: &mut [Member]) {
 pub(crate) fn check_first_member_votes(cluster: &mut Cluster) {
     cluster.members[2].kill();
     let client = cluster.members[0].client();
-    eventually(TIMEOUT, "a quorum of two", || client.put("a", "").ok());
+    eventually("a quorum of two", || client.put("a", "").ok());
 }

@@ -2,17 +2,14 @@
 
 use super::membership;
 use etcd_tests::{Cluster, ClusterConfig, ports};
-use std::time::Duration;
-
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Starts a member and checks that it logs `message` and exits with an error.
 #[track_caller]
 fn check_rejected(cluster: &mut Cluster, index: usize, message: &str) {
     cluster.members[index].start();
     let mut process = cluster.members[index].take_process();
-    process.wait_for_line(message, TIMEOUT);
-    let status = process.wait_for_exit(TIMEOUT);
+    process.wait_for_line(message);
+    let status = process.wait_for_exit();
     assert!(!status.success(), "{status}");
 }
 

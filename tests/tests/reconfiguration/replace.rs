@@ -2,15 +2,14 @@
 
 use super::membership;
 use etcd_tests::client::Consistency::Linearizable;
-use etcd_tests::cluster::eventually;
-use etcd_tests::operator::TIMEOUT;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, History, Signal};
 
 /// Replaces a member through `via`. Returns the number of voters before the new one started.
 fn replace(cluster: &mut Cluster, old: usize, via: usize) -> usize {
     let (new, other) = (membership::prepare(cluster, "m4"), (old + 1) % 3);
     let history = History::start(&cluster.client_urls()[other..=other], 1, "k/");
-    history.wait_for_more(20, TIMEOUT);
+    history.wait_for_more(20);
     let (name, url) = (cluster.members[old].name.clone(), cluster.members[new].peer_url.clone());
     let [etcdctl, later] =
         [via, other].map(|at| Etcdctl::ours().with_endpoints(&[&cluster.members[at].client_url]));
@@ -18,7 +17,7 @@ fn replace(cluster: &mut Cluster, old: usize, via: usize) -> usize {
     assert!(error.contains("there is no member"), "{error}");
 
     let arguments = ["member", "replace", &name, "m4", "--peer-urls", &url];
-    let settings = etcdctl.spawn(&arguments).wait_for_line("ETCD_INITIAL_CLUSTER=", TIMEOUT);
+    let settings = etcdctl.spawn(&arguments).wait_for_line("ETCD_INITIAL_CLUSTER=");
     let voters =
         membership::member_list(cluster, via).iter().filter(|(_, is_learner)| !is_learner).count();
     if voters == 3 {
@@ -30,14 +29,14 @@ fn replace(cluster: &mut Cluster, old: usize, via: usize) -> usize {
         );
     }
     let mut again = etcdctl.spawn(&arguments);
-    again.wait_for_line(&settings, TIMEOUT);
+    again.wait_for_line(&settings);
     membership::start_as_printed(cluster, new, &settings);
     let record = history.finish();
-    assert!(again.wait_for_exit(TIMEOUT).success(), "{:?}", again.lines());
+    assert!(again.wait_for_exit().success(), "{:?}", again.lines());
     assert_eq!(later.succeed(&arguments), "", "nothing is left to do");
 
     let client = cluster.members[new].client();
-    eventually(TIMEOUT, "a read", || client.get("a", Linearizable).ok());
+    eventually("a read", || client.get("a", Linearizable).ok());
     let expected = ["m1", "m2", "m3", "m4"].into_iter().filter(|it| *it != name);
     assert_eq!(
         membership::member_list(cluster, new),

@@ -2,15 +2,14 @@
 
 use super::membership;
 use etcd_tests::client::Consistency::Linearizable;
-use etcd_tests::cluster::eventually;
-use etcd_tests::operator::TIMEOUT;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{
     Cluster, ClusterConfig, Etcdctl, Fixture, Member, Release, Signal, growth, http_client,
 };
 
 fn etcdctl(member: &Member) -> Etcdctl {
-    Etcdctl::ours().with_endpoints(&[&member.client_url]).with_long_timeouts()
+    Etcdctl::ours().with_endpoints(&[&member.client_url])
 }
 
 #[test]
@@ -24,15 +23,14 @@ fn a_later_leader_promotes_a_learner_that_was_added_for_it() {
         (etcdctl(&cluster.members[(leader + 1) % 3]), &*cluster.members[index].peer_url);
     let add = ["member", "add", "m4", "--peer-urls", url, "--auto-promote", "--learner"];
     assert!(via.fail(&add[..6]).contains("--auto-promote needs --learner"));
-    let added = eventually(TIMEOUT, "an addition", || {
-        Some(via.run(&add, "")).filter(|it| it.status.success())
-    });
+    let added =
+        eventually("an addition", || Some(via.run(&add, "")).filter(|it| it.status.success()));
     let printed = String::from_utf8_lossy(&added.stdout);
     assert!(printed.contains("added as learner"), "{printed}");
     cluster.members[leader].stop(Signal::KILL);
     membership::start_as_printed(&mut cluster, index, &printed);
     let client = cluster.members[index].client();
-    eventually(TIMEOUT, "a put through the new voter", || client.put("a", "1").ok());
+    eventually("a put through the new voter", || client.put("a", "1").ok());
     assert!(!client.status().expect("a status").is_learner);
 }
 
@@ -54,15 +52,15 @@ fn leadership_goes_to_the_highest_priority_and_leaves_priority_zero() {
     if !server_is_ours() {
         return;
     }
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).default_timeouts());
     cluster.members[0].set_flag("--leader-priority", "0");
     cluster.members[..2].iter_mut().for_each(Member::start);
-    let tie_breaker = membership::id(&cluster, 0);
-    eventually(TIMEOUT, "a transfer", || cluster.members[1].client().move_leader(tie_breaker).ok());
-    cluster.members[0].process().wait_for_line("a member of a higher priority", TIMEOUT);
+    let tie_breaker = cluster.members[0].id();
+    eventually("a transfer", || cluster.members[1].client().move_leader(tie_breaker).ok());
+    cluster.members[0].process().wait_for_line("a member of a higher priority");
     cluster.members[2].set_flag("--leader-priority", "7");
     cluster.start_all();
-    eventually(TIMEOUT, "the preferred leader", || (cluster.leader() == 2).then_some(()));
+    eventually("the preferred leader", || (cluster.leader() == 2).then_some(()));
 }
 
 #[test]
@@ -74,7 +72,7 @@ fn a_read_replica_serves_as_a_follower_does_but_has_no_vote() {
     cluster.members[1].set_flag("--read-replica", "true");
     growth::found(&mut cluster, 1);
     growth::add_stopped(&mut cluster, 0);
-    let [voter, replica] = [0, 1].map(|at| cluster.members[at].client().with_deadline(TIMEOUT));
+    let [voter, replica] = [0, 1].map(|at| cluster.members[at].client());
     let via = etcdctl(&cluster.members[1]);
     assert!(replica.status().expect("a status").is_learner);
     let ready = format!("{}/readyz", cluster.members[1].client_url);
@@ -84,12 +82,12 @@ fn a_read_replica_serves_as_a_follower_does_but_has_no_vote() {
     let lease = replica.grant(0, 600).expect("a lease");
     replica.put_leased("a", "forwarded", lease).expect("a put");
     assert_eq!(replica.keep_alive(lease).expect("a renewal"), 600);
-    watch.wait_for_line("forwarded", TIMEOUT);
+    watch.wait_for_line("forwarded");
 
     cluster.members[1].process().pause();
     voter.put("a", "missed").expect("a put without the replica");
     cluster.members[1].process().signal(Signal::CONT);
-    let read = eventually(TIMEOUT, "a read", || replica.get("a", Linearizable).ok());
+    let read = eventually("a read", || replica.get("a", Linearizable).ok());
     assert_eq!(read.expect("the key").value, "missed");
 
     via.succeed(&["user", "add", "root:secret"]);

@@ -1,9 +1,9 @@
 //! New members found no second cluster beside a listed peer's, but a cluster can still be created anew.
 
 use super::membership;
-use super::recovery::{self, TIMEOUT};
-use etcd_tests::cluster::eventually;
+use super::recovery::{self};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, Member, Signal, growth};
 
 const REFUSAL: &str = "refusing to found a second cluster";
@@ -20,7 +20,7 @@ fn lone_cluster() -> Cluster {
 fn start_refusing(members: &mut [Member]) {
     members.iter_mut().for_each(Member::start);
     for member in members {
-        member.process().wait_for_line(REFUSAL, TIMEOUT);
+        member.process().wait_for_line(REFUSAL);
         assert!(!member.is_ready());
     }
 }
@@ -102,7 +102,7 @@ fn a_cluster_is_created_anew_while_an_old_member_runs() {
         member.start();
         // The first one meets an old cluster that still has its quorum.
         if member.name == "m1" {
-            member.process().wait_for_line("cluster ID mismatch", TIMEOUT);
+            member.process().wait_for_line("cluster ID mismatch");
         }
     }
     cluster.members[..2].iter().for_each(Member::wait_until_ready);
@@ -119,15 +119,14 @@ fn members_that_reach_the_peer_only_after_a_restart_refuse() {
     first.process().pause();
     for member in &mut *new {
         member.start();
-        member.process().wait_for_line("now serving peer", TIMEOUT);
+        member.process().wait_for_line("now serving peer");
         member.kill();
     }
     first.process().signal(Signal::CONT);
     new.iter_mut().for_each(Member::start);
-    let refused = eventually(TIMEOUT, "a refusal", || {
-        new.iter().find(|member| member.process().has_exited())
-    });
-    refused.process().wait_for_line(REFUSAL, TIMEOUT);
+    let refused =
+        eventually("a refusal", || new.iter().find(|member| member.process().has_exited()));
+    refused.process().wait_for_line(REFUSAL);
 }
 
 #[test]
@@ -139,8 +138,8 @@ fn an_empty_cluster_stops_when_it_reaches_the_peer() {
     cluster.members[0].process().signal(Signal::CONT);
     for member in &mut cluster.members[1..] {
         let mut process = member.take_process();
-        assert_eq!(process.wait_for_exit(TIMEOUT).code(), Some(1));
-        process.wait_for_line(REFUSAL, TIMEOUT);
+        assert_eq!(process.wait_for_exit().code(), Some(1));
+        process.wait_for_line(REFUSAL);
     }
     cluster.members[0].kill();
     start_refusing(&mut cluster.members[1..]);
@@ -157,7 +156,7 @@ fn a_cluster_with_keys_keeps_serving_and_logs_the_other_one() {
     }
     cluster.members[0].process().signal(Signal::CONT);
     for member in &cluster.members[1..] {
-        member.process().wait_for_line("an initial member serves another cluster", TIMEOUT);
+        member.process().wait_for_line("an initial member serves another cluster");
         member.client().put("k", "later").expect("a put");
     }
 }

@@ -4,20 +4,19 @@ use std::time::Duration;
 
 use etcd_tests::Signal;
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
 use etcd_tests::peer_latency::Link;
 use etcd_tests::sweep::{Event, SlowCluster, Slowness};
+use etcd_tests::wait::eventually;
 
 const LONG: Duration = Duration::from_millis(1200);
 const DEADLINE: Duration = Duration::from_secs(30);
-const LIMIT: Duration = Duration::from_secs(180);
 
 #[track_caller]
 fn assert_serves(slow: &SlowCluster) {
     for member in slow.members() {
         let client = member.client().with_deadline(DEADLINE);
-        eventually(LIMIT, "a put", || client.put("key", "value").ok());
-        eventually(LIMIT, "a get", || client.get("key", Consistency::Linearizable).ok());
+        eventually("a put", || client.put("key", "value").ok());
+        eventually("a get", || client.get("key", Consistency::Linearizable).ok());
     }
 }
 
@@ -56,7 +55,7 @@ fn long_round_trips_end_in_a_leader() {
 fn a_distant_leader_hands_over_when_it_stops() {
     let mut slow = with_link(Link { round_trip: LONG / 2, ..Link::default() }, Event::None);
     // A busy machine may spoil an attempt.
-    eventually(LIMIT, "a transfer", || {
+    eventually("a transfer", || {
         assert_serves(&slow);
         let leader = slow.cluster.leader();
         let leader = &mut slow.cluster.members[leader];
@@ -65,8 +64,7 @@ fn a_distant_leader_hands_over_when_it_stops() {
         let is_result = |line: &String| {
             line.contains("leadership transfer f") || line.contains("skipped leadership")
         };
-        let result =
-            eventually(LIMIT, "its result", || process.lines().into_iter().find(is_result));
+        let result = eventually("its result", || process.lines().into_iter().find(is_result));
         leader.kill();
         leader.start();
         result.contains("finished").then_some(())
@@ -83,9 +81,9 @@ fn a_large_entry_crosses_a_thin_link() {
     let slow = with_link(Link { bytes_per_second: Some(60_000), ..Link::default() }, Event::None);
     let client = slow.cluster.members[slow.cluster.leader()].client().with_deadline(DEADLINE);
     // It takes longer than the request may, and is committed all the same.
-    eventually(LIMIT, "the large value", || {
+    eventually("the large value", || {
         let _ = client.put("large", &"v".repeat(400_000));
-        eventually(LIMIT, "a put", || client.put("key", "value").ok());
+        eventually("a put", || client.put("key", "value").ok());
         client.get("large", Consistency::Serializable).ok()?
     });
     assert_serves(&slow);

@@ -8,12 +8,10 @@ use std::time::Duration;
 
 /// After this long without requests, only heartbeats have confirmed the leader.
 const IDLE_TIME: Duration = Duration::from_secs(3);
-/// Long enough for a busy machine; etcd answers within three round trips.
-const LIMIT: Duration = Duration::from_secs(30);
 
 #[test]
 fn members_in_two_regions_serve_with_default_flags_also_after_a_rest() {
-    check(Duration::from_millis(120), &ClusterConfig::loopback(3));
+    check(Duration::from_millis(120), &ClusterConfig::loopback(3).default_timeouts());
 }
 
 /// The flags are those that etcd's guide on tuning gives for such a distance.
@@ -26,7 +24,7 @@ fn members_on_two_continents_serve_with_fitting_flags() {
 
 fn check(round_trip: Duration, config: &ClusterConfig) {
     GoWorkload::build();
-    let mut cluster = Cluster::prepare(&config.clone().concurrent());
+    let mut cluster = Cluster::prepare(&config.clone());
     let _distance = PeerLatency::between(&mut cluster, round_trip);
     cluster.start_all();
     use_each(&cluster, "first");
@@ -48,7 +46,6 @@ fn check(round_trip: Duration, config: &ClusterConfig) {
 #[track_caller]
 fn use_each(cluster: &Cluster, value: &str) {
     for client in cluster.members.iter().map(Member::client) {
-        let client = client.with_deadline(LIMIT);
         client.put("k", value).expect("a put");
         let found = client.get("k", Consistency::Linearizable).expect("a get").expect("a key");
         assert_eq!(found.value, value.as_bytes());

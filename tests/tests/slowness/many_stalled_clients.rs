@@ -3,7 +3,7 @@
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::v3lockpb::lock_client::LockClient;
 use etcd_proto::v3lockpb::{LockRequest, UnlockRequest};
-use etcd_tests::cluster::eventually;
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Fixture, GoWorkload, Resources, random, stalled_clients};
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
@@ -33,7 +33,6 @@ const VALUE_BYTES: usize = 100 << 10;
 /// The runtime starts threads under load, and the storage keeps what the workers have written.
 const RESOURCE_MARGIN: Resources =
     Resources { sockets: 0, files: 10, threads: 10, memory_kib: 48 << 10 };
-const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
 fn stalled_clients_block_nobody_and_leave_nothing_behind() {
@@ -69,7 +68,7 @@ fn stalled_clients_block_nobody_and_leave_nothing_behind() {
     assert!(peak.sockets > before.sockets + count, "they are still connected");
 
     drop((stalled, stalled_in_go, runtime));
-    eventually(LIMIT, &format!("a return from {peak:?} to {before:?}"), || {
+    eventually(&format!("a return from {peak:?} to {before:?}"), || {
         Resources::of(member.process()).is_within(before, RESOURCE_MARGIN).then_some(())
     });
 }
@@ -82,7 +81,7 @@ async fn run_workers(url: &str, name: &str, first_lease: i64) {
         workers.spawn(async move {
             let working =
                 work(stalled_clients::connect(&url).await, &prefix, first_lease + number * LEASES);
-            tokio::time::timeout(LIMIT, working).await.expect("the worker is not blocked");
+            tokio::time::timeout(PATIENCE, working).await.expect("the worker is not blocked");
         });
     }
     while let Some(done) = workers.join_next().await {

@@ -1,9 +1,8 @@
 //! A member that was away for a moment gets the writes that it has missed from the log, and the log
 //! keeps little that no member needs.
 
-use etcd_tests::cluster::eventually;
-use etcd_tests::operator::TIMEOUT;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Scrape, Signal};
 
 /// The puts have more bytes than the log keeps in memory, and than it keeps for many small ones.
@@ -33,7 +32,7 @@ fn check_short_log(size: usize) {
         return;
     }
     let cluster = Cluster::start(&ClusterConfig::loopback(size));
-    let client = cluster.members[cluster.leader()].client().with_deadline(TIMEOUT);
+    let client = cluster.members[cluster.leader()].client();
     let value = "v".repeat(1 << 20);
     for _ in 0..180 {
         client.put("k", &value).expect("a put");
@@ -41,7 +40,7 @@ fn check_short_log(size: usize) {
     cluster.wait_for_same_revision();
     for url in cluster.client_urls() {
         let segments = || Scrape::of(&url).value("etcd_raft_log_segments");
-        eventually(TIMEOUT, "a short log", || (segments() <= 8.0).then_some(()));
+        eventually("a short log", || (segments() <= 8.0).then_some(()));
     }
 }
 
@@ -50,7 +49,7 @@ fn check(config: ClusterConfig, before: usize, missed: usize) {
     let mut cluster = Cluster::start(&config.flag("--snapshot-count=20"));
     let put = |cluster: &Cluster, count| {
         let leader = cluster.members[cluster.leader()].client();
-        let client = leader.with_deadline(TIMEOUT);
+        let client = leader;
         for _ in 0..count {
             client.put("k", &"v".repeat(1 << 20)).expect("a put");
         }

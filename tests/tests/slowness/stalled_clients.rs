@@ -1,14 +1,13 @@
 //! Clients that request large responses and do not read them.
 
 use etcd_proto::etcdserverpb as pb;
-use etcd_tests::cluster::eventually;
 use etcd_tests::raw_client::{Call, RawClient};
+use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Fixture, Scrape, http_client, send_queues, wire};
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use std::io::Write as _;
 use std::net::TcpStream;
-use std::time::Duration;
 use tokio::runtime::Runtime;
 use tonic::Streaming;
 use tonic::transport::Endpoint;
@@ -21,8 +20,6 @@ const VALUES: usize = 40;
 const VALUE_BYTES: usize = 200 << 10;
 /// Only the send queue of a large response has this many bytes.
 const STALLED_QUEUE_BYTES: usize = 16 << 10;
-/// Long enough for a busy machine. A blocked request would wait as long as the streams are open.
-const LIMIT: Duration = Duration::from_secs(30);
 
 type UnreadStream = Streaming<pb::RangeStreamResponse>;
 
@@ -33,7 +30,7 @@ fn range_streams_that_nobody_reads_hold_up_nobody_else() {
     let mut member = fixture.member(&[]);
     member.start();
     member.wait_until_ready();
-    let client = member.client().with_deadline(LIMIT);
+    let client = member.client();
     let value = "v".repeat(VALUE_BYTES);
     for key in 0..VALUES {
         client.put(&format!("k{key}"), &value).expect("a put");
@@ -71,12 +68,10 @@ fn nothing_is_kept_for_a_stopped_client_after_the_keepalive_timeout() {
     stopped.call("Maintenance/Status", &[]);
     let _frozen = stopped.freeze();
     let queues = || send_queues(&member.client_url);
-    let (port, _) = eventually(LIMIT, "a full send queue", || {
+    let (port, _) = eventually("a full send queue", || {
         queues().into_iter().find(|(_, bytes)| *bytes > STALLED_QUEUE_BYTES)
     });
-    eventually(LIMIT, "the end of the connection", || {
-        (!queues().contains_key(&port)).then_some(())
-    });
+    eventually("the end of the connection", || (!queues().contains_key(&port)).then_some(()));
     drop(calls);
 }
 
@@ -92,7 +87,7 @@ fn scrapers_that_disconnect_are_not_counted_as_in_flight() {
         http_client::request("GET", &format!("{}/version", member.client_url), &[])
             .expect("a response");
     }
-    eventually(LIMIT, "no other scrape in flight", || {
+    eventually("no other scrape in flight", || {
         let scrape = Scrape::of(&member.client_url);
         (scrape.value("promhttp_metric_handler_requests_in_flight") == 1.0).then_some(())
     });
@@ -129,7 +124,5 @@ async fn put_with_a_short_lease(url: String) {
 
 #[track_caller]
 fn wait_until_gone(client: &Client) {
-    eventually(LIMIT * 2, "the end of a lease", || {
-        client.get_prefix("short").ok()?.is_empty().then_some(())
-    });
+    eventually("the end of a lease", || client.get_prefix("short").ok()?.is_empty().then_some(()));
 }

@@ -1,12 +1,10 @@
 //! A disk that hangs: its writes neither succeed nor fail.
 
-use etcd_tests::cluster::eventually;
 use etcd_tests::peer_latency::PeerLatency;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, StalledDisk};
 use std::time::Duration;
-
-const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
 fn a_leader_whose_disk_hangs_hands_over() {
@@ -14,18 +12,18 @@ fn a_leader_whose_disk_hangs_hands_over() {
         // Go makes system calls directly, so the preloaded library cannot stall them.
         return;
     }
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).default_timeouts());
     let home = cluster.home.path();
     let members = cluster.members.iter_mut();
     let disks: Vec<_> = members.map(|member| StalledDisk::under(member, home)).collect();
     cluster.start_all();
     let leader = cluster.leader();
-    let (old, _) = cluster.members[leader].role().expect("it serves");
+    let old = cluster.members[leader].id();
     let others: Vec<_> = (0..3).filter(|member| *member != leader).collect();
 
     disks[leader].hold();
     let client = cluster.members[others[0]].client();
-    eventually(LIMIT, "another leader", || {
+    eventually("another leader", || {
         // The leader notices the stall only when it writes.
         let _ = client.put("key", "value");
         let status = client.status().ok()?;
@@ -33,7 +31,7 @@ fn a_leader_whose_disk_hangs_hands_over() {
     });
     for member in others {
         let client = cluster.members[member].client();
-        eventually(LIMIT, "a put", || client.put("key", "later").ok());
+        eventually("a put", || client.put("key", "later").ok());
     }
     disks[leader].release();
     cluster.wait_for_same_revision();
@@ -44,7 +42,7 @@ fn a_leader_whose_disk_hangs_hands_over_while_its_followers_lag() {
     if !server_is_ours() {
         return;
     }
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).concurrent());
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).default_timeouts());
     let _distance = PeerLatency::between(&mut cluster, Duration::from_millis(500));
     let home = cluster.home.path();
     let members = cluster.members.iter_mut();
@@ -56,7 +54,7 @@ fn a_leader_whose_disk_hangs_hands_over_while_its_followers_lag() {
     let hasty = old.client().with_deadline(Duration::from_millis(20));
 
     disks[leader].hold();
-    eventually(LIMIT, "a transfer", || {
+    eventually("a transfer", || {
         let _ = hasty.put("key", "value");
         let is_over = |line: &String| {
             line.contains("transferring leadership") || line.contains("lost leader")
@@ -71,7 +69,7 @@ fn a_follower_whose_disk_hangs_gets_a_snapshot_only_afterwards() {
     if !server_is_ours() {
         return;
     }
-    let config = ClusterConfig::loopback(3).flag("--snapshot-count=10");
+    let config = ClusterConfig::loopback(3).default_timeouts().flag("--snapshot-count=10");
     let mut cluster = Cluster::prepare(&config.flag("--snapshot-catchup-entries=2"));
     let home = cluster.home.path();
     let members = cluster.members.iter_mut();
@@ -85,11 +83,11 @@ fn a_follower_whose_disk_hangs_gets_a_snapshot_only_afterwards() {
 
     disks[follower].hold();
     // A snapshot is offered only when the entries that the follower lacks are purged.
-    eventually(LIMIT, "a refused snapshot", || {
+    eventually("a refused snapshot", || {
         others[0].client().put("key", "value").ok()?;
         have_logged("the member's disk hangs").then_some(())
     });
     disks[follower].release();
     cluster.wait_for_same_revision();
-    eventually(LIMIT, "a snapshot", || have_logged("sent database snapshot").then_some(()));
+    eventually("a snapshot", || have_logged("sent database snapshot").then_some(()));
 }

@@ -3,21 +3,19 @@
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::v3lockpb::lock_client::LockClient;
 use etcd_proto::v3lockpb::{LockRequest, LockResponse};
+use etcd_tests::wait::PATIENCE;
 use http::uri::PathAndQuery;
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
 use std::future::Future;
-use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status, Streaming};
 use tonic_prost::ProstCodec;
-
-const DEADLINE: Duration = Duration::from_secs(12);
 
 /// A connection to a member.
 pub(crate) struct TracingClient {
@@ -161,7 +159,7 @@ impl TracingClient {
 
     fn call<T>(&self, call: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, Code> {
         let result = self.runtime.block_on(async {
-            tokio::time::timeout(DEADLINE, call).await.expect("a response in time")
+            tokio::time::timeout(PATIENCE, call).await.expect("a response in time")
         });
         result.map(Response::into_inner).map_err(|status| status.code())
     }

@@ -1,5 +1,6 @@
 //! An OTLP trace collector over gRPC that stores the spans it receives.
 
+use etcd_tests::wait::PATIENCE;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{
     TraceService, TraceServiceServer,
 };
@@ -12,13 +13,10 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, Span};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tokio::runtime::Runtime;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status};
-
-/// Within this time spans must arrive, on a slow machine too.
-const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) type Attributes = BTreeMap<String, String>;
 
@@ -75,14 +73,14 @@ impl Collector {
     /// Waits until `find` returns a value for the received spans.
     #[track_caller]
     pub(crate) fn wait<T>(&self, what: &str, find: impl Fn(&[ExportedSpan]) -> Option<T>) -> T {
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + PATIENCE;
         let mut spans = self.received.lock();
         loop {
             if let Some(found) = find(&spans) {
                 return found;
             }
             let remaining = deadline.saturating_duration_since(Instant::now());
-            assert!(!remaining.is_zero(), "no {what} within {TIMEOUT:?} among {:#?}", *spans);
+            assert!(!remaining.is_zero(), "no {what} within {PATIENCE:?} among {:#?}", *spans);
             let changed = &self.received.0.1;
             spans =
                 changed.wait_timeout(spans, remaining).unwrap_or_else(PoisonError::into_inner).0;

@@ -1,6 +1,6 @@
 //! Takeover of the last of three members with `--force-new-cluster`.
 
-use super::source_cluster::{self, ClusterSpec, TIMEOUT};
+use super::source_cluster::{self, ClusterSpec};
 use super::successor;
 use etcd_tests::{History, Release, Signal};
 
@@ -10,7 +10,7 @@ const PREFIX: &str = "survivor/";
 fn the_last_member_of_an_etcd_becomes_a_single_member_cluster() {
     let mut cluster = source_cluster::start(&ClusterSpec::new(Release::V3_7, 3));
     let history = History::start(&cluster.client_urls(), 2, PREFIX);
-    history.wait_for_more(200, TIMEOUT);
+    history.wait_for_more(200);
     let record = history.finish();
     cluster.wait_for_same_revision();
     for member in &mut cluster.members {

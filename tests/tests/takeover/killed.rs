@@ -1,6 +1,6 @@
 //! Takeover of etcd members that were killed under load.
 
-use super::source_cluster::{ClusterSpec, SourceCluster, TIMEOUT};
+use super::source_cluster::{ClusterSpec, SourceCluster};
 use super::{successor, torn_write};
 use etcd_tests::{Release, Signal, random};
 use rand::RngExt;
@@ -53,7 +53,7 @@ fn a_learner_killed_right_after_joining_catches_up_and_can_be_promoted() {
     source.wait_for_puts(300);
     source.add_learner();
     let learner = &mut source.cluster.members[1];
-    learner.process().wait_for_line("received and saved database snapshot", TIMEOUT);
+    learner.process().wait_for_line("received and saved database snapshot");
     learner.stop(Signal::KILL);
     successor::check(source.kill(&mut random), &mut random);
 }

@@ -5,10 +5,6 @@ use etcd_tests::process::server_is_ours;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-/// The time within which a server reads its files and exits.
-const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Starts the server under test in place of a cluster's only member. It must fail, log `expected`,
 /// and change no file.
@@ -19,7 +15,7 @@ pub(crate) fn check(cluster: &mut Cluster, expected: &str) {
     member.program = None;
     member.start();
     let mut process = member.take_process();
-    let status = process.wait_for_exit(EXIT_TIMEOUT);
+    let status = process.wait_for_exit();
     assert!(!status.success(), "the server exited successfully in spite of {expected:?}");
     if server_is_ours() {
         let message = process.lines().join("\n");

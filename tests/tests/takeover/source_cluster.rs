@@ -3,8 +3,8 @@
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::churn::{self, Trace};
-use etcd_tests::cluster::eventually;
 use etcd_tests::history::Record;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Churn, Client, Cluster, ClusterConfig, History, Release, Signal, ports};
 use pb::alarm_request::AlarmAction;
 use rand::rngs::StdRng;
@@ -13,9 +13,6 @@ use rand::{Rng, RngExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tonic::Code;
-
-/// Long enough for a cluster to recover from a kill, even on a slow machine.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The prefix of the keys that are put exactly once.
 pub(crate) const PREFIX: &str = "once/";
@@ -86,7 +83,7 @@ impl SourceCluster {
 
     /// Waits for `puts` more acknowledged puts.
     pub(crate) fn wait_for_puts(&self, puts: usize) {
-        self.history.wait_for_more(puts, TIMEOUT);
+        self.history.wait_for_more(puts);
     }
 
     /// Makes the members start a new WAL file, which they do after 64 MB.
@@ -104,7 +101,7 @@ impl SourceCluster {
         let all_members = self.cluster.initial_cluster();
         let learner = self.cluster.members.last_mut().expect("there are members");
         // Members are only added once all have been connected for five seconds.
-        eventually(TIMEOUT, "a learner", || client.add_learner(&learner.peer_url).ok());
+        eventually("a learner", || client.add_learner(&learner.peer_url).ok());
         learner.set_flag("--initial-cluster", &all_members);
         learner.set_flag("--initial-cluster-state", "existing");
         learner.start();
@@ -113,9 +110,9 @@ impl SourceCluster {
     /// Promotes the learner, which must be serving.
     pub(crate) fn promote_learner(&mut self) {
         let learner = self.cluster.members.last().expect("there are members");
-        let id = learner.role().expect("it runs").0;
+        let id = learner.id();
         let client = self.cluster.members[0].client();
-        eventually(TIMEOUT, "one more voter", || client.promote_member(id).ok());
+        eventually("one more voter", || client.promote_member(id).ok());
         self.spec.voters += 1;
     }
 
@@ -166,8 +163,10 @@ fn wal_dir(data_dir: &Path) -> PathBuf {
 /// Starts the voters.
 pub(crate) fn start(spec: &ClusterSpec) -> Cluster {
     let size = spec.voters + usize::from(spec.has_learner);
-    let config =
-        spec.flags.iter().fold(ClusterConfig::loopback(size), |config, flag| config.flag(flag));
+    let config = spec
+        .flags
+        .iter()
+        .fold(ClusterConfig::loopback(size).default_timeouts(), |config, flag| config.flag(flag));
     let mut cluster = Cluster::prepare(&config);
     let directory = cluster.home.path().join(ORIGINAL_DIR);
     std::fs::create_dir(&directory).expect("a directory");
@@ -199,7 +198,7 @@ fn change_members(cluster: &Cluster) {
     let url = format!("http://127.0.0.1:{}", ports::free());
     let added = client.add_learner(&url).expect("a learner that never starts");
     client.remove_member(added.member.expect("the new member").id).expect("a removal");
-    let id = member.role().expect("it runs").0;
+    let id = member.id();
     client.update_member(id, &member.peer_url).expect("an update");
 }
 

@@ -1,10 +1,10 @@
 //! Starts the server under test on etcd's data directories, and checks its contents.
 
-use super::source_cluster::{self, KilledCluster, LEASE, LEASED_KEY, ORIGINAL_DIR, TIMEOUT};
+use super::source_cluster::{self, KilledCluster, LEASE, LEASED_KEY, ORIGINAL_DIR};
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
 use etcd_tests::history::Record;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, Contents, History, Release, Signal};
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -41,17 +41,17 @@ pub(crate) fn check(mut killed: KilledCluster, random: &mut StdRng) {
 
     let voters = killed.spec.voters;
     let history = History::start(&cluster.client_urls()[..voters], 2, PREFIX);
-    history.wait_for_more(PUTS, TIMEOUT);
+    history.wait_for_more(PUTS);
     let client = cluster.members[0].client();
     client.revoke(LEASE).expect("the lease lives");
     assert_eq!(client.get(LEASED_KEY, Consistency::Linearizable), Ok(None));
     if let Some(learner) = cluster.members[voters..].first() {
-        let id = learner.role().expect("it runs").0;
-        eventually(TIMEOUT, "one more voter", || client.promote_member(id).ok());
+        let id = learner.id();
+        eventually("one more voter", || client.promote_member(id).ok());
     }
     drop(client);
     restart(cluster);
-    history.wait_for_more(PUTS, TIMEOUT);
+    history.wait_for_more(PUTS);
     let record = history.finish();
     let revision = cluster.wait_for_same_revision();
     Contents::of(cluster, revision);
@@ -126,7 +126,7 @@ fn restart(cluster: &mut Cluster) {
     for member in &mut cluster.members {
         let mut process = member.take_process();
         process.signal(signal);
-        process.wait_for_exit(TIMEOUT);
+        process.wait_for_exit();
         signal = Signal::TERM;
     }
     cluster.start_all();

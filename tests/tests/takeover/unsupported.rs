@@ -1,6 +1,6 @@
 //! Intact data directories that this server cannot take over.
 
-use super::source_cluster::{self, ClusterSpec, TIMEOUT};
+use super::source_cluster::{self, ClusterSpec};
 use super::{rejection, successor};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Member, Release, Signal, http_client};
@@ -19,7 +19,7 @@ fn a_running_etcd_keeps_its_data() {
     second.set_flag("--data-dir", &cluster.members[0].data_dir.to_string_lossy());
     second.start();
     let mut process = second.take_process();
-    assert!(!process.wait_for_exit(TIMEOUT).success());
+    assert!(!process.wait_for_exit().success());
     let message = process.lines().join("\n");
     assert!(message.contains("snap/db is in use by a running etcd"), "{message}");
     cluster.members[0].client().put("k", "v").expect("etcd still serves");

@@ -3,6 +3,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use etcd_proto::etcdserverpb::PutRequest;
 use etcd_test_certificates::{Authority, Identity};
+use etcd_tests::wait::PATIENCE;
 use etcd_transport::AnyServer;
 use http::Request;
 use http_body_util::{BodyExt, Full};
@@ -18,16 +19,12 @@ use rustls::{CipherSuite, ClientConfig, RootCertStore, SupportedProtocolVersion}
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::runtime::Builder;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-
-/// Only an unresponsive server exceeds this.
-const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A client's TLS settings. Every call opens a new connection.
 #[derive(Clone)]
@@ -172,7 +169,7 @@ impl TlsClient {
 }
 
 async fn with_timeout<T>(exchange: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    timeout(TIMEOUT, exchange).await.unwrap_or_else(|_| Err("timed out".to_owned()))
+    timeout(PATIENCE, exchange).await.unwrap_or_else(|_| Err("timed out".to_owned()))
 }
 
 async fn http_get<S>(mut stream: TlsStream<S>, path: &str) -> Result<String, String>

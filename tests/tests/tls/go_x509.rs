@@ -69,8 +69,7 @@ fn a_chain_with_any_changed_byte_has_the_verdict_of_go() {
 
 #[test]
 fn the_chains_of_pkits_have_the_verdict_of_go() {
-    match &cases("pkits")[..] {
-        [] => eprintln!("skipped: Go is installed without its test data"),
-        cases => check(cases, |_, _| true),
-    }
+    let cases = cases("pkits");
+    assert!(!cases.is_empty(), "Go is installed without its test data");
+    check(&cases, |_, _| true);
 }

@@ -4,9 +4,6 @@ use super::server::Server;
 use etcd_test_certificates::{Authority, Identity};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Cluster, ClusterConfig};
-use std::time::Duration;
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn a_peer_with_a_wrong_name_is_logged_on_both_sides() {
@@ -21,8 +18,8 @@ fn a_peer_with_a_wrong_name_is_logged_on_both_sides() {
     }
     let process = cluster.members[0].process();
     let dialed = "tls: failed to verify certificate: x509: certificate is valid for 192.0.2.1, not 127.0.0.1";
-    process.wait_for_line(dialed, TIMEOUT);
-    let line = process.wait_for_line("remote error: tls: bad certificate", TIMEOUT);
+    process.wait_for_line(dialed);
+    let line = process.wait_for_line("remote error: tls: bad certificate");
     assert!(line.contains("rejected connection on peer endpoint"), "{line}");
 }
 
@@ -52,9 +49,9 @@ fn a_client_that_keeps_retrying_is_counted_and_hides_no_other() {
     assert!(!server.accepts_client(&server.client(), "didn't provide a certificate"));
     let process = server.member.process();
     let text = "tls: failed to verify certificate: x509: certificate signed by unknown authority";
-    process.wait_for_line(text, TIMEOUT);
+    process.wait_for_line(text);
     if server_is_ours() {
-        process.wait_for_line("rejected more connections than are logged", TIMEOUT);
+        process.wait_for_line("rejected more connections than are logged");
         assert!(process.lines().iter().filter(|line| line.contains(text)).count() < 25);
     }
 }

@@ -4,17 +4,17 @@ use super::client::TlsClient;
 use super::server::Server;
 use etcd_test_certificates::{Identity, rename_over};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::PATIENCE;
 use rcgen::KeyPair;
 use std::fs;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 const ROTATIONS: usize = 24;
 /// The number of connections per client between two rotations.
 const CONNECTIONS: usize = 3;
 const CLIENTS: usize = 3;
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Puts over a new connection each time while `rotate` is called again and again, and expects
 /// every put to succeed.
@@ -41,7 +41,7 @@ fn put_while(server: &Server, client: &TlsClient, mut rotate: impl FnMut(usize))
             let started = Instant::now();
             while connections.load(Ordering::Relaxed) < enough
                 && clients.iter().all(|handle| !handle.is_finished())
-                && started.elapsed() < TIMEOUT
+                && started.elapsed() < PATIENCE
             {
                 thread::yield_now();
             }
@@ -121,7 +121,7 @@ fn a_broken_file_is_logged_once_and_changes_nothing() {
     }
     let process = server.member.process();
     let kept = "cannot be used; keeping their previous contents";
-    let line = process.wait_for_line(kept, Duration::from_secs(5));
+    let line = process.wait_for_line(kept);
     assert!(line.contains("holds no private key"), "{line}");
     let count = process.lines().iter().filter(|line| line.contains(kept)).count();
     assert_eq!(count, 1, "one line for the one listener that was used");

@@ -2,13 +2,10 @@
 
 use super::client::TlsClient;
 use etcd_test_certificates::{Authority, Identity};
-use etcd_tests::{Member, ServerLock, ports};
+use etcd_tests::{Member, ports};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
-
-/// The time within which an expected log line must appear.
-const LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A single member and the CA that it and its clients trust.
 pub(crate) struct Server {
@@ -18,7 +15,6 @@ pub(crate) struct Server {
     pub(crate) trusted: Authority,
     pub(crate) identity: Identity,
     home: TempDir,
-    _server_lock: ServerLock,
 }
 
 impl Server {
@@ -36,7 +32,6 @@ impl Server {
 
     /// Prepares a member with `https` URLs but no certificate flags.
     pub(crate) fn without_certificates() -> Server {
-        let server_lock = ServerLock::take();
         let home = TempDir::with_prefix("etcd-test-").expect("a temporary folder");
         let trusted = Authority::new(home.path(), "trusted");
         let identity = trusted.issue("member", &["127.0.0.1", "localhost"]);
@@ -53,7 +48,7 @@ impl Server {
         ] {
             member.set_flag(flag, &value);
         }
-        Server { member, port, peer_port, trusted, identity, home, _server_lock: server_lock }
+        Server { member, port, peer_port, trusted, identity, home }
     }
 
     /// Prepares a member with additional flags, and starts it.
@@ -122,7 +117,7 @@ impl Server {
         let (address, response) = client.get_with_address(port, "/version");
         let Err(error) = response else { return true };
         let process = self.member.process();
-        let line = process.wait_for_line(&format!("\"{address}\""), LOG_TIMEOUT);
+        let line = process.wait_for_line(&format!("\"{address}\""));
         assert!(line.contains(&format!("rejected connection on {listener} endpoint")), "{line}");
         let has_reason = line.contains(reason) || !etcd_tests::process::server_is_ours();
         assert!(has_reason, "{reason:?} is not in {line}; the client saw {error}");
@@ -141,8 +136,8 @@ impl Server {
     pub(crate) fn fails_with(mut self, message: &str) {
         self.member.start();
         let mut process = self.member.take_process();
-        process.wait_for_line(message, Duration::from_secs(20));
-        let status = process.wait_for_exit(Duration::from_secs(20));
+        process.wait_for_line(message);
+        let status = process.wait_for_exit();
         assert_eq!(status.code(), Some(1));
     }
 }

@@ -3,22 +3,23 @@
 use super::server::Server;
 use etcd_test_certificates::{PARTIAL_HANDSHAKE, raise_open_file_limit};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::{PATIENCE, Stopwatch};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const CONNECTIONS: usize = 5000;
+const PUTS: usize = 20;
 /// The server closes a connection whose handshake takes longer than this.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-const TIMEOUT: Duration = Duration::from_secs(20);
 const REJECTED: &str = "rejected connection on client endpoint";
 
 #[test]
 fn thousands_of_half_open_connections_do_not_block_other_clients() {
-    if !raise_open_file_limit(2 * CONNECTIONS as u64 + 1000) {
-        eprintln!("skipped: the open file limit is too low for {CONNECTIONS} connections");
-        return;
-    }
+    assert!(
+        raise_open_file_limit(2 * CONNECTIONS as u64 + 1000),
+        "the limit of open files is too low"
+    );
     let mut server = Server::prepare();
     server.require_client_certificates();
     server.serve();
@@ -33,17 +34,14 @@ fn thousands_of_half_open_connections_do_not_block_other_clients() {
             stream
         })
         .collect();
-    let stalled_since = Instant::now();
-    let mut served = 0;
-    while stalled_since.elapsed() < HANDSHAKE_TIMEOUT / 4 {
-        let sent = Instant::now();
+    for _ in 0..PUTS {
+        let stopwatch = Stopwatch::start();
         client.put(server.port, &["key".to_owned()]).expect("served");
-        assert!(sent.elapsed() < HANDSHAKE_TIMEOUT / 2, "it took {:?}", sent.elapsed());
-        served += 1;
+        let took = stopwatch.running_time();
+        assert!(took < HANDSHAKE_TIMEOUT / 2, "it took {took:?}");
     }
-    assert!(served > 0, "no put was served while the handshakes stalled");
     for mut stream in stalled {
-        stream.set_read_timeout(Some(TIMEOUT)).expect("a time limit");
+        stream.set_read_timeout(Some(PATIENCE)).expect("a time limit");
         let mut received = Vec::new();
         let ended = stream.read_to_end(&mut received);
         let is_open =
@@ -57,6 +55,6 @@ fn thousands_of_half_open_connections_do_not_block_other_clients() {
     if server_is_ours() {
         assert!(logged < CONNECTIONS / 2, "{logged} lines: a flood must not fill the log");
         let process = server.member.process();
-        process.wait_for_line("rejected more connections than are logged", TIMEOUT);
+        process.wait_for_line("rejected more connections than are logged");
     }
 }
