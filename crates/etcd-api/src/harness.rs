@@ -154,7 +154,7 @@ impl Harness {
         let publish = ClusterMemberAttrSetRequest { member_id: MEMBER.0, member_attributes };
         let command =
             InternalRaftRequest { cluster_member_attr_set: Some(publish), ..Default::default() };
-        let deadline = Instant::now() + Duration::from_secs(10);
+        let deadline = Instant::now() + Duration::from_secs(60);
         let reply = self.raft.propose(command.encode_to_vec().into(), deadline).await;
         reply.expect("a leader").expect("done");
     }

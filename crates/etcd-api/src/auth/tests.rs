@@ -265,7 +265,6 @@ async fn an_unused_token_expires() {
     let AuthFixture { harness, root, .. } = AuthFixture::start().await;
     harness.views.auth.tokens().set_ttl(Duration::from_millis(300));
     let ann = harness.login("ann").await.expect("ann's password");
-    harness.kv().range(with_token(&ann, get("a"))).await.expect("permitted");
     tokio::time::sleep(Duration::from_millis(400)).await;
     check(
         harness.kv().range(with_token(&ann, get("a"))).await,

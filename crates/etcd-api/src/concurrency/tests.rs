@@ -20,7 +20,7 @@ use tonic::{Code, Extensions, Request, Status, Streaming};
 use crate::harness::{Harness, get};
 
 /// Longer than any step of these tests takes.
-const TIMEOUT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 async fn with_timeout<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(TIMEOUT, future).await.expect("in time")

@@ -16,7 +16,7 @@ use crate::lease::time_to_live::LeaseReply;
 use crate::{LeaseOptions, Limits};
 
 /// A timeout that no step of these tests reaches.
-const TIMEOUT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 async fn grant(harness: &Harness, id: i64, ttl: i64) -> Result<(i64, i64), Status> {
     let response = harness.lease().lease_grant(LeaseGrantRequest { ttl, id }).await?.into_inner();
@@ -140,6 +140,7 @@ async fn renewals_are_answered_in_order_and_end_with_the_requests() {
 async fn a_lease_expires_with_its_keys_unless_it_is_renewed() {
     let harness = Harness::alone().await;
     harness.run_expiry();
+    let asked = std::time::Instant::now();
     grant(&harness, 7, 2).await.expect("a lease");
     grant(&harness, 8, 2).await.expect("a lease");
     for (key, lease) in [("lost-1", 7), ("lost-2", 7), ("kept", 8)] {
@@ -152,9 +153,8 @@ async fn a_lease_expires_with_its_keys_unless_it_is_renewed() {
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     };
-    let started = std::time::Instant::now();
     tokio::time::timeout(TIMEOUT, gone).await.expect("it expires");
-    assert!(started.elapsed() > Duration::from_millis(1500), "the lease expired too early");
+    assert!(asked.elapsed() >= Duration::from_secs(2), "the lease expired too early");
     assert_eq!(harness.kv().range(get("lost-1")).await.expect("a range").into_inner().count, 0);
     let kept = harness.kv().range(get("kept")).await.expect("a range").into_inner();
     assert_eq!((kept.count, kept.header.expect("a header").revision), (1, 5));

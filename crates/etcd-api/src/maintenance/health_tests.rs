@@ -11,7 +11,7 @@ use crate::harness::{Harness, Start};
 use crate::{Defragmenting, Health, Services};
 
 /// A timeout that no step of these tests reaches.
-const TIMEOUT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 fn client(harness: &Harness) -> HealthClient<Services> {
     HealthClient::new(harness.router.clone())

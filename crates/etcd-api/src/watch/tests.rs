@@ -234,14 +234,21 @@ async fn progress_notifications_come_periodically_unless_there_were_events() {
     let limits = Limits { watch_progress_interval: period, ..Limits::default() };
     let harness = Harness::start(Start::Alone, limits).await;
     let mut client = Client::open(&harness).await;
-    client.create(WatchCreateRequest { progress_notify: true, ..on("a") });
     client.create(WatchCreateRequest { watch_id: 9, ..on("b") });
-    assert_eq!(client.text().await, "0 @1 created");
+    client.create(WatchCreateRequest { progress_notify: true, ..on("a") });
     assert_eq!(client.text().await, "9 @1 created");
+    assert_eq!(client.text().await, "0 @1 created");
     assert_eq!(client.text().await, "0 @1");
     harness.put("b", "1").await;
-    assert_eq!(client.text().await, "9 @2 2:b=1");
-    assert_eq!(client.text().await, "0 @2");
+    // Any number of periods may pass during the put.
+    let mut responses = Vec::new();
+    while responses.len() < 2 {
+        responses.push(client.text().await);
+        responses.retain(|text| text != "0 @1");
+        responses.dedup();
+    }
+    responses.sort();
+    assert_eq!(responses, ["0 @2", "9 @2 2:b=1"]);
 }
 
 /// There are more notifications than fit into the queue of the stream.

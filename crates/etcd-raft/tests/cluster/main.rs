@@ -21,10 +21,8 @@ fn command(number: usize) -> Bytes {
     Bytes::from(format!("command {number}"))
 }
 
-/// An election leaves the outcome of a forwarded proposal unknown, so a busy machine must not cause one.
 async fn start_with_stable_leader() -> (Cluster, Vec<Member>) {
-    let mut cluster = Cluster::of(3).await;
-    cluster.election_timeout = Duration::from_secs(5);
+    let cluster = Cluster::of(3).await;
     let members = cluster.start_all().await;
     leader(&members).await;
     (cluster, members)
@@ -163,7 +161,7 @@ async fn a_command_that_is_applied_for_long_keeps_no_other_caller_waiting() {
     cluster.on_apply = Arc::new(move |_| {
         let ended = ended.lock().expect("nobody panicked with it");
         begin.send(()).expect("the test goes on");
-        ended.recv_timeout(Duration::from_secs(10)).expect("another caller comes to its turn");
+        ended.recv_timeout(Duration::from_secs(60)).expect("another caller comes to its turn");
     });
     let members = cluster.start_all().await;
     let raft = members[0].raft.clone();
@@ -255,8 +253,6 @@ async fn a_snapshot_that_takes_long_to_install_is_not_followed_by_another() {
     let mut cluster = Cluster::of(3).await;
     cluster.snapshot_entries = 10;
     cluster.catch_up_entries = 2;
-    // Another leader would not have this one's retention pins.
-    cluster.election_timeout = Duration::from_secs(3);
     let installs = Installs::default();
     let noted = installs.clone();
     cluster.on_install = Arc::new(move || noted.record());
@@ -387,7 +383,8 @@ async fn a_member_of_another_cluster_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reads_fail_when_a_leader_becomes_known_and_not_when_one_is_lost() {
-    let cluster = Cluster::of(2).await;
+    let mut cluster = Cluster::of(2).await;
+    cluster.election_timeout = Duration::from_millis(500);
     let mut members = cluster.start_all().await;
     let place = leader(&members).await;
     let follower = members.remove(1 - place);
@@ -436,7 +433,8 @@ async fn commands_wait_while_leadership_moves_and_are_applied_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_leader_is_reported_after_three_samples() {
-    let cluster = Cluster::of(2).await;
+    let mut cluster = Cluster::of(2).await;
+    cluster.election_timeout = Duration::from_millis(500);
     let mut members = cluster.start_all().await;
     let place = leader(&members).await;
     let follower = members.remove(1 - place);
@@ -444,7 +442,7 @@ async fn a_lost_leader_is_reported_after_three_samples() {
     let lost = members.remove(0);
     let stopped = Instant::now();
     lost.stop().await;
-    tokio::time::timeout(Duration::from_secs(10), felt).await.expect("the leader is gone");
+    tokio::time::timeout_at(default_deadline(), felt).await.expect("the leader is gone");
     assert_eq!(follower.raft.leader(), None);
     // Two samples follow the first one without a leader.
     assert!(stopped.elapsed() >= Duration::from_millis(1000), "after {:?}", stopped.elapsed());

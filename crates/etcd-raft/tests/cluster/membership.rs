@@ -57,7 +57,7 @@ async fn members_are_added_and_removed_while_commands_are_applied() {
         let asked = members.last().expect("one stays").raft.clone();
         let first = members.remove(0);
         asked.change_members(Change::Remove(first.id), default_deadline()).await.expect("removed");
-        tokio::time::timeout(Duration::from_secs(10), first.raft.removed()).await.expect("told");
+        tokio::time::timeout_at(default_deadline(), first.raft.removed()).await.expect("told");
         first.stop().await;
         let next = command(expected.len());
         asked.propose(next.clone(), default_deadline()).await.expect("applied by those that stay");

@@ -184,7 +184,8 @@ impl Cluster {
             addresses,
             snapshot_entries: 10_000,
             catch_up_entries: 5_000,
-            election_timeout: Duration::from_millis(500),
+            // It outlasts the stalls of a busy machine, so that no election happens by accident.
+            election_timeout: Duration::from_secs(5),
             on_install: Arc::new(|| ()),
             on_apply: Arc::new(|_| ()),
         }
@@ -224,7 +225,7 @@ impl Cluster {
             log,
             connect: Arc::new(|urls| {
                 let endpoint = Endpoint::from_shared(urls[0].clone()).expect("a URL");
-                Ok(endpoint.connect_timeout(Duration::from_secs(1)).connect_lazy())
+                Ok(endpoint.connect_timeout(Duration::from_secs(10)).connect_lazy())
             }),
             heartbeat_interval: Duration::from_millis(50),
             election_timeout: self.election_timeout,

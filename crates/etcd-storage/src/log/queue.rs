@@ -185,19 +185,27 @@ mod tests {
         }
     }
 
+    /// Takes the first submission, and asserts that the writer has not slept for it.
+    #[track_caller]
+    fn take_at_once(queue: &LogQueue) -> Option<Submission> {
+        // Each sleep ends in the state `Busy`.
+        queue.lock().writer = WriterState::Idle;
+        let first = queue.wait();
+        assert_eq!(queue.lock().writer, WriterState::Idle, "the writer has slept");
+        first
+    }
+
     #[test]
     fn submissions_without_a_callback_join_the_group_in_order() {
         let queue = LogQueue::default();
         queue.push(mark("a", None));
         queue.push(mark("b", Some(Box::new(|_| {}))));
         queue.push(mark("c", None));
-        let started = Instant::now();
-        let group: Vec<_> = std::iter::once(queue.wait())
+        let group: Vec<_> = std::iter::once(take_at_once(&queue))
             .chain(std::iter::repeat_with(|| queue.next()))
             .map_while(|next| next.as_ref().map(name))
             .collect();
         assert_eq!(group, ["a", "b", "c"]);
-        assert!(started.elapsed() < LINGER, "a submission has a callback");
     }
 
     #[test]
@@ -236,9 +244,7 @@ mod tests {
         let queue = LogQueue::default();
         queue.push(mark("a", None));
         queue.close();
-        let started = Instant::now();
-        assert_eq!(queue.wait().as_ref().map(name), Some("a"));
-        assert!(started.elapsed() < LINGER, "nothing else can follow");
+        assert_eq!(take_at_once(&queue).as_ref().map(name), Some("a"));
         assert!(queue.wait().is_none());
     }
 }

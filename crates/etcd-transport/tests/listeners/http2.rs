@@ -61,7 +61,7 @@ pub(crate) fn request(
 /// The type and stream id of the next frame that responds to a request or ends the connection.
 pub(crate) async fn response(stream: &mut TcpStream) -> (u8, u32) {
     // Thousands of requests may come first.
-    timeout(TIMEOUT * 12, read_response(stream)).await.expect("in time")
+    timeout(TIMEOUT, read_response(stream)).await.expect("in time")
 }
 
 async fn read_response(stream: &mut TcpStream) -> (u8, u32) {

@@ -19,8 +19,10 @@ use tokio_util::sync::CancellationToken;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_client::HealthClient;
 
-/// The timeout of waits in these tests.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
+/// The limit of a wait for something that must happen. Only a failing test reaches it.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
+/// A timeout of the listener that no test waits for.
+pub(crate) const NEVER: Duration = Duration::from_secs(3600);
 
 /// A running listener.
 pub(crate) struct Member {

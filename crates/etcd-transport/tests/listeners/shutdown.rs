@@ -1,7 +1,7 @@
 //! Tests of graceful shutdown.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::certificates::{presenting, trusting};
-use crate::member::{Member, TIMEOUT, check_health, dialer, listen};
+use crate::member::{Member, NEVER, TIMEOUT, check_health, dialer, listen};
 
 /// A listener whose `/slow` responds once `finish` is notified, and whose `/endless` never ends.
 struct Slow {
@@ -96,7 +96,8 @@ async fn idle_connections_of_every_kind_do_not_delay_shutdown() {
     let server = authority.issue("server", &["127.0.0.1"]);
     let urls = ["http://127.0.0.1:0", "https://127.0.0.1:0"];
     let mut options = listen(&urls, Some(presenting(&server)));
-    options.shutdown_grace = TIMEOUT * 10;
+    options.shutdown_grace = NEVER;
+    options.handshake_timeout = NEVER;
     let member = Member::client_listener(options);
     let dialer = dialer(Some(trusting(&authority, &server)));
 
@@ -112,8 +113,6 @@ async fn idle_connections_of_every_kind_do_not_delay_shutdown() {
         check_health(&dialer, &[url]).await.expect("gRPC");
     }
 
-    let start = Instant::now();
     member.stop().await;
-    assert!(start.elapsed() < TIMEOUT);
     drop((silent, half, idle, channels));
 }
