@@ -13,7 +13,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 180
+    timeout-minutes: 360
     container:
       # The tests mount file systems and make namespaces.
       image: rust:1.95-bookworm
@@ -22,6 +22,9 @@ jobs:
       XDG_CACHE_HOME: /cache
     steps:
       - uses: actions/checkout@v5
+        with:
+          # The nightly run builds the earlier releases.
+          fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
       # etcd-x509 is compared with this version.
       - uses: actions/setup-go@v6

@@ -6,14 +6,17 @@ mod programs;
 mod tiers;
 mod plan;
 mod report;
+mod disturbance;
 mod scheduler;
 mod features;
 mod checks;
 
+use std::env;
 use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::process::Command;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, ensure};
 
@@ -40,11 +43,12 @@ pub(crate) struct Options {
     /// deployments. It fetches Go and other programs, and parts of it need root.
     #[arg(long, conflicts_with_all = ["suites", "full"])]
     extended: bool,
-    /// Run each test this often beside a busy loop, to find those that fail by chance. Without
-    /// names, that is the tier's cluster tests.
+    /// Run each test this often, beside a busy loop for each processor and with stalls of up to two
+    /// seconds, to find those that fail by chance.
     #[arg(long, value_name = "TIMES", conflicts_with_all = ["quick", "release"])]
     repeat: Option<NonZeroUsize>,
-    /// Run all three tiers, with all rounds of the random tests.
+    /// Run all three tiers, with a new seed and all rounds of the random tests. Then run `torture`,
+    /// `upgrade` and `compatibility`.
     #[arg(long)]
     full: bool,
     /// Also run all else that a release needs. This takes hours, and needs root.
@@ -77,14 +81,14 @@ impl Options {
     }
 }
 
+/// Repeats a run of the random tests.
+const SEED_VARIABLE: &str = "ETCD_TEST_SEED";
+
 /// The commands of xtask that `--release` adds.
-const RELEASE_COMMANDS: [&str; 11] = [
-    "torture",
+const RELEASE_COMMANDS: [&str; 8] = [
     "sweep",
     "parity",
     "suites",
-    "compatibility",
-    "upgrade",
     "deploy-check --control-plane",
     "dist",
     "dist-check",
@@ -147,21 +151,47 @@ fn parts(
         let tier = if options.full { Tier::Full } else { tier };
         timings.part("etcd's programs", || fetch_programs(checkout, tier))?;
     }
+    let seed = seed(options)?;
     for _ in 0..options.repeat.map_or(1, NonZeroUsize::get) {
         for test in &tests {
             let tier = if options.full { Tier::Full } else { plan.tiers.programs_of(&test.name) };
             let mut command = plan.command(test, tier);
             command.envs(options.full.then_some(("ETCD_TEST_FULL", "1")));
+            command.envs(seed.iter().map(|seed| ("PROPTEST_RNG_SEED", seed)));
+            // The simulation would run this seed instead of its fixed ones. `torture` draws its new seeds.
+            if test.program.has_cluster_tests {
+                command.envs(seed.iter().map(|seed| (SEED_VARIABLE, seed)));
+            }
             jobs.push(Job::test(test.name.clone(), command));
         }
     }
-    let load = if options.repeat.is_some() { Load::BusyLoop } else { Load::None };
+    let load = if options.repeat.is_some() { Load::SharedMachine } else { Load::None };
     let has_jobs = !jobs.is_empty();
+    let commands =
+        if options.has_checks() && options.full { nightly(&mut plan) } else { Vec::new() };
     let result = timings.part("tests", || run_jobs(checkout, jobs, load));
     plan.print_left_out();
+    if let Some(seed) = seed {
+        say!("{SEED_VARIABLE}={seed} repeats the random tests of this run");
+    }
     result?;
     ensure!(has_jobs || options.quick, "this machine can run none of these tests");
+    run_commands(checkout, &commands, timings)?;
     if options.release { check_release(checkout, timings) } else { Ok(()) }
+}
+
+/// Returns the given seed, or a new one for the full tier. Without one, the tests have fixed seeds.
+fn seed(options: &Options) -> Result<Option<String>> {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
+    Ok(env::var(SEED_VARIABLE).ok().or(options.full.then(|| now.as_secs().to_string())))
+}
+
+/// The commands of xtask that the full tier adds. The first two need what the tests of torture need.
+fn nightly(plan: &mut Plan) -> Vec<&'static str> {
+    let mut commands = vec!["torture", "upgrade"];
+    commands.retain(|_| plan.admit_check("torture::"));
+    commands.push("compatibility");
+    commands
 }
 
 /// Builds the test programs that the run can need.
@@ -169,7 +199,7 @@ fn build(checkout: &Checkout, options: &Options) -> Result<Vec<TestProgram>> {
     let is_package = |suite: &String| {
         suite.starts_with("xtask") || suite.starts_with("etcd") && !suite.starts_with("etcdctl::")
     };
-    let needs_all = options.has_whole_tiers() || options.quick;
+    let needs_all = options.suites.is_empty();
     let needs_all = needs_all || options.suites.iter().any(is_package);
     let targets = if needs_all { "--tests" } else { "--test=cluster" };
     let mut programs = TestProgram::build(checkout, targets)?;
@@ -203,7 +233,15 @@ fn check_release(checkout: &Checkout, timings: &mut Timings) -> Result<()> {
         let variable = ("ETCD_TEST_LARGE_MODELS", "1".into());
         cargo::run_with(&checkout.root, &arguments, &[variable].into())
     })?;
-    RELEASE_COMMANDS.into_iter().try_for_each(|command| {
+    run_commands(checkout, &RELEASE_COMMANDS, timings)
+}
+
+fn run_commands(
+    checkout: &Checkout,
+    commands: &[&'static str],
+    timings: &mut Timings,
+) -> Result<()> {
+    commands.iter().try_for_each(|&command| {
         let arguments: Vec<_> = ["xtask"].into_iter().chain(command.split(' ')).collect();
         timings.part(command, || cargo::run(&checkout.root, &arguments))
     })

@@ -32,7 +32,7 @@ pub(crate) fn torture(checkout: &Checkout, arguments: &[String]) -> Result<()> {
         rocksdb::provide(checkout)?;
         let mut test = vec!["test", "--workspace", "--test", "simulation"];
         test.extend(has(RELEASE).then_some(RELEASE));
-        test.extend(["--", "random_faults", "--nocapture"]);
+        test.extend(["--", "random_faults", "a_write_that_a_majority_has", "--nocapture"]);
         let rounds = std::env::var_os(ROUNDS).unwrap_or_else(|| "10".into());
         cargo::run_with(&checkout.root, &test, &BTreeMap::from([(ROUNDS, rounds)]))?;
     } else {

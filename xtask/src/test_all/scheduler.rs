@@ -2,12 +2,13 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
+use super::disturbance::Disturbance;
 use super::job::{Job, Outcome};
 use super::report;
 
@@ -16,15 +17,15 @@ const MAX_JOBS_PER_PROCESSOR: usize = 5;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 /// The idle time in one interval that admits another job, in hundredths of a second.
 const MIN_IDLE_TICKS: u64 = 5;
-/// A busy loop leaves no idle time that could admit jobs, so this many always run beside it.
+/// Busy loops leave no idle time that could admit jobs, so this many always run beside them.
 const LOADED_JOBS_PER_PROCESSOR: usize = 3;
 
 /// What competes with the jobs for the processors.
 #[derive(Clone, Copy)]
 pub(super) enum Load {
     None,
-    /// One thread that never waits.
-    BusyLoop,
+    /// A [`Disturbance`].
+    SharedMachine,
 }
 
 /// Starts the jobs in order, and prints each outcome. Their output stays in the directory `logs`.
@@ -32,14 +33,10 @@ pub(super) fn run(jobs: Vec<Job>, load: Load, logs: &Path) -> Result<Vec<Outcome
     let _ = fs::remove_dir_all(logs);
     fs::create_dir_all(logs).with_context(|| format!("creating {}", logs.display()))?;
     let (total, processors) = (jobs.len(), thread::available_parallelism()?.get());
-    // The loop ends when this function returns, and so drops the other reference.
-    let is_running = Arc::new(());
-    let min_jobs = match load {
-        Load::None => processors,
-        Load::BusyLoop => {
-            let is_running = Arc::downgrade(&is_running);
-            thread::spawn(move || while is_running.strong_count() > 0 {});
-            processors * LOADED_JOBS_PER_PROCESSOR
+    let (min_jobs, _disturbance) = match load {
+        Load::None => (processors, None),
+        Load::SharedMachine => {
+            (processors * LOADED_JOBS_PER_PROCESSOR, Some(Disturbance::start(processors)))
         }
     };
     say!("running {total} tests");
