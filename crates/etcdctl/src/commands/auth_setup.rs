@@ -64,16 +64,21 @@ async fn setup(args: &ParsedArgs) -> Result {
     if !args.is_true("enable") {
         return Ok(());
     }
+    enable(&client).await?;
+    print("Authentication Enabled\n")
+}
+
+/// Adds root with the client's password unless it exists, and enables authentication.
+pub(super) async fn enable(client: &Client) -> Result {
     match &client.config.credentials {
         Credentials::Password { name, password } if name == ROOT => {
-            add_user(&client, ROOT, password, ROOT).await?
+            add_user(client, ROOT, password, ROOT).await?
         }
         _ => return Err(Failure::bad_arguments("--enable needs the user root and a password")),
     }
     client.timed().call(pb::AuthEnableRequest {}).await?;
     // An existing root may have another password.
-    Client::connect((*client.config).clone()).await?;
-    print("Authentication Enabled\n")
+    Client::connect((*client.config).clone()).await.map(drop)
 }
 
 fn parse(json: &str) -> Result<Applications> {

@@ -1,9 +1,13 @@
 //! The command `pod`, which runs the server in a pod of the Helm chart. It makes the cluster's members follow the
 //! size of the StatefulSets, and delays a deleted pod's end until the cluster can do without it.
 //!
-//! It keeps no state: each step follows from the StatefulSets, the members and the volume.
+//! It keeps no state: each step follows from the StatefulSets, the members and the volume. The decisions are in
+//! `rules`; the other modules gather what those need, and act.
 
 mod names;
+mod objects;
+mod survey;
+mod rules;
 mod kubernetes;
 mod peers;
 mod progress;
@@ -13,30 +17,34 @@ mod placeholder;
 mod context;
 mod surplus;
 mod joining;
+mod authentication;
+mod serving;
+mod updating;
 mod leaving;
+mod check;
 
 use std::future::pending;
 use std::os::unix::process::ExitStatusExt as _;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::process::ExitStatus;
 use std::time::Duration;
 
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs};
 use tokio::time::sleep;
 
+use self::authentication::PrivatePort;
 use self::context::Context;
-use self::joining::Start;
-use self::peers::Health;
-use self::progress::{INTERVAL, Progress};
+use self::progress::Progress;
+use self::rules::start::Start;
 use self::server::Server;
-use self::surplus::Surplus;
+use self::serving::Misplaced;
 use super::Command;
 use crate::Result;
+use crate::log::log;
 use crate::terminal::interruption;
 
-/// The pauses between two checks of a member that is not ready, and of one that has nothing to do.
-const UNREADY_INTERVAL: Duration = Duration::from_secs(2);
-const IDLE_INTERVAL: Duration = Duration::from_secs(10);
+/// The pause before this pod is read again.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) const POD: Command = Command {
     name: "pod",
@@ -49,6 +57,7 @@ pub(super) const POD: Command = Command {
         Flag::new("domain", Kind::Text, "", "the DNS domain of its pods"),
         Flag::new("replica-domain", Kind::Text, "", "the DNS domain of the read replicas' pods"),
         Flag::new("password-file", Kind::Text, "", "the user's password, read at each login"),
+        Flag::new("check", Kind::Bool, "false", "run no server, but say what the pods wait for"),
     ],
     ..Command::EMPTY
 };
@@ -56,83 +65,110 @@ pub(super) const POD: Command = Command {
 /// Why the server has ended, or must end.
 enum End {
     Exited(ExitStatus),
-    /// The cluster does not list this member.
-    Removed,
+    Misplaced(Misplaced),
+    /// It has run with a private port, and authentication is on now.
+    Protected,
     /// The kubelet stops the container.
     Terminated,
 }
 
 async fn pod(args: &ParsedArgs) -> Result {
+    if args.is_true("check") {
+        return check::run(args).await;
+    }
     let interruption = interruption()?;
     let context = Context::read(args).await?;
-    let mut terminated = pin!(async {
+    let terminated = pin!(async {
         tokio::select! {
             () = interruption => {}
             () = deleted_before_start(&context) => {}
         }
     });
-    let mut start = Start::from_volume(&context)?;
+    tokio::select! {
+        outcome = supervise(&context, terminated) => outcome,
+        never = updating::evict_outdated(&context) => match never {},
+    }
+}
+
+async fn supervise(
+    context: &Context,
+    mut terminated: Pin<&mut impl Future<Output = ()>>,
+) -> Result {
+    let (mut next, mut is_protected) = (None, false);
     loop {
-        let current = match start.take() {
-            Some(start) => start,
-            None => tokio::select! {
-                start = joining::found_or_join(&context) => start?,
-                () = &mut terminated => return Ok(()),
-            },
+        let (start, private) = tokio::select! {
+            prepared = prepare(context, next.take(), is_protected) => prepared?,
+            () = &mut terminated => {
+                log("info", "stopping: no member runs", &[]);
+                return Ok(());
+            }
         };
-        let mut server = Server::start(&context.command, &current.variables())?;
+        let mut variables = start.variables();
+        variables.extend(private.iter().flat_map(PrivatePort::variables));
+        let mut server = Server::start(&context.command, &variables)?;
         let mut has_served = false;
+        let work = async {
+            let Some(port) = &private else {
+                return End::Misplaced(serving::look_after(context, &mut has_served).await);
+            };
+            port.enable(context).await;
+            End::Protected
+        };
         let end = tokio::select! {
             status = server.exited() => End::Exited(status?),
-            () = look_after(&context, &mut has_served) => End::Removed,
+            end = work => end,
             () = &mut terminated => End::Terminated,
         };
-        match end {
+        is_protected = matches!(end, End::Protected);
+        let misplaced = match end {
             End::Terminated => {
-                leaving::wait_for_turn(&context, &mut server).await?;
+                let reason = leaving::wait_for_turn(context, &mut server).await?;
+                log("info", &format!("stopping: {reason}"), &[]);
                 return server.stop().await;
             }
-            End::Removed => server.stop().await?,
+            End::Protected => {
+                log("info", "authentication is on; restarting the member for its clients", &[]);
+                server.stop().await?;
+                next = Some(start);
+                continue;
+            }
+            End::Misplaced(misplaced) => misplaced,
             // The kubelet reports a crash, and starts the container again.
             End::Exited(status) if has_served || status.code().is_none() => {
                 return exit_like(status);
             }
-            End::Exited(_) if joining::is_removed(&context).await => {}
-            End::Exited(status) => match Start::with_current_members(&context).await {
+            End::Exited(_) if joining::is_removed(context).await => Misplaced::Removed,
+            End::Exited(status) => {
                 // The server refuses to join with another list than the cluster's.
-                Some(next) if next != current && !status.success() => {
-                    start = Some(next);
-                    continue;
+                next = joining::with_current_members(context).await.filter(|it| *it != start);
+                if next.is_none() || status.success() {
+                    return exit_like(status);
                 }
-                _ => return exit_like(status),
-            },
+                continue;
+            }
+        };
+        server.stop().await?;
+        match misplaced {
+            Misplaced::Removed => {
+                context.volume.set_aside("this member was removed from the cluster")?;
+            }
+            Misplaced::Copied(url) => context.volume.record_peer_url(&url)?,
         }
-        context.volume.set_aside()?;
     }
 }
 
-/// Removes surplus members while this one is ready. Completes if it turns out that this one was removed.
-async fn look_after(context: &Context, has_served: &mut bool) {
-    let (mut surplus, mut progress) = (Surplus::default(), Progress::default());
-    loop {
-        if context.peers.health(context.own).await != Health::Ready {
-            if joining::is_removed(context).await {
-                return;
-            }
-            sleep(UNREADY_INTERVAL).await;
-            continue;
-        }
-        *has_served = true;
-        if let Err(failure) = context.volume.mark_founding(false) {
-            progress.report(failure.message);
-        }
-        if !context.own.is_replica
-            && let Some(members) = context.peers.members(context.own).await
-        {
-            surplus.remove(context, &members).await;
-        }
-        sleep(if surplus.is_empty() { IDLE_INTERVAL } else { INTERVAL }).await;
-    }
+/// Waits until the server can start, unless `start` says how. `is_protected` says that authentication was just enabled.
+async fn prepare(
+    context: &Context,
+    start: Option<Start>,
+    is_protected: bool,
+) -> Result<(Start, Option<PrivatePort>)> {
+    let start = match start {
+        Some(start) => start,
+        None => joining::wait_for_start(context).await?,
+    };
+    let private = if is_protected { None } else { PrivatePort::if_needed(context, &start).await? };
+    Ok((start, private))
 }
 
 /// Completes if the pod was deleted already. The kubelet sends one signal, and the first process of a container loses
@@ -145,12 +181,13 @@ async fn deleted_before_start(context: &Context) {
             Ok(None) => return pending().await,
             Err(error) => progress.report(format!("cannot read this pod: {error}")),
         }
-        sleep(IDLE_INTERVAL).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }
 
 /// The exit status is the server's, or the one that a shell gives for its signal.
 fn exit_like(status: ExitStatus) -> Result {
+    log("warn", &format!("stopping: the server has ended with {status}"), &[]);
     match status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1) {
         0 => Ok(()),
         code => Err(Failure::silent(u8::try_from(code).unwrap_or(1))),

@@ -8,6 +8,7 @@ use etcd_cli::{Failure, ParsedArgs};
 
 use super::names::{Names, Pod};
 use super::peers::Peers;
+use super::progress::Waiting;
 use super::volume::Volume;
 use crate::Result;
 use crate::settings::Settings;
@@ -19,6 +20,9 @@ pub(super) struct Context {
     pub(super) own: Pod,
     pub(super) peers: Peers,
     pub(super) volume: Volume,
+    pub(super) waiting: Waiting,
+    /// Whether no client may reach the member before authentication is on.
+    pub(super) enables_auth: bool,
 }
 
 impl Context {
@@ -45,6 +49,8 @@ impl Context {
         let config = Settings::read(args).await?.config;
         let peers = Peers::new(names.clone(), own, config, args.text("password-file").into())?;
         let volume = Volume { data_dir: variable("ETCD_DATA_DIR")?.into() };
-        Ok(Context { command, names, own, peers, volume })
+        let waiting = Waiting::new(names.name(own));
+        let enables_auth = env::var("POD_ENABLES_AUTH").is_ok_and(|value| value == "true");
+        Ok(Context { command, names, own, peers, volume, waiting, enables_auth })
     }
 }

@@ -1,6 +1,9 @@
-//! Decides how the server starts. A pod without data joins the cluster, and only the first one ever founds it.
+//! Gathers what the rules of starting need, and takes their steps.
 
+use std::collections::BTreeMap;
 use std::env;
+use std::ffi::OsString;
+use std::path::Path;
 
 use etcd_cli::Failure;
 use etcd_proto::etcdserverpb::{MemberAddRequest, MemberListRequest};
@@ -8,77 +11,46 @@ use tokio::time::sleep;
 
 use super::context::Context;
 use super::names::Pod;
-use super::peers::{Health, Member, Survey};
-use super::progress::{INTERVAL, Progress};
+use super::peers::{FOREIGN_DATA, NO_DATA};
+use super::progress::INTERVAL;
+use super::rules::start::{EmptyPod, FORCE, LIST, Local, STATE, Start, Step, why_unready};
+use super::server::Server;
+use super::survey::{Health, Survey};
 use super::{kubernetes, placeholder};
 use crate::Result;
 use crate::client::method::ADD_AUTO_PROMOTE;
 use crate::log::log;
 
-const LIST: &str = "ETCD_INITIAL_CLUSTER";
-const FORCE: &str = "ETCD_FORCE_NEW_CLUSTER";
-const STATE: &str = "ETCD_INITIAL_CLUSTER_STATE";
-
-/// The server ignores these settings once it has data.
-#[derive(PartialEq, Eq)]
-pub(super) enum Start {
-    /// With the list of members that the pod's variables have.
-    Restart,
-    /// With this list, which has only this member.
-    Found(String),
-    /// With this list.
-    Join(String),
-}
-
-impl Start {
-    /// `None` if the volume has no data. A member with data needs nobody's answer to start.
-    pub(super) fn from_volume(context: &Context) -> Result<Option<Start>> {
-        let volume = &context.volume;
-        // All pods have the same variables, and each would force a cluster of its own.
-        if is_forced() && env::var(LIST).ok() != Some(only_own(context)) {
-            return Err(Failure::error(format!(
-                "{FORCE} is set, so only a pod starts that is the one member in {LIST}"
-            )));
-        }
-        let start =
-            if volume.is_founding() { Start::Found(only_own(context)) } else { Start::Restart };
-        Ok(volume.has_data().then_some(start))
-    }
-
-    /// `None` unless a member answers, and lists this one.
-    pub(super) async fn with_current_members(context: &Context) -> Option<Start> {
-        join(context, &context.peers.survey().await)
-    }
-
-    pub(super) fn variables(&self) -> Vec<(&str, &str)> {
-        match self {
-            Start::Restart => vec![(STATE, "existing")],
-            Start::Found(list) => vec![(STATE, "new"), (LIST, list)],
-            Start::Join(list) => vec![(STATE, "existing"), (LIST, list), (FORCE, "false")],
-        }
-    }
-}
-
-/// Waits until a pod without data can start its server.
-pub(super) async fn found_or_join(context: &Context) -> Result<Start> {
-    if is_forced() {
-        return Err(Failure::error(format!("{FORCE} is set, but this pod has no data")));
-    }
-    context.volume.mark_founding(false)?;
-    let steps = async {
-        let mut progress = Progress::default();
-        loop {
-            match step(context).await {
-                Ok(start) => return start,
-                Err(reason) => progress.report(format!("waiting to start: {}", reason.message)),
-            }
-            sleep(INTERVAL).await;
-        }
+/// Waits until the server can start.
+pub(super) async fn wait_for_start(context: &Context) -> Result<Start> {
+    let volume = &context.volume;
+    let is_forced =
+        env::var(FORCE).is_ok_and(|it| ["1", "t", "true"].contains(&&*it.to_lowercase()));
+    let local = Local {
+        has_data: volume.has_data(),
+        is_founding: volume.is_founding(),
+        peer_urls: volume.peer_urls(),
+        forced_list: is_forced.then(|| env::var(LIST).unwrap_or_default()),
+        has_backup: env::var_os("ETCD_BACKUP_URL").is_some_and(|url| !url.is_empty()),
     };
-    tokio::select! {
-        start = steps => Ok(start),
-        error = placeholder::serve() => Err(Failure::error(format!("the metrics port: {error}"))),
+    let first = local.next(&context.names, context.own);
+    if let Step::Ask = first {
+        volume.mark_founding(false)?;
+        volume.record_peer_url(&context.names.peer_url(context.own))?;
     }
+    let answer = if local.has_data { FOREIGN_DATA } else { NO_DATA };
+    let start = tokio::select! {
+        biased;
+        start = take_steps(context, &local) => start,
+        error = placeholder::serve(answer) => Err(Failure::error(format!("the metrics port: {error}"))),
+    };
+    context.waiting.set(None);
+    start
+}
+
+/// `None` unless a member answers, and lists this one.
+pub(super) async fn with_current_members(context: &Context) -> Option<Start> {
+    Start::join(&context.names, context.own, &context.peers.survey().await.members?)
 }
 
 /// Whether a cluster with a quorum does not have this pod as a member.
@@ -94,81 +66,101 @@ pub(super) async fn is_removed(context: &Context) -> bool {
     })
 }
 
-/// The error says what the pod waits for.
-async fn step(context: &Context) -> Result<Start> {
-    let Context { names, own, peers, .. } = context;
-    let survey = peers.survey().await;
-    if let Some(start) = join(context, &survey) {
-        return Ok(start);
+/// What to do about a member that has not been ready for a while.
+pub(super) async fn advice(context: &Context) -> String {
+    let members = context.peers.members(context.own).await.unwrap_or_default();
+    let set = kubernetes::statefulset(&context.names.statefulset).await;
+    why_unready(&members, set.ok().flatten().map(|set| set.replicas))
+}
+
+async fn take_steps(context: &Context, local: &Local) -> Result<Start> {
+    let mut survey = Survey::default();
+    let mut step = local.next(&context.names, context.own);
+    loop {
+        let reason = match step {
+            Step::Ask => {
+                survey = context.peers.survey().await;
+                step = look_around(context, &survey).await.next(&context.names);
+                continue;
+            }
+            Step::Start(start @ Start::Found(_)) if !local.has_data => {
+                context.volume.mark_founding(true)?;
+                log("info", "no pod has data, so this one founds the cluster", &[]);
+                return Ok(start);
+            }
+            Step::Start(start) => return Ok(start),
+            Step::Separate => return separate(context).await.map(|()| Start::Restart),
+            Step::Fail(reason) => return Err(Failure::error(reason)),
+            Step::Add => match add(context, &survey).await {
+                Ok(()) => "this pod was added as a learner".to_owned(),
+                Err(failure) => failure.message,
+            },
+            Step::Wait(reason) => reason,
+        };
+        context.waiting.set(Some(format!("waiting to start: {reason}")));
+        sleep(INTERVAL).await;
+        step = local.next(&context.names, context.own);
     }
+}
+
+async fn look_around(context: &Context, survey: &Survey) -> EmptyPod {
+    let Context { names, own, .. } = context;
     let set = kubernetes::statefulset(&names.statefulset(own.is_replica)).await;
-    let size = set.map_err(Failure::error)?.map_or(0, |set| set.replicas);
-    if own.ordinal >= size {
-        return Err(Failure::error("the StatefulSet does not want this pod"));
+    let size = set.map(|set| set.map_or(0, |set| set.replicas)).map_err(|it| it.to_string());
+    // That takes many calls, and matters only to a founder.
+    let volumes = match size {
+        Ok(size) if survey.members.is_none() && *own == Pod::voter(0) => {
+            volumes(context, size).await.map_err(|error| error.to_string())
+        }
+        _ => Err("the volumes were not checked".to_owned()),
+    };
+    let is_existing = env::var(STATE).is_ok_and(|state| state == "existing");
+    EmptyPod { own: *own, members: survey.members.clone(), size, is_existing, volumes }
+}
+
+async fn volumes(context: &Context, size: u32) -> Result<BTreeMap<Pod, Health>, kubernetes::Error> {
+    let mut volumes = BTreeMap::new();
+    for pod in Pod::voters().chain(Pod::replicas()).filter(|pod| *pod != context.own) {
+        let is_wanted = !pod.is_replica && pod.ordinal < size;
+        if is_wanted || kubernetes::has_claim(&context.names.claim(pod)).await? {
+            volumes.insert(pod, context.peers.health(pod).await);
+        }
     }
-    if survey.members.is_none() {
-        check_all_empty(context, size).await?;
-        context.volume.mark_founding(true)?;
-        log("info", "no pod has data, so this one founds the cluster", &[]);
-        return Ok(Start::Found(only_own(context)));
-    }
-    let client = peers.client(&survey).await?.timed();
-    let add = MemberAddRequest { peer_urls: vec![names.peer_url(*own)], is_learner: true };
-    match own.is_replica {
+    Ok(volumes)
+}
+
+async fn add(context: &Context, survey: &Survey) -> Result {
+    let client = context.peers.client(survey).await?.timed();
+    let peer_urls = vec![context.names.peer_url(context.own)];
+    let add = MemberAddRequest { peer_urls, is_learner: true };
+    match context.own.is_replica {
         true => client.call(add).await?,
         false => client.call_method(ADD_AUTO_PROMOTE, add).await?,
     };
-    Err(Failure::error("this pod was added as a learner"))
-}
-
-/// A silent pod may have the cluster's data, so a new cluster needs an answer for each pod and each volume.
-async fn check_all_empty(context: &Context, size: u32) -> Result {
-    let Context { names, own, peers, .. } = context;
-    if *own != Pod::voter(0) {
-        return Err(Failure::error("no member answers, and only the first pod founds a cluster"));
-    }
-    if env::var(STATE).is_ok_and(|state| state == "existing") {
-        return Err(Failure::error(format!(
-            "no member answers, and {STATE} is `existing`; for a new, empty cluster delete the \
-             ConfigMap {}-members, and then this pod",
-            names.statefulset
-        )));
-    }
-    for pod in Pod::voters().chain(Pod::replicas()).filter(|pod| pod != own) {
-        let (name, claim) = (names.name(pod), names.claim(pod));
-        let is_wanted = !pod.is_replica && pod.ordinal < size;
-        if !is_wanted && !kubernetes::has_claim(&claim).await.map_err(Failure::error)? {
-            continue;
-        }
-        if peers.health(pod).await != Health::Empty {
-            return Err(Failure::error(format!(
-                "no member answers, and {name} may have the cluster's data; a new cluster is \
-                 founded once that pod runs without data{}",
-                if is_wanted {
-                    String::new()
-                } else {
-                    format!(", or the claim {claim} is deleted")
-                }
-            )));
-        }
-    }
     Ok(())
 }
 
-fn is_forced() -> bool {
-    env::var(FORCE).is_ok_and(|value| ["1", "t", "true"].contains(&&*value.to_lowercase()))
-}
-
-fn only_own(context: &Context) -> String {
-    let Context { names, own, .. } = context;
-    format!("{}={}", names.name(*own), names.peer_url(*own))
-}
-
-fn join(context: &Context, survey: &Survey) -> Option<Start> {
-    let entries = |member: &Member| {
-        let name = member.pod.map_or(format!("{:x}", member.id), |pod| context.names.name(pod));
-        Vec::from_iter(member.peer_urls.iter().map(|url| format!("{name}={url}")))
-    };
-    let list = Vec::from_iter(survey.members.iter().flatten().flat_map(entries));
-    survey.lists(context.own).then(|| Start::Join(list.join(",")))
+/// Restores the data as a cluster with new ids. A server on the data themselves would dial the original's members.
+async fn separate(context: &Context) -> Result {
+    let Context { names, own, volume, .. } = context;
+    let etcdutl = Path::new(&context.command[0]).with_file_name("etcdutl");
+    let (restored, url) = (volume.unused_directory()?, names.peer_url(*own));
+    let mut command =
+        vec![etcdutl.into(), "snapshot".into(), "restore".into(), volume.data_dir.clone().into()];
+    let flags = [
+        format!("--data-dir={}", restored.display()),
+        format!("--name={}", names.name(*own)),
+        format!("--initial-cluster={}", names.entry(*own)),
+        format!("--initial-advertise-peer-urls={url}"),
+        format!("--initial-cluster-token={:x}", rand::random::<u64>()),
+        "--bump-revision=1000000000".to_owned(),
+        "--mark-compacted".to_owned(),
+    ];
+    command.extend(flags.map(OsString::from));
+    if !Server::start(&command, &[])?.exited().await?.success() {
+        return Err(Failure::error("the data could not be restored, and are unchanged"));
+    }
+    volume.replace_data(&restored)?;
+    log("info", "the data are now those of a separate cluster", &[]);
+    volume.record_peer_url(&url)
 }

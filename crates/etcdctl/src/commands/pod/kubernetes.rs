@@ -1,50 +1,48 @@
-//! Reads the release's objects from the Kubernetes API, as the pod's service account.
+//! Calls the Kubernetes API, as the pod's service account.
 
 use std::path::Path;
 use std::time::Duration;
 use std::{env, fmt, fs};
 
 use bytes::Bytes;
-use etcd_transport::{DialOptions, Dialer, Tls};
-use http::header::AUTHORIZATION;
-use http::{HeaderMap, HeaderValue, StatusCode};
-use serde_json::Value;
+use chrono::{SecondsFormat, Utc};
+use etcd_transport::{DialOptions, Dialer, Keepalive, Tls};
+use http::header::{AUTHORIZATION, CONTENT_TYPE};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
+use serde_json::{Value, json};
+use tokio::time::timeout;
+use tonic::body::Body;
 
-/// Where the kubelet mounts the service account. It replaces the token before that expires.
+use super::objects::{PodObject, StatefulSet, is_deleted};
+
+/// Where the kubelet mounts the service account.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+/// The kubelet renews no token of a deleted pod. Most clusters extend the account's own token, which is for an hour. The
+/// chart asks for this one, which outlasts the grace period, for the others.
+const LASTING_TOKEN: &str = "/etc/etcd/kubernetes/token";
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) enum Error {
-    /// The account is gone, as after an uninstallation.
-    NoAccount(String),
+    /// The token has expired, or the account or its role is gone.
+    Refused(String),
     /// This may pass, or be mended.
     Failed(String),
-}
-
-pub(super) struct StatefulSet {
-    pub(super) replicas: u32,
-    /// Of the peer URLs in its template.
-    pub(super) peer_scheme: Option<String>,
 }
 
 /// `None` if it does not exist, or is being deleted.
 pub(super) async fn statefulset(name: &str) -> Result<Option<StatefulSet>, Error> {
     let set = get("apis/apps/v1", &format!("/statefulsets/{name}")).await?;
     let Some(set) = set.filter(|set| !is_deleted(set)) else { return Ok(None) };
-    let replicas = set["spec"]["replicas"].as_u64().and_then(|it| u32::try_from(it).ok());
-    let replicas = replicas.ok_or_else(|| failed("the response has no replicas"))?;
-    let containers = set["spec"]["template"]["spec"]["containers"].as_array();
-    let variables = containers.into_iter().flatten().filter_map(|it| it["env"].as_array());
-    let urls = variables.flatten().rfind(|it| it["name"] == "ETCD_INITIAL_ADVERTISE_PEER_URLS");
-    let scheme = urls.and_then(|it| Some(it["value"].as_str()?.split_once("://")?.0));
-    Ok(Some(StatefulSet { replicas, peer_scheme: scheme.map(str::to_owned) }))
+    StatefulSet::parse(&set).map(Some).ok_or_else(|| failed("the response has no replicas"))
+}
+
+pub(super) async fn pod(name: &str) -> Result<Option<PodObject>, Error> {
+    Ok(get("api/v1", &format!("/pods/{name}")).await?.as_ref().map(PodObject::parse))
 }
 
 /// The grace period of a pod that was deleted, and still exists.
-pub(super) async fn grace_period(pod: &str) -> Result<Option<Duration>, Error> {
-    let pod = get("api/v1", &format!("/pods/{pod}")).await?.filter(is_deleted);
-    let seconds = pod.map(|pod| pod["metadata"]["deletionGracePeriodSeconds"].as_u64());
-    Ok(seconds.map(|seconds| Duration::from_secs(seconds.unwrap_or(0))))
+pub(super) async fn grace_period(name: &str) -> Result<Option<Duration>, Error> {
+    Ok(pod(name).await?.and_then(|pod| pod.grace_period))
 }
 
 pub(super) async fn has_claim(name: &str) -> Result<bool, Error> {
@@ -56,45 +54,116 @@ pub(super) async fn is_namespace_deleted() -> Result<bool, Error> {
     Ok(get("api/v1", "").await?.is_none_or(|namespace| is_deleted(&namespace)))
 }
 
-fn is_deleted(object: &Value) -> bool {
-    !object["metadata"]["deletionTimestamp"].is_null()
+/// Fails if the pod has changed since it was read. Unlike a deletion, this respects the disruption budget.
+pub(super) async fn evict(name: &str, pod: &PodObject) -> Result<(), Error> {
+    let preconditions = json!({"uid": pod.uid, "resourceVersion": pod.resource_version});
+    let eviction = json!({
+        "apiVersion": "policy/v1",
+        "kind": "Eviction",
+        "metadata": {"name": name},
+        "deleteOptions": {"preconditions": preconditions},
+    });
+    call(Method::POST, "api/v1", &format!("/pods/{name}/eviction"), &eviction).await.map(drop)
 }
 
-/// Returns the object at this path below the pod's namespace, if it exists.
+/// Replaces the pod's one event. `None` says that it waits no more.
+pub(super) async fn set_waiting(name: &str, reason: Option<&str>) -> Result<(), Error> {
+    let Some(PodObject { uid, .. }) = pod(name).await? else { return Ok(()) };
+    let now = Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true);
+    let event = json!({
+        "metadata": {"name": format!("{name}.waiting")},
+        "involvedObject":
+            {"apiVersion": "v1", "kind": "Pod", "namespace": namespace()?, "name": name, "uid": uid},
+        "type": if reason.is_some() { "Warning" } else { "Normal" },
+        "reason": if reason.is_some() { "Waiting" } else { "Continued" },
+        "message": reason.unwrap_or("the wait is over"),
+        "source": {"component": "etcdctl"},
+        "firstTimestamp": now,
+        "lastTimestamp": now,
+    });
+    // Unlike a POST, this creates it under a role that names it.
+    call(Method::PUT, "api/v1", &format!("/events/{name}.waiting"), &event).await.map(drop)
+}
+
+/// What this pod has said that it waits for.
+pub(super) async fn waiting(name: &str, pod: &PodObject) -> Result<Option<String>, Error> {
+    let event = get("api/v1", &format!("/events/{name}.waiting")).await?;
+    let event =
+        event.filter(|it| it["involvedObject"]["uid"] == pod.uid && it["type"] == "Warning");
+    Ok(event.and_then(|event| Some(event["message"].as_str()?.to_owned())))
+}
+
 async fn get(group: &str, path: &str) -> Result<Option<Value>, Error> {
-    let read = |file: &str| {
-        let path = Path::new(ACCOUNT).join(file);
-        fs::read_to_string(&path).map_err(|error| {
-            Error::NoAccount(format!(
-                "{}: {error}; mount the service account's token",
-                path.display()
-            ))
-        })
-    };
-    let token = HeaderValue::from_str(&format!("Bearer {}", read("token")?.trim()));
-    let headers = HeaderMap::from_iter([(AUTHORIZATION, token.map_err(failed)?)]);
-    let path = format!("/{group}/namespaces/{}{path}", read("namespace")?.trim());
-    let tls = Tls { trusted_ca_file: Some(Path::new(ACCOUNT).join("ca.crt")), ..Tls::default() };
-    let tls = Some(tls.client().map_err(failed)?);
-    let dialer = Dialer::new(DialOptions { tls, ..DialOptions::default() });
-    let response = dialer.get_with(&address()?, &path, headers, Bytes::new(), TIMEOUT).await;
-    let response = response.map_err(|error| {
-        failed(format!("{error}; if this lasts, check networkPolicy.apiServerPorts"))
-    })?;
+    let body = call(Method::GET, group, path, &Value::Null).await?;
+    body.map(|body| serde_json::from_slice(&body).map_err(failed)).transpose()
+}
+
+/// Calls this path below the pod's namespace. Returns `None` if the object does not exist.
+async fn call(
+    method: Method,
+    group: &str,
+    path: &str,
+    body: &Value,
+) -> Result<Option<Bytes>, Error> {
+    let path = format!("/{group}/namespaces/{}{path}", namespace()?);
+    let mut response =
+        send(&method, &path, &read(&Path::new(ACCOUNT).join("token"))?, body).await?;
+    if response.status() == StatusCode::UNAUTHORIZED
+        && let Ok(token) = read(Path::new(LASTING_TOKEN))
+    {
+        response = send(&method, &path, &token, body).await?;
+    }
+    let refused = |advice| Error::Refused(format!("{path}: {}; {advice}", response.status()));
     match response.status() {
-        StatusCode::OK => serde_json::from_slice(response.body()).map_err(failed),
+        status if status.is_success() => Ok(Some(response.into_body())),
         StatusCode::NOT_FOUND => Ok(None),
-        status @ StatusCode::UNAUTHORIZED => Err(Error::NoAccount(format!("{path}: {status}"))),
-        status @ StatusCode::FORBIDDEN => {
-            Err(failed(format!("{path}: {status}; apply the chart's Role and RoleBinding")))
-        }
+        StatusCode::UNAUTHORIZED => Err(refused("the token has expired, or its account is gone")),
+        StatusCode::FORBIDDEN => Err(refused("apply the chart's Role and RoleBinding")),
         status => Err(failed(format!("{path}: {status}"))),
     }
 }
 
+/// Only the response to a GET has its body.
+async fn send(
+    method: &Method,
+    path: &str,
+    token: &str,
+    body: &Value,
+) -> Result<Response<Bytes>, Error> {
+    let token = HeaderValue::from_str(&format!("Bearer {token}")).map_err(failed)?;
+    let tls = Tls { trusted_ca_file: Some(Path::new(ACCOUNT).join("ca.crt")), ..Tls::default() };
+    let tls = Some(tls.client().map_err(failed)?);
+    let dialer = Dialer::new(DialOptions { tls, ..DialOptions::default() });
+    let address = address()?;
+    let response = if method == Method::GET {
+        let headers = HeaderMap::from_iter([(AUTHORIZATION, token)]);
+        dialer.get_with(&address, path, headers, Bytes::new(), TIMEOUT).await
+    } else {
+        let request = Request::builder().method(method).uri(path);
+        let request = request.header(AUTHORIZATION, token).header(CONTENT_TYPE, "application/json");
+        let request = request.body(Body::new(body.to_string())).map_err(failed)?;
+        let keepalive = Keepalive { interval: None, timeout: TIMEOUT, while_idle: false };
+        let sent =
+            async { dialer.shared_connection(&address, keepalive).await?.send(request).await };
+        timeout(TIMEOUT, sent).await.map_err(failed)?.map(|it| it.map(|_| Bytes::new()))
+    };
+    response.map_err(|error| {
+        failed(format!("{error}; if this lasts, check networkPolicy.apiServerPorts"))
+    })
+}
+
+fn namespace() -> Result<String, Error> {
+    read(&Path::new(ACCOUNT).join("namespace"))
+}
+
+fn read(path: &Path) -> Result<String, Error> {
+    fs::read_to_string(path).map(|text| text.trim().to_owned()).map_err(|error| {
+        Error::Refused(format!("{}: {error}; mount the service account's token", path.display()))
+    })
+}
+
 fn address() -> Result<String, Error> {
-    let variable =
-        |name| env::var(name).map_err(|_| Error::NoAccount(format!("{name} is not set")));
+    let variable = |name| env::var(name).map_err(|_| Error::Refused(format!("{name} is not set")));
     let (host, port) = (variable("KUBERNETES_SERVICE_HOST")?, variable("KUBERNETES_SERVICE_PORT")?);
     Ok(match host.contains(':') {
         true => format!("https://[{host}]:{port}"),
@@ -108,7 +177,7 @@ fn failed(reason: impl ToString) -> Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Error::NoAccount(reason) | Error::Failed(reason)) = self;
+        let (Error::Refused(reason) | Error::Failed(reason)) = self;
         write!(formatter, "the Kubernetes API: {reason}")
     }
 }

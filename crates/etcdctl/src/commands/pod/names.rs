@@ -7,7 +7,7 @@ pub(super) const METRICS_PORT: u16 = 2381;
 
 /// A pod of the voters' StatefulSet, or of the read replicas'.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Pod {
+pub(crate) struct Pod {
     pub(super) is_replica: bool,
     pub(super) ordinal: u32,
 }
@@ -27,8 +27,8 @@ impl Pod {
     }
 }
 
-#[derive(Clone)]
-pub(super) struct Names {
+#[derive(Clone, Default)]
+pub(crate) struct Names {
     pub(super) statefulset: String,
     pub(super) domain: String,
     pub(super) replica_domain: String,
@@ -56,6 +56,11 @@ impl Names {
 
     pub(super) fn peer_url(&self, pod: Pod) -> String {
         format!("{}://{}:2380", self.peer_scheme, self.host(pod))
+    }
+
+    /// The pod as an entry of `--initial-cluster`.
+    pub(super) fn entry(&self, pod: Pod) -> String {
+        format!("{}={}", self.name(pod), self.peer_url(pod))
     }
 
     pub(super) fn client_url(&self, pod: Pod) -> String {
@@ -87,7 +92,7 @@ fn in_cluster(host: &str) -> Vec<&str> {
 pub(super) mod tests {
     use super::*;
 
-    pub(in super::super) fn names() -> Names {
+    pub(crate) fn names() -> Names {
         Names {
             statefulset: "etcd".to_owned(),
             domain: "etcd-peers.shop.svc".to_owned(),

@@ -1,51 +1,25 @@
 //! Asks the release's pods about themselves and their cluster. Only a change of the members needs a login.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 use std::{env, fs};
 
 use etcd_cli::Failure;
 use etcd_transport::{DialOptions, Dialer, ServerVerification, Tls};
-use futures_util::future::join_all;
+use futures_util::future::{join_all, select_ok};
 use serde_json::Value;
 
 use super::names::{METRICS_PORT, Names, Pod};
+use super::survey::{Health, Member, Survey};
 use crate::Result;
 use crate::client::Client;
 use crate::client::config::{Config, Credentials};
 
 /// As long as the chart's readiness probe waits.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// What a pod without data answers in place of a server.
+/// What a pod answers in place of a server.
 pub(super) const NO_DATA: &str = "this pod has no data, and waits for a cluster\n";
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Health {
-    /// It serves linearizable reads.
-    Ready,
-    /// It has no data, and runs no server.
-    Empty,
-    /// Anything else, also no answer.
-    Unready,
-}
-
-#[derive(Debug, Clone)]
-pub(super) struct Member {
-    pub(super) id: u64,
-    pub(super) peer_urls: Vec<String>,
-    pub(super) is_learner: bool,
-    pub(super) pod: Option<Pod>,
-}
-
-/// What the pods of the voters' StatefulSet have answered.
-pub(super) struct Survey {
-    pub(super) health: BTreeMap<Pod, Health>,
-    /// Those that list their members.
-    pub(super) running: Vec<Pod>,
-    /// As a ready member lists them, or else any. `None` if no member answers.
-    pub(super) members: Option<Vec<Member>>,
-}
+pub(super) const FOREIGN_DATA: &str = "this pod has the data of a cluster at other addresses\n";
 
 pub(super) struct Peers {
     names: Names,
@@ -89,6 +63,7 @@ impl Peers {
         match self.dialer.get(&format!("http://{host}:{METRICS_PORT}"), "/readyz", TIMEOUT).await {
             Ok(response) if response.status().is_success() => Health::Ready,
             Ok(response) if response.body() == NO_DATA => Health::Empty,
+            Ok(response) if response.body() == FOREIGN_DATA => Health::Foreign,
             _ => Health::Unready,
         }
     }
@@ -108,36 +83,38 @@ impl Peers {
     }
 
     pub(super) async fn survey(&self) -> Survey {
-        let ask = async |pod| (pod, tokio::join!(self.health(pod), self.members(pod)));
-        let answers = join_all(Pod::voters().map(ask)).await;
-        let health = answers.iter().map(|(pod, (health, _))| (*pod, *health)).collect();
-        let running = answers.iter().filter(|(_, (_, list))| list.is_some());
-        let running = running.map(|(pod, _)| *pod).collect();
-        let lists = answers.into_iter().filter_map(|(_, (health, list))| Some((health, list?)));
-        let members = lists.min_by_key(|(health, _)| *health != Health::Ready);
-        Survey { health, running, members: members.map(|(_, list)| list) }
+        let ask = async |pod| {
+            let (health, members) = tokio::join!(self.health(pod), self.members(pod));
+            (pod, health, members)
+        };
+        Survey::new(join_all(Pod::voters().map(ask)).await)
+    }
+
+    /// The first other voter that says it is ready.
+    pub(super) async fn ready_voter(&self) -> Option<Pod> {
+        let ask = async |pod| (self.health(pod).await == Health::Ready).then_some(pod).ok_or(());
+        let others = Pod::voters().filter(|pod| *pod != self.own);
+        select_ok(others.map(|pod| Box::pin(ask(pod)))).await.ok().map(|(pod, _)| pod)
     }
 
     /// Logs in at a ready voter.
     pub(super) async fn client(&self, survey: &Survey) -> Result<Client> {
         let pod = survey.ready().next().ok_or_else(|| Failure::error("no member is ready"))?;
-        let dial_timeout = Some(TIMEOUT);
-        let mut config = self.client.only(&self.names.client_url(pod));
+        Client::connect(self.config(&self.names.client_url(pod))).await
+    }
+
+    /// With the current password.
+    pub(super) fn config(&self, endpoint: &str) -> Config {
+        let mut config = self.client.only(endpoint);
         if let Credentials::Password { password, .. } = &mut config.credentials
             && let Ok(current) = fs::read_to_string(&self.password_file)
         {
             *password = current;
         }
-        Client::connect(Config { dial_timeout, command_timeout: TIMEOUT, ..config }).await
-    }
-}
-
-impl Survey {
-    pub(super) fn ready(&self) -> impl Iterator<Item = Pod> {
-        self.health.iter().filter(|(_, health)| **health == Health::Ready).map(|(pod, _)| *pod)
+        Config { dial_timeout: Some(TIMEOUT), command_timeout: TIMEOUT, ..config }
     }
 
-    pub(super) fn lists(&self, pod: Pod) -> bool {
-        self.members.iter().flatten().any(|member| member.pod == Some(pod))
+    pub(super) fn has_password(&self) -> bool {
+        matches!(self.client.credentials, Credentials::Password { .. })
     }
 }

@@ -7,14 +7,13 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::names::METRICS_PORT;
-use super::peers::NO_DATA;
 
 const ACCEPT_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a connection may delay the others.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Fails each request with [`NO_DATA`]. Dropping the future frees the port at once.
-pub(super) async fn serve() -> io::Error {
+/// Fails each request with this text. Dropping the future frees the port at once.
+pub(super) async fn serve(text: &'static str) -> io::Error {
     let listener = TcpListener::bind((Ipv6Addr::UNSPECIFIED, METRICS_PORT))
         .or_else(|_| TcpListener::bind((Ipv4Addr::UNSPECIFIED, METRICS_PORT)))
         .and_then(|listener| listener.set_nonblocking(true).map(|()| listener));
@@ -24,17 +23,17 @@ pub(super) async fn serve() -> io::Error {
     };
     loop {
         match listener.accept() {
-            Ok((stream, _)) => drop(tokio::task::spawn_blocking(|| respond(stream)).await),
+            Ok((stream, _)) => drop(tokio::task::spawn_blocking(|| respond(stream, text)).await),
             Err(_) => sleep(ACCEPT_INTERVAL).await,
         }
     }
 }
 
-fn respond(mut stream: TcpStream) -> io::Result<()> {
+fn respond(mut stream: TcpStream, text: &str) -> io::Result<()> {
     stream.set_read_timeout(Some(REQUEST_TIMEOUT))?;
     // Closing a connection with an unread request would reset it.
     let _ = stream.read(&mut [0; 4096])?;
     let head = "HTTP/1.1 503 Service Unavailable\r\nconnection: close";
-    let response = format!("{head}\r\ncontent-length: {}\r\n\r\n{NO_DATA}", NO_DATA.len());
+    let response = format!("{head}\r\ncontent-length: {}\r\n\r\n{text}", text.len());
     stream.write_all(response.as_bytes())
 }

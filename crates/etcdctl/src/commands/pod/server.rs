@@ -22,7 +22,7 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// It gets this process's variables, and these further ones.
+    /// It gets this process's variables, and these further ones. An empty one counts as not set.
     pub(super) fn start(command: &[OsString], variables: &[(&str, &str)]) -> Result<Server> {
         let child_signals = unix::signal(SignalKind::child())?;
         let program = Path::new(&command[0]);

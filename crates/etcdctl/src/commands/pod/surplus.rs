@@ -10,8 +10,7 @@ use tokio::time::Instant;
 use super::context::Context;
 use super::kubernetes;
 use super::names::Pod;
-use super::peers::{Health, Member};
-use super::progress::Progress;
+use super::survey::{Health, Member};
 use crate::Result;
 use crate::log::log;
 
@@ -22,7 +21,6 @@ const DRAIN_TIME: Duration = Duration::from_secs(3);
 pub(super) struct Surplus {
     /// The surplus members of the last check, each with the time since which it is not ready.
     members: BTreeMap<u64, Option<Instant>>,
-    progress: Progress,
 }
 
 impl Surplus {
@@ -31,11 +29,12 @@ impl Surplus {
     }
 
     /// Takes one step. Any number of pods may do so at once, since the cluster refuses a removal that costs its quorum.
-    pub(super) async fn remove(&mut self, context: &Context, members: &[Member]) {
+    /// Returns what hinders it.
+    pub(super) async fn remove(&mut self, context: &Context, members: &[Member]) -> Option<String> {
         let earlier = std::mem::take(&mut self.members);
         let surplus = match find(context, members).await {
             Ok(surplus) => surplus,
-            Err(error) => return self.progress.report(format!("scaling cannot work: {error}")),
+            Err(error) => return Some(format!("scaling cannot work: {error}")),
         };
         let mut due = Vec::new();
         for (id, pod) in surplus {
@@ -46,16 +45,18 @@ impl Surplus {
                 due.push((id, pod));
             }
         }
+        let mut hindrance = None;
         for (id, pod) in due {
             let name = context.names.name(pod);
             match remove(context, id, members).await {
                 Ok(true) => log("info", "removed the member of a surplus pod", &[("pod", &name)]),
                 Ok(false) => {}
                 Err(failure) => {
-                    self.progress.report(format!("cannot remove {name} yet: {}", failure.message))
+                    hindrance = Some(format!("cannot remove {name} yet: {}", failure.message));
                 }
             }
         }
+        hindrance
     }
 }
 

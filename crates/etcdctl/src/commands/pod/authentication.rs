@@ -1,0 +1,90 @@
+//! Keeps clients from a member until authentication is on. The member runs with a client port that only this process
+//! knows and without its metrics port, so the pod is not ready. Then it restarts with the usual ports.
+
+use std::net::{Ipv4Addr, TcpListener};
+
+use etcd_proto::etcdserverpb::AuthStatusRequest;
+use tokio::time::sleep;
+
+use super::context::Context;
+use super::joining;
+use super::progress::INTERVAL;
+use super::rules::start::Start;
+use crate::Result;
+use crate::client::Client;
+use crate::client::config::{Config, Credentials};
+use crate::commands::auth_setup;
+
+/// How a cluster with authentication refuses a client without a password.
+const REFUSALS: [&str; 3] = ["user name is empty", "user name not found", "permission denied"];
+
+pub(super) struct PrivatePort {
+    url: String,
+}
+
+impl PrivatePort {
+    /// `None` if the member may serve at once. Where another member is ready, authentication is enabled through that.
+    pub(super) async fn if_needed(context: &Context, start: &Start) -> Result<Option<PrivatePort>> {
+        let is_safe = match start {
+            _ if !context.enables_auth => true,
+            Start::Found(_) => false,
+            Start::Restart if context.volume.is_protected() => true,
+            Start::Restart | Start::Join(_) => match context.peers.ready_voter().await {
+                Some(pod) => enable_at(context, &context.names.client_url(pod)).await.is_ok(),
+                None => false,
+            },
+        };
+        if is_safe {
+            return Ok(None);
+        }
+        let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
+        Ok(Some(PrivatePort { url: format!("http://{address}") }))
+    }
+
+    pub(super) fn variables(&self) -> [(&str, &str); 3] {
+        [
+            ("ETCD_LISTEN_CLIENT_URLS", &self.url),
+            ("ETCD_LISTEN_CLIENT_HTTP_URLS", ""),
+            ("ETCD_LISTEN_METRICS_URLS", ""),
+        ]
+    }
+
+    /// Completes once authentication is on.
+    pub(super) async fn enable(&self, context: &Context) {
+        loop {
+            // A learner takes no such calls, and a removed member has no quorum.
+            let url = context.peers.ready_voter().await.map(|pod| context.names.client_url(pod));
+            if let Some(url) = url
+                && enable_at(context, &url).await.is_ok()
+            {
+                break;
+            }
+            let Err(failure) = enable_at(context, &self.url).await else { break };
+            context.waiting.set(Some(format!(
+                "waiting to serve: {}; authentication is still to be checked: {}",
+                joining::advice(context).await,
+                failure.message
+            )));
+            sleep(INTERVAL).await;
+        }
+        context.waiting.set(None);
+    }
+}
+
+/// This needs no password, which may have been changed.
+pub(super) async fn is_enabled(config: &Config) -> Result<bool> {
+    let client =
+        Client::connect(Config { credentials: Credentials::None, ..config.clone() }).await?;
+    match client.timed().call(AuthStatusRequest {}).await {
+        Err(error) if REFUSALS.iter().any(|text| error.is(text)) => Ok(true),
+        status => Ok(status?.enabled),
+    }
+}
+
+async fn enable_at(context: &Context, url: &str) -> Result {
+    let config = context.peers.config(url);
+    if is_enabled(&config).await? {
+        return Ok(());
+    }
+    auth_setup::enable(&Client::connect(config).await?).await
+}

@@ -1,0 +1,135 @@
+//! Which outdated pod is evicted, so that it gets the StatefulSet's template. Kubernetes replaces a pod only after the
+//! one before is ready, and none becomes ready while the outdated ones keep the cluster from a quorum.
+//!
+//! The template may be the broken one. So a member is replaced only by a pod that runs the template itself, or as the
+//! first to try it while the others have a quorum.
+
+use std::time::Duration;
+
+/// How long a pod without a running member gets to recover. Whoever has watched it for so long has run for so long.
+const STUCK_TIME: Duration = Duration::from_secs(15);
+/// The same for a member that runs. It may be catching up, or waiting for an election.
+const UNREADY_TIME: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum State {
+    Ready,
+    /// Its member runs, and is not ready.
+    Running,
+    /// It runs no member, since it has no data of this cluster.
+    Idle,
+    /// Its container has never started, cannot start, or keeps crashing.
+    Stuck,
+    /// It is missing, is being deleted, or is between two runs.
+    Changing,
+}
+
+/// A pod of the voters' StatefulSet.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Observed {
+    pub(crate) state: State,
+    pub(crate) is_outdated: bool,
+    /// As far as this pod has watched it.
+    pub(crate) unready_for: Duration,
+}
+
+pub(crate) struct Rollout {
+    pub(crate) own: usize,
+    /// By ordinal, all that the StatefulSet wants.
+    pub(crate) pods: Vec<Observed>,
+    /// Whether most voters are ready.
+    pub(crate) has_quorum: bool,
+    /// Whether the data outlive a pod.
+    pub(crate) is_persistent: bool,
+}
+
+impl Rollout {
+    /// The ordinal of the pod to evict now.
+    pub(crate) fn next(&self) -> Option<usize> {
+        let own = self.pods.get(self.own)?;
+        // It has nothing to lose, and its anti-affinity may keep all new pods from running.
+        if own.is_outdated && own.state == State::Idle && own.unready_for >= STUCK_TIME {
+            return Some(self.own);
+        }
+        let is_untried = self.pods.iter().all(|it| it.is_outdated && it.state != State::Changing);
+        if own.is_outdated && !(is_untried && self.has_quorum) {
+            return None;
+        }
+        // No member is away whose return could end the outage.
+        let is_deadlocked = self.pods.iter().all(|it| {
+            matches!(it.state, State::Running | State::Idle) && it.unready_for >= UNREADY_TIME
+        });
+        let may_stop_member = match own.state {
+            State::Ready => self.has_quorum,
+            _ => is_deadlocked && self.is_persistent,
+        };
+        self.pods.iter().rposition(|pod| match pod.state {
+            _ if !pod.is_outdated => false,
+            State::Stuck => pod.unready_for >= STUCK_TIME,
+            State::Running => pod.unready_for >= UNREADY_TIME && may_stop_member,
+            State::Ready | State::Idle | State::Changing => false,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `pods` has a letter for each pod, a capital one if it is up to date: `r` is ready, `u` runs unready, `i` is idle,
+    /// `s` stuck and `c` changing. All are voters.
+    fn rollout(pods: &str, own: usize, seconds: u64) -> Rollout {
+        let observed = |letter: char| Observed {
+            state: match letter.to_ascii_lowercase() {
+                'r' => State::Ready,
+                'u' => State::Running,
+                'i' => State::Idle,
+                's' => State::Stuck,
+                _ => State::Changing,
+            },
+            is_outdated: letter.is_lowercase(),
+            unready_for: Duration::from_secs(seconds),
+        };
+        let has_quorum = pods.matches(['r', 'R']).count() > pods.len() / 2;
+        Rollout { own, pods: pods.chars().map(observed).collect(), has_quorum, is_persistent: true }
+    }
+
+    #[test]
+    fn outdated_pods_that_serve_nobody_are_evicted() {
+        for (case, pods, own, seconds, expected) in [
+            ("a wrong image is corrected", "ssI", 2, 15, Some(1)),
+            ("one after the other", "sCI", 2, 15, Some(0)),
+            ("a memory limit is raised", "ssU", 2, 15, Some(1)),
+            ("a crash may pass", "ssU", 2, 14, None),
+            ("an empty pod replaces itself", "isS", 0, 15, Some(0)),
+            ("and nobody else does", "iiI", 2, 600, None),
+            ("an update waits for a broken pod", "srr", 2, 15, Some(0)),
+            ("or for one that runs", "urr", 2, 60, Some(0)),
+            ("which may be catching up", "urr", 2, 59, None),
+            ("the update has begun", "urR", 2, 60, Some(0)),
+            ("the members cannot reach each other", "uuU", 2, 60, Some(1)),
+            ("nothing is outdated", "SUI", 2, 600, None),
+            ("a surplus pod leaves it to the others", "ss", 2, 600, None),
+        ] {
+            assert_eq!(rollout(pods, own, seconds).next(), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn no_eviction_risks_a_quorum() {
+        for (case, pods, own) in [
+            ("the template does not start", "suS", 1),
+            ("not even with a quorum", "srrrS", 1),
+            ("it is being tried", "srrrc", 1),
+            ("nobody has tried it, and there is no quorum", "ssu", 2),
+            ("it starts, but does not serve", "urrrU", 4),
+            ("an unready member may be voting", "urU", 2),
+            ("the same for a ready pod", "uuR", 2),
+            ("a member is restarting", "cuU", 2),
+            ("ready members are left to Kubernetes", "rrR", 2),
+        ] {
+            assert_eq!(rollout(pods, own, 600).next(), None, "{case}");
+        }
+        assert_eq!(Rollout { is_persistent: false, ..rollout("uuI", 2, 600) }.next(), None);
+    }
+}

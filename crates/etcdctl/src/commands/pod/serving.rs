@@ -1,0 +1,64 @@
+//! Looks after a member that runs.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::context::Context;
+use super::joining;
+use super::progress::INTERVAL;
+use super::surplus::Surplus;
+use super::survey::{Health, is_foreign};
+use crate::Result;
+
+/// The pauses between two checks of a member that is not ready, and of one that has nothing to do.
+const UNREADY_INTERVAL: Duration = Duration::from_secs(2);
+const IDLE_INTERVAL: Duration = Duration::from_secs(10);
+/// A start or an election takes less.
+const QUIET_TIME: Duration = Duration::from_secs(15);
+
+/// Why a member must not run in this pod.
+pub(super) enum Misplaced {
+    /// The cluster does not list it.
+    Removed,
+    /// Its data are a copy of those of the member with this peer URL, which the volume did not tell.
+    Copied(String),
+}
+
+/// Removes surplus members while this one is ready, and says why if it is not.
+pub(super) async fn look_after(context: &Context, has_served: &mut bool) -> Misplaced {
+    let Context { own, peers, waiting, .. } = context;
+    let (mut surplus, mut last_ready) = (Surplus::default(), Instant::now());
+    loop {
+        if peers.health(*own).await != Health::Ready {
+            if joining::is_removed(context).await {
+                return Misplaced::Removed;
+            }
+            if last_ready.elapsed() >= QUIET_TIME {
+                waiting.set(Some(format!("waiting to serve: {}", joining::advice(context).await)));
+            }
+            sleep(UNREADY_INTERVAL).await;
+            continue;
+        }
+        *has_served = true;
+        let members = peers.members(*own).await;
+        if let Some(members) = members.as_deref().filter(|members| is_foreign(members)) {
+            return Misplaced::Copied(members[0].peer_urls.join(","));
+        }
+        let mut hindrance = mark_volume(context, members.is_some()).err().map(|it| it.message);
+        if let Some(members) = members.filter(|_| !own.is_replica) {
+            hindrance = surplus.remove(context, &members).await.or(hindrance);
+        }
+        waiting.set(hindrance);
+        sleep(if surplus.is_empty() { IDLE_INTERVAL } else { INTERVAL }).await;
+        last_ready = Instant::now();
+    }
+}
+
+/// Records what a ready member shows. `is_listed` says that its members are pods of this release.
+fn mark_volume(context: &Context, is_listed: bool) -> Result {
+    let volume = &context.volume;
+    volume.mark_founding(false)?;
+    volume.mark_protected(context.enables_auth)?;
+    if is_listed { volume.record_peer_url(&context.names.peer_url(context.own)) } else { Ok(()) }
+}
