@@ -2,6 +2,8 @@
 # followed by -etcd unless it contains that word.
 fullnameOverride: ""
 clusterDomain: cluster.local
+# Labels of all objects and pods, apart from the members' claims.
+commonLabels: {}
 # The members' host names, NAME-0.NAME-peers.NAMESPACE.svc and so on. They are part of the data, so
 # change them only to take over the volumes of another chart: see deploy/manual/bitnami.md.
 peers:
@@ -22,8 +24,8 @@ replicaCount: 3
 # Further members without a vote, 0 to 10, behind the Service NAME-replica.
 readReplicas: 0
 
-# How much history is kept. Set the retention to "0" for a Kubernetes API server, which compacts by
-# itself.
+# How much history is kept: a duration, or with the mode revision a number of revisions. Set the
+# retention to "0" for a Kubernetes API server, which compacts by itself.
 autoCompactionMode: periodic
 autoCompactionRetention: 1h
 quotaBackendBytes: 2147483648
@@ -33,12 +35,15 @@ extraEnvVars: []
 # For files that such a setting names.
 extraVolumes: []
 extraVolumeMounts: []
+# Further containers of the members' pods. They start before the member, and end after it. This needs
+# Kubernetes 1.29.
+sidecars: []
 
 persistence:
   # If false, a member loses its data with its pod. An update then empties a cluster of one, and stops
   # a cluster of two.
   enabled: true
-  # By default the cluster's default class.
+  # By default global.storageClass or global.defaultStorageClass, or else the cluster's default class.
   storageClass: ""
   # Five times the quota: files are rewritten, and the Raft log and a checkpoint need space too.
   # To raise it later, see "Larger volumes" in deploy/manual/kubernetes.md.
@@ -69,8 +74,8 @@ tls:
 # etcdctl in the members and the jobs logs in as root.
 auth:
   enabled: false
-  # A job creates that user unless it exists, and enables authentication. To change the password or
-  # to disable authentication, use etcdctl.
+  # The pods create that user unless it exists, and enable authentication before they serve. So does a
+  # job after each upgrade. To change the password or to disable authentication, use etcdctl.
   setupJob: true
   # Give either the password or a secret that holds it.
   rootPassword: ""
@@ -93,6 +98,10 @@ resources:
 
 # With hard, two members never share a node. With soft, they do if there are too few nodes.
 podAntiAffinityPreset: hard
+# A podAntiAffinity here replaces the preset. The jobs get the nodeAffinity too.
+affinity: {}
+# These replace the default, which prefers different zones. Without a labelSelector, one counts the members.
+topologySpreadConstraints: []
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""

@@ -11,6 +11,8 @@ WAIT_SECONDS=${WAIT_SECONDS:-600}
 ctl() { kubectl exec "$VIA" -- etcdctl "$@"; }
 replicas() { kubectl get statefulset "$STATEFULSET" --output jsonpath='{.spec.replicas}'; }
 scale() { kubectl scale statefulset "$STATEFULSET" --replicas "$1"; }
+# Pods of other charts may have the same app.kubernetes.io/name.
+voters_selector() { echo "statefulset.kubernetes.io/pod-name in ($(echo "$STATEFULSET-"{0..6} | tr ' ' ,))"; }
 
 # Repeats a command until it succeeds, and prints each new error.
 retry() {
@@ -44,7 +46,7 @@ restart_members() {
 }
 
 stop_members() {
-  scale 0 && kubectl wait --for delete pod --selector "app.kubernetes.io/name=$STATEFULSET" --timeout "${WAIT_SECONDS}s"
+  scale 0 && kubectl wait --for delete pod --selector "$(voters_selector)" --timeout "${WAIT_SECONDS}s"
 }
 
 # peer_url POD
@@ -144,7 +146,7 @@ force_new_cluster() {
   fi
   serves "$1" &>/dev/null || {
     set_members "$1=$url" ETCD_FORCE_NEW_CLUSTER=true &&
-      kubectl delete pod --selector "app.kubernetes.io/name=$STATEFULSET" --grace-period 30 && retry serves "$1"
+      kubectl delete pod --selector "$(voters_selector)" --grace-period 30 && retry serves "$1"
   } || return
   for n in {0..6}; do
     [ "$STATEFULSET-$n" != "$1" ] || continue
@@ -168,7 +170,7 @@ grow_volumes() {
 # suspend_snapshots true|false
 suspend_snapshots() {
   kubectl get cronjob --selector "app.kubernetes.io/name=$STATEFULSET,app.kubernetes.io/component=snapshot" --output name |
-    xargs kubectl patch --patch "{\"spec\": {\"suspend\": $1}}"
+    grep "/$STATEFULSET-snapshot-" | xargs kubectl patch --patch "{\"spec\": {\"suspend\": $1}}"
 }
 
 # Runs the job NAME that is on standard input. It is kept only if it fails.

@@ -6,14 +6,59 @@
 {{- $name -}}
 {{- end -}}
 
-{{/* Takes the root context and the name's suffix. It ends with the labels, so more can follow. */}}
+{{/* Takes the root context, the name's suffix, and optionally further labels. */}}
 {{- define "etcd.metadata" -}}
 {{- $root := first . -}}
+{{- $own := dict "app.kubernetes.io/name" (include "etcd.name" $root) -}}
 metadata:
-  name: {{ include "etcd.name" $root }}{{ last . }}
+  name: {{ include "etcd.name" $root }}{{ index . 1 }}
   namespace: {{ $root.Release.Namespace | quote }}
-  labels:
-    app.kubernetes.io/name: {{ include "etcd.name" $root }}
+  labels: {{- include "etcd.labels" (concat (list $root $own) (slice . 2)) | nindent 4 }}
+{{- end -}}
+
+{{/* Takes the root context and any maps of labels, of which earlier ones win. It adds commonLabels. */}}
+{{- define "etcd.labels" -}}
+{{- $labels := dict -}}
+{{- range append (rest .) (first .).Values.commonLabels }}{{ $labels = merge $labels (. | default dict) }}{{ end -}}
+{{- toYaml $labels -}}
+{{- end -}}
+
+{{/* The names that a StatefulSet's pods can have, as JSON. Takes the root context and the StatefulSet's suffix. */}}
+{{- define "etcd.podNames" -}}
+{{- $names := list -}}
+{{- range until (ternary 7 10 (empty (last .))) -}}
+{{- $names = append $names (printf "%s%s-%d" (include "etcd.name" (first $)) (last $) .) -}}
+{{- end -}}
+{{- toJson $names -}}
+{{- end -}}
+
+{{/* Selects the pods of a StatefulSet, also those of earlier charts. Takes the same. Some network plugins ignore this label. */}}
+{{- define "etcd.podSelector" -}}
+matchExpressions:
+  - key: statefulset.kubernetes.io/pod-name
+    operator: In
+    values: [{{ include "etcd.podNames" . | fromJsonArray | join ", " }}]
+{{- end -}}
+
+{{/*
+Other charts' pods may have the same app.kubernetes.io/name, so Services and the NetworkPolicy select by the label
+etcd-rust/statefulset. The pods of chart 0.2 and earlier lack it. This returns what is known about them:
+  none     Helm sees no such pod.
+  some     Helm sees one, so the label is not used yet.
+  assumed  The chart is only rendered, and has the name that other charts use. The operator has labelled such pods.
+  unknown  The chart is only rendered, and has another name, so the label is not used.
+*/}}
+{{- define "etcd.earlierPods" -}}
+{{- $answer := ternary "assumed" "unknown" (eq (include "etcd.name" .) "etcd") -}}
+{{- if lookup "v1" "ServiceAccount" .Release.Namespace "default" }}{{ $answer = "none" }}{{ end -}}
+{{- range $suffix := include "etcd.sets" . | fromJsonArray -}}
+{{- range include "etcd.podNames" (list $ $suffix) | fromJsonArray -}}
+{{- with lookup "v1" "Pod" $.Release.Namespace . -}}
+{{- if not (dig "metadata" "labels" "etcd-rust/statefulset" "" .) }}{{ $answer = "some" }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- $answer -}}
 {{- end -}}
 
 {{/* Takes the root context and server or peer. Returns none, auto, server or mutual. */}}
@@ -121,10 +166,20 @@ imagePullSecrets:
 {{- end }}
 {{- end -}}
 
+{{/* The same for jobs. They run where the members may, since a job can be the first to mount a member's volume. */}}
+{{- define "etcd.jobPod" -}}
+{{ include "etcd.pod" . }}
+{{- with (.Values.affinity).nodeAffinity }}
+affinity:
+  nodeAffinity: {{- toYaml . | nindent 4 }}
+{{- end }}
+{{- end -}}
+
 {{/* The fields that all containers share. */}}
 {{- define "etcd.container" -}}
 image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
@@ -150,8 +205,8 @@ env:
 {{- end -}}
 
 {{/*
-The spec of a job that runs etcdctl until it succeeds. Takes the root context, the endpoints and the arguments.
-A finished job deletes itself, so that applying the manifests again runs it again.
+The spec of a job that runs etcdctl. Takes the root context, the restart policy and, by the containers' names, the
+endpoints and the arguments. A finished job deletes itself, so that applying the manifests again runs it again.
 */}}
 {{- define "etcd.job" -}}
 {{- $root := first . -}}
@@ -160,34 +215,46 @@ A finished job deletes itself, so that applying the manifests again runs it agai
 ttlSecondsAfterFinished: 60
 template:
   metadata:
-    labels:
-      {{ $name }}-client: "true"
+    labels: {{- include "etcd.labels" (list $root (dict (print $name "-client") "true")) | nindent 6 }}
   spec:
-    {{- include "etcd.pod" $root | nindent 4 }}
-    restartPolicy: OnFailure
+    {{- include "etcd.jobPod" $root | nindent 4 }}
+    {{- if hasKey (last .) "pods" }}
+    automountServiceAccountToken: true
+    {{- end }}
+    restartPolicy: {{ index . 1 }}
     containers:
-      - name: etcdctl
+      {{- range $container, $call := last . }}
+      - name: {{ $container }}
         command: [/usr/local/bin/etcdctl, --command-timeout=30s, --dial-timeout=30s]
-        args: {{ last . | toJson }}
+        args: {{ rest $call | toJson }}
         envFrom:
           - configMapRef: {name: {{ $name }}-applications, optional: true}
-        {{- include "etcd.client" (slice . 0 2) | nindent 8 }}
+        {{- include "etcd.client" (list $root (first $call)) | nindent 8 }}
         {{- if $hasSecret }}
         volumeMounts:
           - {name: client-tls, mountPath: /etc/etcd/client, readOnly: true}
-    volumes: {{- include "etcd.tlsVolume" (list $root "client") | nindent 6 }}
         {{- end }}
+      {{- end }}
+    {{- if $hasSecret }}
+    volumes: {{- include "etcd.tlsVolume" (list $root "client") | nindent 6 }}
+    {{- end }}
 {{- end -}}
 
-{{/* The spec of a claim. Takes values with a size and a storageClass. */}}
+{{/*
+The spec of a claim. Takes the root context, values with a size and a storageClass, and the claim or template that Helm
+sees, if any. Its class cannot change, and earlier charts ignored the global one.
+*/}}
 {{- define "etcd.claim" -}}
+{{- $global := (first .).Values.global | default dict -}}
+{{- $class := $global.storageClass | default $global.defaultStorageClass -}}
+{{- if and $class (last .) }}{{ $class = (last .).spec.storageClassName }}{{ end -}}
 accessModes: [ReadWriteOnce]
-{{- with .storageClass }}
+{{- with (index . 1).storageClass | default $class }}
 storageClassName: {{ quote . }}
 {{- end }}
 resources:
   requests:
-    storage: {{ .size }}
+    storage: {{ (index . 1).size }}
 {{- end -}}
 
 {{/* The applications as JSON, without those that were set to false. */}}
@@ -209,18 +276,6 @@ resources:
 {{/* The suffixes of the StatefulSets as JSON: the voters', and that of the read replicas if there are any. */}}
 {{- define "etcd.sets" -}}
 [""{{ if .Values.readReplicas }}, "-replica"{{ end }}]
-{{- end -}}
-
-{{/* Selects the pods of both. */}}
-{{- define "etcd.members" -}}
-{{- $name := include "etcd.name" . -}}
-{{- if .Values.readReplicas -}}
-matchExpressions:
-  - {key: app.kubernetes.io/name, operator: In, values: [{{ $name }}, {{ $name }}-replica]}
-{{- else -}}
-matchLabels:
-  app.kubernetes.io/name: {{ $name }}
-{{- end -}}
 {{- end -}}
 
 {{/* The values of the backup; none if it is off. With --reuse-values of an earlier chart, the defaults are missing. */}}

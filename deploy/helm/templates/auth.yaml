@@ -24,7 +24,7 @@ data:
   APPLICATIONS: {{ quote $applications }}
 {{- end }}
 {{- if $arguments }}
-{{- $spec := include "etcd.job" (list . (include "etcd.clientUrl" .) (concat (list "auth" "setup") $arguments)) }}
+{{- $spec := include "etcd.job" (list . "OnFailure" (dict "etcdctl" (concat (list (include "etcd.clientUrl" .) "auth" "setup") $arguments))) }}
 ---
 # A job cannot be changed, so each task has its own name.
 apiVersion: batch/v1

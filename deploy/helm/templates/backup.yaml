@@ -16,10 +16,10 @@ spec:
       backoffLimit: 0
       template:
         metadata:
-          labels: {{- toYaml .Values.podLabels | nindent 12 }}
+          labels: {{- include "etcd.labels" (list . .Values.podLabels) | nindent 12 }}
           annotations: {{- toYaml .Values.podAnnotations | nindent 12 }}
         spec:
-          {{- include "etcd.pod" . | nindent 10 }}
+          {{- include "etcd.jobPod" . | nindent 10 }}
           restartPolicy: Never
           containers:
             - name: restore

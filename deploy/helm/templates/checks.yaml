@@ -1,3 +1,8 @@
+{{- if and (eq .Values.autoCompactionMode "revision") (kindIs "string" .Values.autoCompactionRetention) -}}
+{{- if not (regexMatch "^[0-9]+$" .Values.autoCompactionRetention) -}}
+{{- fail (printf "autoCompactionMode is revision, so set autoCompactionRetention to a number of revisions: %s would never compact" .Values.autoCompactionRetention) -}}
+{{- end -}}
+{{- end -}}
 {{- /*
 Helm can see the running StatefulSet, so it refuses these changes before it applies anything. Where the chart is only
 rendered, the API server refuses another volume, and the pods refuse other peer URLs.

@@ -1,4 +1,3 @@
-{{- $name := include "etcd.name" . -}}
 # Allows one eviction at a time. An unready member does not count and may always be evicted.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -6,6 +5,4 @@ kind: PodDisruptionBudget
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: {{ $name }}
+  selector: {{- include "etcd.podSelector" (list . "") | nindent 4 }}

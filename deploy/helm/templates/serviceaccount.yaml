@@ -1,10 +1,7 @@
 {{- $name := include "etcd.name" . -}}
-{{- $pods := list -}}
-{{- range until 7 }}{{ $pods = append $pods (printf "%s-%d" $name .) }}{{ end -}}
-{{- range until 10 }}{{ $pods = append $pods (printf "%s-replica-%d" $name .) }}{{ end -}}
-{{- $claims := list -}}
-{{- range $pods }}{{ $claims = append $claims (print "data-" .) }}{{ end -}}
-# Only the members' pods mount its token.
+{{- $voters := include "etcd.podNames" (list . "") | fromJsonArray -}}
+{{- $pods := concat $voters (include "etcd.podNames" (list . "-replica") | fromJsonArray) -}}
+# Only the members' pods and the test mount its token.
 apiVersion: v1
 kind: ServiceAccount
 {{ include "etcd.metadata" (list . "") }}
@@ -13,7 +10,7 @@ kind: ServiceAccount
   {{- end }}
 automountServiceAccountToken: false
 ---
-# A pod reads these to tell a restart from scaling down, and a new cluster from one that is down. It changes nothing.
+# A pod reads these to tell a restart from scaling down, and a new cluster from one that is down.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 {{ include "etcd.metadata" (list . "") }}
@@ -32,8 +29,18 @@ rules:
     verbs: [get]
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    resourceNames: [{{ join ", " $claims }}]
+    resourceNames: [data-{{ join ", data-" $pods }}]
     verbs: [get]
+  # It evicts outdated pods that serve nobody. The disruption budget protects the others.
+  - apiGroups: [""]
+    resources: [pods/eviction]
+    resourceNames: [{{ join ", " $voters }}]
+    verbs: [create]
+  # It says in one event what it waits for.
+  - apiGroups: [""]
+    resources: [events]
+    resourceNames: [{{ join ".waiting, " $pods }}.waiting]
+    verbs: [get, create, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

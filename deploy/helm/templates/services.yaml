@@ -1,4 +1,5 @@
 {{- $name := include "etcd.name" . -}}
+{{- $earlier := include "etcd.earlierPods" . -}}
 {{- range $suffix := include "etcd.sets" . | fromJsonArray }}
 {{- $set := print $name $suffix }}
 {{- with $ }}
@@ -7,12 +8,16 @@
 # members are ready, because they need them to form a quorum.
 apiVersion: v1
 kind: Service
-{{ include "etcd.metadata" (list . (include "etcd.headless" (list . $suffix) | trimPrefix $name)) }}
+{{ include "etcd.metadata" (list . (include "etcd.headless" (list . $suffix) | trimPrefix $name) (dict "etcd-rust/statefulset" $set)) }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: {{ $set }}
+    {{- /* If the operator has forgotten the label, no pod could be updated without these names. */}}
+    {{- if eq $earlier "none" }}
+    etcd-rust/statefulset: {{ $set }}
+    {{- end }}
   ports:
     - name: peer
       port: 2380
@@ -37,6 +42,9 @@ spec:
   type: {{ .Values.service.type }}
   selector:
     app.kubernetes.io/name: {{ $set }}
+    {{- if or (eq $earlier "none") (and (eq $earlier "assumed") (not $suffix)) }}
+    etcd-rust/statefulset: {{ $set }}
+    {{- end }}
   ports:
     - name: client
       port: 2379

@@ -8,15 +8,14 @@ kind: PersistentVolumeClaim
 {{ include "etcd.metadata" (list . "-snapshots") }}
   annotations:
     helm.sh/resource-policy: keep
-spec: {{- include "etcd.claim" .Values.snapshots | nindent 2 }}
+spec: {{- include "etcd.claim" (list . .Values.snapshots (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim)) | nindent 2 }}
 {{- end }}
 {{- range $file, $schedule := .Values.snapshots.schedules }}
 {{- if $schedule }}
 ---
 apiVersion: batch/v1
 kind: CronJob
-{{ include "etcd.metadata" (list $ (print "-snapshot-" $file)) }}
-    app.kubernetes.io/component: snapshot
+{{ include "etcd.metadata" (list $ (print "-snapshot-" $file) (dict "app.kubernetes.io/component" "snapshot")) }}
 spec:
   schedule: {{ quote $schedule }}
   concurrencyPolicy: Forbid
@@ -28,10 +27,9 @@ spec:
       activeDeadlineSeconds: 1500
       template:
         metadata:
-          labels:
-            {{ $name }}-client: "true"
+          labels: {{- include "etcd.labels" (list $ (dict (print $name "-client") "true")) | nindent 12 }}
         spec:
-          {{- include "etcd.pod" $ | nindent 10 }}
+          {{- include "etcd.jobPod" $ | nindent 10 }}
           restartPolicy: Never
           containers:
             - name: snapshot
@@ -65,8 +63,10 @@ spec:
     spec:
       backoffLimit: 0
       template:
+        metadata:
+          labels: {{- include "etcd.labels" (list .) | nindent 12 }}
         spec:
-          {{- include "etcd.pod" . | nindent 10 }}
+          {{- include "etcd.jobPod" . | nindent 10 }}
           restartPolicy: Never
           containers:
             - name: restore

@@ -7,6 +7,7 @@
 {{- range $suffix := include "etcd.sets" . | fromJsonArray }}
 {{- $set := print $name $suffix }}
 {{- $host := print "$(ETCD_NAME)." (include "etcd.domain" (list $ $suffix "$(POD_NAMESPACE)")) }}
+{{- $selector := include "etcd.podSelector" (list $ $suffix) }}
 {{- with $ }}
 ---
 apiVersion: apps/v1
@@ -15,6 +16,7 @@ kind: StatefulSet
 spec:
   serviceName: {{ include "etcd.headless" (list . $suffix) }}
   replicas: {{ if $suffix }}{{ .Values.readReplicas }}{{ else }}{{ .Values.replicaCount }}{{ end }}
+  # This cannot change. A StatefulSet takes only the pods that have its name.
   selector:
     matchLabels:
       app.kubernetes.io/name: {{ $set }}
@@ -30,7 +32,7 @@ spec:
     whenScaled: Retain
   template:
     metadata:
-      labels: {{- merge (dict "app.kubernetes.io/name" $set) .Values.podLabels | toYaml | nindent 8 }}
+      labels: {{- include "etcd.labels" (list . (dict "app.kubernetes.io/name" $set "etcd-rust/statefulset" $set) .Values.podLabels) | nindent 8 }}
       annotations: {{- merge (dict "kubectl.kubernetes.io/default-container" "etcd") .Values.podAnnotations | toYaml | nindent 8 }}
     spec:
       {{- include "etcd.pod" . | nindent 6 }}
@@ -38,30 +40,38 @@ spec:
       # A deleted pod keeps its member running while the cluster needs it, up to a week. Otherwise it
       # ends in seconds.
       terminationGracePeriodSeconds: 604800
+      {{- $affinity := .Values.affinity | default dict }}
       affinity:
+        {{- with $affinity }}{{ toYaml . | nindent 8 }}{{ end }}
+        {{- if not (hasKey $affinity "podAntiAffinity") }}
         podAntiAffinity:
           {{- if eq .Values.podAntiAffinityPreset "hard" }}
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels:
-                  app.kubernetes.io/name: {{ $set }}
+              labelSelector: {{- $selector | nindent 16 }}
           {{- else }}
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
               podAffinityTerm:
                 topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels:
-                    app.kubernetes.io/name: {{ $set }}
+                labelSelector: {{- $selector | nindent 18 }}
           {{- end }}
+        {{- end }}
       topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              app.kubernetes.io/name: {{ $set }}
+        {{- $zones := dict "maxSkew" 1 "topologyKey" "topology.kubernetes.io/zone" "whenUnsatisfiable" "ScheduleAnyway" }}
+        {{- range .Values.topologySpreadConstraints | default (list $zones) }}
+        - {{ toYaml . | indent 10 | trim }}
+          {{- if not .labelSelector }}
+          labelSelector: {{- $selector | nindent 12 }}
+          {{- end }}
+        {{- end }}
+      {{- with .Values.sidecars }}
+      # Unlike further containers, these run for as long as a deleted pod's member does.
+      initContainers:
+        {{- range . }}
+        - {{ merge (dict "restartPolicy" "Always") . | toYaml | indent 10 | trim }}
+        {{- end }}
+      {{- end }}
       containers:
         - name: etcd
           # etcdctl runs the server, and adds and removes members as the StatefulSets grow and shrink.
@@ -95,6 +105,11 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            {{- if and .Values.auth.enabled .Values.auth.setupJob }}
+            # No client reaches a member before authentication is on.
+            - name: POD_ENABLES_AUTH
+              value: "true"
+            {{- end }}
             - name: ETCD_NAME
               valueFrom:
                 fieldRef:
@@ -213,6 +228,7 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/etcd}
+            - {name: lasting-token, mountPath: /etc/etcd/kubernetes, readOnly: true}
             {{- if $backup.keySecret }}
             - {name: backup-key, mountPath: /etc/etcd/backup, readOnly: true}
             {{- end }}
@@ -223,9 +239,11 @@ spec:
             - {name: root-password, mountPath: /etc/etcd/root, readOnly: true}
             {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
-      {{- if or $secrets .Values.auth.enabled $backup.keySecret .Values.extraVolumes (not .Values.persistence.enabled) }}
       volumes:
-      {{- end }}
+        # The kubelet renews it daily, but not in a deleted pod. Eight days outlast the grace period. It ends with the pod.
+        - name: lasting-token
+          projected:
+            sources: [{serviceAccountToken: {path: token, expirationSeconds: 691200}}]
         {{- with $backup.keySecret }}
         - {name: backup-key, secret: {secretName: {{ quote . }}, defaultMode: 288}}
         {{- end }}
@@ -249,7 +267,8 @@ spec:
         name: data
         labels:
           app.kubernetes.io/name: {{ $set }}
-      spec: {{- include "etcd.claim" .Values.persistence | nindent 8 }}
+      {{- $existing := lookup "apps/v1" "StatefulSet" .Release.Namespace $set | dig "spec" "volumeClaimTemplates" list | first }}
+      spec: {{- include "etcd.claim" (list . .Values.persistence $existing) | nindent 8 }}
   {{- end }}
 {{- end }}
 {{- end }}

@@ -6,12 +6,16 @@
 {{- $endpoints = append $endpoints (printf "%s://%s:2379" (include "etcd.scheme" (list $ "server")) $host) -}}
 {{- end -}}
 {{- end -}}
-# `helm test`: each member that the values ask for serves a linearizable read, and no alarm is raised.
+{{- $health := list (join "," $endpoints) "endpoint" "health" -}}
+{{- $pods := list (first $endpoints) "pod" "--check" (print "--statefulset=" $name) -}}
+# `helm test`: each member that the values ask for serves a linearizable read, no alarm is raised, no pod waits, and
+# authentication is on if the values say so.
 apiVersion: batch/v1
 kind: Job
 {{ include "etcd.metadata" (list . "-test") }}
   annotations:
     helm.sh/hook: test
+    helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: 2
-  {{- include "etcd.job" (list . (join "," $endpoints) (list "endpoint" "health")) | nindent 2 }}
+  {{- include "etcd.job" (list . "Never" (dict "etcdctl" $health "pods" $pods)) | nindent 2 }}

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: fdc6734a440ca10b
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: da0e3d7cbf376960
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -10,14 +10,28 @@ metadata:
     app.kubernetes.io/name: etcd
 spec:
   podSelector:
-    matchLabels:
-      app.kubernetes.io/name: etcd
+    matchExpressions:
+    - key: etcd-rust/statefulset
+      operator: In
+      values:
+      - etcd
   policyTypes: [Ingress, Egress]
   ingress:
     - from:
         - podSelector:
-            matchLabels:
-              app.kubernetes.io/name: etcd
+            matchExpressions:
+            - key: etcd-rust/statefulset
+              operator: In
+              values:
+              - etcd
+        - podSelector:
+            matchExpressions:
+            - key: app.kubernetes.io/name
+              operator: In
+              values:
+              - etcd
+            - key: app.kubernetes.io/instance
+              operator: DoesNotExist
       ports:
         - port: peer
         - port: client
@@ -41,8 +55,19 @@ spec:
   egress:
     - to:
         - podSelector:
-            matchLabels:
-              app.kubernetes.io/name: etcd
+            matchExpressions:
+            - key: etcd-rust/statefulset
+              operator: In
+              values:
+              - etcd
+        - podSelector:
+            matchExpressions:
+            - key: app.kubernetes.io/name
+              operator: In
+              values:
+              - etcd
+            - key: app.kubernetes.io/instance
+              operator: DoesNotExist
       ports:
         - port: peer
         - port: client
@@ -73,11 +98,13 @@ spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
-    matchLabels:
-      app.kubernetes.io/name: etcd
+    matchExpressions:
+      - key: statefulset.kubernetes.io/pod-name
+        operator: In
+        values: [etcd-0, etcd-1, etcd-2, etcd-3, etcd-4, etcd-5, etcd-6]
 ---
 # Source: etcd/templates/serviceaccount.yaml
-# Only the members' pods mount its token.
+# Only the members' pods and the test mount its token.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -101,7 +128,7 @@ data:
   ETCD_INITIAL_CLUSTER_STATE: new
 ---
 # Source: etcd/templates/serviceaccount.yaml
-# A pod reads these to tell a restart from scaling down, and a new cluster from one that is down. It changes nothing.
+# A pod reads these to tell a restart from scaling down, and a new cluster from one that is down.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -126,6 +153,16 @@ rules:
     resources: [persistentvolumeclaims]
     resourceNames: [data-etcd-0, data-etcd-1, data-etcd-2, data-etcd-3, data-etcd-4, data-etcd-5, data-etcd-6, data-etcd-replica-0, data-etcd-replica-1, data-etcd-replica-2, data-etcd-replica-3, data-etcd-replica-4, data-etcd-replica-5, data-etcd-replica-6, data-etcd-replica-7, data-etcd-replica-8, data-etcd-replica-9]
     verbs: [get]
+  # It evicts outdated pods that serve nobody. The disruption budget protects the others.
+  - apiGroups: [""]
+    resources: [pods/eviction]
+    resourceNames: [etcd-0, etcd-1, etcd-2, etcd-3, etcd-4, etcd-5, etcd-6]
+    verbs: [create]
+  # It says in one event what it waits for.
+  - apiGroups: [""]
+    resources: [events]
+    resourceNames: [etcd-0.waiting, etcd-1.waiting, etcd-2.waiting, etcd-3.waiting, etcd-4.waiting, etcd-5.waiting, etcd-6.waiting, etcd-replica-0.waiting, etcd-replica-1.waiting, etcd-replica-2.waiting, etcd-replica-3.waiting, etcd-replica-4.waiting, etcd-replica-5.waiting, etcd-replica-6.waiting, etcd-replica-7.waiting, etcd-replica-8.waiting, etcd-replica-9.waiting]
+    verbs: [get, create, update]
 ---
 # Source: etcd/templates/serviceaccount.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -149,6 +186,7 @@ metadata:
   namespace: "etcd"
   labels:
     app.kubernetes.io/name: etcd
+    etcd-rust/statefulset: etcd
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -178,6 +216,7 @@ spec:
   type: ClusterIP
   selector:
     app.kubernetes.io/name: etcd
+    etcd-rust/statefulset: etcd
   ports:
     - name: client
       port: 2379
@@ -194,6 +233,7 @@ metadata:
 spec:
   serviceName: etcd-peers
   replicas: 3
+  # This cannot change. A StatefulSet takes only the pods that have its name.
   selector:
     matchLabels:
       app.kubernetes.io/name: etcd
@@ -211,6 +251,7 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: etcd
+        etcd-rust/statefulset: etcd
       annotations:
         kubectl.kubernetes.io/default-container: etcd
     spec:
@@ -234,15 +275,19 @@ spec:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
-                matchLabels:
-                  app.kubernetes.io/name: etcd
+                matchExpressions:
+                  - key: statefulset.kubernetes.io/pod-name
+                    operator: In
+                    values: [etcd-0, etcd-1, etcd-2, etcd-3, etcd-4, etcd-5, etcd-6]
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
-            matchLabels:
-              app.kubernetes.io/name: etcd
+            matchExpressions:
+              - key: statefulset.kubernetes.io/pod-name
+                operator: In
+                values: [etcd-0, etcd-1, etcd-2, etcd-3, etcd-4, etcd-5, etcd-6]
       containers:
         - name: etcd
           # etcdctl runs the server, and adds and removes members as the StatefulSets grow and shrink.
@@ -256,6 +301,7 @@ spec:
             - /usr/local/bin/etcd
           image: etcd-rust:3.7.5-0.1.4
           imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -349,6 +395,12 @@ spec:
               memory: 512Mi
           volumeMounts:
             - {name: data, mountPath: /var/lib/etcd}
+            - {name: lasting-token, mountPath: /etc/etcd/kubernetes, readOnly: true}
+      volumes:
+        # The kubelet renews it daily, but not in a deleted pod. Eight days outlast the grace period. It ends with the pod.
+        - name: lasting-token
+          projected:
+            sources: [{serviceAccountToken: {path: token, expirationSeconds: 691200}}]
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 3ee1455b0408680b
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 991cb1e6a82ccb3e
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1
@@ -23,8 +23,8 @@ metadata:
   name: etcd-snapshot-even-days
   namespace: "etcd"
   labels:
-    app.kubernetes.io/name: etcd
     app.kubernetes.io/component: snapshot
+    app.kubernetes.io/name: etcd
 spec:
   schedule: "30 0 2-30/2 * *"
   concurrencyPolicy: Forbid
@@ -57,6 +57,7 @@ spec:
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/even-days.db]
               image: etcd-rust:3.7.5-0.1.4
               imagePullPolicy: IfNotPresent
+              terminationMessagePolicy: FallbackToLogsOnError
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
@@ -95,8 +96,8 @@ metadata:
   name: etcd-snapshot-hourly
   namespace: "etcd"
   labels:
-    app.kubernetes.io/name: etcd
     app.kubernetes.io/component: snapshot
+    app.kubernetes.io/name: etcd
 spec:
   schedule: "0 * * * *"
   concurrencyPolicy: Forbid
@@ -129,6 +130,7 @@ spec:
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/hourly.db]
               image: etcd-rust:3.7.5-0.1.4
               imagePullPolicy: IfNotPresent
+              terminationMessagePolicy: FallbackToLogsOnError
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
@@ -167,8 +169,8 @@ metadata:
   name: etcd-snapshot-odd-days
   namespace: "etcd"
   labels:
-    app.kubernetes.io/name: etcd
     app.kubernetes.io/component: snapshot
+    app.kubernetes.io/name: etcd
 spec:
   schedule: "30 0 1-31/2 * *"
   concurrencyPolicy: Forbid
@@ -201,6 +203,7 @@ spec:
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/odd-days.db]
               image: etcd-rust:3.7.5-0.1.4
               imagePullPolicy: IfNotPresent
+              terminationMessagePolicy: FallbackToLogsOnError
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
@@ -249,6 +252,9 @@ spec:
     spec:
       backoffLimit: 0
       template:
+        metadata:
+          labels:
+            {}
         spec:
           serviceAccountName: etcd
           # A Service called etcd would add variables such as ETCD_PORT, which look like misspelt settings.
@@ -279,6 +285,7 @@ spec:
                 - --mark-compacted
               image: etcd-rust:3.7.5-0.1.4
               imagePullPolicy: IfNotPresent
+              terminationMessagePolicy: FallbackToLogsOnError
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true

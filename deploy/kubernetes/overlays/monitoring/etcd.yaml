@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: f3d3c167d2811720
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 0463bbe8eaa7a7c1
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1
@@ -435,9 +435,11 @@ spec:
   jobLabel: app.kubernetes.io/name
   selector:
     matchLabels:
-      app.kubernetes.io/name: etcd
+      etcd-rust/statefulset: etcd
   endpoints:
     # Only the headless Service has this port, so each member is scraped once.
     - port: metrics
       path: /metrics
       interval: 15s
+      relabelings:
+        - {action: keep, sourceLabels: [__meta_kubernetes_pod_name], regex: "etcd-[0-6]"}

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 4f43a96b007a1f09
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: dd32ce664f4715c2
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1
