@@ -101,7 +101,7 @@ settled() {
   intact "$1"
 }
 is_settled() {
-  kubectl get statefulset,pod --selector "app.kubernetes.io/name in ($STATEFULSET, $STATEFULSET-replica)" --output json |
+  kubectl get statefulset,pod --selector "app.kubernetes.io/name in ($STATEFULSET, $STATEFULSET-replica),!app.kubernetes.io/instance" --output json |
     jq --exit-status --argjson count $(($1 + $2)) '
       [.items[] | select(.kind == "Pod") | .metadata.deletionTimestamp == null and .status.containerStatuses[0].ready] ==
         [range($count) | true]' &&
@@ -112,6 +112,25 @@ is_settled() {
 
 # logs POD TEXT: the log of that pod has the text.
 logs() { [[ $(kubectl logs "$1") = *"$2"* ]]; }
+
+# describes POD TEXT: `kubectl describe` shows the text.
+describes() { [[ $(kubectl describe pod "$1") = *"$2"* ]]; }
+
+# Calls each pod without a password for ever, and writes those that answer to the file `anonymous`.
+try_anonymously() {
+  local address addresses
+  : > anonymous
+  while addresses=$(kubectl get pod --selector "app.kubernetes.io/name=$STATEFULSET" --output jsonpath='{..status.podIP}') || true; do
+    for _ in {1..10}; do
+      for address in $addresses; do
+        if curl --silent --fail --max-time 1 --data '{"key": "YQ=="}' "http://$address:2379/v3/kv/range" > /dev/null; then
+          echo "$address" >> anonymous
+        fi
+      done
+      sleep 0.2
+    done
+  done
+}
 
 # processes POD: prints the ids of its container's processes.
 processes() {

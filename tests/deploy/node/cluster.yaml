@@ -20,9 +20,9 @@ spec:
       jsonPatch:
         expression: |
           object.spec.containers.transformList(n, container, JSONPatch{
-            op: "add", path: "/spec/containers/" + string(n) + "/resources/requests", value: {"cpu": "50m", "memory": "16Mi"}
+            op: "add", path: "/spec/containers/" + string(n) + "/resources/requests", value: {"cpu": "50m", "memory": "4Mi"}
           }) + object.spec.?initContainers.orValue([]).transformList(n, container, JSONPatch{
-            op: "add", path: "/spec/initContainers/" + string(n) + "/resources/requests", value: {"cpu": "50m", "memory": "16Mi"}
+            op: "add", path: "/spec/initContainers/" + string(n) + "/resources/requests", value: {"cpu": "50m", "memory": "4Mi"}
           })
 ---
 apiVersion: admissionregistration.k8s.io/v1beta1

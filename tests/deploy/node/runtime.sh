@@ -42,7 +42,7 @@ mkdir /run/pause
 gcc -static -x c -o /run/pause/pause - <<END
 #include <signal.h>
 #include <unistd.h>
-int main(void) { signal(SIGCHLD, SIG_IGN); for (;;) pause(); }
+int main(void) { signal(SIGCHLD, SIG_IGN); signal(SIGTERM, _exit); for (;;) pause(); }
 END
 eventually ctr version
 import_image example.com/pause:1 /run/pause /pause

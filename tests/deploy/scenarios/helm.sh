@@ -5,6 +5,10 @@ say "wrong values are rejected"
 helm lint --strict deploy/helm
 refuses replicas helm template etcd deploy/helm --set replicas=3
 refuses replicaCount helm template etcd deploy/helm --set replicaCount=0
+for value in persistence.enabled autoCompactionRetention networkPolicy.enabled; do
+  refuses "${value#*.}" helm template etcd deploy/helm --set $value=null
+done
+refuses "would never compact" helm template etcd deploy/helm --set autoCompactionMode=revision
 refuses auth.rootPassword helm template etcd deploy/helm --set auth.enabled=true
 refuses "needs tls.enabled" helm template etcd deploy/helm --set tls.certManager.enabled=true
 refuses "applications need" helm template etcd deploy/helm --set 'applications.shop.read={/}'

@@ -4,6 +4,9 @@ source $CHECK/scripts/control_plane.sh
 
 helm install store deploy/helm --set replicaCount=2,readReplicas=1,tls.enabled=true,tls.peers=auto,tls.clients=auto
 settled 2 1
+say "a global storage class is that of new installations only"
+[[ $(helm template store deploy/helm --set global.storageClass=fast) = *'storageClassName: "fast"'* ]]
+helm upgrade store deploy/helm --reuse-values --set global.storageClass=fast
 say "authentication is enabled later"
 helm upgrade store deploy/helm --reuse-values --set auth.enabled=true,auth.rootPassword=a
 settled 2 1
@@ -34,6 +37,13 @@ podAntiAffinityPreset: soft
 nodeSelector: {kubernetes.io/hostname: node}
 tolerations: [{operator: Exists}]
 podLabels: {team: storage}
+commonLabels: {owner: platform, app.kubernetes.io/name: ignored}
+affinity:
+  nodeAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/os, operator: Exists}]}]}
+topologySpreadConstraints: [{maxSkew: 2, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: DoNotSchedule}]
+sidecars:
+  - {name: helper, image: "example.com/pause:1", command: [/pause], securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}}
 image: {pullSecrets: [registry]}
 service: {annotations: {team: storage}}
 networkPolicy: {extraClients: [{namespaceSelector: {}}]}
@@ -48,6 +58,9 @@ refuses "user name is empty" etcdctl --endpoints "$address:2379" get key
 etcdctl --endpoints "$address:2379" --user root --password "a: b" get key
 prints "cache cache" kubectl get servicemonitor,prometheusrule --selector release=kube-prometheus-stack \
   --output jsonpath='{..metadata.name}'
+prints "cache cache cache" kubectl get pdb,role,statefulset --selector owner=platform --output jsonpath='{.items[*].metadata.name}'
+prints "platform kubernetes.io/os 2 true" kubectl get pod cache-0 --output \
+  jsonpath='{.metadata.labels.owner} {..nodeAffinity..key} {..maxSkew} {..initContainerStatuses[0].ready}'
 say "members without volumes keep their data through an update"
 kubectl rollout restart statefulset/cache
 settled 3

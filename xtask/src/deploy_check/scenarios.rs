@@ -22,6 +22,8 @@ const PACKAGES: &str = "packages";
 const NODE_SCRIPTS: [&str; 2] = ["scripts/control_plane.sh", "scripts/kubeadm_hosts.sh"];
 /// The last release with chart 0.1.
 const FIRST_CHART: &str = RELEASES[3];
+/// The last release with chart 0.2.
+const SECOND_CHART: &str = "2939160010285748513ecabc8bee0a547c40943f";
 /// Ends a scenario in which a documented loop never does.
 const TIMEOUT_MINUTES: u64 = 30;
 /// Added to that for each of `ETCD_TEST_ROUNDS`.
@@ -135,10 +137,15 @@ fn lay_out(checkout: &Checkout, image: &Image, names: &[String], directory: &Pat
     if is_selected("endurance") {
         fs::hard_link(kubernetes_programs::prometheus(checkout)?, bin.join("prometheus"))?;
     }
-    if is_selected("released_chart") {
-        let mut archive = Command::new("git");
-        archive.current_dir(&checkout.root).args(["archive", "--output"]);
-        run_checked(archive.arg(directory.join("released.tar")).args([FIRST_CHART, "deploy"]))?;
+    for (scenario, file, commit) in [
+        ("released_chart", "released.tar", FIRST_CHART),
+        ("neighbour", "second-chart.tar", SECOND_CHART),
+    ] {
+        if is_selected(scenario) {
+            let mut archive = Command::new("git");
+            archive.current_dir(&checkout.root).args(["archive", "--output"]);
+            run_checked(archive.arg(directory.join(file)).args([commit, "deploy"]))?;
+        }
     }
     if is_selected("real_launchers") {
         kubernetes_programs::build_envtest_check(checkout, &bin)?;
