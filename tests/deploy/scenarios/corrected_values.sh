@@ -27,3 +27,13 @@ eventually describes etcd-1 "force_new_cluster POD"
 prints "$pods" uids pod etcd-1
 render --set-json 'extraEnvVars=[]'
 settled 3
+
+say "the only voter is broken, and the other pods have the data of removed members"
+render --set replicaCount=1
+settled 1
+render --set-json 'extraEnvVars=[{"name":"ETCD_MAX_TXN_OPS","value":"many"}]'
+eventually logs etcd-0 ETCD_MAX_TXN_OPS
+render --set replicaCount=3
+eventually logs etcd-2 ETCD_MAX_TXN_OPS
+render --set-json 'extraEnvVars=[]'
+settled 3

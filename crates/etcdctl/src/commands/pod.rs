@@ -30,6 +30,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs};
+use futures_util::future::select;
 use tokio::time::sleep;
 
 use self::authentication::PrivatePort;
@@ -142,6 +143,7 @@ async fn supervise(
                 // The server refuses to join with another list than the cluster's.
                 next = joining::with_current_members(context).await.filter(|it| *it != start);
                 if next.is_none() || status.success() {
+                    select(pin!(updating::linger(context)), terminated).await;
                     return exit_like(status);
                 }
                 continue;

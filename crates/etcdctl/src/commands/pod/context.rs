@@ -3,6 +3,7 @@
 use std::env;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
+use std::sync::atomic::AtomicBool;
 
 use etcd_cli::{Failure, ParsedArgs};
 
@@ -23,6 +24,8 @@ pub(super) struct Context {
     pub(super) waiting: Waiting,
     /// Whether no client may reach the member before authentication is on.
     pub(super) enables_auth: bool,
+    /// Whether the server has ended, and this process stays only to evict outdated pods.
+    pub(super) is_lingering: AtomicBool,
 }
 
 impl Context {
@@ -51,6 +54,7 @@ impl Context {
         let volume = Volume { data_dir: variable("ETCD_DATA_DIR")?.into() };
         let waiting = Waiting::new(names.name(own));
         let enables_auth = env::var("POD_ENABLES_AUTH").is_ok_and(|value| value == "true");
-        Ok(Context { command, names, own, peers, volume, waiting, enables_auth })
+        let is_lingering = AtomicBool::new(false);
+        Ok(Context { command, names, own, peers, volume, waiting, enables_auth, is_lingering })
     }
 }

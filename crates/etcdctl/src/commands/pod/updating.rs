@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::pending;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -19,6 +20,8 @@ use crate::log::log;
 /// The pauses between two checks while an outdated pod is not ready, and otherwise.
 const BUSY_INTERVAL: Duration = Duration::from_secs(2);
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
+/// Enough to see that another pod keeps crashing.
+const LINGER_TIME: Duration = Duration::from_secs(120);
 /// So many restarts without becoming ready show that a container keeps crashing.
 const CRASHES: u64 = 2;
 
@@ -32,6 +35,7 @@ pub(super) async fn evict_outdated(context: &Context) -> Infallible {
     }
     let (mut unready, mut progress) = (Unready::new(), Progress::default());
     loop {
+        // A slow API must not make the times start over.
         if let Err(error) = step(context, &mut unready).await {
             progress.report(format!("cannot replace outdated pods now: {error}"));
         }
@@ -39,15 +43,34 @@ pub(super) async fn evict_outdated(context: &Context) -> Infallible {
     }
 }
 
+/// Delays the end of an up-to-date pod whose server has refused to start, while outdated pods may be why no member is
+/// ready. The server of a removed member does so until a quorum confirms the removal, and no other pod may be running.
+pub(super) async fn linger(context: &Context) {
+    let Context { names, own, peers, .. } = context;
+    let is_needed = async || {
+        let revision = kubernetes::statefulset(&names.statefulset).await.ok()??.pending_revision?;
+        let is_current = kubernetes::pod(&names.name(*own)).await.ok()??.revision == revision;
+        (is_current && peers.ready_voter().await.is_none()).then_some(())
+    };
+    context.is_lingering.store(true, Ordering::Relaxed);
+    let start = Instant::now();
+    while start.elapsed() < LINGER_TIME && is_needed().await.is_some() {
+        sleep(BUSY_INTERVAL).await;
+    }
+}
+
 async fn step(context: &Context, unready: &mut Unready) -> Result<(), Error> {
     let Context { names, own, peers, .. } = context;
-    let earlier = std::mem::take(unready);
-    let Some(set) = kubernetes::statefulset(&names.statefulset).await? else { return Ok(()) };
-    let Some(revision) = set.pending_revision else { return Ok(()) };
+    let set = kubernetes::statefulset(&names.statefulset).await?;
+    let Some((Some(revision), set)) = set.map(|set| (set.pending_revision.clone(), set)) else {
+        unready.clear();
+        return Ok(());
+    };
     let mut objects = Vec::new();
     for pod in Pod::voters().filter(|pod| pod.ordinal < set.replicas) {
         objects.push(kubernetes::pod(&names.name(pod)).await?);
     }
+    let earlier = std::mem::take(unready);
     if objects.iter().flatten().all(|it| it.is_ready || it.revision == revision) {
         return Ok(());
     }
@@ -60,6 +83,9 @@ async fn step(context: &Context, unready: &mut Unready) -> Result<(), Error> {
             let first = earlier.get(&object.uid).copied();
             let (since, restarts) = first.unwrap_or((Instant::now(), object.restarts));
             observed.state = state(object, &survey, pod, object.restarts >= restarts + CRASHES);
+            if pod == *own && context.is_lingering.load(Ordering::Relaxed) {
+                observed.state = State::Changing;
+            }
             observed.is_outdated = object.revision != revision;
             observed.unready_for = since.elapsed();
             if observed.state != State::Ready {
