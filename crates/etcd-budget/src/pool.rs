@@ -34,6 +34,8 @@ pub enum Pool {
     Replication,
     /// The number of snapshots that are sent to clients. Their memory is in [`Pool::Lists`].
     Snapshots,
+    /// Long messages of the JSON gateway. Their calls may hold any other pool, and wait for none while they hold this one.
+    Json,
 }
 
 impl Pool {
@@ -54,6 +56,7 @@ impl Pool {
         Pool::MediumProposals,
         Pool::Replication,
         Pool::Snapshots,
+        Pool::Json,
     ];
 
     /// The least capacity of a pool in bytes. [`Pool::Hashes`] and [`Pool::Snapshots`] never have more.
@@ -77,6 +80,7 @@ impl Pool {
             Pool::MediumProposals => "medium-proposals",
             Pool::Replication => "replication",
             Pool::Snapshots => "snapshots",
+            Pool::Json => "json",
         }
     }
 

@@ -20,7 +20,7 @@ use etcd_proto::grpc_framing::with_prefix;
 use etcd_transport::read_ahead;
 use futures_util::stream;
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, StatusCode, Version, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version, header};
 use http_body_util::BodyExt;
 use prost_reflect::MessageDescriptor;
 use tonic::Code;
@@ -43,6 +43,8 @@ const DEFAULT_MESSAGE_BYTES: usize = 2 << 20;
 const METHOD_OVERRIDE: &str = "x-http-method-override";
 /// The method override applies only to requests with this content type.
 const FORM: &str = "application/x-www-form-urlencoded";
+/// Without this header, nginx may hold the end of a message back until the next one arrives.
+const NGINX_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 /// Translates JSON requests into calls of a member's gRPC services. Cheap to clone.
 #[derive(Clone)]
@@ -171,11 +173,14 @@ impl Gateway {
         let mut response = self.call(binding, metadata, request).await?;
         let headers = std::mem::take(&mut response.call.headers);
         // An error before the first message still determines the HTTP status.
-        Ok(match response.next().await {
+        let mut response = match response.next().await {
             Ok(Some(first)) => respond(StatusCode::OK, &headers, response.into_body(first)),
             Ok(None) => Response::new(Body::empty()),
             Err(error) => stream_error(&error),
-        })
+        };
+        response.headers_mut().insert(NGINX_BUFFERING, HeaderValue::from_static("no"));
+        // As in etcd, a stream is chunked even if it has ended already.
+        Ok(response.map(without_length))
     }
 }
 
@@ -239,11 +244,16 @@ fn with_trailers(mut response: Response, metadata: &HeaderMap) -> Response {
         let name = HeaderValue::try_from(name).expect("header names are visible ASCII");
         response.headers_mut().append(header::TRAILER, name);
     }
-    // Hide the length of the body: HTTP/1.1 supports trailers only with chunked encoding.
-    response.map(|body| {
-        let body = Body::from_stream(body.into_data_stream());
-        Body::new(body.with_trailers(async { Some(Ok(trailers)) }))
-    })
+    // HTTP/1.1 supports trailers only with chunked encoding.
+    response.map(|body| Body::new(without_length(body).with_trailers(async { Some(Ok(trailers)) })))
+}
+
+/// Hides the length of a body, so that HTTP/1.1 sends it in chunks.
+fn without_length(body: Body) -> Body {
+    match body.size_hint().exact() {
+        Some(_) => Body::from_stream(body.into_data_stream()),
+        None => body,
+    }
 }
 
 /// The response for a stream that has failed before its first message.

@@ -71,6 +71,7 @@ fn a_flooded_member_stays_within_its_limit_and_serves_others() {
         "snapshots",
         "unread-requests",
         "replication",
+        "json",
     ] {
         for member in &floods.cluster.members {
             eventually(pool, || (used(member, pool) == 0.0).then_some(()));

@@ -1,6 +1,8 @@
 //! The messages of a gRPC response as chunks of JSON.
+//!
+//! etcd sends a message as one chunk or one WebSocket frame, and some clients parse each of those by itself.
 
-use std::io;
+use std::{io, iter};
 
 use axum::body::Body;
 use bytes::{Buf as _, Bytes, BytesMut};
@@ -14,11 +16,13 @@ use crate::gateway::error::GatewayError;
 use crate::gateway::grpc_call::{CallResponse, Next};
 use crate::json::printer::JsonPrinter;
 
-/// A message up to this length is always one chunk.
+/// A shorter message needs no reservation: its call is counted.
 const SMALL_BYTES: usize = 32 << 10;
-/// A message up to this length is one chunk while there is memory to spare, as some clients parse
-/// each chunk by itself. Not so in a snapshot, whose many chunks would fill the send buffer.
-const WHOLE_BYTES: usize = 4 << 20;
+/// A unary response is one chunk only below this length, and while there is memory to spare.
+const WHOLE_UNARY_BYTES: usize = 4 << 20;
+/// The newline of a longer line is a chunk of its own, as in etcd, where Go's HTTP server buffers this much. Those
+/// bytes make a buffering nginx pass the line on.
+const GO_BUFFER_BYTES: usize = 2048;
 /// How much longer than a message its JSON is assumed to be.
 const JSON_FACTOR: usize = 3;
 /// How much of a frame is printed at a time. hyper queues 16 chunks for an HTTP/1 client that does not read.
@@ -63,12 +67,21 @@ impl JsonResponse {
         let (mut chunk, mut is_whole) = (Chunk::default(), false);
         loop {
             if self.printer.is_none() && self.input.len() >= PREFIX_BYTES {
-                is_whole = self.start_message(&mut chunk);
+                let len = self.start_message(&mut chunk.data);
+                if len >= SMALL_BYTES {
+                    // Boxed, since the future of every idle stream would have room for it.
+                    chunk.memory = Box::pin(self.reserve(len)).await;
+                }
+                is_whole = len < SMALL_BYTES || chunk.memory.is_some();
             }
             if let Some(printer) = &mut self.printer {
                 let printed = printer.print(&mut self.input, &mut chunk.data);
                 if printed.map_err(|reason| GatewayError::new(Code::Internal, reason))? {
                     self.end_message(&mut chunk.data);
+                    if let Some(memory) = &mut chunk.memory {
+                        chunk.data.shrink_to_fit();
+                        memory.resize(chunk.data.len());
+                    }
                     return Ok(Some(Bytes::from_owner(chunk)));
                 }
                 self.printed_parts += 1;
@@ -91,19 +104,27 @@ impl JsonResponse {
         }
     }
 
-    /// Returns whether the message becomes one chunk.
-    fn start_message(&mut self, chunk: &mut Chunk) -> bool {
+    /// Returns the length of the message.
+    fn start_message(&mut self, text: &mut Vec<u8>) -> usize {
         self.input.advance(1);
         let len = self.input.get_u32() as usize;
         if self.method.is_server_streaming() {
-            chunk.data.extend_from_slice(b"{\"result\":");
+            text.extend_from_slice(b"{\"result\":");
         }
-        self.printer = Some(JsonPrinter::new(self.method.output(), len, &mut chunk.data));
-        if (SMALL_BYTES..WHOLE_BYTES).contains(&len) && self.method.name() != "Snapshot" {
-            let mut memory = self.budget.reservation(Pool::Lists, self.client.clone());
-            chunk.memory = memory.try_spare(JSON_FACTOR * len).then_some(memory);
+        self.printer = Some(JsonPrinter::new(self.method.output(), len, text));
+        len
+    }
+
+    /// Reserves the memory to print a message whole; `None` if it must be sent in parts. A message of a stream
+    /// waits for its memory, because a client may silently drop one that comes in parts.
+    async fn reserve(&mut self, len: usize) -> Option<Reservation> {
+        let mut memory = self.budget.reservation(Pool::Json, self.client.clone());
+        let bytes = JSON_FACTOR * len;
+        if !self.method.is_server_streaming() {
+            return (len < WHOLE_UNARY_BYTES && memory.try_spare(bytes)).then_some(memory);
         }
-        len < SMALL_BYTES || chunk.memory.is_some()
+        self.budget.check_whole(&self.client, bytes).ok()?;
+        Some(memory.wait_for(bytes).await)
     }
 
     fn end_message(&mut self, text: &mut Vec<u8>) {
@@ -130,6 +151,18 @@ impl JsonResponse {
                 Err(error) => (Ok(error.line().into()), None),
             })
         });
-        Body::from_stream(stream::iter([Ok(first)]).chain(rest))
+        let chunks = stream::iter([Ok(first)]).chain(rest);
+        Body::from_stream(chunks.flat_map(|mut chunk| {
+            let newline = chunk.as_mut().ok().and_then(split_off_newline);
+            stream::iter(iter::once(chunk).chain(newline.map(Ok)))
+        }))
     }
+}
+
+/// Takes the newline from the end of a long chunk.
+fn split_off_newline(chunk: &mut Bytes) -> Option<Bytes> {
+    (chunk.len() > GO_BUFFER_BYTES && chunk.ends_with(b"\n")).then(|| {
+        chunk.truncate(chunk.len() - 1);
+        Bytes::from_static(b"\n")
+    })
 }

@@ -17,14 +17,14 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use etcd_budget::{Budget, Client, Pool};
 use etcd_transport::{Upgraded, pending_upgrade};
-use futures_util::stream::SplitStream;
-use futures_util::{StreamExt, stream};
+use futures_util::{FutureExt as _, StreamExt, stream};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
-use tokio::sync::mpsc;
+use tokio::io::{Join, ReadHalf, Sink, WriteHalf};
+use tokio::sync::{broadcast, mpsc};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
-use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
+use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tonic::Code;
 
@@ -32,12 +32,14 @@ use crate::Gateway;
 use crate::gateway::client;
 use crate::gateway::error::GatewayError;
 use crate::gateway::metadata;
-use crate::gateway::websocket::message_writer::{FRAME_BYTES, MessageWriter};
+use crate::gateway::websocket::message_writer::MessageWriter;
 use crate::gateway::websocket::receive_budget::CountedSocket;
 use crate::http_methods::text;
 
 /// The number of incoming messages that are buffered for the call.
 const QUEUE_CAPACITY: usize = 1;
+/// Of more unanswered pings, only the newest get a pong (RFC 6455, section 5.5.3).
+const MAX_PINGS: usize = 8;
 /// The buffer that every socket keeps.
 const READ_BUFFER_BYTES: usize = 8 << 10;
 /// The authorization scheme, which is also the WebSocket subprotocol.
@@ -49,10 +51,19 @@ const CONTROL_FRAME_BYTES: usize = 6;
 /// The only version of the protocol (RFC 6455).
 const VERSION: &str = "13";
 
-type WebSocket = WebSocketStream<CountedSocket<Upgraded>>;
+/// The library only reads. What it writes is discarded, because [`MessageWriter`] sends all frames.
+type Reader = WebSocketStream<Join<CountedSocket<ReadHalf<Upgraded>>, Sink>>;
+type Writer = MessageWriter<WriteHalf<Upgraded>>;
 
-/// The budget has no room for a message of the client.
-struct NoRoom;
+/// Why no more messages are read.
+enum ReadEnd {
+    /// The client has sent a close frame.
+    Closed(Option<CloseFrame>),
+    /// The budget has no room for a message of the client.
+    NoRoom,
+    /// The connection has ended, or the client has broken the protocol.
+    Failed,
+}
 
 /// Whether a request asks for a WebSocket.
 pub(crate) fn is_upgrade(headers: &HeaderMap) -> bool {
@@ -159,68 +170,79 @@ async fn run_call(gateway: Gateway, path: String, call: Parts, socket: Upgraded)
     let (budget, client) = (gateway.budget.clone(), client(metadata::remote(&call)));
     let (received, limit) = (Arc::default(), gateway.json_limit);
     let memory = budget.reservation(Pool::Streams, client.clone());
-    let socket = CountedSocket::new(socket, Arc::clone(&received), memory);
+    let (read_half, write_half) = tokio::io::split(socket);
+    let read_half = CountedSocket::new(read_half, Arc::clone(&received), memory);
     let config = WebSocketConfig::default()
         .read_buffer_size(READ_BUFFER_BYTES)
         .write_buffer_size(0)
-        // Pongs would pile up for a client that sends pings and reads nothing.
-        .max_write_buffer_size(2 * FRAME_BYTES)
         .max_message_size(Some(limit))
         .max_frame_size(Some(limit));
-    let socket = WebSocket::from_raw_socket(socket, Role::Server, Some(config)).await;
-    let (sink, mut source) = socket.split();
-    let mut writer = MessageWriter::new(sink);
+    let read_only = tokio::io::join(read_half, tokio::io::sink());
+    let mut reader = Reader::from_raw_socket(read_only, Role::Server, Some(config)).await;
+    let mut writer = MessageWriter::new(write_half);
+    let (ping_sender, pings) = broadcast::channel(MAX_PINGS);
     let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let messages = stream::unfold(receiver, async |mut receiver: mpsc::Receiver<Bytes>| {
         let message = receiver.recv().await?;
         Some((Ok::<_, Infallible>(message), receiver))
     });
-    let responding = async {
-        let response = gateway.handle(&path, call, Body::from_stream(messages)).await;
-        writer.write_lines(response.into_body()).await;
+    let response = gateway.handle(&path, call, Body::from_stream(messages));
+    let chunks = response.map(|response| response.into_body().into_data_stream()).flatten_stream();
+    let end = tokio::select! {
+        _ = writer.write_lines(chunks, pings) => return,
+        end = read(&mut reader, &received, sender, &ping_sender) => end,
     };
-    let ended = tokio::select! {
-        () = responding => Ok(()),
-        ended = read(&mut source, &received, sender) => ended,
-    };
-    let Err(NoRoom) = ended else { return };
-    let Some(sink) = writer.between_messages() else {
-        return budget.report(Pool::Streams.name(), &client);
-    };
-    refuse(sink.reunite(source).expect("they are a pair"), limit, &budget, &client).await;
+    match (end, writer.between_messages()) {
+        (ReadEnd::Closed(frame), Some(writer)) => writer.close(frame.map(|it| it.code)).await,
+        (ReadEnd::NoRoom, Some(writer)) => refuse(reader, writer, limit, &budget, &client).await,
+        (ReadEnd::NoRoom, None) => budget.report(Pool::Streams.name(), &client),
+        (ReadEnd::Closed(_), None) | (ReadEnd::Failed, _) => {}
+    }
 }
 
 /// Discards the rest of a message during the delay: a client that is still sending would see a reset in
 /// place of the refusal.
-async fn refuse(mut socket: WebSocket, limit: usize, budget: &Budget, client: &Client) {
+async fn refuse(
+    mut reader: Reader,
+    writer: Writer,
+    limit: usize,
+    budget: &Budget,
+    client: &Client,
+) {
     let mut refusal = pin!(budget.refuse(Pool::Streams, client));
     let error = tokio::select! {
         error = &mut refusal => error,
-        _ = socket.get_mut().discard(limit) => refusal.await,
+        _ = reader.get_mut().reader_mut().discard(limit) => refusal.await,
     };
     let line = GatewayError::new(Code::Unavailable, error.to_string()).line();
-    MessageWriter::new(socket).write_lines(line.into()).await;
+    writer.write_last(line.trim_ascii_end()).await;
 }
 
-/// Forwards the client's messages to the call until the client closes the socket.
+/// Forwards the client's messages to the call, and its pings to the writer.
 async fn read(
-    source: &mut SplitStream<WebSocket>,
+    reader: &mut Reader,
     received: &AtomicUsize,
     sender: mpsc::Sender<Bytes>,
-) -> Result<(), NoRoom> {
+    pings: &broadcast::Sender<Bytes>,
+) -> ReadEnd {
     loop {
-        let data = match source.next().await {
+        let data = match reader.next().await {
             Some(Ok(message @ (Message::Text(_) | Message::Binary(_)))) => message.into_data(),
-            // The library answers pings. They may come between the fragments of a message.
-            Some(Ok(Message::Ping(data) | Message::Pong(data))) => {
-                let bytes = CONTROL_FRAME_BYTES + data.len();
+            // These may come between the fragments of a message.
+            Some(Ok(message @ (Message::Ping(_) | Message::Pong(_)))) => {
+                let bytes = CONTROL_FRAME_BYTES + message.len();
                 received.store(received.load(Relaxed).saturating_sub(bytes), Relaxed);
+                if let Message::Ping(data) = message {
+                    // A slice would keep the whole read buffer. The writer receives as long as this runs.
+                    let _ = pings.send(Bytes::copy_from_slice(&data));
+                }
                 continue;
             }
+            Some(Ok(Message::Close(frame))) => return ReadEnd::Closed(frame),
             Some(Err(Error::Io(error))) if error.kind() == ErrorKind::OutOfMemory => {
-                return Err(NoRoom);
+                return ReadEnd::NoRoom;
             }
-            _ => return Ok(()),
+            _ => return ReadEnd::Failed,
         };
         received.store(0, Relaxed);
         // The newline separates messages, and terminates a top-level number.

@@ -134,7 +134,8 @@ impl Limits {
             .max_local_error_reset_streams(MAX_CANCELLED_REQUESTS);
         if !self.admission.is_for_peers() {
             let budget = &self.admission.budget;
-            http.http1().max_buf_size(http1_buffer_bytes(budget));
+            // Go's server capitalizes the names of headers, and a simple client may compare them as they are.
+            http.http1().title_case_headers(true).max_buf_size(http1_buffer_bytes(budget));
             http.http2().max_send_buf_size(budget.send_buffer_bytes());
             if *budget.options() != Options::UNLIMITED {
                 http.http2()

@@ -1,105 +1,158 @@
-//! Sends the lines of a response as WebSocket messages. A long one is fragmented, so it is never whole.
+//! Sends the lines of a response as WebSocket messages, one frame for each chunk.
+//!
+//! It writes to the socket itself, because the library would copy each frame into a buffer that never shrinks.
 
-use axum::body::Body;
-use bytes::Bytes;
-use futures_util::{Sink, SinkExt as _, TryStreamExt as _};
-use tokio_tungstenite::tungstenite::Message;
-use tokio_tungstenite::tungstenite::protocol::frame::Frame;
-use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
+use std::pin::pin;
 
-/// The longest frame. The library copies each into a buffer that never shrinks.
-pub(crate) const FRAME_BYTES: usize = 32 << 10;
+use bytes::{Buf as _, Bytes};
+use futures_util::{Stream, StreamExt as _};
+use tokio::io::{AsyncWrite, AsyncWriteExt as _};
+use tokio::sync::broadcast;
+use tokio::sync::broadcast::error::RecvError;
+use tokio_tungstenite::tungstenite::protocol::frame::FrameHeader;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Control, Data, OpCode};
 
 pub(crate) struct MessageWriter<S> {
-    sink: S,
+    socket: S,
     /// Whether a message has begun, and lacks its last frame.
     is_in_message: bool,
+    /// Stays set if a write is cancelled, which may have sent a part of its frame.
+    is_in_frame: bool,
 }
 
-impl<S: Sink<Message> + Unpin> MessageWriter<S> {
-    pub(crate) fn new(sink: S) -> MessageWriter<S> {
-        MessageWriter { sink, is_in_message: false }
+/// Whether a frame ends its message.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fragment {
+    Last,
+    NotLast,
+}
+
+impl<S: AsyncWrite + Unpin> MessageWriter<S> {
+    pub(crate) fn new(socket: S) -> MessageWriter<S> {
+        MessageWriter { socket, is_in_message: false, is_in_frame: false }
     }
 
-    /// The sink, unless the client waits for the rest of a message.
-    pub(crate) fn between_messages(self) -> Option<S> {
-        (!self.is_in_message).then_some(self.sink)
+    /// Itself, unless the client waits for the rest of a frame or a message.
+    pub(crate) fn between_messages(self) -> Option<Self> {
+        (!self.is_in_message && !self.is_in_frame).then_some(self)
     }
 
-    /// Sends a body whose lines end with its chunks. The last line may lack a newline. Returns `None` if the body
-    /// or the socket fails.
-    pub(crate) async fn write_lines(&mut self, body: Body) -> Option<()> {
-        let mut chunks = body.into_data_stream();
-        // The end of the last chunk. Only the next one tells whether it ends its message.
+    /// Sends lines that end with their chunks, and answers pings meanwhile. The last line may lack a newline.
+    /// Returns `None` if the chunks or the socket fail, or if the sender of the pings is dropped.
+    pub(crate) async fn write_lines<E>(
+        &mut self,
+        chunks: impl Stream<Item = Result<Bytes, E>>,
+        mut pings: broadcast::Receiver<Bytes>,
+    ) -> Option<()> {
+        let mut chunks = pin!(chunks.map(Result::ok));
+        // A chunk without a newline. Only the next one tells whether it ends its message.
         let mut held = Bytes::new();
-        while let Some(mut chunk) = chunks.try_next().await.ok()? {
-            if !held.is_empty() {
-                self.send(std::mem::take(&mut held), false).await?;
-            }
-            let ends_line = chunk.ends_with(b"\n");
-            chunk.truncate(chunk.len() - usize::from(ends_line));
-            while chunk.len() > FRAME_BYTES {
-                self.send(chunk.split_to(FRAME_BYTES), false).await?;
-            }
-            match ends_line {
-                true => self.send(chunk, true).await?,
-                // A slice would keep the whole chunk.
-                false => held = Bytes::copy_from_slice(&chunk),
+        loop {
+            tokio::select! {
+                chunk = chunks.next() => match chunk {
+                    Some(chunk) => held = self.write_chunk(held, chunk?).await?,
+                    None if held.is_empty() => return Some(()),
+                    None => return self.write_text(&held, Fragment::Last).await,
+                },
+                ping = pings.recv() => match ping {
+                    Ok(data) => self.write_control(Control::Pong, &data).await?,
+                    Err(RecvError::Lagged(_)) => {}
+                    Err(RecvError::Closed) => return None,
+                },
             }
         }
-        if self.is_in_message || !held.is_empty() {
-            self.send(held, true).await?;
-        }
-        Some(())
     }
 
-    async fn send(&mut self, data: Bytes, is_final: bool) -> Option<()> {
-        let kind = if self.is_in_message { Data::Continue } else { Data::Text };
-        // The flag stays set if this future is dropped: the frame may have been sent or not.
-        self.is_in_message = true;
-        let frame = Frame::message(data, OpCode::Data(kind), is_final);
-        self.sink.send(Message::Frame(frame)).await.ok()?;
+    /// Sends one more message. The connection ends, whether that succeeds or not.
+    pub(crate) async fn write_last(mut self, text: &[u8]) {
+        self.write_text(text, Fragment::Last).await;
+    }
+
+    /// Answers the client's close frame with its code. The connection ends, whether that succeeds or not.
+    pub(crate) async fn close(mut self, code: Option<CloseCode>) {
+        let code = code.map(|code| u16::from(code).to_be_bytes());
+        self.write_control(Control::Close, code.as_ref().map_or(&[], |code| code)).await;
+    }
+
+    /// Returns what to hold until the next chunk.
+    async fn write_chunk(&mut self, held: Bytes, chunk: Bytes) -> Option<Bytes> {
+        let line_end = chunk.strip_suffix(b"\n");
+        if line_end.is_some_and(<[u8]>::is_empty) {
+            self.write_text(&held, Fragment::Last).await?;
+            return Some(Bytes::new());
+        }
+        if !held.is_empty() {
+            self.write_text(&held, Fragment::NotLast).await?;
+        }
+        match line_end {
+            Some(text) => self.write_text(text, Fragment::Last).await.map(|()| Bytes::new()),
+            None => Some(chunk),
+        }
+    }
+
+    async fn write_text(&mut self, text: &[u8], fragment: Fragment) -> Option<()> {
+        let opcode = OpCode::Data(if self.is_in_message { Data::Continue } else { Data::Text });
+        let is_final = fragment == Fragment::Last;
         self.is_in_message = !is_final;
+        self.write_frame(FrameHeader { opcode, is_final, ..FrameHeader::default() }, text).await
+    }
+
+    async fn write_control(&mut self, kind: Control, data: &[u8]) -> Option<()> {
+        let opcode = OpCode::Control(kind);
+        self.write_frame(FrameHeader { opcode, is_final: true, ..FrameHeader::default() }, data)
+            .await
+    }
+
+    async fn write_frame(&mut self, header: FrameHeader, payload: &[u8]) -> Option<()> {
+        let mut head = Vec::new();
+        header.format(payload.len() as u64, &mut head).expect("a vector takes all bytes");
+        self.is_in_frame = true;
+        self.socket.write_all_buf(&mut head.as_slice().chain(payload)).await.ok()?;
+        self.socket.flush().await.ok()?;
+        self.is_in_frame = false;
         Some(())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::io;
-
-    use futures_util::stream;
+    use futures_util::{FutureExt as _, stream};
 
     use super::*;
 
-    /// Whether each frame begins a message, its length, and whether it ends one.
-    async fn frames(chunks: Vec<io::Result<String>>) -> Vec<(bool, usize, bool)> {
+    /// The bytes that are sent for these chunks, of which `None` is an error.
+    async fn sent(chunks: &[Option<&'static str>]) -> Vec<u8> {
         let mut writer = MessageWriter::new(Vec::new());
-        writer.write_lines(Body::from_stream(stream::iter(chunks))).await;
-        let describe = |message| {
-            let Message::Frame(frame) = message else { panic!("no frame") };
-            let header = frame.header();
-            (header.opcode == OpCode::Data(Data::Text), frame.payload().len(), header.is_final)
-        };
-        writer.sink.into_iter().map(describe).collect()
+        let (_sender, pings) = broadcast::channel(1);
+        let chunks = chunks.iter().map(|chunk| chunk.map(Bytes::from).ok_or(()));
+        writer.write_lines(stream::iter(chunks), pings).await;
+        writer.socket
     }
 
     #[tokio::test]
-    async fn a_short_line_is_one_frame_with_or_without_its_newline() {
-        let chunks = vec![Ok("ab\n".to_owned()), Ok("cde".to_owned())];
-        assert_eq!(frames(chunks).await, [(true, 2, true), (true, 3, true)]);
+    async fn a_line_is_one_frame_wherever_its_newline_is() {
+        let chunks = ["ab\n", "cd", "\n", "ef"].map(Some);
+        assert_eq!(sent(&chunks).await, b"\x81\x02ab\x81\x02cd\x81\x02ef");
     }
 
     #[tokio::test]
-    async fn a_long_line_is_fragmented() {
-        let chunks = vec![Ok("x".repeat(FRAME_BYTES + 1)), Ok("yz\n".to_owned())];
-        let expected = [(true, FRAME_BYTES, false), (false, 1, false), (false, 2, true)];
-        assert_eq!(frames(chunks).await, expected);
+    async fn a_line_of_several_chunks_is_fragmented() {
+        let chunks = ["ab", "cd", "ef\n", "g", "h", "\n"].map(Some);
+        assert_eq!(sent(&chunks).await, b"\x01\x02ab\x00\x02cd\x80\x02ef\x01\x01g\x80\x01h");
     }
 
     #[tokio::test]
     async fn a_failed_response_does_not_end_its_message() {
-        let chunks = vec![Ok("a".to_owned()), Ok("b".to_owned()), Err(io::Error::other("broken"))];
-        assert_eq!(frames(chunks).await, [(true, 1, false)]);
+        assert_eq!(sent(&[Some("a"), Some("b"), None]).await, b"\x01\x01a");
+    }
+
+    #[tokio::test]
+    async fn nothing_follows_a_part_of_a_frame() {
+        let (_client, socket) = tokio::io::duplex(3);
+        let mut writer = MessageWriter::new(socket);
+        let (_sender, pings) = broadcast::channel(1);
+        let chunks = stream::iter([Ok::<_, ()>(Bytes::from("abc\n"))]);
+        assert!(writer.write_lines(chunks, pings).now_or_never().is_none());
+        assert!(writer.between_messages().is_none());
     }
 }
