@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use etcd_metrics::Stopwatch;
@@ -17,13 +17,16 @@ use crate::{Error, Revision};
 
 /// Hashing the summary of a record is cheaper than removing it, so this many batches share a pause.
 const HASHED_BATCHES: usize = 4;
+/// etcd's pause, which is there to let requests pass.
+const DEFAULT_SLEEP_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Options of the compactor.
 #[derive(Debug, Clone)]
 pub struct CompactorOptions {
     /// The maximum number of records that are removed between two pauses.
     pub batch_limit: usize,
-    /// The length of a pause.
+    /// The length of a pause. A pause is skipped if nobody has read or written keys since the last one began,
+    /// unless it is longer than the default: whoever asks for that may want to spare the disk or the host.
     pub sleep_interval: Duration,
     /// Whether compactions hash the records first.
     pub hashing: Hashing,
@@ -43,7 +46,7 @@ impl Default for CompactorOptions {
     fn default() -> CompactorOptions {
         CompactorOptions {
             batch_limit: 1000,
-            sleep_interval: Duration::from_millis(10),
+            sleep_interval: DEFAULT_SLEEP_INTERVAL,
             hashing: Hashing::On,
         }
     }
@@ -60,6 +63,8 @@ pub struct Compactor {
     /// Set once an unreadable record could not be removed. If it became readable, and the tombstone after
     /// it were gone, the next start would bring its key back.
     keeps_tombstones: Arc<AtomicBool>,
+    /// The number of the store's reads and writes when the last pause began.
+    seen_operations: Arc<AtomicU64>,
 }
 
 impl Compactor {
@@ -69,6 +74,7 @@ impl Compactor {
             store,
             options: CompactorOptions { batch_limit, ..options },
             keeps_tombstones: Arc::default(),
+            seen_operations: Arc::default(),
         }
     }
 
@@ -232,7 +238,18 @@ impl Compactor {
     }
 
     fn pause(&self, epoch: u64) -> Pause {
-        self.store.schedule.pause(epoch, self.options.sleep_interval)
+        self.store.schedule.pause(epoch, self.next_pause())
+    }
+
+    /// The length of the pause that begins now.
+    fn next_pause(&self) -> Duration {
+        let metrics = &self.store.metrics;
+        let operations = metrics.puts.get() + metrics.deletes.get() + metrics.ranges.get();
+        let is_quiet = self.seen_operations.swap(operations, Ordering::Relaxed) == operations;
+        match self.options.sleep_interval {
+            interval if is_quiet && interval <= DEFAULT_SLEEP_INTERVAL => Duration::ZERO,
+            interval => interval,
+        }
     }
 }
 
@@ -258,6 +275,23 @@ mod tests {
         storage.commit(batch)?;
         writer.publish();
         Ok((storage, mvcc, writer))
+    }
+
+    #[test]
+    fn the_compactor_pauses_only_after_a_read_or_a_write_unless_its_interval_was_raised()
+    -> Result<(), Error> {
+        let directory = tempfile::tempdir().expect("a directory");
+        let (_storage, mvcc, _writer) = store(&directory)?;
+        let two_pauses = |compactor: &Compactor| [(); 2].map(|()| compactor.next_pause());
+        let compactor = mvcc.compactor(CompactorOptions::default());
+        assert_eq!(two_pauses(&compactor), [DEFAULT_SLEEP_INTERVAL, Duration::ZERO], "after puts");
+        mvcc.metrics().ranges.increment();
+        assert_eq!(two_pauses(&compactor), [DEFAULT_SLEEP_INTERVAL, Duration::ZERO], "after a get");
+
+        let sleep_interval = 2 * DEFAULT_SLEEP_INTERVAL;
+        let slow = mvcc.compactor(CompactorOptions { sleep_interval, ..Default::default() });
+        assert_eq!(two_pauses(&slow), [sleep_interval; 2]);
+        Ok(())
     }
 
     #[test]
