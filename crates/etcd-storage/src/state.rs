@@ -312,6 +312,11 @@ impl Storage {
         FrozenView::new(self.shared.current.load_full())
     }
 
+    /// The bytes of the cached blocks of revisions. [`Storage::engine_stats`] has those of the other tables.
+    pub fn cache_bytes(&self) -> usize {
+        self.shared.current.load().revisions.cache_bytes()
+    }
+
     /// Frees the cached blocks of revisions, for when memory is short.
     pub fn clear_cache(&self) {
         self.shared.current.load().revisions.clear_cache();

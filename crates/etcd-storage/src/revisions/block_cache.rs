@@ -3,13 +3,15 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use parking_lot::RwLock;
+use parking_lot::{RwLock, RwLockUpgradableReadGuard};
 
 use super::block::BLOCK_BYTES;
 
 /// Longer blocks are not cached: they hold large rows, and a system call is cheap compared with
 /// reading such a row.
 const CACHED_BYTES_MAX: usize = 2 * BLOCK_BYTES;
+/// A slot grows in these steps. jemalloc has a size class for each, so the cache's bytes are exact.
+const SLOT_STEP_BYTES: usize = 1 << 10;
 
 /// The number of a file, and the index of a block in it.
 type BlockId = (u64, usize);
@@ -61,6 +63,22 @@ impl BlockCache {
         self.slots.iter().map(|slot| u64::from(slot.read().hits.swap(0, Ordering::Relaxed))).sum()
     }
 
+    /// The bytes that are allocated for blocks.
+    pub(super) fn bytes(&self) -> usize {
+        self.slots.iter().map(|slot| slot.read().rows.capacity()).sum()
+    }
+
+    /// Frees the blocks of the files with these numbers.
+    pub(super) fn remove_files(&self, numbers: &[u64]) {
+        for slot in &self.slots {
+            // A write lock on every slot would make the readers of other files wait.
+            let slot = slot.upgradable_read();
+            if numbers.contains(&slot.id.0) {
+                RwLockUpgradableReadGuard::upgrade(slot).rows = Vec::new();
+            }
+        }
+    }
+
     /// Frees all blocks.
     pub(super) fn clear(&self) {
         self.slots.iter().for_each(|slot| *slot.write() = Slot::default());
@@ -75,8 +93,8 @@ impl BlockCache {
         if slot.rows.is_empty() || slot.missed == id {
             slot.id = id;
             slot.rows.clear();
+            slot.rows.reserve_exact(rows.len().next_multiple_of(SLOT_STEP_BYTES));
             slot.rows.extend_from_slice(rows);
-            slot.rows.shrink_to(CACHED_BYTES_MAX);
         }
         slot.missed = id;
     }

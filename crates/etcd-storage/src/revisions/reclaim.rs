@@ -64,7 +64,7 @@ impl Revisions {
     pub(crate) fn replace(&self, files: &[IndexedFile]) -> Result<(), Error> {
         let rewritten = self.rewrite(files)?;
         let numbers: Vec<_> = files.iter().map(|file| file.file.number).collect();
-        self.appender().replace(&numbers, rewritten);
+        self.replace_files(&numbers, rewritten);
         Ok(())
     }
 

@@ -24,6 +24,7 @@ use crate::{Error, Seek};
 /// The table of revisions. It allows one writer and any number of concurrent readers.
 pub(crate) struct Revisions {
     contents: Arc<RwLock<Contents>>,
+    /// Invariant: it has only blocks of files in `contents`, except while a file is being replaced.
     cache: BlockCache,
     appender: Mutex<Appender>,
     /// Held while rows are deleted or files rewritten. Lock order: before `appender`.
@@ -117,10 +118,10 @@ impl Revisions {
         mut read: impl FnMut(Option<&[u8]>) -> T,
     ) -> Result<T, Error> {
         let contents = self.contents.read();
-        let BlockLocation::Block { file, block } = contents.seek(key) else {
+        let BlockLocation::Block { file: index, block } = contents.seek(key) else {
             return Ok(read(contents.buffered_value(key)));
         };
-        let Some(file) = contents.file(file) else { return Ok(read(None)) };
+        let Some(file) = contents.file(index) else { return Ok(read(None)) };
         let id = (file.file.number, block);
         if let Some(value) = self.cache.with_rows(id, |rows| read(file.value(block, rows, key))) {
             return Ok(value);
@@ -131,7 +132,13 @@ impl Revisions {
         let (rows, damage) = reader.read_or_rescue(&file, block)?;
         let value = file.value(block, rows, key);
         match damage {
-            None => self.cache.insert(id, rows),
+            None => {
+                // The file may have been replaced during the read.
+                let contents = self.contents.read();
+                if contents.file(index).is_some_and(|now| now.file.number == file.file.number) {
+                    self.cache.insert(id, rows);
+                }
+            }
             Some(damage) if value.is_some() => damage.check(key)?,
             Some(_) => {}
         }
@@ -156,6 +163,17 @@ impl Revisions {
     /// All rows as they are at this moment.
     pub(crate) fn contents(&self) -> Contents {
         self.contents.read().clone()
+    }
+
+    /// Replaces neighbouring closed files by a rewritten one or by none, and frees their cached blocks.
+    pub(super) fn replace_files(&self, numbers: &[u64], rewritten: Option<IndexedFile>) {
+        self.appender().replace(numbers, rewritten);
+        self.cache.remove_files(numbers);
+    }
+
+    /// The bytes of the cached blocks.
+    pub(crate) fn cache_bytes(&self) -> usize {
+        self.cache.bytes()
     }
 
     /// Frees the cached blocks.

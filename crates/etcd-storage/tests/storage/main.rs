@@ -1,5 +1,6 @@
 //! Tests of the public interface, on real files.
 
+mod block_cache;
 mod local_damage;
 mod log;
 mod log_crashes;
