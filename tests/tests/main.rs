@@ -5,6 +5,7 @@ mod auth_attacks;
 mod auto_compaction;
 mod backup;
 mod behaviour;
+mod compaction;
 mod cors;
 mod data_format;
 mod debug_pages;
