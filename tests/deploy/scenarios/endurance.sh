@@ -4,6 +4,8 @@ source $CHECK/scripts/member_hosts.sh
 ROUNDS=${ROUNDS:-6} ROUND_SECONDS=120
 # Fewer rounds would compare with members that have not yet filled their caches and logs.
 MIN_ROUNDS_FOR_GROWTH=15
+# What the heap of m1 may gain from the middle third of the rounds to the last. With 60 rounds that is 36 MiB a day.
+MAX_HEAP_RISE_KIB=1024
 # The faults do cause elections, and fail the proposals in flight.
 CAUSED_ALERTS='EtcdLeaderChangesOften|EtcdProposalsFail'
 
@@ -35,6 +37,14 @@ query() {
   curl --silent --fail http://127.0.0.1:9090/api/v1/query --data-urlencode "query=$1" | jq --raw-output ".data.result[] | $2"
 }
 alerts() { query "count by (alertname) (max_over_time(ALERTS{$1}[1w]))" .metric.alertname; }
+# heap_rise SECONDS: prints by how many KiB the heap of m1, without its caches and its index, is higher in the last seconds
+# than in as many before. It compares the 10th percentiles: requests, watchers and leadership come and go, and a leak stays.
+heap_rise() {
+  local m1='{instance="10.0.0.1:2381"}'
+  local heap="etcd_memory_allocated_bytes$m1 - etcd_index_bytes - sum without (cache) (etcd_memory_cache_bytes)"
+  query "round((quantile_over_time(0.1, ($heap)[$1s:]) - quantile_over_time(0.1, ($heap)[$1s:] offset $1s)) / 1024)" '.value[1]' |
+    grep --extended-regexp --line-regexp -- '-?[0-9]+'
+}
 eventually prints 3 query 'sum(up)' '.value[1]'
 
 kubectl create namespace load
@@ -89,6 +99,7 @@ usage() {
     $(du --summarize --total --block-size 1M $HOSTS/m[123]/data | awk 'END {print $1}')
 }
 
+start=$SECONDS
 for ((round = 0; round < ROUNDS; round++)); do
   end=$((SECONDS + ROUND_SECONDS))
   read -r fault host <<< "${FAULTS[round % ${#FAULTS[@]}]}"
@@ -103,6 +114,8 @@ for ((round = 0; round < ROUNDS; round++)); do
   usage >> usage
   say "round $((round + 1)) of $ROUNDS: $fault $host; memory, descriptors, disk: $(tail --lines 1 usage)"
 done
+third_seconds=$(((SECONDS - start) / 3))
+heap_rise_kib=$(heap_rise $third_seconds)
 touch stop
 wait $writer
 
@@ -139,4 +152,12 @@ if ((ROUNDS >= MIN_ROUNDS_FOR_GROWTH)); then
     END { for (n = 1; n <= 3; n++) if (level[2, n] > 1.1 * level[1, n]) exit 1 }' usage
 else
   say "growth is not checked: that needs ETCD_TEST_ROUNDS=$MIN_ROUNDS_FOR_GROWTH or more"
+fi
+
+say "without its caches, the heap of m1 has risen by $heap_rise_kib KiB in $third_seconds s"
+# Each third must have all faults, since they move the leadership and Kubernetes' watchers.
+if ((ROUNDS >= 3 * ${#FAULTS[@]})); then
+  ((heap_rise_kib <= MAX_HEAP_RISE_KIB)) || fail "that is $((heap_rise_kib * 86400 / third_seconds / 1024)) MiB a day"
+else
+  say "that is not checked: it needs ETCD_TEST_ROUNDS=$((3 * ${#FAULTS[@]})) or more"
 fi
