@@ -3,5 +3,6 @@
 mod workload;
 mod counts;
 mod cluster;
+mod memory;
 mod names;
 mod streams;

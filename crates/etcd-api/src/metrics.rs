@@ -4,6 +4,7 @@ mod member;
 mod keys;
 mod disk;
 mod budget;
+mod caches;
 mod consensus;
 
 use std::sync::Arc;
@@ -41,6 +42,7 @@ pub(crate) fn register(
     register("calls", |member, families| member.metrics.collect(families));
     register("keys", |member, families| keys::collect(&member.views, families));
     register("budget", budget::collect);
+    register("caches", caches::collect);
     register("disk", disk::collect);
     register("consensus", consensus::collect);
     Metrics::register_process(registry);

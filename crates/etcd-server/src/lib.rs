@@ -14,6 +14,7 @@ pub mod logging;
 mod limits;
 mod tls;
 mod certificate_metrics;
+mod allocator_metrics;
 mod systemd;
 mod start_log;
 mod authentication;
@@ -31,6 +32,6 @@ mod proxies;
 mod deprecated;
 
 pub use etcd_bootstrap::{CLUSTER_VERSION, ETCD_VERSION, Error, MIN_CLUSTER_VERSION};
-pub use process::run;
+pub use process::{run, run_with_allocator};
 pub use proxies::run_proxy;
 pub use server::Server;

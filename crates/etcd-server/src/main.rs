@@ -18,5 +18,16 @@ static ALLOCATOR_SETTINGS: &[u8; 70] =
     b"background_thread:true,narenas:4,dirty_decay_ms:4000,muzzy_decay_ms:0\0";
 
 fn main() -> ExitCode {
-    etcd_server::run_proxy().unwrap_or_else(etcd_server::run)
+    #[cfg(feature = "jemalloc")]
+    let run = || etcd_server::run_with_allocator(allocated_bytes);
+    #[cfg(not(feature = "jemalloc"))]
+    let run = etcd_server::run;
+    etcd_server::run_proxy().unwrap_or_else(run)
+}
+
+#[cfg(feature = "jemalloc")]
+fn allocated_bytes() -> Option<usize> {
+    // jemalloc updates its statistics only when the epoch advances.
+    tikv_jemalloc_ctl::epoch::advance().ok()?;
+    tikv_jemalloc_ctl::stats::allocated::read().ok()
 }

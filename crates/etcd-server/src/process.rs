@@ -13,6 +13,7 @@ use signal_hook::consts::{SIGALRM, SIGINT, SIGTERM, SIGUSR1, SIGUSR2};
 use signal_hook::low_level::emulate_default_handler;
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::allocator_metrics::AllocatedBytes;
 use crate::logging::{self, FATAL};
 use crate::server::background::Process;
 use crate::server::runtime;
@@ -37,10 +38,19 @@ enum Exit {
 ///
 /// It takes over the process: its signals, its umask, its limit of open files and its tracing subscriber.
 pub fn run() -> ExitCode {
+    run_process(None)
+}
+
+/// Like [`run`], and exports what `allocated_bytes` returns at each scrape as `etcd_memory_allocated_bytes`.
+pub fn run_with_allocator(allocated_bytes: fn() -> Option<usize>) -> ExitCode {
+    run_process(Some(allocated_bytes))
+}
+
+fn run_process(allocator: Option<AllocatedBytes>) -> ExitCode {
     ignore_unused_signals();
     let arguments = std::env::args_os().skip(1);
     match ServerConfig::load(arguments, std::env::vars_os(), default_route) {
-        Ok(Action::Run { config, warnings }) => start(*config, warnings),
+        Ok(Action::Run { config, warnings }) => start(*config, warnings, allocator),
         Ok(Action::Help(text)) => print(&text),
         Ok(_) => print(&version::text()),
         Err(error @ etcd_config::Error::Usage(_)) => {
@@ -65,7 +75,11 @@ pub(crate) fn ignore_unused_signals() {
     }
 }
 
-fn start(config: ServerConfig, warnings: Vec<Warning>) -> ExitCode {
+fn start(
+    config: ServerConfig,
+    warnings: Vec<Warning>,
+    allocator: Option<AllocatedBytes>,
+) -> ExitCode {
     let log = match etcd_logging::init_non_blocking(&config.logging) {
         Ok(log) => log,
         Err(error) => {
@@ -93,7 +107,7 @@ fn start(config: ServerConfig, warnings: Vec<Warning>) -> ExitCode {
     limits::raise_open_files();
     let exit = match runtime::start() {
         Ok(runtime) => {
-            let exit = runtime.block_on(serve(config));
+            let exit = runtime.block_on(serve(config, allocator));
             runtime.shutdown_background();
             exit
         }
@@ -111,7 +125,7 @@ fn start(config: ServerConfig, warnings: Vec<Warning>) -> ExitCode {
 }
 
 /// Runs the member until a signal, a fatal error, or its removal.
-async fn serve(config: ServerConfig) -> Exit {
+async fn serve(config: ServerConfig, allocator: Option<AllocatedBytes>) -> Exit {
     let signals = [SignalKind::terminate(), SignalKind::interrupt(), DRAIN].map(signal);
     let [Ok(mut terminate), Ok(mut interrupt), Ok(mut drain)] = signals else {
         return fail(&Error::Configuration("cannot listen for signals".to_owned()), None);
@@ -126,7 +140,8 @@ async fn serve(config: ServerConfig) -> Exit {
         signal
     };
     let starting = async {
-        let bound = bind(config).await?;
+        let mut bound = bind(config).await?;
+        bound.allocator = allocator;
         // RocksDB sets no permissions on its files. Unix sockets are bound by now, with the operator's umask.
         umask(Mode::RWXG | Mode::RWXO);
         bound.start(Process::Own, None).await

@@ -191,6 +191,11 @@ impl Hub {
         self.shared.streams.load(Ordering::Acquire)
     }
 
+    /// About how many bytes the newest revisions take, which the hub keeps for watchers that lag.
+    pub fn cache_bytes(&self) -> usize {
+        self.shared.lock().recent.bytes()
+    }
+
     /// How many watchers read history.
     pub fn unsynced_watchers(&self) -> u64 {
         let synced = self.shared.lock().watchers as u64;

@@ -138,6 +138,11 @@ impl RecentChanges {
         tail
     }
 
+    /// About how many bytes the cached changes take.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// The oldest cached revision.
     pub(crate) fn first(&self) -> Option<i64> {
         Some(self.batches.front()?.batch.first()?.revision)

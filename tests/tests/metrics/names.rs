@@ -19,6 +19,7 @@ const OWN_PREFIXES: &[&str] = &[
     "etcd_member_",
     "etcd_build_",
     "etcd_budget_",
+    "etcd_memory_",
 ];
 
 /// Metrics that etcd exports only after a failure, so the recording lacks them.

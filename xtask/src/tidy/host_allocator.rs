@@ -9,7 +9,8 @@ use anyhow::Result;
 
 use crate::{cargo, subprocess};
 
-const ALLOWED: [&str; 3] = ["tikv-jemalloc-sys", "tikv-jemallocator", "etcd-server"];
+const ALLOWED: [&str; 4] =
+    ["tikv-jemalloc-sys", "tikv-jemalloc-ctl", "tikv-jemallocator", "etcd-server"];
 
 pub(super) fn check(root: &Path) -> Result<Vec<String>> {
     let mut tree = cargo::command(root);

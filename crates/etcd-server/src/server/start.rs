@@ -23,6 +23,7 @@ use etcd_transport::{Dialer, PeerListener};
 use super::Server;
 use super::background::Process;
 use super::runtime::OwnRuntime;
+use crate::allocator_metrics::{self, AllocatedBytes};
 use crate::backup::MemberBackup;
 use crate::certificate_metrics::CertificateMetrics;
 use crate::client_listeners::ClientListeners;
@@ -33,6 +34,8 @@ use crate::{Error, authentication, memory_lock, settings, spans, start_log, tls}
 pub(crate) struct Bound {
     pub(crate) config: ServerConfig,
     pub(crate) listeners: Listeners,
+    /// `None` unless the program has named its allocator.
+    pub(crate) allocator: Option<AllocatedBytes>,
     parts: Parts,
     tenant_limits: TenantLimits,
     dialers: Dialers,
@@ -67,11 +70,14 @@ impl Bound {
         process: Process,
         runtime: Option<Arc<OwnRuntime>>,
     ) -> Result<Server, Error> {
-        let Bound { config, listeners, parts, tenant_limits, dialers } = self;
+        let Bound { config, listeners, allocator, parts, tenant_limits, dialers } = self;
         let data = load(&config, &dialers, &listeners.peers).await?;
         let is_restart = data.is_restart;
         let dialer = if is_restart { dialers.known } else { dialers.initial };
         let server = start_raft(config, data, parts, dialer, runtime).await?;
+        if let Some(allocator) = allocator {
+            allocator_metrics::register(&server.http.registry, allocator);
+        }
         server.start_background_tasks(tenant_limits, process)?;
         serve(server, listeners, is_restart).await
     }
@@ -102,7 +108,7 @@ pub(crate) async fn bind(config: ServerConfig) -> Result<Bound, Error> {
     };
     let known = settings::dialer(member, clustering, tls.dialer);
     let dialers = Dialers { initial: tls::bootstrap_dialer(&known, security, discovery), known };
-    Ok(Bound { config, listeners, parts, tenant_limits, dialers })
+    Ok(Bound { config, listeners, allocator: None, parts, tenant_limits, dialers })
 }
 
 async fn load(
