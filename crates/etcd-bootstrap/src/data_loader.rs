@@ -1,6 +1,7 @@
 //! Loads the data of a member at its start. If they are damaged, it gets them from the other members.
 
 use std::collections::BTreeSet;
+use std::time::UNIX_EPOCH;
 
 use etcd_apply::{Applier, Views};
 use etcd_budget::Budget;
@@ -147,7 +148,8 @@ impl<'c> DataLoader<'c> {
         let founders = Founders::new(identity, initial_members.as_ref(), dialer, &directory);
         if self.force_new_cluster {
             data.storage.begin_to_write()?;
-            etcd_raft::force_new_cluster(&data.log, &data.storage, identity.member).await?;
+            let now = UNIX_EPOCH.elapsed().map_or(0, |it| it.as_micros() as i64);
+            etcd_raft::force_new_cluster_at(&data.log, &data.storage, identity.member, now).await?;
         } else if is_restart && founders.has_refused().await {
             founders.wait_for_other_cluster().await;
         }

@@ -50,5 +50,12 @@ pub fn register(state: &AppState, role: Role, clustering: &Clustering) {
                 (vec![("Remote", name.as_str())], raft.has_other_history(*id).into())
             }),
         );
+        families.gauges(
+            "etcd_member_copy_refused",
+            "Whether this member refuses a process that has that one's id, but does not answer at its peer URLs.",
+            members.iter().map(|(name, id)| {
+                (vec![("Remote", name.as_str())], raft.refuses_copy_of(*id).into())
+            }),
+        );
     });
 }

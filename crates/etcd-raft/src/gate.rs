@@ -1,5 +1,6 @@
 //! The gate that every stream, vote, campaign and client request passes. It keeps the member's status and history.
 
+pub(crate) mod incarnations;
 pub(crate) mod handshake;
 pub(crate) mod comparisons;
 
@@ -18,6 +19,7 @@ use tonic::{Code, Status};
 
 use crate::gate::comparisons::Comparisons;
 use crate::gate::handshake::Handshake;
+use crate::gate::incarnations::{Claim, Incarnation, Incarnations};
 use crate::log::status_record::{Addresses, StatusRecord, encode};
 use crate::log::store::LogView;
 use crate::recovery::history::{History, Origin};
@@ -26,6 +28,8 @@ use crate::tasks::Tasks;
 
 /// The message for removed members, as in etcd.
 const REMOVED: &str = "cannot process message from removed member";
+/// The start of the message for a process that is not the one at the peer URLs of its member.
+pub(crate) const ANOTHER_PROCESS: &str = "another process is member";
 /// The most members that the gate remembers beside those of the log.
 const MAX_CONTACTS: usize = 64;
 /// The mark of the log for [`Gate::has_difference`]. Its value is one byte: 0 or 1.
@@ -39,11 +43,35 @@ pub(crate) struct Remote {
     pub(crate) id: MemberId,
     /// As it was when the stream was opened; `None` for an earlier release.
     pub(crate) record: Option<StatusRecord>,
+    /// `None` if it need not be verified.
+    incarnation: Option<Incarnation>,
+}
+
+impl Remote {
+    pub(crate) fn new(id: MemberId, handshake: Option<&Handshake>) -> Remote {
+        let record = handshake.map(|it| it.record);
+        let incarnation = Handshake::incarnation(handshake);
+        // Such a member refuses probes. It only asks for a rejoin point, and gets no requests on its streams.
+        let is_exempt = incarnation == Incarnation::EARLIER_RELEASE
+            && record.is_some_and(|it| matches!(it.status, MemberStatus::Rejoining { .. }));
+        Remote { id, record, incarnation: (!is_exempt).then_some(incarnation) }
+    }
+
+    /// The sender of a request on a stream that this member has opened, and checks by itself.
+    pub(crate) fn dialed(id: MemberId) -> Remote {
+        Remote { id, record: None, incarnation: None }
+    }
+
+    /// What must be verified.
+    pub(crate) fn claim(&self) -> Option<Claim> {
+        Some((self.id, self.incarnation?))
+    }
 }
 
 /// Decides what this member may do, and with whom.
 pub(crate) struct Gate {
     member: MemberId,
+    incarnations: Incarnations,
     /// Invariant: a change is submitted to the log before it shows here. So it is on disk before any vote or entry
     /// that it allows.
     record: watch::Sender<StatusRecord>,
@@ -97,6 +125,7 @@ impl Gate {
         let is_closed = AtomicBool::new(record.status == MemberStatus::Removed);
         Gate {
             member,
+            incarnations: Incarnations::new(),
             record: watch::Sender::new(record),
             is_closed,
             is_disputed: AtomicBool::default(),
@@ -107,6 +136,10 @@ impl Gate {
             log,
             tasks,
         }
+    }
+
+    pub(crate) fn incarnations(&self) -> &Incarnations {
+        &self.incarnations
     }
 
     pub(crate) fn record(&self) -> StatusRecord {
@@ -221,6 +254,28 @@ impl Gate {
             receiver_ran,
             binds_terms: true,
             knows_roles: true,
+            incarnation: self.incarnations.own,
+        }
+    }
+
+    /// Where the sender of a handshake must answer. This member's log may lack the entry that has added or moved it. So
+    /// the URLs in the sender's log count too if that is ahead; those of a copy lead to its original.
+    pub(crate) fn urls_of(&self, id: MemberId, handshake: Option<&Handshake>) -> Vec<String> {
+        let known = self.state.lock().addresses.get(&id.0).cloned();
+        let newer = handshake.filter(|it| known.is_none() || it.last > self.log.last());
+        let urls = known.iter().chain(newer.map(|it| &it.urls)).flatten();
+        Vec::from_iter(BTreeSet::from_iter(urls.cloned()))
+    }
+
+    /// A new member that lists only itself founds a cluster within moments, which may be too soon for a probe. It has
+    /// nothing to lose, so it takes a stranger's word that it has run before.
+    pub(crate) fn heed_unverified(&self, id: MemberId, handshake: Option<&Handshake>) {
+        let StatusRecord { status, history } = self.record();
+        if (status, history.origin) == (MemberStatus::Joining, Origin::None)
+            && handshake.is_some_and(|it| it.receiver_ran)
+            && !self.known_members().contains(&id.0)
+        {
+            self.observe(Event::RanBefore);
         }
     }
 
@@ -231,13 +286,13 @@ impl Gate {
         has_published || self.was_demoted(id)
     }
 
-    /// Learns from the handshake of a member, unless that member is refused.
+    /// Learns from the handshake of a verified member, unless that member is refused.
     pub(crate) fn accept_handshake(
         &self,
         id: MemberId,
         handshake: Option<Handshake>,
     ) -> Result<Remote, Status> {
-        let remote = Remote { id, record: handshake.as_ref().map(|it| it.record) };
+        let remote = Remote::new(id, handshake.as_ref());
         self.record_features(id, handshake.as_ref());
         let Some(Handshake { record: theirs, is_leader, last, urls, receiver_ran, .. }) = handshake
         else {
@@ -321,12 +376,16 @@ impl Gate {
         is_bootstrapped && members.len() == 1 && members.removed().len() == 0
     }
 
-    /// Refuses members of other histories, and all members once this one is removed.
+    /// Refuses members of other histories, processes that another one has replaced at their peer URLs, and all members
+    /// once this one is removed.
     pub(crate) fn check(&self, remote: &Remote) -> Result<(), Status> {
         let own = self.record().history;
         match remote.record {
             _ if self.is_closed() => Err(Status::unavailable("the member is stopping")),
             Some(theirs) if !own.matches(theirs.history) => Err(mismatch(own, theirs.history)),
+            _ if remote.claim().is_some_and(|it| !self.incarnations.is_verified(it)) => {
+                Err(Status::unavailable(format!("{ANOTHER_PROCESS} {} now", remote.id)))
+            }
             _ => Ok(()),
         }
     }

@@ -1,6 +1,7 @@
 //! What this member receives from the others: the service for their messages.
 
 pub(crate) mod message_handler;
+pub(crate) mod verification;
 mod incoming_stream;
 mod kept_state;
 
@@ -9,11 +10,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use axum::http::StatusCode;
+use axum::middleware::{Next, from_fn};
 use etcd_membership::{ClusterId, MemberId};
 use etcd_proto::raftpb::peer_server::{Peer, PeerServer};
 use etcd_proto::raftpb::snapshots_server::{Snapshots, SnapshotsServer};
 use etcd_proto::raftpb::{Message, MessageBatch, SnapshotChunk, TransferMessage};
 use etcd_storage::Storage;
+use etcd_transport::Connection;
 use futures_util::Stream;
 use futures_util::future::FutureExt as _;
 use openraft::storage::Snapshot;
@@ -27,6 +31,7 @@ use crate::gate::Remote;
 use crate::gate::handshake::Handshake;
 use crate::inbound::incoming_stream::IncomingStream;
 use crate::inbound::message_handler::MessageHandler;
+use crate::inbound::verification::Verifier;
 use crate::openraft_types::SnapshotMeta;
 use crate::peer_stream::codec;
 use crate::peer_stream::connection_driver::RequestHandler;
@@ -53,6 +58,7 @@ pub(crate) struct PeerService<M: StateMachine> {
 pub(crate) struct Shared<M: StateMachine> {
     pub(crate) cluster: ClusterId,
     pub(crate) handler: Arc<MessageHandler<M>>,
+    pub(crate) verifier: Verifier,
     pub(crate) storage: Storage,
     pub(crate) snapshots: SnapshotReceiver,
     pub(crate) snapshot_permits: Arc<Semaphore>,
@@ -77,23 +83,34 @@ impl<M: StateMachine> PeerService<M> {
         Routes::new(server).add_service(snapshots)
     }
 
-    /// The route of the framed protocol.
+    /// The route of the framed protocol. A refused member tries gRPC next, where the reason is logged and returned.
     pub(crate) fn upgrade_route(&self) -> Router {
         let service = self.clone();
-        UPGRADE.route(move |headers, connection| {
-            let shared = service.shared().ok()?;
-            let request =
-                Request::from_parts(MetadataMap::from_headers(headers), Extensions::new(), ());
-            // A refused member tries gRPC next, where the reason is logged and returned.
-            let (from, accepts_requests) = (shared.accept(&request)?, accepts_requests(&request));
-            let serving = shared.clone();
-            shared.handler.tasks.spawn_connection(async move {
-                if let Some(connection) = connection.await {
-                    serving.serve(from, accepts_requests, MessageStream::framed(connection)).await;
+        let route = UPGRADE.route(move |headers, connection| {
+            let (shared, metadata) = (service.shared().ok()?, MetadataMap::from_headers(headers));
+            if !is_probe(&metadata) {
+                let (from, serving) = (shared.pass_gate(&metadata).ok()?, shared.clone());
+                let accepts_requests = accepts_requests(&metadata);
+                shared.handler.tasks.spawn_connection(async move {
+                    if let Some(stream) = connection.await.map(MessageStream::framed) {
+                        serving.serve(from, accepts_requests, stream).await;
+                    }
+                });
+            }
+            Some(shared.stream_metadata(sender(&metadata)).into_headers())
+        });
+        let service = self.clone();
+        route.route_layer(from_fn(move |request: axum::extract::Request, next: Next| {
+            let (shared, headers) = (service.shared(), request.headers().clone());
+            async move {
+                match shared {
+                    Ok(shared) if shared.may_upgrade(&MetadataMap::from_headers(headers)).await => {
+                        Ok(next.run(request).await)
+                    }
+                    _ => Err(StatusCode::PRECONDITION_FAILED),
                 }
-            });
-            Some(shared.stream_metadata(from.id).into_headers())
-        })
+            }
+        }))
     }
 
     /// Handles requests that other members send on streams of this one.
@@ -103,7 +120,7 @@ impl<M: StateMachine> PeerService<M> {
             let shared = service.shared();
             async move {
                 let handler = &shared.ok()?.handler;
-                let from = Remote { id: MemberId(request.from), record: None };
+                let from = Remote::dialed(MemberId(request.from));
                 handler.peers.gate().check_incoming(&from).ok()?;
                 // The leader sends the entries again when its call has timed out.
                 if handler.lacks_space_for(std::slice::from_ref(&request)) {
@@ -153,26 +170,66 @@ impl<M: StateMachine> Shared<M> {
         metadata
     }
 
-    /// As [`Shared::check_metadata`], without a reason or a log line.
-    fn accept<T>(&self, request: &Request<T>) -> Option<Remote> {
-        let has = |name, value: String| request.metadata().get(name).is_some_and(|it| *it == value);
+    /// As [`Shared::admit`] up to the gate, without a reason or a log line.
+    async fn may_upgrade(&self, metadata: &MetadataMap) -> bool {
+        let has = |name, value: String| metadata.get(name).is_some_and(|it| *it == value);
         let is_addressed = has(header::CLUSTER, self.cluster.to_string())
             && has(header::TO, self.handler.member.to_string());
-        is_addressed.then(|| self.pass_gate(request).ok())?
+        if !is_addressed {
+            return false;
+        }
+        self.handler.peers.gate().incarnations().record_reached();
+        is_probe(metadata) || self.verify(metadata).await.is_ok()
     }
 
-    fn pass_gate<T>(&self, request: &Request<T>) -> Result<Remote, Status> {
-        let (gate, id) = (self.handler.peers.gate(), sender(request));
-        let handshake = Handshake::read(request.metadata());
-        gate.check_removed(&Remote { id, record: handshake.as_ref().map(|it| it.record) })?;
-        let remote = gate.accept_handshake(id, handshake)?;
+    /// Checks a stream whose address is right. `connection` is for the log.
+    async fn admit(
+        &self,
+        metadata: &MetadataMap,
+        connection: Option<&Connection>,
+    ) -> Result<Remote, Status> {
+        let (peers, from) = (&self.handler.peers, sender(metadata));
+        let admitted = self.verify(metadata).await.and_then(|()| self.pass_gate(metadata));
+        admitted.inspect_err(|status| match status.code() {
+            Code::FailedPrecondition => {
+                tracing::warn!(remote_peer_id = %from, "{}", status.message())
+            }
+            Code::PermissionDenied => tracing::warn!(
+                local_member_id = %self.handler.member, removed_member_id = %from,
+                "rejected Raft message from removed member"
+            ),
+            Code::Unauthenticated => {
+                let claim = (from, Handshake::incarnation(Handshake::read(metadata).as_ref()));
+                if peers.gate().incarnations().record_refused(claim, peers.timing().max_wait()) {
+                    tracing::warn!(
+                        remote_peer_id = %from, remote_addr = connection.map(Connection::address),
+                        reason = status.message(), "refused a process that is not at its member's peer URLs"
+                    );
+                }
+            }
+            _ => {}
+        })
+    }
+
+    /// Refuses removed members, and processes that do not answer at the peer URLs of their members.
+    async fn verify(&self, metadata: &MetadataMap) -> Result<(), Status> {
+        let (gate, handshake) = (self.handler.peers.gate(), Handshake::read(metadata));
+        let remote = Remote::new(sender(metadata), handshake.as_ref());
+        gate.check_removed(&remote)?;
+        gate.heed_unverified(remote.id, handshake.as_ref());
+        self.verifier.verify(remote, handshake.as_ref()).await.map_err(Status::unauthenticated)
+    }
+
+    fn pass_gate(&self, metadata: &MetadataMap) -> Result<Remote, Status> {
+        let gate = self.handler.peers.gate();
+        let remote = gate.accept_handshake(sender(metadata), Handshake::read(metadata))?;
         gate.check_incoming(&remote).map(|()| remote)
     }
 
     /// Refuses streams of other clusters, and those for other members.
-    fn check_metadata<T>(&self, request: &Request<T>) -> Result<Remote, Status> {
+    fn check_address(&self, metadata: &MetadataMap) -> Result<(), Status> {
         let text = |name| {
-            let value = request.metadata().get(name).and_then(|value| value.to_str().ok());
+            let value = metadata.get(name).and_then(|value| value.to_str().ok());
             value.unwrap_or_default().to_owned()
         };
         let (from, version) = (text(header::FROM), text(header::VERSION));
@@ -196,16 +253,8 @@ impl<M: StateMachine> Shared<M> {
             let message = format!("member ID mismatch: this is {}, not {to}", self.handler.member);
             return Err(Status::failed_precondition(message));
         }
-        self.pass_gate(request).inspect_err(|status| {
-            if status.code() == Code::FailedPrecondition {
-                tracing::warn!(remote_peer_id = %from, "{}", status.message());
-            } else if status.code() == Code::PermissionDenied {
-                tracing::warn!(
-                    local_member_id = %self.handler.member, removed_member_id = %from,
-                    "rejected Raft message from removed member"
-                );
-            }
-        })
+        self.handler.peers.gate().incarnations().record_reached();
+        Ok(())
     }
 
     /// Refuses a snapshot while the disk is full or hangs, or too many arrive. That spares its sender the checkpoint.
@@ -257,14 +306,19 @@ impl<M: StateMachine> Shared<M> {
 }
 
 /// The member that opened a stream.
-fn sender<T>(request: &Request<T>) -> MemberId {
-    let from = request.metadata().get(header::FROM).and_then(|from| from.to_str().ok());
+fn sender(metadata: &MetadataMap) -> MemberId {
+    let from = metadata.get(header::FROM).and_then(|from| from.to_str().ok());
     MemberId(from.and_then(|from| u64::from_str_radix(from, 16).ok()).unwrap_or_default())
 }
 
 /// Whether the member that opened a stream accepts requests on it.
-fn accepts_requests<T>(request: &Request<T>) -> bool {
-    request.metadata().contains_key(header::REVERSE)
+fn accepts_requests(metadata: &MetadataMap) -> bool {
+    metadata.contains_key(header::REVERSE)
+}
+
+/// Whether a stream was opened only for the handshake of its response.
+fn is_probe(metadata: &MetadataMap) -> bool {
+    metadata.contains_key(header::PROBE)
 }
 
 /// Whether the voters have confirmed the state of the member that opened a stream.
@@ -281,8 +335,14 @@ impl<M: StateMachine> Peer for PeerService<M> {
         request: Request<Streaming<MessageBatch>>,
     ) -> Result<Response<Self::MessagesStream>, Status> {
         let shared = self.shared()?;
-        let (from, accepts_requests) =
-            (shared.check_metadata(&request)?, accepts_requests(&request));
+        shared.check_address(request.metadata())?;
+        if is_probe(request.metadata()) {
+            let metadata = shared.stream_metadata(sender(request.metadata()));
+            let body = Box::pin(futures_util::stream::empty());
+            return Ok(Response::from_parts(metadata, body, Extensions::new()));
+        }
+        let from = shared.admit(request.metadata(), request.extensions().get()).await?;
+        let accepts_requests = accepts_requests(request.metadata());
         let (stream, body) = MessageStream::accept(request.into_inner());
         shared.handler.tasks.spawn_connection(shared.serve(from, accepts_requests, stream));
         Ok(Response::from_parts(shared.stream_metadata(from.id), Box::pin(body), Extensions::new()))
@@ -293,7 +353,8 @@ impl<M: StateMachine> Peer for PeerService<M> {
         request: Request<Streaming<SnapshotChunk>>,
     ) -> Result<Response<Message>, Status> {
         let shared = self.shared()?;
-        let sender = shared.check_metadata(&request)?;
+        shared.check_address(request.metadata())?;
+        let sender = shared.admit(request.metadata(), request.extensions().get()).await?;
         let is_confirmed = is_confirmed(&request);
         let _permit = shared.admit_snapshot()?;
         let (chunks, tasks) = (request.into_inner(), &shared.handler.tasks);
@@ -311,7 +372,8 @@ impl<M: StateMachine> Snapshots for PeerService<M> {
         request: Request<Streaming<TransferMessage>>,
     ) -> Result<Response<Self::TransferStream>, Status> {
         let shared = self.shared()?;
-        let sender = shared.check_metadata(&request)?;
+        shared.check_address(request.metadata())?;
+        let sender = shared.admit(request.metadata(), request.extensions().get()).await?;
         let is_confirmed = is_confirmed(&request);
         let permit = shared.admit_snapshot()?;
         let (sent, responses) = transfer::outgoing();

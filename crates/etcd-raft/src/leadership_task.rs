@@ -40,13 +40,14 @@ pub(crate) fn start<M: StateMachine>(
     servers: ServerMetrics,
     peers: Peers,
     applied: watch::Receiver<Position>,
+    first_term: u64,
     tasks: &Tasks,
 ) -> LeaderWatch {
     let metrics = OpenRaftMetrics::of(&raft);
     let (leader, channels) = LeaderWatch::new(metrics, servers.clone(), peers.clone(), applied);
     let mut task = LeadershipTask {
         log: ElectionLog::new(peers.timing()),
-        adapter: Adapter { raft, servers, peers },
+        adapter: Adapter { raft, servers, peers, first_term },
         leader: leader.clone(),
         channels,
         callers: Vec::new(),

@@ -23,12 +23,14 @@ use tokio::time::Instant;
 use crate::Metrics;
 use crate::disk_space::DiskSpaces;
 use crate::gate::Gate;
+use crate::gate::incarnations::Incarnation;
 use crate::leadership::{Leadership, Peer, Response};
 use crate::outbound::acknowledged_log::AcknowledgedLog;
 use crate::outbound::priorities::Priorities;
 use crate::peer_stream::connection::PeerConnection;
 use crate::peer_stream::connection_driver::{ConnectionOptions, RequestHandler};
 use crate::peer_stream::message_stream::Connector;
+use crate::peer_stream::probe::probe;
 use crate::peer_stream::reverse_calls::ReverseCalls;
 use crate::peer_stream::route::{PeerUrls, Route};
 use crate::tasks::Tasks;
@@ -169,6 +171,16 @@ impl Peers {
     /// A connection to a member that this one's log may not name. It is closed when it is dropped.
     pub(crate) fn temporary_connection(&self, member: u64, urls: &[String]) -> PeerConnection {
         self.open(member, PeerUrls::new(urls), Purpose::Change)
+    }
+
+    /// Finds out which process answers as this member at these URLs.
+    pub(crate) fn probe(
+        &self,
+        member: MemberId,
+        urls: &[String],
+    ) -> impl Future<Output = Result<Incarnation, String>> + Send + use<> {
+        let route = self.route(member.0, PeerUrls::new(urls));
+        probe(route, self.shared.connector.clone(), self.shared.timing.max_wait())
     }
 
     fn open(&self, member: u64, urls: PeerUrls, purpose: Purpose) -> PeerConnection {

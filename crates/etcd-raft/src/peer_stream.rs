@@ -4,6 +4,7 @@ pub(crate) mod codec;
 pub(crate) mod route;
 pub(crate) mod framing;
 pub(crate) mod message_stream;
+pub(crate) mod probe;
 pub(crate) mod call;
 pub(crate) mod pending_calls;
 mod keep_alive;

@@ -46,7 +46,7 @@ use crate::state_machine::waiters::Waiters;
 use crate::tasks::{BlockingExecutor, Failure, Tasks, Thread};
 use crate::{
     Applied, DiskSpace, Error, Hooks, LogStats, Membership, Metrics, Position, ProposeError,
-    ReadError, StateMachine, Status,
+    ReadError, RunningChecksum, StateMachine, Status,
 };
 
 pub use members::Progress;
@@ -103,6 +103,7 @@ struct Inner<R> {
     peers: Peers,
     leader: LeaderWatch,
     comparisons: Comparisons,
+    checksum: Option<RunningChecksum>,
     applied: watch::Receiver<Position>,
     members: watch::Receiver<Arc<Members>>,
     first_error: FirstError,
@@ -270,7 +271,8 @@ impl<R: Send + 'static> Raft<R> {
     /// Starts the tasks beside openraft and the service for other members.
     fn assemble<M: StateMachine<Reply = R>>(context: Context<M>, parts: Parts<R>) -> Raft<R> {
         let Parts { storage, log, waiters, first_error, metrics, tasks, thread } = parts;
-        let Context { member, raft, peers, applied, members, timing, .. } = context.clone();
+        let Context { member, raft, peers, applied, members, checksum, timing, .. } =
+            context.clone();
         let started = start_tasks(context.clone(), &waiters, log.clone(), &tasks);
         let files = (storage, metrics.clone());
         let service = peer_service(peers.cluster(), files, log.clone(), context, &started, &tasks);
@@ -283,6 +285,7 @@ impl<R: Send + 'static> Raft<R> {
             peers,
             leader,
             comparisons,
+            checksum,
             applied,
             members,
             first_error,

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use tonic::metadata::{MetadataMap, MetadataValue};
 
 use crate::Position;
+use crate::gate::incarnations::Incarnation;
 use crate::log::status_record::{StatusRecord, encode};
 
 const HEADER: &str = "x-raft-handshake-bin";
@@ -25,11 +26,19 @@ pub(crate) struct Handshake {
     /// Whether the sender knows automatic promotions and leader priorities.
     #[serde(default)]
     pub(crate) knows_roles: bool,
+    /// The sender's process.
+    #[serde(default)]
+    pub(crate) incarnation: Incarnation,
 }
 
 impl Handshake {
     pub(crate) fn read(metadata: &MetadataMap) -> Option<Handshake> {
         serde_json::from_slice(&metadata.get_bin(HEADER)?.to_bytes().ok()?).ok()
+    }
+
+    /// The process that has sent this handshake, or none.
+    pub(crate) fn incarnation(handshake: Option<&Handshake>) -> Incarnation {
+        handshake.map_or(Incarnation::EARLIER_RELEASE, |it| it.incarnation)
     }
 
     pub(crate) fn write(&self, metadata: &mut MetadataMap) {

@@ -21,12 +21,15 @@ use openraft::{Config, Raft};
 use tokio::time::{Instant, timeout};
 
 use crate::leadership::{self, Action, Event, Ping, Reason};
+use crate::log::status_record::StatusRecord;
 use crate::openraft_metrics::{Ended, ServerMetrics};
 use crate::openraft_types::{LogId, TypeConfig, Vote, addresses, vote_and_last_log_id};
 use crate::outbound::{Peers, Purpose};
 use crate::peer_stream::call::{CallError, PeerCall, ping_request};
 use crate::peer_stream::codec;
 use crate::peer_stream::connection::PeerConnection;
+use crate::recovery::history::Origin;
+use crate::recovery::member_status::MemberStatus;
 use crate::state_machine::adapter::OpenRaft;
 use crate::timing::Timing;
 use crate::{Position, StateMachine};
@@ -61,6 +64,8 @@ pub(super) struct Adapter<M: StateMachine> {
     pub(super) raft: OpenRaft<M>,
     pub(super) servers: ServerMetrics,
     pub(super) peers: Peers,
+    /// The [`first_term`](crate::first_term) of this member's start.
+    pub(super) first_term: u64,
 }
 
 impl<M: StateMachine> Clone for Adapter<M> {
@@ -69,6 +74,7 @@ impl<M: StateMachine> Clone for Adapter<M> {
             raft: self.raft.clone(),
             servers: self.servers.clone(),
             peers: self.peers.clone(),
+            first_term: self.first_term,
         }
     }
 }
@@ -80,9 +86,24 @@ impl<M: StateMachine> Adapter<M> {
         self.raft.with_raft_state(|_| ()).await.map_err(|_| Ended)
     }
 
+    /// Moves a restored member past the terms of the cluster that its data come from. Only a candidate does so: a member
+    /// that starts after the first election would depose the leader with its later term.
+    async fn skip_used_terms(&self) -> Called {
+        let StatusRecord { status, history } = self.peers.gate().record();
+        let is_restored =
+            matches!((status, history.origin), (MemberStatus::Joining, Origin::Restore(_)));
+        if is_restored && self.servers.with(|it| it.vote.leader_id.term) < self.first_term {
+            abstain(&self.raft, self.first_term).await?;
+        }
+        Ok(())
+    }
+
     /// Returns the result of the action, if the state machine waits for one.
     pub(super) async fn perform(&self, action: Action) -> Option<Event> {
         let (raft, peers) = (&self.raft, &self.peers);
+        if matches!(action, Action::PreVote | Action::Campaign | Action::CampaignAlone) {
+            self.skip_used_terms().await.ok()?;
+        }
         let (own, vote) = self.servers.with(|metrics| (metrics.id, metrics.vote));
         log(MemberId(own), peers.timing(), action);
         match action {

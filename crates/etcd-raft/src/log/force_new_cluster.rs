@@ -9,7 +9,7 @@ use crate::log::records::{
 };
 use crate::log::status_record::StatusRecord;
 use crate::openraft_types::Vote;
-use crate::recovery::history::{History, Origin};
+use crate::recovery::history::{History, Origin, first_term};
 use crate::recovery::member_status::MemberStatus;
 use crate::{Applied, Error, HardState, Membership, Position, RaftMember};
 
@@ -26,6 +26,20 @@ pub async fn force_new_cluster(
     log: &Log,
     storage: &Storage,
     member: MemberId,
+) -> Result<(), Error> {
+    force_new_cluster_at(log, storage, member, 0).await
+}
+
+/// As [`force_new_cluster`], and skips to the [`first_term`] of this Unix time: the lost members may have had later
+/// terms than this one.
+///
+/// # Errors
+/// As [`force_new_cluster`].
+pub async fn force_new_cluster_at(
+    log: &Log,
+    storage: &Storage,
+    member: MemberId,
+    now_micros: i64,
 ) -> Result<(), Error> {
     let Applied { position, membership: applied, .. } = Applied::load(storage)?;
     purge_if_diverged(log, position).await?;
@@ -48,7 +62,7 @@ pub async fn force_new_cluster(
     let voter = RaftMember { peer_urls: known.peer_urls, ..RaftMember::default() };
     // The entry is committed from the start, so no leader of the others can replace it.
     let last = Position::of(Some(end.last));
-    let term = HardState::load(log)?.term.max(last.term) + 1;
+    let term = HardState::load(log)?.term.max(last.term).max(first_term(now_micros)) + 1;
     let position = Position { term, index: last.index + 1 };
     let history = history.following(History::of(Origin::Bootstrap));
     let history = History { fork: rand::random_range(1..=u64::MAX), is_mixed: false, ..history };

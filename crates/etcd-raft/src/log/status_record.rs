@@ -86,6 +86,17 @@ pub fn is_recovering(log: &Log) -> Result<bool, Error> {
     Ok(matches!(status, MemberStatus::Rejoining { .. } | MemberStatus::CatchingUp { .. }))
 }
 
+/// As [`Raft::history_id`](crate::Raft::history_id) for a member that does not run. `None` if it has taken part in no
+/// history yet.
+///
+/// # Errors
+/// `Damaged` if its status is unreadable.
+pub fn history_id(log: &Log) -> Result<Option<u64>, Error> {
+    let StatusRecord { status, history } = StatusRecord::load(log)?;
+    Ok((status != MemberStatus::Joining && history.origin != Origin::None)
+        .then(|| history.digest()))
+}
+
 pub(crate) fn load_addresses(log: &Log) -> Result<Addresses, Error> {
     Ok(read(log, PEERS)?.unwrap_or_default())
 }

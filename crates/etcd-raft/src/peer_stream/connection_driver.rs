@@ -18,6 +18,7 @@ use tonic::{Request, Status};
 use crate::PeerMetrics;
 use crate::gate::Remote;
 use crate::gate::handshake::Handshake;
+use crate::gate::incarnations::Incarnation;
 use crate::peer_stream::attempts::{Attempts, Opened};
 use crate::peer_stream::backoff::pause_after;
 use crate::peer_stream::call::{CallError, PeerCall, ping_request};
@@ -241,8 +242,18 @@ impl ConnectionDriver {
         took: Duration,
     ) -> Result<OpenStream, Status> {
         let ConnectionOptions { route, timing, response_timeout, .. } = &self.options;
-        let remote = route.gate.accept_handshake(route.to, Handshake::read(&metadata))?;
+        let (handshake, incarnations) = (Handshake::read(&metadata), route.gate.incarnations());
+        let found = Handshake::incarnation(handshake.as_ref());
+        incarnations.record_found((route.to, found));
+        let remote = route.gate.accept_handshake(route.to, handshake)?;
         self.check(&remote)?;
+        // An earlier release verifies nobody, and would vote for a copy.
+        if found == Incarnation::EARLIER_RELEASE && !incarnations.was_reached() {
+            return Err(Status::unavailable(
+                "no member has dialed this process yet; if that lasts, it runs on a copy of a member's \
+                 data, or does not answer at that member's peer URLs",
+            ));
+        }
         if let Some(log) = &mut self.log {
             log.connected(route, stream.is_framed);
         }

@@ -56,8 +56,12 @@ pub(crate) mod header {
     pub(crate) const FROM: &str = "x-server-from";
     pub(crate) const TO: &str = "x-raft-to";
     pub(crate) const VERSION: &str = "x-server-version";
-    /// The member that opens the stream accepts requests on it.
-    pub(crate) const REVERSE: &str = "x-raft-reverse";
+    /// The member that opens the stream accepts requests on it. Releases up to 0.1.4 cannot tell a member from its copy,
+    /// so this is not their `x-raft-reverse`: no requests go in reverse to them, or from them.
+    pub(crate) const REVERSE: &str = "x-raft-reverse-verified";
+    /// The stream is opened only for the handshake of the response. Its sender is not verified, as that would take
+    /// a probe in turn.
+    pub(crate) const PROBE: &str = "x-raft-probe";
     /// The voters have confirmed the state of the member that opens the stream. It matters for a snapshot.
     pub(crate) const CONFIRMED: &str = "x-raft-confirmed";
     /// In the response: the member that accepted the stream sends an empty message at least this often, in

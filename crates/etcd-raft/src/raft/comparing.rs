@@ -4,6 +4,7 @@ use etcd_membership::MemberId;
 
 use super::Raft;
 use crate::Agreement;
+use crate::state_machine::checksum::Checksum;
 
 impl<R: Send + 'static> Raft<R> {
     /// Compares the [checksum](crate::StateMachine::checksum) of all that this member has applied with those of the
@@ -11,6 +12,21 @@ impl<R: Send + 'static> Raft<R> {
     pub async fn compare_checksums(&self) -> Agreement {
         let index = self.shared.applied.borrow().index;
         self.shared.comparisons.covering(index).await
+    }
+
+    /// The checksum of all that this member has applied, for [`Raft::differs_from`] of another one. `None` while the
+    /// member has not hashed its state.
+    pub fn checksum(&self) -> Option<Vec<u8>> {
+        Some(self.shared.checksum.as_ref()?.up_to(u64::MAX)?.to_bytes().into())
+    }
+
+    /// Whether the result of another member's [`Raft::checksum`] proves that it had another state than this one. It can
+    /// if the two began to differ before the start of their checksums, or if this member has applied its entry lately.
+    pub fn differs_from(&self, checksum: &[u8]) -> bool {
+        let both = self.shared.checksum.as_ref().zip(Checksum::from_bytes(checksum));
+        both.is_some_and(|(own, other)| {
+            own.up_to(other.index).is_some_and(|it| it.differs_from(other))
+        })
     }
 
     /// The result of the last comparison.
@@ -28,6 +44,20 @@ impl<R: Send + 'static> Raft<R> {
     pub fn has_other_history(&self, member: MemberId) -> bool {
         let peers = &self.shared.peers;
         peers.gate().has_other_history(member, peers.timing().max_wait())
+    }
+
+    /// Whether this member keeps refusing a process that has the id of `member`, but does not answer at its peer URLs.
+    pub fn refuses_copy_of(&self, member: MemberId) -> bool {
+        let (peers, timing) = (&self.shared.peers, self.shared.peers.timing());
+        peers.gate().incarnations().refuses(member, timing.election_timeout, timing.max_wait())
+    }
+
+    /// Whether another process answers as this member at its peer URLs. Nobody refuses the copy of a lone member, so it
+    /// must ask by itself.
+    pub async fn finds_original(&self) -> bool {
+        let (peers, member) = (&self.shared.peers, self.shared.member);
+        let urls = self.members().get(member).map(|it| it.peer_urls.clone()).unwrap_or_default();
+        peers.probe(member, &urls).await.is_ok_and(|found| found != peers.gate().incarnations().own)
     }
 
     /// Whether this member must not serve its state, since no majority can have it. Takes no lock.

@@ -14,6 +14,7 @@ use crate::comparison::rounds;
 use crate::first_error::FirstError;
 use crate::gate::comparisons::Comparisons;
 use crate::inbound::message_handler::MessageHandler;
+use crate::inbound::verification::Verifier;
 use crate::inbound::{MAX_INCOMING_SNAPSHOTS, PeerService, Shared};
 use crate::leader_watch::LeaderWatch;
 use crate::leadership_task::{self, adapter};
@@ -28,6 +29,7 @@ use crate::member_change::status_monitor;
 use crate::openraft_types::TypeConfig;
 use crate::proposer::ProposalBatcher;
 use crate::read_index::ReadIndexLoop;
+use crate::recovery::history::first_term;
 use crate::snapshot::transfer::SnapshotReceiver;
 use crate::state_machine::adapter::OpenRaft;
 use crate::state_machine::waiters::Waiters;
@@ -64,7 +66,8 @@ pub(super) fn start_tasks<M: StateMachine>(
     tasks: &Tasks,
 ) -> StartedTasks {
     let Context { member, raft, servers, peers, applied, .. } = context.clone();
-    let leader = leadership_task::start(raft, servers, peers.clone(), applied, tasks);
+    let first_term = first_term((context.clock)());
+    let leader = leadership_task::start(raft, servers, peers.clone(), applied, first_term, tasks);
     status_monitor::start(&context, tasks);
     tasks.spawn(Rejoin { context: context.clone(), log }.run());
     let comparisons = rounds::start(context.clone(), leader.clone(), tasks);
@@ -118,6 +121,7 @@ pub(super) fn peer_service<M: StateMachine>(
     let service = PeerService::new(Shared {
         cluster,
         handler: Arc::new(handler),
+        verifier: Verifier::new(peers.clone(), tasks.clone()),
         snapshots: SnapshotReceiver::new(storage.clone(), metrics.clone(), tasks.clone()),
         snapshot_permits: Arc::new(Semaphore::new(MAX_INCOMING_SNAPSHOTS)),
         applied,

@@ -5,6 +5,13 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+/// The lowest term of a history that begins at this Unix time with the data of another one: the time in seconds. Clients
+/// such as Patroni refuse a known cluster id with a lower term, and the data do not show which terms the other history
+/// went on to use. But no cluster holds an election in every second.
+pub fn first_term(now_micros: i64) -> u64 {
+    u64::try_from(now_micros / 1_000_000).unwrap_or(0)
+}
+
 /// Identifies the sequence of entries that a member's data belong to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -13,6 +13,7 @@ mod leases;
 mod nemesis;
 mod scenarios;
 mod recoveries;
+mod copies;
 mod checksums;
 mod odd_member;
 mod unhealthy_follower;

@@ -90,6 +90,7 @@ enum Act {
     FoundAgain,
     StartUnmounted,
     StartOnCopy,
+    RunCopy,
     Restore,
     Force,
     Promote,
@@ -97,7 +98,7 @@ enum Act {
 }
 
 impl Act {
-    const ALL: [Act; 10] = {
+    const ALL: [Act; 11] = {
         use Act::*;
         [
             WipeWithOriginalFlags,
@@ -106,6 +107,7 @@ impl Act {
             FoundAgain,
             StartUnmounted,
             StartOnCopy,
+            RunCopy,
             Restore,
             Force,
             Promote,
@@ -323,6 +325,9 @@ impl Nemesis<'_> {
             Act::StartUnmounted if is_redundant => cluster.start_unmounted(choose(followers)).await,
             Act::StartOnCopy if is_redundant && config.pre_vote => {
                 cluster.start_on_copy(target, choose(&voters - &[target].into())).await;
+            }
+            Act::RunCopy if voters.len() > 1 => {
+                cluster.run_copy_beside(target, &(&some(&voters) | &[target].into())).await
             }
             Act::Restore => {
                 let restored: BTreeSet<_> = some(&voters);

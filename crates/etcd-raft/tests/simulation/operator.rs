@@ -117,6 +117,33 @@ impl Cluster {
         self.wipe_and_start(host, Flags::Existing).await;
     }
 
+    /// Runs a copy of a member's directory on a further host, while the members of `down` are down for a while.
+    pub(crate) async fn run_copy_beside(&self, original: u64, down: &BTreeSet<u64>) {
+        let host = self.new_id();
+        self.crash([original], Crash::Kill).await;
+        copy(&original.to_string(), &host.to_string());
+        self.start(original).await;
+        self.start_with(host, Flags::DirectoryOf(original)).await;
+        let process = self.member(host).expect("it runs");
+        let committed = process.raft.status().committed;
+        self.load(MEETING / 4).await;
+        self.crash(down.clone(), Crash::Kill).await;
+        self.load(MEETING * 2).await;
+        for id in down {
+            self.start(*id).await;
+        }
+        self.assert_serves(original).await;
+        assert!(!process.clone().write().await, "safety: a copy has acknowledged a write");
+        let status = process.raft.status();
+        assert_eq!(
+            (status.committed, status.leader),
+            (committed, None),
+            "safety: a copy takes part"
+        );
+        drop(process);
+        self.crash([host], Crash::Kill).await;
+    }
+
     /// Restores a snapshot on some voters while the others run. The side with a quorum is the cluster afterwards.
     pub(crate) async fn restore(&self, ids: &BTreeSet<u64>) {
         let (all, hash) = (self.voters(), rand::random());

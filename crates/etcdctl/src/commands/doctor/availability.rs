@@ -11,11 +11,13 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     if !survey.strangers.is_empty() {
         return vec![different_clusters(survey)];
     }
-    if !survey.has_quorum {
-        return vec![no_quorum(survey)];
-    }
     let members = survey.members.iter();
+    let copies = members.clone().filter_map(|it| copy(survey, it));
+    if !survey.has_quorum {
+        return [no_quorum(survey)].into_iter().chain(copies).collect();
+    }
     let mut findings: Vec<_> = members.clone().filter_map(|it| check_member(survey, it)).collect();
+    findings.extend(copies);
     // Otherwise the endpoint may be that of a member which has its own finding.
     if members.clone().all(|member| member.last.id().is_some()) {
         findings.extend(survey.silent_endpoints.iter().map(|Endpoint { url, sample }| {
@@ -36,6 +38,21 @@ fn different_clusters(survey: &Survey) -> Finding {
         .note("Keep clients away from one side, and delete nothing yet. To see the sides:")
         .run("etcdctl endpoint status --write-out table")
         .note("Run this command again with the endpoints of one side.")
+}
+
+fn copy(survey: &Survey, member: &Member) -> Option<Finding> {
+    let id = member.record.id;
+    let refusal = |it: &Member| it.last.metrics.of_peer("etcd_member_copy_refused", "Remote", id);
+    let witness = survey.members.iter().find(|it| refusal(it) > Some(0.0))?.name();
+    let predicate =
+        "has its id used by a process that does not answer at its peer URLs, and is refused";
+    Some(
+        Finding::about(member, "copy", predicate)
+            .note(&format!("The log of {witness} has the address of that process after `refused a process`."))
+            .note("If it runs on a copy of the member's data, stop it. If it is the member, let the others connect to it.")
+            .note("If the member has moved:")
+            .run(format!("etcdctl member update {id:x} --peer-urls NEW_URL")),
+    )
 }
 
 fn check_member(survey: &Survey, member: &Member) -> Option<Finding> {
