@@ -77,8 +77,15 @@ impl Backup {
 
     fn new(archive: Archive, schedule: Schedule, source: Source) -> Backup {
         let status = Arc::new(Status::new(schedule.interval));
-        let (upload_now, is_stopping) = (Notify::new(), false.into());
-        let context = Context { archive, source, schedule, status, upload_now, is_stopping };
+        let context = Context {
+            archive,
+            source,
+            schedule,
+            status,
+            upload_now: Notify::new(),
+            is_stopping: false.into(),
+            has_origin_grown: false.into(),
+        };
         let retention = schedule.retention;
         if !retention.is_zero() && retention < SHORT_RETENTION {
             tracing::warn!(

@@ -2,12 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use etcd_proto::backuppb::Point;
 use tokio::time::sleep;
 
 use crate::read::timeline::Damage;
 use crate::source::Source;
 use crate::status::Status;
-use crate::{Archive, Error, Moment, Timeline, TimelineId, now_micros};
+use crate::{Archive, Error, Moment, Timeline, TimelineId, may_share_past, now_micros};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A shorter time without a leader is an ordinary election.
@@ -25,8 +26,8 @@ pub(crate) async fn watch(archive: &Archive, source: &Source, status: &Status) {
             read_at = Instant::now() + ELECTION_TIME;
         } else if Instant::now() >= read_at {
             // After a failure the revision is unknown, and doctor says that the backup may have more.
-            let newest =
-                newest(archive, source, |id| id.owner == source.owner()).await.ok().flatten();
+            let ends = ends(archive, source, |id| id.owner == source.owner()).await;
+            let newest = ends.into_iter().flatten().max_by_key(|(_, end)| end.revision);
             status.newest_revision.set(newest.map_or(0, |(_, end)| end.revision));
             read_at = Instant::now() + READ_INTERVAL;
         }
@@ -39,9 +40,14 @@ pub(crate) async fn warn_of_longer_timeline(
     archive: &Archive,
     source: &Source,
     status: &Status,
-    revision: i64,
+    Point { index, revision, .. }: Point,
 ) {
-    if let Ok(Some((timeline, end))) = newest(archive, source, |_| true).await
+    let ends = ends(archive, source, |_| true).await.into_iter().flatten();
+    // The revisions of a restore say nothing against these data, unless there are none.
+    let later = ends.filter(|(_, end)| {
+        revision <= 1 || may_share_past((index, revision), (end.index, end.revision))
+    });
+    if let Some((timeline, end)) = later.max_by_key(|(_, end)| end.revision)
         && end.revision > revision
     {
         status.longer_timeline_found.set(now_micros() / 1_000_000);
@@ -54,12 +60,12 @@ pub(crate) async fn warn_of_longer_timeline(
     }
 }
 
-/// The highest revision in those timelines of this cluster that are `wanted`.
-async fn newest(
+/// The ends of those timelines of this cluster that are `wanted`.
+async fn ends(
     archive: &Archive,
     source: &Source,
     wanted: impl Fn(&TimelineId) -> bool,
-) -> Result<Option<(TimelineId, Moment)>, Error> {
+) -> Result<Vec<(TimelineId, Moment)>, Error> {
     let mut ends = Vec::new();
     for id in archive.bucket.timelines().await? {
         if wanted(&id) {
@@ -68,5 +74,5 @@ async fn newest(
             ends.extend(end.map(|end| (id, end)));
         }
     }
-    Ok(ends.into_iter().max_by_key(|(_, end)| end.revision))
+    Ok(ends)
 }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use etcd_journal::{Journal, Relation};
 use etcd_proto::backuppb::Point;
-use etcd_raft::Raft;
+use etcd_raft::{Agreement, Raft};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::archive::Extent;
 use crate::catalog::{Catalog, is_changes};
@@ -17,6 +17,11 @@ use crate::format::object::Object;
 use crate::{Archive, Error, TimelineId, now_micros};
 
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a new uploader waits for its checksum, and for the comparison with those of the other members.
+const COMPARISON_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const ORIGINAL_RUNS: &str = "another process answers as this member at its peer URLs, so this one runs on a \
+    copy of its data, and backs nothing up: restore those data as a cluster of their own";
 /// How many damaged objects at the end of a timeline are skipped in search of its last point.
 const MAX_DAMAGED_HEADS: usize = 16;
 
@@ -43,6 +48,19 @@ pub(crate) trait Consensus: Send + Sync {
     }
     /// Takes that time from a process that keeps a copy.
     fn set_complete_micros(&self, _time: i64) {}
+    /// The checksum of the state; empty if there is none.
+    fn checksum(&self) -> Vec<u8> {
+        Vec::new()
+    }
+    /// Whether the checksum of another uploader proves that it had other data.
+    fn differs_from(&self, _checksum: &[u8]) -> bool {
+        false
+    }
+    /// Fails if the state is not the cluster's: the other members outvote it, or it is a copy whose original runs. It
+    /// waits only briefly for a proof.
+    fn check_state(&self) -> BoxFuture<'_, Result<(), Error>> {
+        std::future::ready(Ok(())).boxed()
+    }
 }
 
 impl<R: Send + 'static> Consensus for Raft<R> {
@@ -62,6 +80,35 @@ impl<R: Send + 'static> Consensus for Raft<R> {
         let read = self.wait_for_read_index(Instant::now() + READ_INDEX_TIMEOUT);
         read.map(|read| read.map_err(|error| Error::Unavailable(error.to_string()))).boxed()
     }
+
+    fn checksum(&self) -> Vec<u8> {
+        Raft::checksum(self).unwrap_or_default()
+    }
+
+    fn differs_from(&self, checksum: &[u8]) -> bool {
+        Raft::differs_from(self, checksum)
+    }
+
+    fn check_state(&self) -> BoxFuture<'_, Result<(), Error>> {
+        let comparison = async move {
+            // After an import the members hash their states first. A lone one does not.
+            while Raft::checksum(self).is_none() && self.members().len() > 1 {
+                sleep(POLL_INTERVAL).await;
+            }
+            self.compare_checksums().await
+        };
+        Box::pin(async move {
+            if self.members().len() == 1 && self.finds_original().await {
+                return Err(Error::Options(ORIGINAL_RUNS.to_owned()));
+            }
+            match timeout(COMPARISON_TIMEOUT, comparison).await {
+                Ok(Agreement::Outvoted) => {
+                    Err(Error::Unavailable("the other members have other data".to_owned()))
+                }
+                _ => Ok(()),
+            }
+        })
+    }
 }
 
 /// A process that keeps a copy of a cluster, and is no member of it.
@@ -80,7 +127,7 @@ impl Consensus for Standalone {
     }
 
     fn history_id(&self) -> u64 {
-        u64::MAX
+        TimelineId::HISTORY_OF_COPY
     }
 
     fn catch_up(&self) -> BoxFuture<'_, Result<(), Error>> {

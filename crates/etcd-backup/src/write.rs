@@ -2,6 +2,7 @@
 
 pub(crate) mod context;
 pub(crate) mod retention;
+mod rehearsal;
 pub(crate) mod changes;
 pub(crate) mod base;
 pub(crate) mod merge;

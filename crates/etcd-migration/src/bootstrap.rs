@@ -190,9 +190,12 @@ impl Bootstrap {
     ) -> Result<(), Error> {
         let position = Position { term: FIRST_TERM, index: members.len() as u64 };
         self.storage.commit(initial_batch(position, members, leases))?;
-        let hard_state = HardState { term: FIRST_TERM, vote: MemberId(0), commit: position };
+        let mut hard_state = HardState { term: FIRST_TERM, vote: MemberId(0), commit: position };
         let mut database = None;
         if self.etcd_version.is_some() {
+            // This server skips the terms of the other cluster by itself.
+            let now = std::time::UNIX_EPOCH.elapsed().map_or(0, |it| it.as_micros() as i64);
+            hard_state.term = etcd_raft::first_term(now).max(FIRST_TERM);
             adapt_state(&self.storage, self.etcd_version)?;
             database = Some(self.take_database()?.finish(&self.storage)?);
         }

@@ -38,6 +38,7 @@ pub use staged_import::StagedImport;
 pub use tools::decompress::decompress;
 pub use tools::defrag::{DatabaseSize, Defragmentation};
 pub use tools::hash_kv::KeyHistory;
+pub use tools::provenance::Provenance;
 pub use tools::restore::{BumpedRevision, NewMember, SnapshotRestore};
 pub use tools::salvage::{DamageReport, salvage, try_salvage, verify};
 pub use tools::snapshot_digest::SnapshotDigest;

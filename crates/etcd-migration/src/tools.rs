@@ -10,5 +10,6 @@ pub(crate) mod decompress;
 pub(crate) mod storage_version;
 pub(crate) mod status;
 pub(crate) mod snapshot_digest;
+pub(crate) mod provenance;
 pub(crate) mod restore;
 pub(crate) mod salvage;

@@ -9,6 +9,7 @@ use etcd_follow::{RestoreOptions, RestoreOutput, Restored};
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 
+use crate::past::Past;
 use crate::report::Recovered;
 use crate::{arguments, follow};
 
@@ -96,7 +97,7 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
     let (moment, timeline, revision) = (done.moment, done.timeline, done.revision);
     let paths = String::from_iter(done.paths.iter().map(|path| format!("{}\n", path.display())));
     let output = format!("{verb} {moment} of timeline {timeline} as revision {revision}\n{paths}");
-    Ok(Recovered { output, revision: Some(moment.revision) })
+    Ok(Recovered { output, revision: Some(moment.revision), past: Past::of_restore(&done) })
 }
 
 /// An age means another time on each host, and a revision does not name later leases, users or roles.

@@ -16,13 +16,13 @@ use crate::{arguments, backup};
 /// How long a finished recovery waits for a backup that it only compares with.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(15);
 
-const SEVERAL_TIMELINES: &str = "The backup has several timelines. They can be of different clusters, or have \
-    different writes under the same revisions, so compare their times too.\n";
+const SEVERAL_PASTS: &str = "Nothing is advised, since revisions compare only within one past. A restore, a forced \
+    cluster and a rehearsal each begin another one. Choose the past whose writes you want, by their times.\n";
 
 const DIFFERENT_DATA: &str = "Data that differed are listed first, whatever their revision, since they have other writes. \
     `etcdutl salvage` makes a snapshot of them, from which `etcdctl undo` can take keys.\n";
 
-/// Lists the sources by their revisions. Fails if it cannot read one, since that may be the best.
+/// Lists the sources by their pasts and revisions. Fails if it cannot read one, since that may be the best.
 pub(crate) fn compare(parsed: &ParsedArgs) -> Result<String, Failure> {
     if parsed.arguments.is_empty() {
         return Err(Failure::bad_arguments("name data directories, snapshot files or backup URLs"));
@@ -34,16 +34,22 @@ pub(crate) fn compare(parsed: &ParsedArgs) -> Result<String, Failure> {
             Err(failure) => failures.push(format!("cannot read {argument}: {}", failure.message)),
         }
     }
-    failures.extend(sort_and_verify(parsed, &mut sources).err());
-    let lines = sources.iter().map(|it| format!("revision {}: {}\n", it.revision, it.name));
-    let mut text = String::from_iter(lines);
-    if sources.iter().filter(|source| source.kind == Kind::Backup).count() > 1 {
-        text += SEVERAL_TIMELINES;
+    let (different, mut pasts) = group(sources);
+    for past in &mut pasts {
+        failures.extend(sort_and_verify(parsed, past).err());
     }
-    if sources.iter().any(|source| source.kind == Kind::DifferentData) {
+    pasts.retain(|past| !past.is_empty());
+    let line = |it: &Source| format!("revision {}: {}\n", it.revision, it.name);
+    let mut text = String::from_iter(different.iter().map(line));
+    match &pasts[..] {
+        [only] => text.extend(only.iter().map(line)),
+        several => text.extend((1..).zip(several).map(|(number, past)| describe(number, past))),
+    }
+    if !different.is_empty() {
         text += DIFFERENT_DATA;
     }
-    match sources.last() {
+    match pasts.last().unwrap_or(&different).last() {
+        Some(_) if failures.is_empty() && pasts.len() > 1 => Ok(text + SEVERAL_PASTS),
         Some(Source { revision, advice, .. }) if failures.is_empty() => {
             Ok(format!("{text}The most is revision {revision}: {advice}\n"))
         }
@@ -52,6 +58,30 @@ pub(crate) fn compare(parsed: &ParsedArgs) -> Result<String, Failure> {
             failures.join("\n")
         ))),
     }
+}
+
+/// Returns the data that differed from those of their cluster, and the other sources by their pasts.
+fn group(mut sources: Vec<Source>) -> (Vec<Source>, Vec<Vec<Source>>) {
+    let mut different = Vec::from_iter(sources.extract_if(.., |it| it.kind == Kind::DifferentData));
+    different.sort_by_key(Source::rank);
+    // Timelines and intact data show the most of their pasts, so they go first. Other sources may fit several.
+    sources.sort_by_key(|it| (it.kind != Kind::Backup, it.kind != Kind::IntactData));
+    let mut pasts: Vec<Vec<Source>> = Vec::new();
+    for source in sources {
+        let fits = |past: &&mut Vec<Source>| past.iter().all(|it| it.past.may_be(&source.past));
+        match pasts.iter_mut().rfind(fits) {
+            Some(past) => past.push(source),
+            None => pasts.push(vec![source]),
+        }
+    }
+    (different, pasts)
+}
+
+/// One of several pasts, whose best source is the last.
+fn describe(number: usize, past: &[Source]) -> String {
+    let lines = String::from_iter(past.iter().map(Source::dated_line));
+    let advice = past.last().map_or("", |best| &best.advice);
+    format!("Past {number}:\n{lines}  For this past, {advice}\n")
 }
 
 /// Runs a recovery, and then says on stderr whether the member's data or backup have more. It knows those from the
@@ -66,7 +96,7 @@ pub(crate) fn after(
     let paths = variable("ETCD_DATA_DIR").map(|it| DataPaths { data_dir: it.into(), wal_dir });
     // Before the recovery, which may write there.
     let paths = paths.filter(|paths| paths.state().is_dir());
-    let Recovered { output, revision } = recover(parsed)?;
+    let Recovered { output, revision, past } = recover(parsed)?;
     let Some(own) = revision else { return Ok(output) };
     let data =
         paths.map(|it| (it.data_dir.display().to_string(), Source::data(&it).map(|it| vec![it])));
@@ -82,15 +112,22 @@ pub(crate) fn after(
         }
     }
     sources.retain(|source| source.kind != Kind::DifferentData);
+    let others = sources.extract_if(.., |source| !source.past.may_be(&past));
+    let others = String::from_iter(others.map(|source| source.dated_line()));
+    if !others.is_empty() {
+        print_error(&format!(
+            "These copies have other pasts, so only their times tell whether you want their writes:\n{others}"
+        ));
+    }
     match sources.iter().max_by_key(|source| source.rank()) {
         Some(Source { revision, name, advice, .. }) if *revision > own => print_error(&format!(
             "This copy ends at revision {own}, but another one has more. Revision {revision}: {name}\n\
              To keep those writes, {advice}\n"
         )),
-        Some(_) => {
+        Some(_) if others.is_empty() => {
             print_error(&format!("No copy that was compared has more than revision {own}.\n"))
         }
-        None => {}
+        _ => {}
     }
     Ok(output)
 }
@@ -134,7 +171,7 @@ fn archive_directory(path: &Path) -> Result<Vec<Source>, Failure> {
     })
 }
 
-/// Sorts the sources so that the best is last. If that is a backup, all its objects are read first, since a damaged one
+/// Sorts the sources of a past so that the best is last. If that is a backup, all its objects are read first, since a damaged one
 /// ends it earlier than its listing says.
 fn sort_and_verify(parsed: &ParsedArgs, sources: &mut Vec<Source>) -> Result<(), String> {
     let variable = env::var_os("ETCD_BACKUP_KEY_FILE").filter(|it| !it.is_empty());

@@ -5,6 +5,7 @@
 mod command;
 mod arguments;
 mod log;
+mod past;
 mod report;
 mod snapshot;
 mod hash_kv;

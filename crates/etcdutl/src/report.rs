@@ -3,11 +3,14 @@
 use etcd_cli::{Failure, Format, table};
 use serde::Serialize;
 
+use crate::past::Past;
+
 /// The result of a restore or a salvage.
 pub(crate) struct Recovered {
     pub(crate) output: String,
     /// The last revision that it has recovered, before any bump. `None` if that cannot be read.
     pub(crate) revision: Option<i64>,
+    pub(crate) past: Past,
 }
 
 /// A result that can be printed in each format.

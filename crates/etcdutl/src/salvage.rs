@@ -6,6 +6,7 @@ use etcd_cli::{Failure, ParsedArgs};
 use etcd_migration::{DamageReport, DataPaths};
 
 use crate::arguments::path;
+use crate::past::Past;
 use crate::report::Recovered;
 
 /// Lists the damage of a data directory, and fails if there is any.
@@ -27,7 +28,11 @@ pub(crate) fn salvage(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
         "{lines}Snapshot saved at {target}; restore it with --bump-revision and --mark-compacted\n\
          It has the writes up to revision {revision}. `etcdutl compare` says whether a backup has more.\n"
     );
-    Ok(Recovered { output, revision: Some(revision) })
+    Ok(Recovered {
+        output,
+        revision: Some(revision),
+        past: Past::of_data(&report.provenance, revision),
+    })
 }
 
 fn paths(parsed: &ParsedArgs) -> DataPaths {

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use crate::arguments::{snapshot_source, warn_without_log};
 use crate::log;
+use crate::past::Past;
 use crate::report::{Recovered, Report, print};
 
 #[derive(Serialize)]
@@ -123,9 +124,10 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
         ];
         log::info("added member", &fields);
     }
+    let past = revision.map(|it| Past::of_data(&restore.provenance(), it)).unwrap_or_default();
     restore.write(&paths, &member)?;
     log::info("restored snapshot", &fields);
-    Ok(Recovered { output: String::new(), revision })
+    Ok(Recovered { output: String::new(), revision, past })
 }
 
 /// Derives the restored member and its cluster from the flags.

@@ -48,6 +48,11 @@ pub(crate) enum Kind {
     },
 }
 
+impl TimelineId {
+    /// Stands for the history in the owner of a timeline that no member writes.
+    pub(crate) const HISTORY_OF_COPY: u64 = u64::MAX;
+}
+
 impl Sequence {
     pub(crate) fn next(self) -> Sequence {
         Sequence { number: self.number + 1, ..self }

@@ -35,6 +35,12 @@ pub(crate) struct TimelineState {
     /// The text of an [`Origin`](crate::Origin), or empty.
     #[prost(string, tag = "16")]
     pub(crate) origin: String,
+    /// The last chain whose uploader had other data than the next one; zero if there is none.
+    #[prost(uint32, tag = "17")]
+    pub(crate) differing_chain: u32,
+    /// The uploader's running checksum, at the end of this upload or later; empty if it had none.
+    #[prost(bytes = "vec", tag = "18")]
+    pub(crate) checksum: Vec<u8>,
 }
 
 impl TimelineState {

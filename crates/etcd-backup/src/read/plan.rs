@@ -56,6 +56,9 @@ impl<'t> Plan<'t> {
             let listed = String::from_iter(timelines.iter().map(|it| format!("\n{it}")));
             return Err(Error::NotRestorable(format!("{advice}{listed}")));
         }
+        if !plans.iter().all(Plan::is_doubtful) {
+            plans.retain(|plan| !plan.is_doubtful());
+        }
         match target {
             Target::Latest => plans.sort_by_key(|it| Reverse(it.span.end.index)),
             // A base at the revision itself may have leases and users from after it.
@@ -69,6 +72,11 @@ impl<'t> Plan<'t> {
     /// The timeline that is read.
     pub fn timeline(&self) -> &'t Timeline {
         self.timeline
+    }
+
+    /// Whether it may lead to data that the cluster has outvoted. Such plans are only given if there is no other.
+    pub fn is_doubtful(&self) -> bool {
+        self.timeline.is_doubtful(&self.span)
     }
 
     /// The state that the base has.

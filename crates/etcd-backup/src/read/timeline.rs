@@ -36,7 +36,7 @@ pub struct Timeline {
     pub bytes: u64,
     /// The keys of its bases and of its oldest and newest changes; zero stands for no encryption.
     pub key_ids: BTreeSet<u64>,
-    /// The missing, damaged and foreign objects, one sentence each.
+    /// The missing, damaged and foreign objects, and the doubtful states, one sentence each.
     pub problems: Vec<String>,
     /// The first part of each base without a manifest. Its upload may still go on.
     pub unfinished_bases: Vec<String>,
@@ -130,6 +130,16 @@ impl Timeline {
         self.ranges.iter().map(|(_, end)| *end).max_by_key(|end| (end.revision, end.index))
     }
 
+    /// Tells apart the pasts of clusters with one id. `None` if it was written by no member, but from a copy.
+    pub fn history_id(&self) -> Option<u64> {
+        Some(self.id.owner ^ self.cluster_id).filter(|id| *id != TimelineId::HISTORY_OF_COPY)
+    }
+
+    /// Whether a span may come from data that the cluster has outvoted.
+    pub(crate) fn is_doubtful(&self, span: &Span) -> bool {
+        span.manifest.sequence.chain <= self.state.differing_chain
+    }
+
     /// What `etcdctl doctor` would say of its backup, one sentence each: that it lacks more than the
     /// last `max_age`, has a new gap, or is about to lose history.
     pub fn warnings(&self, max_age: Duration) -> Vec<String> {
@@ -212,6 +222,14 @@ impl Timeline {
         timeline.complete_micros = timeline.spans.last().map_or(0, |span| span.complete_micros);
         timeline.state = changes.last().map(|it| headers[it].state.clone()).unwrap_or_default();
         timeline.origin = Origin::parse(&timeline.state.origin);
+        let doubtful = timeline.spans.iter().rfind(|span| timeline.is_doubtful(span));
+        timeline.problems.extend(doubtful.map(|span| {
+            format!(
+                "the states up to {} are doubtful: a member has uploaded some of them whose data \
+                 differed from those of a later leader",
+                Moment::of(span.end)
+            )
+        }));
         let is_joined =
             |one: &Span, next: &Span| one.last == next.last && one.end.index >= next.start.index;
         for spans in timeline.spans.chunk_by(is_joined) {

@@ -18,7 +18,7 @@ use crate::format::state::{HEARTBEAT_MICROS, TimelineState};
 use crate::moment::{dated, instant_of, is_clock_set_back, known_time};
 use crate::source::Found;
 use crate::write::context::{Context, Head};
-use crate::write::{expiry, retention};
+use crate::write::{expiry, rehearsal, retention};
 use crate::{Error, Origin, newest, now_micros};
 
 /// A member that stops without a quorum must still have the time to upload its changes.
@@ -27,7 +27,10 @@ const LAST_HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Finds the chain to continue, or begins one.
 pub(crate) async fn find_head(context: &Arc<Context>) -> Result<Head, Error> {
     let Context { archive, source, status, .. } = &**context;
+    source.consensus.check_state().await?;
     let Found { mut catalog, last, is_continuable } = source.find_timeline(archive).await?;
+    let differs = last.as_ref().is_some_and(|it| source.consensus.differs_from(&it.state.checksum));
+    let is_continuable = is_continuable && !differs;
     let end = match last.as_ref().map(|last| last.authenticate(&archive.keys).map(|_| last.end())) {
         // A member that lacks the flag must not put the state there in clear.
         Some(Err(error @ Error::WrongKey(_))) if archive.keys.current_id() == 0 => {
@@ -41,12 +44,23 @@ pub(crate) async fn find_head(context: &Arc<Context>) -> Result<Head, Error> {
         Some(Ok(_)) | None => None,
     };
     status.adopt(&catalog, last.as_ref());
+    let earlier = last.as_ref().map_or(0, |it| it.state.differing_chain);
+    status.timeline.lock().differing_chain = if differs { catalog.tail().chain } else { earlier };
+    if differs {
+        tracing::error!(
+            "the last uploader of the backup had other data than this member; marking the states so \
+             far as doubtful, and uploading a new base"
+        );
+    }
     let revision = source.last_point().await?.revision;
     if let Some(last) = last.filter(|it| it.end_point().revision < revision && is_continuable) {
         status.count_lag_from(instant_of(last.complete_micros()));
     }
     let storage = source.journal.storage().clone();
     let origin = spawn_blocking(move || Origin::load(&storage)).await??;
+    if let Some(origin) = Origin::parse(&origin).filter(|_| catalog.objects.is_empty()) {
+        rehearsal::refuse(context, origin).await?;
+    }
     status.timeline.lock().origin = origin;
     retention::update(&mut status.timeline.lock(), &context.schedule, &catalog, now_micros());
     let name = Name::upload(catalog.timeline, catalog.tail());
@@ -64,7 +78,7 @@ pub(crate) async fn find_head(context: &Arc<Context>) -> Result<Head, Error> {
     let (timeline, revision) = (name.timeline, head.point().revision);
     tracing::info!(%timeline, revision, "uploading changes to the backup archive");
     if name.sequence.chain == 0 {
-        newest::warn_of_longer_timeline(archive, source, status, revision).await;
+        newest::warn_of_longer_timeline(archive, source, status, head.point()).await;
     }
     Ok(head)
 }
@@ -156,7 +170,7 @@ fn next_upload(
     if read != ReadEnd::CaughtUp {
         state.complete_micros = 0;
     }
-    builder.state = state;
+    builder.state = TimelineState { checksum: context.source.consensus.checksum(), ..state };
     let end = ChainEnd {
         link: rand::random(),
         point: Some(dated(cursor.point)),
@@ -177,6 +191,7 @@ async fn begin_chain(context: &Arc<Context>, last: Name, attempts: usize) -> Res
     let end = ChainEnd { link: rand::random(), point: Some(point), ..ChainEnd::default() };
     let mut builder = ObjectBuilder::default();
     builder.state = context.status.timeline.lock().clone();
+    builder.state.checksum = context.source.consensus.checksum();
     // Each start of a copy leaves a gap, which is no fault that anybody could mend.
     let is_start_of_copy = context.source.consensus.is_copy() && context.status.revision.get() == 0;
     let reports_gap = last.sequence.chain > 0 && !is_start_of_copy;

@@ -42,6 +42,8 @@ pub(crate) struct Context {
     pub(crate) upload_now: Notify,
     /// Asks for a last heartbeat.
     pub(crate) is_stopping: AtomicBool,
+    /// Whether the timeline that this cluster was restored from has been seen to grow.
+    pub(crate) has_origin_grown: AtomicBool,
 }
 
 /// The last upload of a timeline.

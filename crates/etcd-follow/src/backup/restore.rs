@@ -4,7 +4,9 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use etcd_backup::{Archive, Moment, Origin, Plan, Sink, Target, Timeline, TimelineId, replay};
+use etcd_backup::{
+    Archive, Moment, Origin, Plan, Sink, Target, Timeline, TimelineId, may_share_past, replay,
+};
 use etcd_cli::time;
 use etcd_migration::Bootstrap;
 use etcd_mvcc::Replica;
@@ -70,6 +72,10 @@ pub enum RestoreOutput {
 pub struct Restored {
     /// The timeline that was read.
     pub timeline: TimelineId,
+    /// Its cluster.
+    pub cluster_id: u64,
+    /// Its [history](Timeline::history_id).
+    pub history_id: Option<u64>,
     /// The state that was restored.
     pub moment: Moment,
     /// Its revision after the bump.
@@ -93,6 +99,12 @@ pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Rest
     let plans = etcd_backup::plans(archive, &timelines, options.target).await?;
     let complete = time::format(plans[0].timeline().complete_micros);
     progress.print(&format!("the backup is complete until {complete}"));
+    if plans[0].is_doubtful() {
+        progress.print(
+            "this state is doubtful: it may come from a member whose data the cluster has outvoted; \
+             `etcdutl backup describe` says which states are not",
+        );
+    }
     let all = match options.bumps_beyond_archive && options.timeline.is_some() {
         true => Some(Timeline::describe(archive, None).await?),
         false => None,
@@ -112,15 +124,26 @@ pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Rest
             (moment, plan.local_members.into_iter().map(|member| member.data_dir).collect())
         }
     };
-    let timeline = restore.plans[0].timeline().id;
-    Ok(Restored { timeline, moment, revision: restore.bumped(moment)?, paths })
+    let read = restore.plans[0].timeline();
+    let (timeline, cluster_id, history_id) = (read.id, read.cluster_id, read.history_id());
+    Ok(Restored {
+        timeline,
+        cluster_id,
+        history_id,
+        moment,
+        revision: restore.bumped(moment)?,
+        paths,
+    })
 }
 
 /// A cluster that was forced from an older copy has left a timeline with writes that its own lacks.
 fn warn_of_longer_timelines(all: &[Timeline], chosen: &Timeline, progress: &Progress) {
-    let own = chosen.end().map_or(0, |end| end.revision);
+    let (index, own) = chosen.end().map_or((0, 0), |end| (end.index, end.revision));
+    // The revisions of a restore say nothing against the chosen timeline, unless that is empty.
+    let compares =
+        |end: &Moment| own <= 1 || may_share_past((index, own), (end.index, end.revision));
     for other in all.iter().filter(|other| other.cluster_id == chosen.cluster_id) {
-        if let Some(end) = other.end().filter(|end| end.revision > own) {
+        if let Some(end) = other.end().filter(|end| end.revision > own && compares(end)) {
             progress.print(&format!(
                 "timeline {} of the same cluster has more: it reaches {end}, and this one revision {own}",
                 other.id

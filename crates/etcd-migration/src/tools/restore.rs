@@ -24,7 +24,7 @@ use crate::export::working_copy::WorkingCopy;
 use crate::files::{self, parent, sync};
 use crate::tools::history::{SCHEDULED_COMPACTION, changes, compact_revision, encode_revision};
 use crate::tools::rewrite::{Edits, Rewrite};
-use crate::{DataPaths, Error, EtcdDirectory};
+use crate::{DataPaths, Error, EtcdDirectory, Provenance};
 
 /// The term of a new cluster's first entries.
 const FIRST_TERM: u64 = 1;
@@ -125,6 +125,11 @@ impl SnapshotRestore {
         let last = last.map_or(0, |change| change.revision.0);
         // The last changes may have been deletions that a compaction removed.
         Ok(last.max(compact_revision(&self.database)?.unwrap_or_default()))
+    }
+
+    /// Where the snapshot comes from.
+    pub fn provenance(&self) -> Provenance {
+        Provenance::of_snapshot(&self.database)
     }
 
     /// Raises the last revision, so that clients that have seen later ones than the snapshot's

@@ -19,7 +19,7 @@ use prost::Message as _;
 
 use self::data_files::DataFiles;
 use crate::export::snapshot_file::save_snapshot;
-use crate::{DataPaths, Error};
+use crate::{DataPaths, Error, Provenance};
 
 const BATCH_BYTES: usize = 4 << 20;
 /// Stands in for a lost value while the log is applied.
@@ -40,6 +40,8 @@ pub struct DamageReport {
     pub lost_values: Vec<(Bytes, i64)>,
     /// The last revision that a salvage recovers, without its own deletion of lost keys. [`verify`] leaves it zero.
     pub revision: i64,
+    /// Where the data come from. [`verify`] leaves it empty.
+    pub provenance: Provenance,
 }
 
 impl DamageReport {
@@ -158,7 +160,14 @@ fn recover(paths: &DataPaths, scratch: &Path) -> Result<(Storage, DamageReport),
             found.report.findings.push(AUTHENTICATION_OFF.to_owned());
         }
     }
-    Ok((storage, found.report))
+    let mut report = found.report;
+    report.provenance = Provenance::of_state(&storage, report.revision)?;
+    // Damage can leave revisions without their entries.
+    report.provenance.index.take_if(|_| !report.findings.is_empty());
+    if let Some(log) = DataFiles::find(paths).log {
+        report.provenance.add_ids(&log, &scratch.join("marks"));
+    }
+    Ok((storage, report))
 }
 
 /// What a member has beside the rows of its last flush.

@@ -2,13 +2,14 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
-use etcd_backup::{Timeline, TimelineId};
+use etcd_backup::{Moment, Timeline, TimelineId};
 use etcd_cli::{Failure, time};
 use etcd_migration::{DataPaths, SnapshotRestore};
 use etcd_storage::{KeepReason, KeptCopy};
 
+use crate::past::Past;
 use crate::{backup, snapshot};
 
 /// The file in which a member notes why it must not use its data again.
@@ -37,6 +38,9 @@ pub(super) struct Source {
     pub(super) revision: i64,
     pub(super) kind: Kind,
     pub(super) name: String,
+    pub(super) past: Past,
+    /// When it was last written, as a phrase.
+    pub(super) written: String,
     /// What to do with it.
     pub(super) advice: String,
     /// The URL and the id of a timeline whose objects were only listed.
@@ -56,7 +60,8 @@ impl Source {
 
     /// `None` if nothing of it is restorable.
     pub(super) fn timeline(url: &str, timeline: &Timeline) -> Option<Source> {
-        let (id, revision) = (timeline.id, timeline.end()?.revision);
+        let (id, Moment { revision, time_micros, .. }) = (timeline.id, timeline.end()?);
+        let (past, written) = (Past::of_timeline(timeline), last_write(time_micros));
         let mut name = format!("timeline {id} of the backup {url}");
         let mut advice = format!("restore the backup {url} with --timeline={id}");
         if timeline.problems.is_empty() {
@@ -65,13 +70,17 @@ impl Source {
             name += ", which has problems: see `etcdutl backup verify`";
             advice += &format!(" --to-revision={revision}");
         }
-        Some(Source { revision, kind: Kind::Backup, name, advice, unverified: None })
+        Some(Source { revision, kind: Kind::Backup, name, past, written, advice, unverified: None })
     }
 
     pub(super) fn snapshot(path: &Path, lock_timeout: Option<Duration>) -> Result<Source, Failure> {
         snapshot::check_digest(path)?;
+        let snapshot = SnapshotRestore::open(path, lock_timeout)?;
+        let revision = snapshot.revision()?;
         Ok(Source {
-            revision: SnapshotRestore::open(path, lock_timeout)?.revision()?,
+            revision,
+            past: Past::of_data(&snapshot.provenance(), revision),
+            written: last_change(path),
             kind: Kind::Snapshot,
             name: format!("the snapshot {}", path.display()),
             advice: format!("restore the snapshot {}", path.display()),
@@ -103,12 +112,37 @@ impl Source {
             let advice = format!("start the member of {path} once with --force-new-cluster");
             (Kind::IntactData, format!("the intact data in {path}"), advice)
         };
-        Ok(Source { revision: report.revision, kind, name, advice, unverified: None })
+        let (revision, provenance) = (report.revision, report.provenance);
+        let log = paths.wal_dir.clone().unwrap_or_else(|| member.join("log"));
+        let changed = || last_change(if log.exists() { &log } else { &member });
+        let written = provenance.written_micros.map_or_else(changed, last_write);
+        let past = Past::of_data(&provenance, revision);
+        Ok(Source { revision, kind, name, past, written, advice, unverified: None })
     }
 
-    /// The best source has the highest.
-    pub(super) fn rank(&self) -> (bool, i64, Kind) {
-        (self.kind != Kind::DifferentData, self.revision, self.kind)
+    /// Its line in a list of several pasts.
+    pub(super) fn dated_line(&self) -> String {
+        format!("  revision {}, {}: {}\n", self.revision, self.written, self.name)
+    }
+
+    /// The best source of a past has the highest.
+    pub(super) fn rank(&self) -> (i64, Kind) {
+        (self.revision, self.kind)
+    }
+}
+
+fn last_write(time_micros: i64) -> String {
+    format!("last write at {}", time::format(time_micros))
+}
+
+/// For data that do not record the time of their last write: that of a file, or of the newest one in a directory.
+fn last_change(path: &Path) -> String {
+    let files = fs::read_dir(path).into_iter().flatten().flatten().map(|it| it.path());
+    let modified = |file: PathBuf| fs::metadata(file).ok()?.modified().ok();
+    let time = files.filter_map(modified).max().or_else(|| modified(path.to_owned()));
+    match time.and_then(|time| time.duration_since(UNIX_EPOCH).ok()) {
+        Some(time) => format!("file changed at {}", time::format(time.as_micros() as i64)),
+        None => "written at an unknown time".to_owned(),
     }
 }
 

@@ -1,0 +1,36 @@
+//! Keeps a restored cluster out of the archive while the cluster that it was restored from goes on.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::read::timeline::Damage;
+use crate::write::context::Context;
+use crate::{Error, Origin, Timeline};
+
+/// The other cluster gets this time to upload a change: twice the default interval.
+const UPLOAD_TIME: Duration = Duration::from_secs(2);
+
+/// Fails if the timeline of `origin` is still being written. The restore is a rehearsal then, whose timeline would
+/// make every later restore ambiguous. A live timeline may also have ended just before a real restore, which must not
+/// wait long for its backup. So only one that grows counts, and an idle one passes.
+pub(crate) async fn refuse(context: &Context, origin: Origin) -> Result<(), Error> {
+    let load = async || Timeline::load(&context.archive, origin.timeline, &Damage::new()).await;
+    let before = load().await?;
+    if !before.is_live() {
+        return Ok(());
+    }
+    if !context.has_origin_grown.load(Relaxed) {
+        sleep(UPLOAD_TIME).await;
+        if load().await?.complete_micros == before.complete_micros {
+            return Ok(());
+        }
+        context.has_origin_grown.store(true, Relaxed);
+    }
+    Err(Error::Options(format!(
+        "this cluster was restored from timeline {}, which another cluster still writes; it backs \
+         nothing up until that one stops: give it a --backup-url of its own, or none",
+        origin.timeline
+    )))
+}

@@ -1,0 +1,77 @@
+//! What a copy of the data shows of the cluster that has written it.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use etcd_apply::Authors;
+use etcd_membership::{ClusterId, MemberId};
+use etcd_raft::{Applied, Identity};
+use etcd_storage::{Log, LogOptions, Storage, Table};
+
+use crate::Error;
+use crate::database::Database;
+
+const MEMBER_TABLES: [Table; 2] = [Table::Members, Table::MembersRemoved];
+
+/// Where a snapshot or a data directory comes from. Whatever it does not show is empty.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Provenance {
+    /// All members that the cluster has had.
+    pub members: BTreeSet<MemberId>,
+    /// The cluster.
+    pub cluster: Option<ClusterId>,
+    /// Tells apart the pasts of clusters with that id: see [`etcd_raft::Raft::history_id`].
+    pub history: Option<u64>,
+    /// The index of the last entry that the data have.
+    pub index: Option<u64>,
+    /// The Unix time of their last revision.
+    pub written_micros: Option<i64>,
+}
+
+impl Provenance {
+    pub(super) fn of_snapshot(database: &Database) -> Provenance {
+        let rows = MEMBER_TABLES.into_iter().flat_map(|table| database.rows(table));
+        Provenance {
+            members: rows.map_while(Result::ok).filter_map(|(key, _)| member_id(&key)).collect(),
+            index: database.consistent_index().ok().filter(|index| *index > 0),
+            ..Provenance::default()
+        }
+    }
+
+    /// `revision` is the last one of the state.
+    pub(super) fn of_state(state: &Storage, revision: i64) -> Result<Provenance, Error> {
+        let mut members = BTreeSet::new();
+        for table in MEMBER_TABLES {
+            state.scan(table, &[]..&[], |key, _| {
+                members.extend(member_id(key));
+                ControlFlow::Continue(())
+            })?;
+        }
+        let author = Authors::new(state).get(revision).ok().flatten();
+        Ok(Provenance {
+            members,
+            index: Some(Applied::load(state)?.position.index),
+            written_micros: author.map(|it| it.time_micros).filter(|time| *time != 0),
+            ..Provenance::default()
+        })
+    }
+
+    /// Adds the ids in a log, if it can be opened. That may change its files, so they are copied to `scratch` first.
+    pub(super) fn add_ids(&mut self, log: &Path, scratch: &Path) -> Option<()> {
+        fs::create_dir(scratch).ok()?;
+        for file in fs::read_dir(log).ok()?.flatten().filter(|it| it.path().is_file()) {
+            fs::copy(file.path(), scratch.join(file.file_name())).ok()?;
+        }
+        let log = Log::open(scratch, &LogOptions::default()).ok()?;
+        self.cluster = Some(Identity::load(&log).ok()??.cluster);
+        self.history = etcd_raft::history_id(&log).ok()?;
+        Some(())
+    }
+}
+
+fn member_id(key: &[u8]) -> Option<MemberId> {
+    u64::from_str_radix(str::from_utf8(key).ok()?, 16).ok().map(MemberId)
+}

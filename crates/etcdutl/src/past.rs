@@ -1,0 +1,81 @@
+//! Which copies have the writes of one past. Only their revisions compare: a restore adds a billion to the revision, and
+//! a forced cluster gives the next revisions to other writes.
+
+use std::collections::BTreeSet;
+
+use etcd_backup::{Moment, Timeline, TimelineId, may_share_past};
+use etcd_follow::Restored;
+use etcd_membership::{ClusterId, MemberId, cluster_id};
+use etcd_migration::Provenance;
+
+/// The most members among which the initial ones are searched. Each further one doubles the work.
+const MAX_SEARCHED_MEMBERS: usize = 16;
+
+/// What a copy shows of its past. Whatever it does not show speaks against no other copy.
+#[derive(Clone, Default)]
+pub(crate) struct Past {
+    members: BTreeSet<MemberId>,
+    cluster: Option<ClusterId>,
+    history: Option<u64>,
+    timeline: Option<TimelineId>,
+    /// An index of its log, with the revision after that entry.
+    point: Option<(u64, i64)>,
+}
+
+impl Past {
+    /// That of a snapshot or a data directory with this last revision.
+    pub(crate) fn of_data(data: &Provenance, revision: i64) -> Past {
+        let (members, point) = (data.members.clone(), data.index.map(|index| (index, revision)));
+        Past { members, cluster: data.cluster, history: data.history, timeline: None, point }
+    }
+
+    pub(crate) fn of_timeline(timeline: &Timeline) -> Past {
+        Past::of_backup(timeline.id, timeline.cluster_id, timeline.history_id(), timeline.end())
+    }
+
+    /// That of the timeline which a restore has read.
+    pub(crate) fn of_restore(done: &Restored) -> Past {
+        Past::of_backup(done.timeline, done.cluster_id, done.history_id, Some(done.moment))
+    }
+
+    fn of_backup(id: TimelineId, cluster: u64, history: Option<u64>, at: Option<Moment>) -> Past {
+        Past {
+            members: BTreeSet::new(),
+            cluster: Some(ClusterId(cluster)),
+            history,
+            timeline: Some(id),
+            // A backup that no member has made counts the entries by itself.
+            point: history.and(at).map(|at| (at.index, at.revision)),
+        }
+    }
+
+    /// Whether nothing shows that the two are different pasts.
+    pub(crate) fn may_be(&self, other: &Past) -> bool {
+        fn agree<T: PartialEq>(one: Option<T>, other: Option<T>) -> bool {
+            one.zip(other).is_none_or(|(one, other)| one == other)
+        }
+        let is_same_cluster = match (self.cluster, other.cluster) {
+            (Some(one), Some(other)) => one == other,
+            _ if !self.members.is_empty() && !other.members.is_empty() => {
+                !self.members.is_disjoint(&other.members)
+            }
+            (Some(cluster), None) => other.may_have_founded(cluster),
+            (None, Some(cluster)) => self.may_have_founded(cluster),
+            (None, None) => true,
+        };
+        is_same_cluster
+            && agree(self.history, other.history)
+            && agree(self.timeline, other.timeline)
+            && self.point.zip(other.point).is_none_or(|(one, other)| may_share_past(one, other))
+    }
+
+    /// A snapshot has no cluster id. But that is the hash of the initial members, which are among those that it names.
+    fn may_have_founded(&self, cluster: ClusterId) -> bool {
+        let subset = |bits: u32| {
+            let members = self.members.iter().enumerate();
+            members.filter(move |(at, _)| bits >> at & 1 == 1).map(|(_, id)| *id)
+        };
+        !(1..=MAX_SEARCHED_MEMBERS).contains(&self.members.len())
+            || (1..1 << self.members.len()).any(|bits| cluster_id(subset(bits)) == cluster)
+    }
+}
