@@ -6,6 +6,7 @@ mod auto_compaction;
 mod backup;
 mod behaviour;
 mod compaction;
+mod copies;
 mod cors;
 mod data_format;
 mod debug_pages;

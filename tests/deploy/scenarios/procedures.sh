@@ -142,6 +142,9 @@ for host in m1 m2 m3; do
 done
 eventually documented continuous-backup/check-it-1
 shows continuous-backup/check-it-1
+documented rehearse/on-a-spare-host-1
+skipped rehearse/on-a-spare-host-2 "it needs a password here; the test copies::rehearsal runs it"
+documented rehearse/on-a-spare-host-3
 intact m1 m2 m3
 TIME=$(date '+%F %T.%6N')
 eventually restores "$(put_revision key/later "than that time")"

@@ -1,0 +1,105 @@
+//! The manual's rehearsal, with and without slips, beside a cluster under load.
+
+use std::fs;
+use std::path::Path;
+
+use etcd_tests::backup::Archive;
+use etcd_tests::client::Consistency::Linearizable;
+use etcd_tests::cluster::eventually;
+use etcd_tests::operator::{TIMEOUT, succeed};
+use etcd_tests::process::{
+    built_program, command_without_etcd_env, kill_on_parent_exit, server_is_ours, server_program,
+};
+use etcd_tests::{Cluster, ClusterConfig, History, Signal, ports};
+
+use super::volumes::start_copy;
+
+const PAGE: &str = include_str!("../../../deploy/manual/rehearse.md");
+const CLEAN_START: &str = r#"env -i PATH="$PATH" etcd "#;
+
+/// The page's blocks of commands, with free ports and the patience for a busy machine.
+fn steps() -> Vec<String> {
+    let page = PAGE.replace(":23790", &format!(":{}", ports::free()));
+    let page = page.replace(":23800", &format!(":{}", ports::free()));
+    let page = page.replace(
+        "etcdctl --endpoints",
+        "etcdctl --dial-timeout 60s --command-timeout 60s --endpoints",
+    );
+    let blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split_once("```"));
+    blocks.map(|(commands, _)| commands.to_owned()).collect()
+}
+
+/// Runs commands in a shell that has the variables of a member and of its clients. Returns their output.
+fn run(cluster: &Cluster, directory: &Path, commands: &str) -> String {
+    let bin = directory.join("bin");
+    fs::create_dir_all(&bin).expect("a directory");
+    let tools = ["etcdctl", "etcdutl"].map(|name| (name, built_program(name)));
+    for (name, program) in tools.into_iter().chain([("etcd", server_program())]) {
+        std::os::unix::fs::symlink(program, bin.join(name)).expect("a link");
+    }
+    let (member, path) = (&cluster.members[0], std::env::var("PATH").unwrap_or_default());
+    let key = member.flag("--backup-key-file");
+    fs::copy(key, directory.join("backup.key")).expect("the key");
+    let mut shell = command_without_etcd_env("bash");
+    let script = format!("trap 'kill $(jobs -p) 2> /dev/null || true' EXIT\n{commands}");
+    shell.args(["-ec", &script]).current_dir(directory);
+    shell.env("PATH", format!("{}:{path}", bin.display())).env("URL", member.flag("--backup-url"));
+    shell.env("ETCD_BACKUP_URL", member.flag("--backup-url")).env("ETCD_BACKUP_KEY_FILE", key);
+    shell.env("ETCDCTL_ENDPOINTS", &member.client_url);
+    succeed(&mut kill_on_parent_exit(&shell))
+}
+
+#[test]
+fn a_rehearsal_leaves_the_members_the_data_and_the_archive_alone() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    let home = cluster.home.path().to_owned();
+    let (archive, key) = (Archive::in_directory(&home.join("archive")), home.join("key"));
+    fs::write(&key, format!("{}=\n", "A".repeat(43))).expect("a key");
+    let key = key.to_str().expect("UTF-8");
+    for member in &mut cluster.members {
+        archive.configure(member, "50ms");
+        member.set_flag("--backup-key-file", key);
+    }
+    cluster.start_all();
+    let client = cluster.members[0].client().with_deadline(TIMEOUT);
+    let members = client.members().expect("the members").members;
+    let timeline = archive.wait_for(1);
+    archive.wait_for(client.put("real", "yes").expect("a put"));
+    let load = History::start(&cluster.client_urls(), 3, "load/");
+
+    let [start, look, end] = &steps()[..] else { panic!("the page has three steps") };
+    let drill = "rehearsal put drill yes\nrehearsal get real\n";
+    let seen = run(&cluster, &home.join("right"), &format!("{start}{look}{drill}{end}"));
+    assert!(seen.contains("\nreal\nyes\n"), "{seen}");
+
+    // The operator lets the rehearsal have the backup's URL.
+    assert!(start.contains(CLEAN_START));
+    let start = start.replace(CLEAN_START, "etcd ");
+    let wait = "timeout 60 sh -c 'until grep -qE \"another cluster still writes|uploading changes\" \
+                rehearsal.log; do sleep 0.1; done'\n";
+    run(&cluster, &home.join("slip"), &format!("{start}{look}{drill}{wait}{end}"));
+
+    // The operator starts the volumes' snapshots as they are, and leaves them running.
+    let copies = Vec::from_iter((0..3).map(|index| start_copy(&cluster, index)));
+    for member in &mut cluster.members {
+        member.stop(Signal::TERM);
+        load.wait_for_more(3, TIMEOUT);
+        member.start_serving();
+    }
+    let record = load.finish();
+    assert!(copies.iter().all(|copy| !copy.is_ready()), "a copy serves");
+
+    for member in &cluster.members {
+        let client = member.client();
+        assert_eq!(eventually(TIMEOUT, "a read", || client.get("drill", Linearizable).ok()), None);
+        record.check(&member.name, &client.get_prefix("load/").expect("a read"));
+        assert_eq!(client.members().expect("the members").members, members);
+    }
+    let last = eventually(TIMEOUT, "a put", || cluster.members[0].client().put("last", "").ok());
+    archive.wait_for(last);
+    assert_eq!(archive.ranges(), [(timeline, 1..=last)]);
+    archive.run(&["verify", "--backup-key-file", key]).expect("no problem");
+}

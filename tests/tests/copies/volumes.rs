@@ -1,0 +1,124 @@
+//! A member is the process at its peer URL. One on a copy of its volume, elsewhere, is not.
+
+use std::time::Duration;
+
+use etcd_tests::backup::Archive;
+use etcd_tests::client::Consistency;
+use etcd_tests::cluster::eventually;
+use etcd_tests::data_directory::DataCopy;
+use etcd_tests::operator::TIMEOUT;
+use etcd_tests::process::server_is_ours;
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Member, NetworkNamespace, Signal, ports};
+
+const REFUSED: &str = "refused a process that is not at its member's peer URLs";
+const ORIGINAL_RUNS: &str = "another process is member";
+const ORIGINAL_IS_DOWN: &str = "only if it answers at";
+/// How long a test watches for what must not happen. A slow machine can only hide it.
+const WATCHED: Duration = Duration::from_secs(3);
+
+/// Starts a process with the flags of a member and a copy of its data, on other ports.
+pub(super) fn start_copy(cluster: &Cluster, index: usize) -> Member {
+    let original = &cluster.members[index];
+    let name = format!("copy-of-{}", original.name);
+    let mut copy = Member::new(&name, cluster.home.path(), NetworkNamespace::Current);
+    copy.arguments.clone_from(&original.arguments);
+    copy.environment.clone_from(&original.environment);
+    copy.set_data_dir(copy.data_dir.clone());
+    let url = || format!("http://127.0.0.1:{}", ports::free());
+    copy.client_url = url();
+    copy.set_flag("--listen-client-urls", &copy.client_url.clone());
+    copy.set_flag("--listen-peer-urls", &url());
+    DataCopy::of(original).install(&copy);
+    copy.start();
+    copy
+}
+
+fn put(member: &Member, key: &str) {
+    eventually(TIMEOUT, "a put", || member.client().put(key, "value").ok());
+}
+
+#[test]
+fn a_copy_is_reported_and_takes_nothing_over_while_its_original_restarts() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    put(&cluster.members[0], "old");
+    let copy = start_copy(&cluster, 2);
+    cluster.members[2].stop(Signal::TERM);
+    put(&cluster.members[0], "new");
+    assert!(copy.stays_unready(WATCHED), "the copy serves");
+    copy.process().wait_for_line(ORIGINAL_IS_DOWN, TIMEOUT);
+
+    let client = cluster.members[2].start_serving();
+    eventually(TIMEOUT, "the new key", || client.get("new", Consistency::Serializable).ok()?);
+    copy.process().wait_for_line(ORIGINAL_RUNS, TIMEOUT);
+    for member in &cluster.members[..2] {
+        member.process().wait_for_line(REFUSED, TIMEOUT);
+    }
+    let etcdctl = Etcdctl::ours().with_endpoints(&cluster.client_urls());
+    eventually(TIMEOUT, "the finding", || {
+        let report = etcdctl.run(&["doctor", "--interval=200ms"], "").stdout;
+        String::from_utf8_lossy(&report).contains("copy: m3 ").then_some(())
+    });
+    assert!(!copy.is_ready());
+}
+
+/// The copy has the whole log, so only its address speaks against it.
+#[test]
+fn a_copy_completes_no_quorum() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(2));
+    cluster.members[1].kill();
+    let copy = start_copy(&cluster, 1);
+    // It has never met the original since its start.
+    cluster.members[0].kill();
+    cluster.members[0].start();
+    assert!(cluster.members[0].stays_unready(WATCHED) && !copy.is_ready(), "there is a quorum");
+    cluster.members[0].process().wait_for_line(REFUSED, TIMEOUT);
+    cluster.members[1].start_serving();
+    put(&cluster.members[0], "key");
+    assert!(!copy.is_ready());
+}
+
+#[test]
+fn a_copy_of_a_lone_member_stays_out_of_its_archive() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(1));
+    let archive = Archive::in_directory(&cluster.home.path().join("archive"));
+    archive.configure(&mut cluster.members[0], "10ms");
+    cluster.start_all();
+    let timeline = archive.wait_for(1);
+    let copy = start_copy(&cluster, 0);
+    copy.wait_until_ready();
+    put(&copy, "drill");
+    let outcomes = ["copy of its data, and backs nothing up", "uploading changes"];
+    let is_decided = |line: &String| outcomes.iter().any(|it| line.contains(it));
+    let line =
+        eventually(TIMEOUT, "an attempt", || copy.process().lines().into_iter().find(is_decided));
+    assert!(line.contains(outcomes[0]), "{line}");
+    assert_eq!(archive.ranges(), [(timeline, 1..=1)]);
+}
+
+#[test]
+fn a_member_that_has_missed_the_move_of_its_leader_follows_it() {
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    cluster.members[2].stop(Signal::TERM);
+    let id = cluster.members[0].role().expect("its id").0;
+    let url = format!("http://127.0.0.1:{}", ports::free());
+    eventually(TIMEOUT, "the change", || cluster.members[0].client().update_member(id, &url).ok());
+    cluster.members[0].stop(Signal::TERM);
+    cluster.members[0].set_flag("--listen-peer-urls", &url);
+    cluster.members[0].start_serving();
+    eventually(TIMEOUT, "a leadership transfer", || {
+        // It fails if that member does not lead.
+        let _ = cluster.members[1].client().move_leader(id);
+        cluster.members[0].role().ok().filter(|(_, leads)| *leads)
+    });
+    cluster.members[2].start_serving();
+    put(&cluster.members[2], "key");
+}
