@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use etcd_config::{Discovery, Member, Security, TlsSettings, TlsVersion, Url};
+use etcd_config::{Discovery, Member, Security, ServerConfig, TlsSettings, TlsVersion, Url};
 use etcd_transport::{ClientTls, Dialer, SanCheck, ServerTls, Tls};
 
 use crate::Error;
@@ -20,7 +20,8 @@ pub(crate) struct TlsConfigs {
 }
 
 /// Reads the certificates and keys, or generates them for `--auto-tls` and `--peer-auto-tls`.
-pub(crate) fn open(security: &Security, member: &Member) -> Result<TlsConfigs, Error> {
+pub(crate) fn open(config: &ServerConfig) -> Result<TlsConfigs, Error> {
+    let ServerConfig { security, member, monitoring, .. } = config;
     let fixtures = member.data_dir.join("fixtures");
     let client_urls: Vec<&Url> =
         member.listen_client_urls.iter().chain(&member.listen_client_http_urls).collect();
@@ -35,8 +36,16 @@ pub(crate) fn open(security: &Security, member: &Member) -> Result<TlsConfigs, E
     // A member without a certificate of its own still dials peers that have one.
     let anonymous =
         Tls { trusted_ca_file: security.peer.trusted_ca_file.clone(), ..Tls::default() };
+    let mut urls = client_urls.into_iter().chain(&monitoring.listen_metrics_urls);
+    let client = match client.map(Tls::server).transpose() {
+        Err(error) if !urls.any(|url| url.scheme().is_tls()) => {
+            tracing::warn!(%error, "ignoring the files for clients' TLS, since no client URL uses TLS");
+            None
+        }
+        client => client?,
+    };
     Ok(TlsConfigs {
-        client: client.map(Tls::server).transpose()?,
+        client,
         dialer: peer.clone().unwrap_or(anonymous).client()?,
         peer: peer.map(Tls::server).transpose()?,
         san_check,

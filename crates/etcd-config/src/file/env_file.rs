@@ -6,7 +6,7 @@
 //! comments. Variables are not expanded.
 //!
 //! Such files are also written for shells and as INI files. So `export` before a name, a comment
-//! after a quoted value and `[headings]` are skipped.
+//! after a quoted value and `[headings]` are skipped, except by [`variables_of_environment_file`].
 
 use std::iter::Peekable;
 use std::str::Chars;
@@ -32,9 +32,27 @@ pub(crate) struct BadLine {
     pub(crate) advice: &'static str,
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Dialect {
+    Systemd,
+    /// It also has a shell's `export`, and comments after quoted values.
+    Lenient,
+}
+
+/// The variables that systemd takes from the text of an `EnvironmentFile=`, in their order. Like
+/// systemd, it skips invalid lines, such as those with `export`.
+pub fn variables_of_environment_file(text: &str) -> Vec<(String, String)> {
+    let (lines, _) = parse_as(&text.replace('\r', "\n"), Dialect::Systemd);
+    lines.into_iter().map(|line| (line.name, line.value)).collect()
+}
+
 /// Parses all lines, continuing after invalid ones.
 pub(crate) fn parse(text: &str) -> (Vec<Line>, Vec<BadLine>) {
-    let mut reader = Scanner { rest: text.chars().peekable(), line: 1, column: 1 };
+    parse_as(text, Dialect::Lenient)
+}
+
+fn parse_as(text: &str, dialect: Dialect) -> (Vec<Line>, Vec<BadLine>) {
+    let mut reader = Scanner { rest: text.chars().peekable(), line: 1, column: 1, dialect };
     let (mut lines, mut bad_lines) = (Vec::new(), Vec::new());
     while let Some(next) = reader.peek() {
         match next {
@@ -62,6 +80,7 @@ struct Scanner<'t> {
     rest: Peekable<Chars<'t>>,
     line: usize,
     column: usize,
+    dialect: Dialect,
 }
 
 impl Scanner<'_> {
@@ -112,7 +131,10 @@ impl Scanner<'_> {
             }
         }
         let (value, includes_comment) = self.value()?;
-        let name = without_export(name.trim_end()).to_owned();
+        let name = match self.dialect {
+            Dialect::Systemd => name.trim_end().to_owned(),
+            Dialect::Lenient => without_export(name.trim_end()).to_owned(),
+        };
         let plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
         if name.is_empty() || !name.chars().all(plain) || name.starts_with(char::is_numeric) {
             return Err(BadLine {
@@ -148,7 +170,7 @@ impl Scanner<'_> {
                 Some(next) if next.is_whitespace() => {
                     self.next();
                 }
-                Some('#') if is_quoted => {
+                Some('#') if is_quoted && self.dialect == Dialect::Lenient => {
                     self.skip_line();
                     return Ok((value, false));
                 }

@@ -3,42 +3,119 @@
 use std::cell::Cell;
 use std::fmt;
 
-use figment::providers::Format;
-use figment::value::Dict;
+use figment::value::{Dict, Empty, Value};
+use serde::Deserialize;
 use serde::de::{
-    DeserializeOwned, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor,
+    DeserializeOwned, DeserializeSeed, Deserializer, IgnoredAny, IntoDeserializer, MapAccess,
+    SeqAccess, Visitor,
 };
 
 use crate::diagnostic::Position;
+use crate::file::yaml_merge::{MERGE_KEY, Merged};
 
 /// The maximum number of occurrences of a duplicate key that are searched.
 const MAX_REPEATS: usize = 16;
+/// The maximum number of documents after the first that are looked at.
+const MAX_LATER_DOCUMENTS: usize = 16;
 
-/// YAML 1.2, which is a superset of JSON.
-pub(crate) struct Yaml;
+/// Parses a mapping. An empty text is an empty mapping.
+///
+/// As in etcd, only the first document counts, and the keys of a merge count as if they were written
+/// in its place: of two equal keys, the later one wins.
+pub(crate) fn read(text: &str) -> Result<Dict, yaml_serde::Error> {
+    Ok(Option::<Mapping>::deserialize(first_document(text))?.unwrap_or_default().0)
+}
 
-impl Format for Yaml {
-    type Error = yaml_serde::Error;
+/// Whether a document after the first has any content.
+pub(crate) fn has_later_document(text: &str) -> bool {
+    let mut later = yaml_serde::Deserializer::from_str(text).skip(1).take(MAX_LATER_DOCUMENTS);
+    later.any(|document| !matches!(Option::<IgnoredAny>::deserialize(document), Ok(None)))
+}
 
-    const NAME: &'static str = "YAML";
+fn first_document(text: &str) -> yaml_serde::Deserializer<'_> {
+    let mut documents = yaml_serde::Deserializer::from_str(text);
+    documents.next().unwrap_or_else(|| yaml_serde::Deserializer::from_str(""))
+}
 
-    fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, yaml_serde::Error> {
-        yaml_serde::from_str(text)
+/// A mapping whose merges are resolved.
+#[derive(Default)]
+struct Mapping(Dict);
+
+impl<'de> Deserialize<'de> for Mapping {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Mapping, D::Error> {
+        deserializer.deserialize_map(Mapping::default())
     }
 }
 
-/// Parses a mapping. An empty text is an empty mapping.
-pub(crate) fn read(text: &str) -> Result<Dict, yaml_serde::Error> {
-    Ok(Yaml::from_str::<Option<Dict>>(text)?.unwrap_or_default())
+impl<'de> Visitor<'de> for Mapping {
+    type Value = Mapping;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a map")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Mapping, A::Error> {
+        while let Some(key) = map.next_key::<String>()? {
+            if key == MERGE_KEY {
+                let Merged(mappings) = map.next_value::<Merged<Mapping>>()?;
+                self.0.extend(mappings.into_iter().rev().flat_map(|mapping| mapping.0));
+            } else {
+                self.0.insert(key, map.next_value_seed(AnyValue)?);
+            }
+        }
+        Ok(self)
+    }
+}
+
+/// Reads any value. A mapping is read as a [`Mapping`].
+struct AnyValue;
+
+impl<'de> DeserializeSeed<'de> for AnyValue {
+    type Value = Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+macro_rules! visit_scalars {
+    ($($method:ident: $scalar:ty),*) => {$(
+        fn $method<E: serde::de::Error>(self, scalar: $scalar) -> Result<Value, E> {
+            <Value as Deserialize>::deserialize(scalar.into_deserializer())
+        }
+    )*};
+}
+
+impl<'de> Visitor<'de> for AnyValue {
+    type Value = Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("any value")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Value, A::Error> {
+        Ok(Mapping::default().visit_map(map)?.0.into())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<Value, A::Error> {
+        <Value as Deserialize>::deserialize(serde::de::value::SeqAccessDeserializer::new(items))
+    }
+
+    fn visit_unit<E: serde::de::Error>(self) -> Result<Value, E> {
+        Ok(Empty::Unit.into())
+    }
+
+    visit_scalars!(
+        visit_bool: bool, visit_i64: i64, visit_u64: u64, visit_i128: i128, visit_u128: u128,
+        visit_f64: f64, visit_str: &str
+    );
 }
 
 /// Parses the last value under nested keys as a `T`. A `String` has the characters that were written,
 /// also where [`read`] finds a number.
 pub(crate) fn read_at<T: DeserializeOwned>(text: &str, keys: &[String]) -> Option<T> {
     let mut found = None;
-    Extract { keys, found: &mut found }
-        .deserialize(yaml_serde::Deserializer::from_str(text))
-        .ok()?;
+    Extract { keys, found: &mut found }.deserialize(first_document(text)).ok()?;
     found
 }
 
@@ -53,7 +130,7 @@ impl<'de, T: DeserializeOwned> DeserializeSeed<'de> for Extract<'_, T> {
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
         if !self.keys.is_empty() {
-            return deserializer.deserialize_map(self);
+            return deserializer.deserialize_any(self);
         }
         *self.found = Some(T::deserialize(deserializer)?);
         Ok(())
@@ -71,10 +148,27 @@ impl<'de, T: DeserializeOwned> Visitor<'de> for Extract<'_, T> {
         while let Some(key) = map.next_key::<String>()? {
             if key == self.keys[0] {
                 map.next_value_seed(Extract { keys: &self.keys[1..], found: &mut *self.found })?;
+            } else if key == MERGE_KEY {
+                map.next_value_seed(Extract { keys: self.keys, found: &mut *self.found })?;
             } else {
                 map.next_value::<IgnoredAny>()?;
             }
         }
+        Ok(())
+    }
+
+    /// The mappings of a merge, of which an earlier one has precedence.
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
+        let mut first = None;
+        let mut found = None;
+        while items.next_element_seed(Extract { keys: self.keys, found: &mut found })?.is_some() {
+            first = first.or(found.take());
+        }
+        *self.found = first.or(self.found.take());
+        Ok(())
+    }
+
+    fn visit_unit<E: serde::de::Error>(self) -> Result<(), E> {
         Ok(())
     }
 }
@@ -84,12 +178,17 @@ pub(crate) fn position(error: &yaml_serde::Error) -> Option<Position> {
     Some(Position { line: location.line(), column: location.column() })
 }
 
-/// Returns the position of the value under nested keys; for duplicate keys, of the last value.
+/// Returns the position of the value under nested keys; for duplicate keys, of the last value. For a
+/// key that only a merge gives, it is the position of the mapping that has the merge.
 ///
 /// The parser reports positions only in errors, so this parses the text again and fails on purpose
 /// at the value.
 pub(crate) fn locate(text: &str, keys: &[String]) -> Option<Position> {
-    (0..MAX_REPEATS).map_while(|earlier| occurrence(text, keys, earlier)).last()
+    let last = |keys| (0..MAX_REPEATS).map_while(|earlier| occurrence(text, keys, earlier)).last();
+    last(keys).or_else(|| {
+        read_at::<IgnoredAny>(text, keys)?;
+        (0..keys.len()).rev().find_map(|depth| last(&keys[..depth]))
+    })
 }
 
 /// Whether the nested keys occur more than once.
@@ -99,7 +198,7 @@ pub(crate) fn is_repeated(text: &str, keys: &[String]) -> bool {
 
 /// Returns the position of the value under `keys`, after skipping `earlier` occurrences.
 fn occurrence(text: &str, keys: &[String], earlier: usize) -> Option<Position> {
-    let document = yaml_serde::Deserializer::from_str(text);
+    let document = first_document(text);
     let earlier = Cell::new(earlier);
     Seek { keys, earlier: &earlier }.deserialize(document).err().as_ref().and_then(position)
 }

@@ -9,6 +9,8 @@ use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{Error as _, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
+pub(crate) const MERGE_KEY: &str = "<<";
+
 /// The value of a merge key: one mapping or a list of them. An earlier one has precedence.
 #[derive(Default)]
 pub(crate) struct Merged<T>(pub(crate) Vec<T>);
@@ -58,7 +60,7 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for UniqueKeys<V> {
     fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut merged = Vec::new();
         while let Some(key) = map.next_key::<String>()? {
-            if key == "<<" {
+            if key == MERGE_KEY {
                 merged.extend(map.next_value::<Merged<UniqueKeys<V>>>()?.0);
             } else if self.0.insert(key.clone(), map.next_value()?).is_some() {
                 return Err(A::Error::custom(format!("{key:?} is listed twice in the mapping")));

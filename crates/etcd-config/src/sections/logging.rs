@@ -1,8 +1,11 @@
 //! Section Logging: the log level, format and outputs.
 
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::field;
@@ -99,9 +102,18 @@ impl LogOutput {
             "stdout" => LogOutput::Stdout,
             "default" | "stderr" => LogOutput::Stderr,
             "systemd/journal" => LogOutput::Journal,
-            path => LogOutput::File(PathBuf::from(path)),
+            path => LogOutput::File(file_url_path(path).unwrap_or_else(|| PathBuf::from(path))),
         }
     }
+}
+
+/// The path of a URL `file:///PATH`, `file://localhost/PATH` or `file:/PATH`.
+fn file_url_path(text: &str) -> Option<PathBuf> {
+    let (_, rest) =
+        text.split_once(':').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("file"))?;
+    let path = rest.strip_prefix("//localhost").or(rest.strip_prefix("//")).unwrap_or(rest);
+    let is_plain = path.starts_with('/') && !path.contains(['?', '#']);
+    is_plain.then(|| OsString::from_vec(percent_decode_str(path).collect()).into())
 }
 
 impl TryFrom<String> for LogLevel {

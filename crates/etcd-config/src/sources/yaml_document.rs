@@ -28,7 +28,13 @@ impl Document {
     pub(crate) fn read(file: &ConfigFile) -> Document {
         let mut document = Document::default();
         match yaml::read(&file.text) {
-            Ok(mapping) => document.walk(file, &mapping, &[]),
+            Ok(mapping) => {
+                if yaml::has_later_document(&file.text) {
+                    let message = "the configuration file goes on after `---`; only its first document counts";
+                    document.warnings.push(Warning::warn(message));
+                }
+                document.walk(file, &mapping, &[]);
+            }
             Err(error) => {
                 let position = yaml::position(&error);
                 let mut message = error.to_string();

@@ -87,3 +87,11 @@ fn a_comment_after_an_unquoted_value_causes_a_warning() {
         Warn: gRPC and HTTP share the client listeners
     "#]].assert_eq(&with_file("ETCD_DATA_DIR=d#1\nETCD_NAME=a # first\n", warnings, &[], &[]));
 }
+
+#[test]
+fn a_units_file_is_read_as_systemd_reads_it() {
+    let text = "A=1\r\nexport B=2\n[x]\nC=\"3\" # c\nno value\nD=4";
+    let variables = etcd_config::variables_of_environment_file(text);
+    let lines: Vec<_> = variables.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    assert_eq!(lines, ["A=1", "C=3# c", "D=4"]);
+}

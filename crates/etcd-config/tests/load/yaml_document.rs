@@ -245,3 +245,44 @@ fn no_break_spaces_from_a_web_page_are_named() {
     let refusal = with_file("name:\u{a0}a\n", outcome, &[], &[]);
     assert!(refusal.contains("replace its no-break spaces"), "{refusal}");
 }
+
+#[test]
+fn merges_count_as_if_their_keys_were_written_in_their_place() {
+    let anchors = "x: &x {client-cert-auth: true, trusted-ca-file: 1.10}\n\
+                   y: &y {<<: *x, trusted-ca-file: 2.20}\n";
+    let read = |mapping: &str| {
+        with_file(
+            &format!("{anchors}client-transport-security: {{{mapping}}}\n"),
+            outcome,
+            &[],
+            &[],
+        )
+    };
+    for (merged, file) in [
+        ("<<: *x", "1.10"),
+        ("<<: *y", "2.20"),
+        ("<<: [*x, *y]", "1.10"),
+        ("<<: *x, <<: *y", "2.20"),
+        ("<<: *x, trusted-ca-file: 3.30", "3.30"),
+        ("trusted-ca-file: 3.30, <<: *x", "1.10"),
+    ] {
+        let written = read(&format!("client-cert-auth: true, trusted-ca-file: '{file}'"));
+        assert!(written.contains(file), "{written}");
+        assert_eq!(read(merged), written, "{merged}");
+    }
+    assert!(with_file("x: &x {name: a}\n<<: *x\n", outcome, &[], &[]).contains("name: \"a\""));
+    for (mapping, error) in [("<<: x", "FILE:3:"), ("<<: {auto-tls: 7}", "FILE:3:")] {
+        assert!(read(mapping).starts_with(&format!("exit 1\n{error}")), "{}", read(mapping));
+    }
+}
+
+#[test]
+fn only_the_first_document_counts() {
+    for (rest, is_skipped) in
+        [("---\n", false), ("...\n---\n# c\n", false), ("---\nname: b\n", true)]
+    {
+        let text = format!("---\nname: 1.10\n{rest}");
+        assert!(with_file(&text, outcome, &[], &[]).contains("name: \"1.10\""), "{rest}");
+        assert_eq!(with_file(&text, warnings, &[], &[]).contains("first document"), is_skipped);
+    }
+}

@@ -97,7 +97,7 @@ pub(crate) async fn bind(config: ServerConfig) -> Result<Bound, Error> {
     }
     let options = authentication::open(&config.auth, security.client.client_cert_auth)?;
     let authentication = Authentication::new(options).with_authors(config.audit.record_authors);
-    let tls = tls::open(security, member)?;
+    let tls = tls::open(&config)?;
     let certificate_metrics = CertificateMetrics::new(&tls);
     let parts = Parts { backup, audit, authentication, certificate_metrics, profiling };
 
