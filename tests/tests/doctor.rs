@@ -3,5 +3,6 @@
 mod visit;
 mod availability;
 mod upkeep;
+mod refused_writes;
 mod signals;
 mod sources;

@@ -6,3 +6,4 @@ mod parity;
 mod scenarios;
 mod outages;
 mod pasted;
+mod first_process;

@@ -28,6 +28,7 @@ fn main() -> ExitCode {
 }
 
 fn run() -> Result {
+    terminal::exit_at_signals()?;
     let args: Vec<Vec<u8>> = std::env::args_os().skip(1).map(OsString::into_vec).collect();
     match dispatch(commands::PROGRAM, &args).map_err(|failure| Failure::silent(failure.status))? {
         Dispatch::Print(text) => terminal::print(text),

@@ -2,16 +2,22 @@
 
 use std::io::{self, BufRead as _, Read as _, Write as _};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use etcd_cli::Failure;
 use indicatif::{ProgressBar, ProgressStyle};
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::flag::register_conditional_shutdown;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::Result;
 
 /// What a shell reports for a process that SIGPIPE killed.
 const BROKEN_PIPE: u8 = 141;
+
+static EXITS_AT_SIGNALS: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(true.into()));
 
 /// Writes to stdout and flushes it.
 pub(crate) fn print(text: impl AsRef<[u8]>) -> Result {
@@ -66,10 +72,22 @@ pub(crate) fn progress_bar(length: u64, template: &str) -> ProgressBar {
     ProgressBar::new(length).with_style(style)
 }
 
+/// Lets SIGINT and SIGTERM end the first process of a container, until [`interruption`] catches them. The kernel
+/// applies no default action to that process.
+pub(crate) fn exit_at_signals() -> Result {
+    if std::process::id() == 1 {
+        for signal in [SIGINT, SIGTERM] {
+            register_conditional_shutdown(signal, 128 + signal, Arc::clone(&EXITS_AT_SIGNALS))?;
+        }
+    }
+    Ok(())
+}
+
 /// Catches SIGINT and SIGTERM from now on. The future completes at the first of them.
 pub(crate) fn interruption() -> Result<impl Future<Output = ()> + Unpin> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
+    EXITS_AT_SIGNALS.store(false, Ordering::SeqCst);
     Ok(Box::pin(async move {
         tokio::select! {
             _ = interrupt.recv() => {}

@@ -189,8 +189,8 @@ fn recovery(finding: Finding, best: &Member, survey: &Survey) -> Finding {
         .run("systemctl disable --now etcd")
         .note("2. On each host that has data, even damaged ones, compare all copies that exist:")
         .run(COMPARE)
-        .note("3. Do what it says for the highest revision. Before you force a member, copy its data directory.")
-        .note("4. After --force-new-cluster, take that flag out. Add the others one by one, without their data:")
+        .note("3. Do what it says for the highest revision. `etcdutl member --help` lists the commands that do it in place.")
+        .note("4. After forcing a member, add the others one by one, and run `etcdutl member empty` before you start each:")
         .run("etcdctl member add NEW_NAME --learner --auto-promote --peer-urls NEW_URL")
 }
 

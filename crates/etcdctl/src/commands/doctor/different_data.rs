@@ -7,7 +7,7 @@ use super::key_differences::{KeyDifferences, Versions, content};
 use super::survey::{Health, Member, Survey};
 use crate::client::metrics::label;
 
-pub(super) const REJOIN: &str = "While the others serve: stop it, move its data away, and start it with --initial-cluster-state=existing.";
+pub(super) const REJOIN: &str = "While the others serve: stop it, run `etcdutl member empty` there, and start it. For etcd, move its data away and give --initial-cluster-state=existing.";
 
 /// The members have found the difference themselves. `stopped` names the voters that do not run.
 pub(super) fn disputed(survey: &Survey, stopped: Option<String>) -> Finding {

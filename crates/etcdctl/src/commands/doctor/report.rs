@@ -3,9 +3,9 @@
 use etcd_cli::table;
 use serde_json::json;
 
-use super::backup;
 use super::finding::Finding;
 use super::survey::{Health, Member, Survey};
+use super::{backup, upkeep};
 
 pub(super) fn text(survey: &Survey, findings: &[Finding]) -> String {
     let (serving, voters) = survey.voters();
@@ -18,6 +18,9 @@ pub(super) fn text(survey: &Survey, findings: &[Finding]) -> String {
         _ if !survey.has_quorum => "The cluster has no quorum.\n".to_owned(),
         _ if survey.is_disputed() => {
             "The cluster has a quorum, but its members have different data.\n".to_owned()
+        }
+        _ if let Some(refusal) = upkeep::refusal(survey) => {
+            format!("The cluster has a quorum, but {refusal}.\n")
         }
         _ if unreachable > 0 => format!(
             "The cluster has a quorum, but {unreachable} of {voters} voters cannot be checked from here.\n"

@@ -21,6 +21,8 @@ const WRITE_SECONDS: f64 = 1.0;
 const DRIFT_SECONDS: f64 = 1.0;
 /// With less, a member begins to save space.
 const FREE_BYTES: u64 = 256 << 20;
+/// With less, a leader may refuse puts. The exact limit depends on the size of the disk, which no member reports.
+const PUT_FREE_BYTES: f64 = (60 << 20) as f64;
 /// Fewer syncs say nothing about a disk.
 const MIN_SYNCS: f64 = 2.0;
 
@@ -46,6 +48,22 @@ pub(super) fn check(survey: &Survey, max_history: u64) -> Vec<Finding> {
     }
     findings.extend(versions(survey));
     findings
+}
+
+/// Why clients cannot write although the cluster has a quorum.
+pub(super) fn refusal(survey: &Survey) -> Option<&'static str> {
+    let voters = survey.with_health(Health::Serving).filter(|it| !it.record.is_learner);
+    let free = voters.map(|it| it.last.metrics.total("etcd_member_disk_free_bytes"));
+    let most_free = free.map(|bytes| bytes.unwrap_or(f64::INFINITY)).reduce(f64::max);
+    if !alarms(survey, "CORRUPT").is_empty() {
+        Some("it refuses writes: the alarm CORRUPT is raised")
+    } else if !alarms(survey, "NOSPACE").is_empty() {
+        Some("it refuses puts: the alarm NOSPACE is raised")
+    } else if most_free.is_some_and(|bytes| bytes < PUT_FREE_BYTES) {
+        Some("no voter that serves has disk space left, so puts fail or soon will")
+    } else {
+        None
+    }
 }
 
 /// The ids in the alarms of a kind. They come from the statuses, since a list of the alarms is an entry of the log.
