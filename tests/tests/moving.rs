@@ -1,6 +1,6 @@
 //! An operator can move from etcd to this server and back, and no slip costs data.
 
-mod kills;
+pub(crate) mod kills;
 mod as_root;
 mod debian;
 mod directories;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use etcd_apply::Version;
 use etcd_config::{Clustering, Discovery, InitialClusterState};
 use etcd_membership::{
-    ClusterId, InitialCluster, Member, Members, PeerUrls, cluster_id, take_over_ids,
+    ClusterId, InitialCluster, Member, MemberId, Members, PeerUrls, cluster_id, take_over_ids,
 };
 use etcd_raft::{Identity, Membership, RaftMember};
 use etcd_transport::Dialer;
@@ -16,7 +16,7 @@ use crate::founders::Founders;
 use crate::initial_cluster::{initial_cluster, invalid_initial_cluster, others};
 use crate::peer_client::{self, PeerCluster, has_served};
 use crate::version::{CLUSTER_VERSION, MIN_CLUSTER_VERSION};
-use crate::{Error, discovery};
+use crate::{Error, discovery, rejoin};
 
 /// The timeout for asking a peer of a running cluster for its members (etcd: 10 s).
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -105,8 +105,8 @@ fn ensure_not_bootstrapped(identity: Identity, clusters: Vec<PeerCluster>) -> Re
         if cluster == identity.cluster && started {
             return Err(Error::Configuration(format!(
                 "member {} has already been bootstrapped: its data directory is gone or another \
-                 one was given; if its data are lost, start it with \
-                 --initial-cluster-state=existing, and it gets them from the other members",
+                 one was given; if its data are lost, run `etcdutl member empty` or start it \
+                 with --initial-cluster-state=existing, and it gets them from the other members",
                 identity.member
             )));
         }
@@ -139,17 +139,58 @@ async fn join(
     let local = local.ok_or_else(|| {
         Error::Configuration(format!("the running cluster has no member {name} at {own:?}"))
     })?;
-    check_versions(dialer, &others).await?;
-    if members.iter().filter(|member| member.is_learner).count() > max_learners {
+    enter(local.id, response, &others, dialer, max_learners).await
+}
+
+/// Joins the cluster that answers at one of `peer_urls`, as its member with the advertised peer URLs. The settings need
+/// not list the current members.
+pub(crate) async fn join_through(
+    peer_urls: Vec<String>,
+    clustering: &Clustering,
+    dialer: &Dialer,
+    max_learners: usize,
+) -> Result<Bootstrapped, Error> {
+    let others = peer_urls.into_iter().map(|url| Member::unstarted(MemberId(0), vec![url]));
+    let others: Vec<Member> = others.collect();
+    let others: Vec<&Member> = others.iter().collect();
+    peer_client::ensure_no_etcd(dialer, &others).await?;
+    let response = peer_client::fetch_first_cluster(dialer, &others, JOIN_TIMEOUT).await;
+    let response = response.map_err(|reason| {
+        Error::Configuration(format!(
+            "this member was emptied, and no other member answers: {reason}; start them, or name \
+             one that runs with `etcdutl member empty --peer-urls`"
+        ))
+    })?;
+    let Some(local) = response.members.iter().find(|it| rejoin::is_own(it, clustering)) else {
+        let urls = clustering.initial_advertise_peer_urls.iter().map(|url| url.as_str());
+        return Err(Error::Configuration(format!(
+            "the running cluster has no member with the peer URLs {}: add it with `etcdctl member \
+             add`, or correct --initial-advertise-peer-urls",
+            urls.collect::<Vec<_>>().join(",")
+        )));
+    };
+    enter(local.id, response, &others, dialer, max_learners).await
+}
+
+/// Decides how the member `id` of a running cluster starts without data.
+async fn enter(
+    id: MemberId,
+    response: PeerCluster,
+    others: &[&Member],
+    dialer: &Dialer,
+    max_learners: usize,
+) -> Result<Bootstrapped, Error> {
+    check_versions(dialer, others).await?;
+    if response.members.iter().filter(|member| member.is_learner).count() > max_learners {
         return Err(etcd_membership::Error::TooManyLearners.into());
     }
     // A member that was started before has lost its votes and its log.
-    let has_run = |member: &Member| member.id == local.id && has_served(member);
+    let has_run = |member: &Member| member.id == id && has_served(member);
     let first_start = match response.members.iter().any(has_run) {
         true => FirstStart::Rejoin(response.members),
         false => FirstStart::Join,
     };
-    let identity = Identity { member: local.id, cluster: response.cluster };
+    let identity = Identity { member: id, cluster: response.cluster };
     Ok(Bootstrapped { identity, first_start })
 }
 

@@ -203,10 +203,17 @@ impl<'c> DataLoader<'c> {
                 data.initial_members.clone().map_or(FirstStart::Join, FirstStart::Found);
             return Ok(Bootstrapped { identity, first_start });
         }
-        // An earlier start has moved damaged data away, and was interrupted before it could rejoin.
-        let rejoined = match has_damaged_copy(&self.location.paths) {
-            true => self.find_cluster(&self.others().await).await?,
-            false => None,
+        let paths = self.location.paths.clone();
+        let rejoined = match blocking(move || etcd_migration::peers_to_join(&paths)).await? {
+            Some(urls) => {
+                let DataLoader { clustering, bootstrap_dialer: dialer, max_learners, .. } = *self;
+                Some(bootstrap::join_through(urls, clustering, dialer, max_learners).await?)
+            }
+            // An earlier start has moved damaged data away, and was interrupted before it could rejoin.
+            None if has_damaged_copy(&self.location.paths) => {
+                self.find_cluster(&self.others().await).await?
+            }
+            None => None,
         };
         let bootstrapped = match rejoined {
             Some(bootstrapped) => bootstrapped,

@@ -8,6 +8,7 @@
 //!   [`VersionedStorage`] implement the commands of `etcdutl`.
 //! - [`Bootstrap`] creates a cluster from the data of another one.
 //! - [`verify`] and [`salvage()`] read a damaged directory.
+//! - [`Recovery`] replaces the data of a stopped member in place.
 //! - [`DataPaths`] has the paths of a member's data.
 //!
 //! Never in this crate: a running member, the network.
@@ -23,6 +24,7 @@ mod staged_import;
 mod export;
 mod bootstrap;
 mod tools;
+mod recovery;
 
 pub use bootstrap::{Bootstrap, LocalMember};
 pub use directory::etcd_version::EtcdVersion;
@@ -34,6 +36,8 @@ pub use export::rollback::{RollbackOptions, RollbackPlan, rollback};
 pub use export::{Exported, export, export_for};
 pub use import::EtcdDirectory;
 pub use import::inspection::Inspection;
+pub use recovery::Recovery;
+pub use recovery::join::{known_peers, peers_to_join};
 pub use staged_import::StagedImport;
 pub use tools::decompress::decompress;
 pub use tools::defrag::{DatabaseSize, Defragmentation};

@@ -78,6 +78,19 @@ pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
 
 /// Restores a state of an archive.
 pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
+    let (target, done) = run_restore(parsed)?;
+    print_error(&exact_command(parsed, target, &done));
+    let mut recovered = summary(parsed, &done);
+    recovered.output.extend(done.paths.iter().map(|path| format!("{}\n", path.display())));
+    Ok(recovered)
+}
+
+/// Like [`restore`], for a directory that the user has not named.
+pub(crate) fn restore_quietly(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
+    Ok(summary(parsed, &run_restore(parsed)?.1))
+}
+
+fn run_restore(parsed: &ParsedArgs) -> Result<(Target, Restored), Failure> {
     let (path, is_dry) = (|flag| arguments::path(parsed, flag), parsed.is_true("dry-run"));
     let mut options = RestoreOptions::default();
     options.output = match (path("data-dir"), path("to-snapshot")) {
@@ -92,12 +105,14 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
     options.bumps_beyond_archive = !parsed.is_set("bump-revision");
     options.cluster = follow::new_cluster(parsed);
     let done = block_on(etcd_follow::restore(&with_retries(open(parsed)?), &options))?;
-    print_error(&exact_command(parsed, options.target, &done));
-    let verb = if is_dry { "would restore" } else { "restored" };
-    let (moment, timeline, revision) = (done.moment, done.timeline, done.revision);
-    let paths = String::from_iter(done.paths.iter().map(|path| format!("{}\n", path.display())));
-    let output = format!("{verb} {moment} of timeline {timeline} as revision {revision}\n{paths}");
-    Ok(Recovered { output, revision: Some(moment.revision), past: Past::of_restore(&done) })
+    Ok((options.target, done))
+}
+
+fn summary(parsed: &ParsedArgs, done: &Restored) -> Recovered {
+    let verb = if parsed.is_true("dry-run") { "would restore" } else { "restored" };
+    let Restored { moment, timeline, revision, .. } = done;
+    let output = format!("{verb} {moment} of timeline {timeline} as revision {revision}\n");
+    Recovered { output, revision: Some(moment.revision), past: Past::of_restore(done) }
 }
 
 /// An age means another time on each host, and a revision does not name later leases, users or roles.
@@ -168,7 +183,9 @@ fn is_json(parsed: &ParsedArgs) -> Result<bool, Failure> {
     }
 }
 
-fn block_on<T>(work: impl Future<Output = Result<T, impl ToString>>) -> Result<T, Failure> {
+pub(crate) fn block_on<T>(
+    work: impl Future<Output = Result<T, impl ToString>>,
+) -> Result<T, Failure> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     let runtime = builder.worker_threads(2).enable_all().build().map_err(Failure::error)?;
     let outcome = runtime.block_on(work);

@@ -1,5 +1,7 @@
 //! The commands with their flags, named and described as in etcd.
 
+mod member;
+
 use etcd_cli::{Action, Arguments, Candidates, Command, Flag, Format, Kind, Program};
 
 /// What a command does.
@@ -22,6 +24,9 @@ pub(crate) enum Task {
     Follow,
     Preflight,
     Rollback,
+    MemberRestore,
+    MemberForceNewCluster,
+    MemberEmpty,
 }
 
 /// The flags that every command has.
@@ -42,9 +47,15 @@ const ADDITIONS: &str = "Additional Commands:";
 /// The command tree.
 pub(crate) const PROGRAM: &Program<Task> = &Program { root: ROOT };
 
-const MEMBER_WAL_DIR: Flag =
+pub(crate) const MEMBER_WAL_DIR: Flag =
     Flag::new("wal-dir", Kind::Text, "", "Path to the log, if the member had a --wal-dir")
         .candidates(Candidates::Directories);
+
+const UNIT: Flag =
+    Flag::new("unit", Kind::Text, "", "Take the member's settings from this systemd unit");
+const MANIFEST: Flag =
+    Flag::new("manifest", Kind::Text, "", "Take the member's settings from this static pod")
+        .candidates(Candidates::Files);
 
 const SALVAGE: Command<Task> = Command {
     name: "salvage",
@@ -53,6 +64,8 @@ const SALVAGE: Command<Task> = Command {
     action: Action::Run(Task::Salvage),
     flags: &[
         Flag::new("to", Kind::Text, "", "Path to the new snapshot file").required(),
+        MANIFEST,
+        UNIT,
         MEMBER_WAL_DIR,
     ],
     ..VERIFY
@@ -63,10 +76,10 @@ const VERIFY: Command<Task> = Command {
     synopsis: "verify <data dir> [flags]",
     about: "Reads all files of a stopped member, and lists their damage",
     action: Action::Run(Task::Verify),
-    arguments: Arguments::One,
+    arguments: Arguments::Any,
     is_hidden: true,
     group: ADDITIONS,
-    flags: &[MEMBER_WAL_DIR],
+    flags: &[MANIFEST, UNIT, MEMBER_WAL_DIR],
     ..Command::EMPTY
 };
 
@@ -76,18 +89,18 @@ const COMPARE: Command<Task> = Command {
     about: "Says which copy of the data has the most writes, and how to recover from it",
     action: Action::Run(Task::Compare),
     arguments: Arguments::Any,
-    flags: &[KEY_FILE, MEMBER_WAL_DIR],
+    flags: &[KEY_FILE, MANIFEST, UNIT, MEMBER_WAL_DIR],
     ..VERIFY
 };
 
 const PREFLIGHT: Command<Task> = Command {
     name: "preflight",
-    synopsis: "preflight [--manifest {file}] [-- {etcd's flags}]",
+    synopsis: "preflight [--unit {name} | --manifest {file}] [-- {etcd's flags}]",
     about: "Checks beside a running etcd whether this server can take its place",
     action: Action::Run(Task::Preflight),
     is_hidden: true,
     group: ADDITIONS,
-    flags: &[Flag::new("manifest", Kind::Text, "", "Static pod with etcd's flags and variables")],
+    flags: &[MANIFEST, UNIT],
     ..Command::EMPTY
 };
 
@@ -118,6 +131,16 @@ const ROLLBACK: Command<Task> = Command {
 };
 
 const TIMELINE: Flag = Flag::new("timeline", Kind::Text, "", "The only timeline to read");
+const TO_INDEX: Flag =
+    Flag::new("to-index", Kind::Uint, "0", "Restore exactly the state that a dry run has named");
+const TO_REVISION: Flag =
+    Flag::new("to-revision", Kind::Int, "0", "Restore the state just after this revision");
+const TO_TIME: Flag = Flag::new(
+    "to-time",
+    Kind::Text,
+    "",
+    "Restore the state at this time; local unless it has a zone",
+);
 const KEY_FILE: Flag =
     Flag::new("backup-key-file", Kind::Text, "", "File with the keys of the archive");
 
@@ -193,15 +216,10 @@ const BACKUP_RESTORE_FLAGS: &[Flag] = &[
     INITIAL_CLUSTER_TOKEN,
     NAME,
     TIMELINE,
-    Flag::new("to-index", Kind::Uint, "0", "Restore exactly the state that a dry run has named"),
-    Flag::new("to-revision", Kind::Int, "0", "Restore the state just after this revision"),
+    TO_INDEX,
+    TO_REVISION,
     Flag::new("to-snapshot", Kind::Text, "", "Write this snapshot file, not a data directory"),
-    Flag::new(
-        "to-time",
-        Kind::Text,
-        "",
-        "Restore the state at this time; local unless it has a zone",
-    ),
+    TO_TIME,
     NEW_WAL_DIR,
 ];
 
@@ -238,6 +256,7 @@ const ROOT: Command<Task> = Command {
         Command::COMPLETION,
         BACKUP,
         COMPARE,
+        member::MEMBER,
         SALVAGE,
         VERIFY,
         PREFLIGHT,

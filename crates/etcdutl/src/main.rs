@@ -16,15 +16,19 @@ mod follow;
 mod backup;
 mod compare;
 mod rollback;
-mod manifest;
+mod settings;
+mod member;
 mod preflight;
 
 use std::io::Write as _;
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use etcd_cli::{Dispatch, Failure, dispatch};
 use rustix::fs::Mode;
 use rustix::process::umask;
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::flag::register_conditional_shutdown;
 
 use crate::command::{PROGRAM, Task};
 
@@ -49,6 +53,11 @@ fn run(args: &[String]) -> Result<String, Failure> {
         Dispatch::Print(text) => return Ok(text),
         Dispatch::Run(task, parsed) => (task, parsed),
     };
+    exit_at_signals(task)?;
+    let parsed = match task {
+        Task::Compare | Task::Salvage | Task::Verify => settings::with_copies(task, parsed)?,
+        _ => parsed,
+    };
     match task {
         Task::SnapshotRestore => compare::after(snapshot::restore, &parsed),
         Task::SnapshotStatus => snapshot::status(&parsed),
@@ -67,5 +76,20 @@ fn run(args: &[String]) -> Result<String, Failure> {
         Task::Rollback => rollback::rollback(&parsed),
         Task::Preflight => preflight::preflight(&parsed),
         Task::Follow => follow::follow(&parsed),
+        Task::MemberRestore => member::restore(&parsed),
+        Task::MemberForceNewCluster => member::force_new_cluster(&parsed),
+        Task::MemberEmpty => member::empty(&parsed),
     }
+}
+
+/// Lets SIGINT and SIGTERM end the first process of a container, to which the kernel applies no default action.
+fn exit_at_signals(task: Task) -> Result<(), Failure> {
+    let catches_signals = matches!(task, Task::Follow | Task::BackupRun);
+    if std::process::id() == 1 && !catches_signals {
+        for signal in [SIGINT, SIGTERM] {
+            register_conditional_shutdown(signal, 128 + signal, Arc::new(true.into()))
+                .map_err(Failure::error)?;
+        }
+    }
+    Ok(())
 }

@@ -8,12 +8,13 @@ use std::time::Instant;
 use chrono::{DateTime, Utc};
 use etcd_auth::{Jwt, JwtOptions};
 use etcd_cli::{Failure, ParsedArgs, size};
-use etcd_config::{Action, AuthToken, ServerConfig, TlsSettings, Url, WarningLevel};
+use etcd_config::{Action, AuthToken, LogOutput, ServerConfig, TlsSettings, Url, WarningLevel};
 use etcd_membership::PeerUrls;
 use etcd_migration::{DataPaths, Inspection};
 use etcd_transport::Tls;
 
-use crate::manifest::Invocation;
+use crate::settings::invocation::Invocation;
+use crate::settings::unit::Unit;
 
 /// The speed of a modest disk, for the estimate.
 const IMPORT_BYTES_PER_SECOND: u64 = 100_000_000;
@@ -25,6 +26,9 @@ const PROCESSOR_FEATURES: &[&str] = match cfg!(target_arch = "x86_64") {
     false => &["crc32", "pmull"],
 };
 
+/// What `ProtectSystem=full` makes read-only.
+const READ_ONLY: [&str; 4] = ["/usr", "/etc", "/boot", "/efi"];
+
 #[derive(Default)]
 struct Checks {
     lines: String,
@@ -35,17 +39,25 @@ struct Checks {
 pub(crate) fn preflight(parsed: &ParsedArgs) -> Result<String, Failure> {
     let mut checks = Checks::default();
     checks.add("processor", processor());
-    if let Some(config) = checks.flags(invocation(parsed)?) {
+    let (invocation, unit) = Invocation::of(parsed, &parsed.arguments)?;
+    if let Some(unit) = &unit {
+        checks.add("user", unit.impersonate());
+    }
+    if let Some(config) = checks.flags(&invocation) {
         let ServerConfig { member, security, .. } = &config;
-        checks.add(
-            "client certificates",
-            certificates(&config, &security.client, &member.listen_client_urls),
-        );
+        checks.client_certificates(&config);
         checks.add(
             "peer certificates",
             certificates(&config, &security.peer, &member.listen_peer_urls),
         );
         checks.add("tokens", tokens(&config));
+        match &unit {
+            Some(unit) => checks.service(unit, &config),
+            None if !parsed.is_set("manifest") => {
+                checks.note("if systemd starts the member, check its unit too: give --unit");
+            }
+            None => {}
+        }
         checks.data(&config);
     }
     match checks.has_failed {
@@ -54,21 +66,6 @@ pub(crate) fn preflight(parsed: &ParsedArgs) -> Result<String, Failure> {
         }
         false => Ok(checks.lines),
     }
-}
-
-fn invocation(parsed: &ParsedArgs) -> Result<Invocation, Failure> {
-    let (manifest, arguments) = (parsed.text("manifest"), parsed.arguments.clone());
-    if manifest.is_empty() {
-        let environment = std::env::vars_os()
-            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-        return Ok(Invocation { arguments, environment: environment.collect() });
-    }
-    let yaml = fs::read_to_string(&manifest);
-    let yaml = yaml.map_err(|error| Failure::io("open", Path::new(&manifest), &error))?;
-    let mut invocation =
-        Invocation::of_manifest(&yaml).map_err(|it| Failure::error(format!("{manifest}: {it}")))?;
-    invocation.arguments.extend(arguments);
-    Ok(invocation)
 }
 
 impl Checks {
@@ -84,25 +81,53 @@ impl Checks {
         self.lines += &format!("note  {text}\n");
     }
 
-    fn flags(&mut self, Invocation { arguments, environment }: Invocation) -> Option<ServerConfig> {
-        let environment = environment.into_iter().map(|(name, value)| (name.into(), value.into()));
-        let reason =
-            match ServerConfig::load(arguments.into_iter().map(Into::into), environment, || None) {
-                Ok(Action::Run { config, warnings }) => {
-                    self.add("flags", Ok("accepted".to_owned()));
-                    for warning in warnings.iter().filter(|it| it.level == WarningLevel::Warn) {
-                        let fields =
-                            warning.fields.iter().map(|(name, it)| format!(" {name}={it}"));
-                        self.note(&format!("{}{}", warning.message, fields.collect::<String>()));
-                    }
-                    return Some(*config);
+    fn flags(&mut self, invocation: &Invocation) -> Option<ServerConfig> {
+        let reason = match invocation.load() {
+            Ok(Action::Run { config, warnings }) => {
+                self.add("flags", Ok("accepted".to_owned()));
+                for warning in warnings.iter().filter(|it| it.level == WarningLevel::Warn) {
+                    let fields = warning.fields.iter().map(|(name, it)| format!(" {name}={it}"));
+                    self.note(&format!("{}{}", warning.message, fields.collect::<String>()));
                 }
-                Ok(_) => "they start no server".to_owned(),
-                Err(error) => error.to_string(),
-            };
+                return Some(*config);
+            }
+            Ok(_) => "they start no server".to_owned(),
+            Err(error) => error.to_string(),
+        };
         let reason = reason.split("Usage:").next().unwrap_or_default().trim_end();
         self.add("flags", Err(format!("{reason} (this server has the flags of etcd 3.7)")));
         None
+    }
+
+    /// As in etcd, files that no listener needs do not keep the member from starting.
+    fn client_certificates(&mut self, config: &ServerConfig) {
+        let ServerConfig { member, security, monitoring, .. } = config;
+        let lists = [&member.listen_client_urls, &member.listen_client_http_urls];
+        let mut urls = lists.into_iter().flatten().chain(&monitoring.listen_metrics_urls);
+        match certificates(config, &security.client, &member.listen_client_urls) {
+            Err(reason) if !urls.any(|url| url.scheme().is_tls()) => {
+                self.note(&format!(
+                    "no client URL uses TLS, so this does not matter yet: {reason}"
+                ));
+            }
+            outcome => self.add("client certificates", outcome),
+        }
+    }
+
+    /// Checks what differs between etcd's unit and the one of this server's package.
+    fn service(&mut self, unit: &Unit, config: &ServerConfig) {
+        self.add("sandbox", sandbox(unit, config));
+        if unit.variables.get("DAEMON_ARGS").is_some_and(|flags| !flags.trim().is_empty()) {
+            let reason = "the package's unit does not pass it: write its flags as ETCD_* variables";
+            self.add("DAEMON_ARGS", Err(reason.to_owned()));
+        }
+        if unit.is_outside_files("ETCD_NAME") {
+            self.note(&format!(
+                "the package's unit names no member: write ETCD_NAME={} into the settings, or the \
+                 member is renamed",
+                config.member.name
+            ));
+        }
     }
 
     fn data(&mut self, ServerConfig { member, clustering, tuning, .. }: &ServerConfig) {
@@ -175,6 +200,35 @@ impl Checks {
             ));
         }
     }
+}
+
+/// Fails if the member must write where the package's unit does not let it.
+fn sandbox(unit: &Unit, config: &ServerConfig) -> Result<String, String> {
+    let ServerConfig { member, logging, audit, backup, .. } = config;
+    let logs = logging.log_outputs.iter().filter_map(|output| match output {
+        LogOutput::File(path) => Some(path),
+        _ => None,
+    });
+    let archive = backup.backup_url.strip_prefix("file://").unwrap_or(&backup.backup_url);
+    let written = logs.chain(&audit.audit_log).filter_map(|file| file.parent());
+    let written = written
+        .chain([member.data_dir.as_path(), Path::new(archive)])
+        .chain(member.wal_dir.as_deref());
+    let mut denied: Vec<_> = written.filter_map(|path| path.canonicalize().ok()).collect();
+    denied.retain(|path| {
+        READ_ONLY.iter().any(|it| path.starts_with(it))
+            && !unit.writable_paths.iter().any(|it| path.starts_with(it))
+    });
+    if denied.is_empty() {
+        return Ok("the package's unit may write wherever the member does".to_owned());
+    }
+    let denied: Vec<_> = denied.iter().map(|path| path.display().to_string()).collect();
+    Err(format!(
+        "the package's unit may not write below {}: run `systemctl edit etcd`, and add the lines \
+         [Service] and ReadWritePaths={}",
+        READ_ONLY.join(", "),
+        denied.join(" ")
+    ))
 }
 
 fn quota(found: &Inspection, quota_bytes: i64) -> Result<String, String> {

@@ -35,6 +35,8 @@ pub(crate) const EXPORT: &str = "member.export";
 pub(crate) const UNFINISHED: &str = "member.tmp";
 /// The directory in `member` of a rollback that must be finished.
 pub(crate) const ROLLBACK: &str = "rollback";
+/// The directory of a recovery that must be finished. It is in the data directory, or in `member`.
+pub(crate) const RECOVERY: &str = "recovery.committed";
 
 /// Makes etcd refuse a data directory of this server.
 ///
@@ -121,6 +123,10 @@ pub(crate) fn replace(guard: &Path, directory: &Path) -> Result<(), Error> {
 /// Fails if a command has begun to write the directory, and has not finished.
 pub(crate) fn ensure_complete(paths: &DataPaths) -> Result<(), Error> {
     let member = paths.member();
+    if [&paths.data_dir, &member].iter().any(|it| it.join(RECOVERY).exists()) {
+        let reason = "`etcdutl member` has not finished: wait for the command, or run it again";
+        return Err(Error::data(&member, reason));
+    }
     if paths.data_dir.join(EXPORT).is_dir() {
         return Err(Error::data(&member, UNDELIVERED));
     }

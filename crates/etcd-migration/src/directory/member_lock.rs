@@ -27,7 +27,8 @@ impl MemberLock {
         wait_for_lock(&paths.state(), timeout, || MemberLock::try_take(paths))
     }
 
-    fn try_take(paths: &DataPaths) -> Result<Option<MemberLock>, Error> {
+    /// Returns `None` if the member runs.
+    pub(crate) fn try_take(paths: &DataPaths) -> Result<Option<MemberLock>, Error> {
         let mut held = Vec::from_iter(File::open(paths.log().join(LOCK)));
         if held.iter().any(|log| matches!(log.try_lock(), Err(TryLockError::WouldBlock))) {
             return Ok(None);

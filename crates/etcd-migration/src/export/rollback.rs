@@ -136,8 +136,10 @@ fn prepare(
             Some(convert(paths, WorkingCopy::of(paths, lock, directory)?, version, directory)?)
         }
         None => {
-            let reason = "it does not tell which etcd the data came from: give --target-version, the \
-                          same for all members";
+            let reason = "it does not tell which etcd the data came from, since the member has joined or \
+                          rejoined after the move, or the cluster began on this server: give \
+                          --target-version, the same for all members. `etcdutl rollback --dry-run` \
+                          prints it for a member that was moved";
             return Err(Error::data(&paths.data_dir, reason));
         }
     };
@@ -165,7 +167,8 @@ fn ensure_originals(paths: &DataPaths) -> Result<(), Error> {
         return Ok(());
     }
     let reason = "etcd's original files are missing: give the --wal-dir that the member had, or \
-                  leave --to-original out";
+                  leave --to-original out on all members. A member that has joined after the move \
+                  has none: leave it stopped, and add it to etcd anew";
     Err(Error::data(&paths.data_dir, reason))
 }
 

@@ -1,0 +1,206 @@
+//! Moves a member's files to `replaced-N`, and new ones into their place. Every step can be repeated.
+//!
+//! `replaced-N` is a data directory. Files on another disk, such as the log in a `--wal-dir`, are moved to a
+//! `replaced-N` there, and get a link.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::join::JOIN;
+use super::layout::{self, LOST_AND_FOUND};
+use crate::directory::guard::RECOVERY;
+use crate::directory::paths::DATABASE;
+use crate::{DataPaths, Error, files};
+
+const UNFINISHED: &str = "recovery.tmp";
+const KEPT_PREFIX: &str = "replaced-";
+/// The name of the plan while the old files are moved away.
+const PLAN: &str = "plan";
+/// Its name from then on: whatever is in the member's directories is new.
+const INSTALLING: &str = "installing";
+
+#[derive(Debug)]
+pub(super) struct Swap {
+    paths: DataPaths,
+    /// Where the new and the old data wait. It is on the file system of `member`.
+    home: PathBuf,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Plan {
+    /// The name of the directories for the old files.
+    kept: String,
+    has_wal_dir: bool,
+}
+
+impl Swap {
+    pub(super) fn of(paths: &DataPaths) -> Result<Swap, Error> {
+        if layout::is_elsewhere(&paths.state()) {
+            let reason =
+                "it is a mount point or a link: make that the data directory or `member` instead";
+            return Err(Error::data(&paths.state(), reason));
+        }
+        let member = paths.member();
+        if member.is_symlink() && !member.exists() {
+            return Err(Error::data(
+                &member,
+                "this link leads nowhere: mount its disk, or remove it",
+            ));
+        }
+        let home = if layout::is_elsewhere(&member) { member } else { paths.data_dir.clone() };
+        Ok(Swap { paths: paths.clone(), home })
+    }
+
+    /// The data directory that is being built.
+    pub(super) fn unfinished(&self) -> PathBuf {
+        self.home.join(UNFINISHED)
+    }
+
+    /// Writes the plan, and returns its file. All new files get the owner of that file.
+    pub(super) fn plan(&self) -> Result<PathBuf, Error> {
+        let member = self.paths.member();
+        let mut places = vec![self.home.clone(), self.paths.log()];
+        places.extend(files::names(&member)?.iter().map(|name| member.join(name)));
+        let mut last = 0_u32;
+        for place in places.iter().filter(|place| !place.ends_with(LOST_AND_FOUND)) {
+            let names = files::names(place)?.into_iter();
+            let numbers = names.filter_map(|name| name.strip_prefix(KEPT_PREFIX)?.parse().ok());
+            last = numbers.fold(last, u32::max);
+        }
+        let kept = format!("{KEPT_PREFIX}{}", u64::from(last) + 1);
+        let plan = Plan { kept, has_wal_dir: self.paths.wal_dir.is_some() };
+        let path = self.unfinished().join(PLAN);
+        files::write(&path, &serde_json::to_string(&plan).expect("a name and a flag are JSON"))?;
+        Ok(path)
+    }
+
+    pub(super) fn commit(&self) -> Result<(), Error> {
+        let unfinished = self.unfinished();
+        files::copy_owner(&unfinished.join(PLAN), &unfinished)?;
+        files::sync_all(&unfinished)?;
+        files::rename(&unfinished, &self.home.join(RECOVERY))
+    }
+
+    /// Finishes a committed swap, if there is one. Returns where the old data are, if there were any.
+    pub(super) fn finish(&self) -> Result<Option<PathBuf>, Error> {
+        let committed = self.home.join(RECOVERY);
+        if !files::exists(&committed)? {
+            return Ok(None);
+        }
+        let (first, second) = (committed.join(PLAN), committed.join(INSTALLING));
+        let is_installing = files::exists(&second)?;
+        let plan = self.read_plan(if is_installing { &second } else { &first })?;
+        if !is_installing {
+            self.set_aside(&plan.kept, &first)?;
+            files::rename(&first, &second)?;
+        }
+        self.install(&committed.join("member"))?;
+        files::remove(&self.unfinished())?;
+        files::rename(&committed, &self.unfinished())?;
+        files::remove(&self.unfinished())?;
+        let kept = self.home.join(&plan.kept);
+        // These calls remove only empty directories.
+        let _ = (fs::remove_dir(kept.join("member")), fs::remove_dir(&kept));
+        Ok(kept.exists().then_some(kept))
+    }
+
+    fn read_plan(&self, path: &Path) -> Result<Plan, Error> {
+        let plan = serde_json::from_slice(&fs::read(path).map_err(Error::io(path))?);
+        let plan: Plan = plan.map_err(|error| Error::data(path, error.to_string()))?;
+        if plan.has_wal_dir != self.paths.wal_dir.is_some() {
+            let reason = "a recovery was interrupted: repeat it with the --wal-dir that it had";
+            return Err(Error::data(&self.paths.data_dir, reason));
+        }
+        Ok(plan)
+    }
+
+    /// New directories get the owner of `model`.
+    fn set_aside(&self, name: &str, model: &Path) -> Result<(), Error> {
+        let DataPaths { wal_dir, .. } = &self.paths;
+        let (member, kept) = (self.paths.member(), self.home.join(name).join("member"));
+        if member.is_file() {
+            // It is the guard of an interrupted restore.
+            files::remove(&member)?;
+        }
+        for directory in [&member, files::parent(&kept), &kept] {
+            files::create(directory)?;
+            // A kill may have left it to root.
+            if files::names(directory)?.iter().all(|name| name == LOST_AND_FOUND) {
+                files::copy_owner(model, directory)?;
+            }
+            files::sync(files::parent(directory))?;
+        }
+        files::remove(&member.join(JOIN))?;
+        // The new data need its space.
+        files::remove(&self.paths.state().join(etcd_storage::RESERVE_FILE))?;
+        for entry in files::names(&member)? {
+            let (from, to) = (member.join(&entry), kept.join(&entry));
+            let has_log = wal_dir.as_ref().is_some_and(|it| layout::contains(&from, it));
+            if has_log
+                || [LOST_AND_FOUND, RECOVERY].contains(&&*entry)
+                || entry.starts_with(KEPT_PREFIX)
+            {
+                continue;
+            } else if layout::is_elsewhere(&from) {
+                set_files_aside(&from, name, model, &to)?;
+            } else {
+                files::rename(&from, &to)?;
+            }
+        }
+        if let Some(wal_dir) = wal_dir {
+            let link = if kept.join("snap").join(DATABASE).is_file() { "wal" } else { "log" };
+            set_files_aside(wal_dir, name, model, &kept.join(link))?;
+        }
+        files::sync(&member)
+    }
+
+    fn install(&self, new: &Path) -> Result<(), Error> {
+        for entry in files::names(new)? {
+            let wal_dir = self.paths.wal_dir.clone().filter(|_| entry == "log" || entry == "wal");
+            move_to(
+                &new.join(&entry),
+                &wal_dir.unwrap_or_else(|| self.paths.member().join(&entry)),
+            )?;
+        }
+        Ok(())
+    }
+}
+
+/// Moves the files of a directory that must stay into its subdirectory `name`, and links that from `link`.
+fn set_files_aside(directory: &Path, name: &str, model: &Path, link: &Path) -> Result<(), Error> {
+    let kept = directory.join(name);
+    for entry in files::names(directory)? {
+        let path = directory.join(&entry);
+        // The guard against etcd is a directory with the name of its database.
+        if path.is_file() || entry == DATABASE {
+            files::create_like(model, &kept)?;
+            files::rename(&path, &kept.join(&entry))?;
+        }
+    }
+    files::sync(directory)?;
+    if files::exists(&kept)? && !link.is_symlink() && !link.exists() {
+        let target = kept.canonicalize().map_err(Error::io(&kept))?;
+        symlink(target, link).map_err(Error::io(link))?;
+        files::sync(files::parent(link))?;
+    }
+    Ok(())
+}
+
+/// Moves a file, or merges a directory into `to`. What is on another file system is copied.
+fn move_to(from: &Path, to: &Path) -> Result<(), Error> {
+    if !files::exists(to)? {
+        match files::rename(from, to) {
+            Err(Error::Io { source, .. }) if source.kind() == ErrorKind::CrossesDevices => {}
+            renamed => return renamed,
+        }
+        match from.is_dir() {
+            true => files::create_like(from, to)?,
+            false => files::rename(&files::copy_partial(from, to)?, to)?,
+        }
+    }
+    files::names(from)?.iter().try_for_each(|name| move_to(&from.join(name), &to.join(name)))
+}

@@ -1,0 +1,76 @@
+//! The commands that replace the data of a stopped member.
+
+use etcd_cli::{Action, Command, Flag, Kind};
+
+use super::{ADDITIONS, MANIFEST, TIMELINE, TO_INDEX, TO_REVISION, TO_TIME, Task, UNIT};
+
+pub(super) const MEMBER: Command<Task> = Command {
+    name: "member",
+    synopsis: "member <subcommand>",
+    about: "Replaces the data of a stopped member in place, and keeps the old ones",
+    is_hidden: true,
+    group: ADDITIONS,
+    subcommands: &[EMPTY, FORCE_NEW_CLUSTER, RESTORE],
+    ..Command::EMPTY
+};
+
+const EMPTY: Command<Task> = Command {
+    name: "empty",
+    synopsis: "empty [--unit {name} | --manifest {file}] [flags] [-- {etcd's flags}]",
+    about: "Makes a member join its running cluster without data",
+    action: Action::Run(Task::MemberEmpty),
+    flags: &[
+        MANIFEST,
+        Flag::new(
+            "peer-urls",
+            Kind::Text,
+            "",
+            "Peer URLs of other members (default those that the data and the settings name)",
+        ),
+        UNIT,
+    ],
+    ..Command::EMPTY
+};
+
+const FORCE_NEW_CLUSTER: Command<Task> = Command {
+    name: "force-new-cluster",
+    synopsis: "force-new-cluster [--unit {name} | --manifest {file}] [-- {etcd's flags}]",
+    about: "Makes a member a cluster of one, with all its data",
+    action: Action::Run(Task::MemberForceNewCluster),
+    flags: &[MANIFEST, UNIT],
+    ..Command::EMPTY
+};
+
+const RESTORE: Command<Task> = Command {
+    name: "restore",
+    synopsis: "restore [snapshot, data dir or backup URL] [--unit {name} | --manifest {file}] [flags] [-- {etcd's flags}]",
+    about: "Restores a member from a copy of the data, by default from its continuous backup",
+    action: Action::Run(Task::MemberRestore),
+    flags: &[
+        Flag::new(
+            "bump-revision",
+            Kind::Uint,
+            "1000000000",
+            "Raise the revision by this and mark it compacted; 0 keeps revision and history",
+        ),
+        Flag::new(
+            "initial-cluster",
+            Kind::Text,
+            "",
+            "The members that are restored together. Required unless the member has no peers",
+        ),
+        Flag::new(
+            "initial-cluster-token",
+            Kind::Text,
+            "",
+            "A new token, the same for all members. Required for more than one",
+        ),
+        MANIFEST,
+        TIMELINE,
+        TO_INDEX,
+        TO_REVISION,
+        TO_TIME,
+        UNIT,
+    ],
+    ..Command::EMPTY
+};
