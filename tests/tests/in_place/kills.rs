@@ -4,7 +4,7 @@ use super::steps::{hash, keys, on, put};
 use crate::moving::kills::Kills;
 use etcd_tests::operator::{assert_refuses, succeed};
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, ClusterConfig, Fixture, Member, Signal, SmallDisk};
+use etcd_tests::{Cluster, ClusterConfig, Member, Signal, SmallDisk};
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::process::Command;
@@ -53,8 +53,8 @@ fn kill_at_each_step(
     let original = hash(&home.join("saved/data"));
     let kept_in = home.join(if layout == Layout::Plain { "data" } else { "linked" });
 
-    let (fixture, member) = (Fixture::new(), &mut cluster.members[0]);
-    let kills = Kills::build(&fixture);
+    let member = &mut cluster.members[0];
+    let kills = Kills::build_in(&home);
     let steps = (1..).flat_map(|step| [kills.before_rename(step), kills.after_rename(step)]);
     let mut refusals = 0;
     for kill in steps {

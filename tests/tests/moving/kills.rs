@@ -2,6 +2,7 @@
 
 use etcd_tests::Fixture;
 use etcd_tests::operator::succeed;
+use std::path::Path;
 use std::process::Command;
 
 /// A preloaded library that counts renames, from 1.
@@ -14,7 +15,11 @@ pub(crate) type Environment = Vec<(String, String)>;
 
 impl Kills {
     pub(crate) fn build(fixture: &Fixture) -> Kills {
-        let library = fixture.home().join("kill.so").display().to_string();
+        Kills::build_in(fixture.home())
+    }
+
+    pub(crate) fn build_in(directory: &Path) -> Kills {
+        let library = directory.join("kill.so").display().to_string();
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/moving/kill_at_rename.c");
         succeed(Command::new("cc").args(["-shared", "-fPIC", "-o", &library, source]));
         Kills { library }

@@ -1,11 +1,9 @@
 //! Moves a member's files to `replaced-N`, and new ones into their place. Every step can be repeated.
 //!
-//! `replaced-N` is a data directory. Files on another disk, such as the log in a `--wal-dir`, are moved to a
-//! `replaced-N` there, and get a link.
+//! `replaced-N` is a data directory with its log inside: a new log does not start beside other files.
 
 use std::fs;
 use std::io::ErrorKind;
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -18,6 +16,8 @@ use crate::{DataPaths, Error, files};
 
 const UNFINISHED: &str = "recovery.tmp";
 const KEPT_PREFIX: &str = "replaced-";
+/// The names of this server's log and of etcd's in `member`.
+const LOGS: [&str; 2] = ["log", "wal"];
 /// The name of the plan while the old files are moved away.
 const PLAN: &str = "plan";
 /// Its name from then on: whatever is in the member's directories is new.
@@ -32,7 +32,7 @@ pub(super) struct Swap {
 
 #[derive(Serialize, Deserialize)]
 struct Plan {
-    /// The name of the directories for the old files.
+    /// The name of the directory for the old files.
     kept: String,
     has_wal_dir: bool,
 }
@@ -62,15 +62,9 @@ impl Swap {
 
     /// Writes the plan, and returns its file. All new files get the owner of that file.
     pub(super) fn plan(&self) -> Result<PathBuf, Error> {
-        let member = self.paths.member();
-        let mut places = vec![self.home.clone(), self.paths.log()];
-        places.extend(files::names(&member)?.iter().map(|name| member.join(name)));
-        let mut last = 0_u32;
-        for place in places.iter().filter(|place| !place.ends_with(LOST_AND_FOUND)) {
-            let names = files::names(place)?.into_iter();
-            let numbers = names.filter_map(|name| name.strip_prefix(KEPT_PREFIX)?.parse().ok());
-            last = numbers.fold(last, u32::max);
-        }
+        let names = files::names(&self.home)?.into_iter();
+        let numbers = names.filter_map(|name| name.strip_prefix(KEPT_PREFIX)?.parse().ok());
+        let last = numbers.fold(0, u32::max);
         let kept = format!("{KEPT_PREFIX}{}", u64::from(last) + 1);
         let plan = Plan { kept, has_wal_dir: self.paths.wal_dir.is_some() };
         let path = self.unfinished().join(PLAN);
@@ -138,7 +132,10 @@ impl Swap {
         // The new data need its space.
         files::remove(&self.paths.state().join(etcd_storage::RESERVE_FILE))?;
         for entry in files::names(&member)? {
-            let (from, to) = (member.join(&entry), kept.join(&entry));
+            let from = member.join(&entry);
+            // The log in the `--wal-dir` takes this name.
+            let is_unused = wal_dir.is_some() && LOGS.contains(&&*entry);
+            let to = files::with_suffix(&kept.join(&entry), if is_unused { ".unused" } else { "" });
             let has_log = wal_dir.as_ref().is_some_and(|it| layout::contains(&from, it));
             if has_log
                 || [LOST_AND_FOUND, RECOVERY].contains(&&*entry)
@@ -146,21 +143,21 @@ impl Swap {
             {
                 continue;
             } else if layout::is_elsewhere(&from) {
-                set_files_aside(&from, name, model, &to)?;
+                move_files(&from, &to, model)?;
             } else {
                 files::rename(&from, &to)?;
             }
         }
         if let Some(wal_dir) = wal_dir {
-            let link = if kept.join("snap").join(DATABASE).is_file() { "wal" } else { "log" };
-            set_files_aside(wal_dir, name, model, &kept.join(link))?;
+            let log = if kept.join("snap").join(DATABASE).is_file() { "wal" } else { "log" };
+            move_files(wal_dir, &kept.join(log), model)?;
         }
         files::sync(&member)
     }
 
     fn install(&self, new: &Path) -> Result<(), Error> {
         for entry in files::names(new)? {
-            let wal_dir = self.paths.wal_dir.clone().filter(|_| entry == "log" || entry == "wal");
+            let wal_dir = self.paths.wal_dir.clone().filter(|_| LOGS.contains(&&*entry));
             move_to(
                 &new.join(&entry),
                 &wal_dir.unwrap_or_else(|| self.paths.member().join(&entry)),
@@ -170,24 +167,18 @@ impl Swap {
     }
 }
 
-/// Moves the files of a directory that must stay into its subdirectory `name`, and links that from `link`.
-fn set_files_aside(directory: &Path, name: &str, model: &Path, link: &Path) -> Result<(), Error> {
-    let kept = directory.join(name);
+/// Moves the files of a directory that must stay to `kept`, which gets the owner of `model`.
+fn move_files(directory: &Path, kept: &Path, model: &Path) -> Result<(), Error> {
     for entry in files::names(directory)? {
         let path = directory.join(&entry);
         // The guard against etcd is a directory with the name of its database.
         if path.is_file() || entry == DATABASE {
-            files::create_like(model, &kept)?;
-            files::rename(&path, &kept.join(&entry))?;
+            files::create_like(model, kept)?;
+            move_to(&path, &kept.join(&entry))?;
+            files::remove(&path)?;
         }
     }
-    files::sync(directory)?;
-    if files::exists(&kept)? && !link.is_symlink() && !link.exists() {
-        let target = kept.canonicalize().map_err(Error::io(&kept))?;
-        symlink(target, link).map_err(Error::io(link))?;
-        files::sync(files::parent(link))?;
-    }
-    Ok(())
+    files::sync(directory)
 }
 
 /// Moves a file, or merges a directory into `to`. What is on another file system is copied.
