@@ -1,60 +1,58 @@
-# The hosts m1 to m4 of the manual, at 10.0.0.1 to 10.0.0.4, as the package leaves them. Each has its own
-# network namespace, home, /etc/etcd and /var/lib/etcd. The scenario's own shell is "your machine".
-HOSTS=$PWD/hosts
-id etcd || useradd --system --user-group --no-log-init etcd
-mkdir --parents /etc/etcd /var/lib/etcd
-ip link add hosts address 02:00:00:00:00:01 type bridge
-ip address add 10.0.0.254/24 dev hosts
-ip link set hosts up
-for n in 1 2 3 4; do
-  mkdir --parents $HOSTS/m$n/etc
-  install --directory --owner etcd --mode 0700 $HOSTS/m$n/data
-  ip netns add m$n
-  ip link add m$n master hosts up type veth peer eth0 netns m$n
-  ip -n m$n address add 10.0.0.$n/24 dev eth0
-  for device in lo eth0; do ip -n m$n link set $device up; done
-done
+# The hosts m1 to m4 of the manual, with the package. $HOSTS/HOST/etc leads to /etc/etcd, and $HOSTS/HOST/data to the
+# data directory. LAYOUTS can name a function below for each host.
+source $CHECK/scripts/systemd_hosts.sh
+DATA=/var/lib/etcd/default
+declare -A SETTINGS=() WAL_DIRS=() PLACES=()
 
-# on HOST COMMAND...
-on() {
-  HOST=$HOSTS/$1 NAME=$1 IP=10.0.0.${1#m} ip netns exec "$1" bash -euo pipefail -c "
-    $(declare -p CHECK; declare -f say fail documented eventually systemctl is_stopped is_ready)
-    SECONDS=$SECONDS"'
-    cd $HOST
-    mount --bind etc /etc/etcd
-    mount --bind data /var/lib/etcd
-    "$@"' on "${@:2}"
+# Each of these prepares a host before it boots, and sets `data` to the real data directory.
+default() { :; }
+own_disk() { new_disk $1 $DATA; }
+own_member_disk() {
+  new_disk $1 $DATA/member
+  chown $ETCD_OWNER $ROOTS/$1$DATA
+}
+link_and_wal_disk() {
+  data=/srv/etcd
+  new_disk $1 $data
+  ln --symbolic $data $ROOTS/$1$DATA
+  new_disk $1 /wal
+  SETTINGS[$1]=ETCD_WAL_DIR=/wal WAL_DIRS[$1]=$ROOTS/$1/wal
+}
+elsewhere() {
+  data=/data/etcd
+  mkdir --parents --mode 700 $ROOTS/$1$data
+  chown $ETCD_OWNER $ROOTS/$1$data
+  SETTINGS[$1]=ETCD_DATA_DIR=$data
 }
 
-# The member holds a lock while it runs.
-is_stopped() { flock --nonblock $HOST/lock true; }
-is_ready() {
-  ! is_stopped || fail "$NAME has exited: $(tail --lines 3 $HOST/log)"
-  grep --quiet "ready to serve client requests" $HOST/log
+# use_layout HOST: adds its settings, and leaves the file with the line ends of Windows, and without the last one.
+use_layout() {
+  [ -v "SETTINGS[$1]" ] || return 0
+  sed --in-place 's/$/\r/' $HOSTS/$1/etc/etcd.conf
+  printf %s "${SETTINGS[$1]}" >> $HOSTS/$1/etc/etcd.conf
 }
 
-# Stands for systemd on a host. It does not restart a member that fails.
-systemctl() {
-  case "$*" in
-    "enable --now --no-block etcd")
-      is_stopped || return 0
-      [ ! -e $HOST/log ] || mv --backup=numbered $HOST/log $HOST/earlier.log
-      {
-        flock 4
-        env --ignore-environment $(grep -hsE '^(ETCD|AWS)_' /etc/etcd/{etcd.conf,backup.env} | xargs) \
-          setpriv --reuid etcd --regid etcd --clear-groups "$(command -v etcd-server)" &
-      } 4> $HOST/lock &> $HOST/log
-      echo $! > $HOST/pid ;;
-    "start etcd" | "enable --now etcd") systemctl enable --now --no-block etcd && eventually is_ready ;;
-    "stop etcd" | "disable --now etcd") is_stopped || kill "$(< $HOST/pid)" || true; flock $HOST/lock true ;;
-    "is-active etcd") if is_stopped; then echo inactive; else echo active; fi ;;
-    "restart etcd") systemctl stop etcd && systemctl start etcd ;;
-    *) fail "systemctl $* has no stand-in" ;;
-  esac
+# has_layout HOST: its disks and links are in place, and its data belong to the member's user.
+has_layout() {
+  prints "${PLACES[$1]}" places $1
+  prints "" find $HOSTS/$1/data/ ${WAL_DIRS[$1]-} ! -uid ${ETCD_OWNER%:*} ! -name lost+found
+  [ ! -v "WAL_DIRS[$1]" ] || { ls ${WAL_DIRS[$1]}/*.segment && [ ! -e $HOSTS/$1/data/member/log ]; }
 }
+places() { on $1 sh -c "readlink $DATA; grep --only-matching -E ' /(var/lib/etcd|srv|wal)[^ ]*' /proc/mounts" || true; }
 
-# Kills the member of this host, and empties its disk.
+# Kills the member of this host, and empties its disks.
 lose() {
-  kill -KILL "$(< $HOSTS/$1/pid)"
-  flock $HOSTS/$1/lock rm --recursive $HOSTS/$1/data/default
+  crash $1
+  find $HOSTS/$1/data/ ${WAL_DIRS[$1]-} -mindepth 1 ! -name lost+found -delete
 }
+
+for n in 1 2 3 4; do
+  data=$DATA
+  make_root m$n
+  ${LAYOUTS[n - 1]-default} m$n
+  ln --symbolic $ROOTS/m$n/etc/etcd $HOSTS/m$n/etc
+  ln --symbolic $ROOTS/m$n$data $HOSTS/m$n/data
+  boot m$n
+  on m$n documented install/install-the-package-1 <<< y
+  PLACES[m$n]=$(places m$n)
+done

@@ -7,15 +7,23 @@ use anyhow::Result;
 
 use crate::subprocess::run_checked;
 
+const SUITE: &str = "bookworm";
+
 /// Which Debian to install, and from where.
 #[derive(clap::Args)]
 pub(crate) struct Debootstrap {
     /// The Debian release.
-    #[arg(long, default_value = "bookworm")]
+    #[arg(long, default_value = SUITE)]
     suite: String,
     /// The Debian mirror, instead of debootstrap's default.
     #[arg(long, value_name = "URL")]
     mirror: Option<String>,
+}
+
+impl Default for Debootstrap {
+    fn default() -> Debootstrap {
+        Debootstrap { suite: SUITE.to_owned(), mirror: None }
+    }
 }
 
 impl Debootstrap {

@@ -1,10 +1,7 @@
 //! `cargo xtask deploy-check`: tests the contents of `deploy/`. It validates the manifests against
-//! Kubernetes' schemas, checks the alert rules and the dashboard against the exposed metrics, and
-//! runs every command line.
-//!
-//! Members run as they would in a container or under systemd: in a root file system with only the
-//! image's files, as the configured user, and in a network namespace with their real address and
-//! host names. No path or address in a manifest has to be replaced.
+//! Kubernetes' schemas, and checks the alert rules and the dashboard against the exposed metrics. With
+//! `--control-plane`, and as `manual-check`, it runs the manual's commands under a real kubelet and a real
+//! systemd.
 
 pub(crate) mod tools;
 mod yaml_documents;
@@ -14,14 +11,10 @@ mod dockerfile;
 mod image;
 mod network;
 mod sandbox;
-mod client;
-mod certificates;
-mod pod;
 mod systemd_unit;
 mod notify_socket;
-mod static_pod;
-mod systemd_service;
 mod kubernetes_programs;
+mod systemd_hosts;
 mod chart;
 mod command_blocks;
 mod scenarios;
@@ -74,14 +67,13 @@ const KUSTOMIZATIONS: [&str; 5] = [
     "kubernetes/snapshots",
 ];
 
-/// The directories, tools and image that all checks share.
+/// The directories and tools that all checks share.
 struct RunContext {
     /// The directory `deploy`.
     deploy: PathBuf,
     /// A directory that is empty at the start.
     scratch: PathBuf,
     tools: Tools,
-    image: Image,
 }
 
 /// Runs all checks and prints how long each took.
@@ -130,15 +122,13 @@ fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Resul
     let scratch = work_directory.join("scratch");
     clear(&scratch)?;
     let deploy = checkout.root.join("deploy");
-    let tools = timings.part("tools", || Tools::provide(checkout, &work_directory, options))?;
+    let tools = timings.part("tools", || Tools::provide(&work_directory, options))?;
     let server = timings.part("server", || server(checkout, options))?;
-    let image = timings.part("image", || Image::provide(checkout, &scratch, &server, options))?;
-    let context = RunContext { deploy, scratch, tools, image };
+    timings.part("image", || Image::provide(checkout, &scratch, &server, options))?;
+    let context = RunContext { deploy, scratch, tools };
     let rendered = timings.part("manifests", || manifests(&context))?;
     let [base, with_tls, with_secrets, ..] = &rendered;
     let required = timings.part("rules and dashboard", || metrics::read(&context.deploy))?;
-    timings.part("unit", || systemd_service::run(&context))?;
-    timings.part("static pod", || static_pod::run(&context))?;
     chart::check_same_stateful_set(with_tls, with_secrets)?;
     chart::check_dns_egress(base)?;
     timings.part("metrics", || metrics::check(&required, &metrics::listed(&context.deploy)?))?;
@@ -170,7 +160,7 @@ fn manifests(context: &RunContext) -> Result<[Documents; KUSTOMIZATIONS.len()]> 
         *documents = Documents::parse(&text).with_context(|| format!("reading deploy/{name}"))?;
         schemas.check(context, name, documents)?;
     }
-    let pod = static_pod::FILE;
+    let pod = "kubeadm/etcd.yaml";
     schemas.check(context, pod, &Documents::read(&context.deploy.join(pod))?)?;
     Ok(rendered)
 }

@@ -7,7 +7,7 @@ mod programs;
 mod manuals;
 mod sbom;
 mod release;
-mod debian;
+pub(crate) mod debian;
 pub(crate) mod oci;
 
 use std::fs;

@@ -1,6 +1,7 @@
 # What the launchers' tests share. Member N runs on the host mN, in a root directory that has only the
 # server, its libraries if it needs any, and what the launcher puts there.
-source $CHECK/scripts/member_hosts.sh
+source $CHECK/scripts/host_network.sh
+id etcd || useradd --system --user-group --no-log-init etcd
 pids=()
 
 root() { echo $HOSTS/m$1/root; }

@@ -10,12 +10,11 @@ MAX_HEAP_RISE_KIB=1024
 CAUSED_ALERTS='EtcdLeaderChangesOften|EtcdProposalsFail'
 
 export URL=file:///run/archive
-install --directory --owner etcd archive /run/archive
-mount --bind archive /run/archive
+printf '%s\n' ETCD_BACKUP_URL=$URL ETCD_BACKUP_KEY_FILE=/etc/etcd/backup.key > backup.env
 documented install/make-certificates-1
 documented continuous-backup/turn-it-on-1
 for host in m1 m2 m3; do
-  cp --recursive $host backup.key $HOSTS/$host
+  cp --recursive $host backup.{key,env} $HOSTS/$host
   on $host documented install/configure-each-host-1
   sed --in-place /^ETCD_AUTO_COMPACTION/d $HOSTS/$host/etc/etcd.conf
   on $host documented continuous-backup/turn-it-on-2
@@ -72,7 +71,7 @@ touch acknowledged failed
 write &
 writer=$!
 
-pid() { cat $HOSTS/$1/pid; }
+signal() { on $1 systemctl kill --signal $2 etcd; }
 # outage HOST: lets half a minute pass, after which both other members must take writes.
 outage() {
   local n
@@ -81,8 +80,8 @@ outage() {
     [ m$n = $1 ] || ETCDCTL_ENDPOINTS=https://10.0.0.$n:2379 eventually etcdctl put /without $1
   done
 }
-fault_kill() { kill -KILL $(pid $1); outage $1; on $1 systemctl start etcd; }
-fault_pause() { kill -STOP $(pid $1); outage $1; kill -CONT $(pid $1); }
+fault_kill() { crash $1; outage $1; on $1 systemctl start etcd; }
+fault_pause() { signal $1 STOP; outage $1; signal $1 CONT; }
 fault_partition() { ip link set $1 nomaster; outage $1; ip link set $1 master hosts; }
 fault_restart() { on $1 systemctl restart etcd; }
 fault_wipe() { lose $1; on $1 documented operate/lost-data-1; }
@@ -95,8 +94,9 @@ lead() { etcdctl move-leader "$(id_of $1)"; }
 has_written_since() { (($(wc --lines < acknowledged) > $1)); }
 # Prints the resident MiB and the descriptors of m1, and the MiB of all data directories.
 usage() {
-  echo $(awk '/^VmRSS/ {print int($2 / 1024)}' /proc/$(pid m1)/status) $(ls /proc/$(pid m1)/fd | wc --lines) \
-    $(du --summarize --total --block-size 1M $HOSTS/m[123]/data | awk 'END {print $1}')
+  local process=/proc/$(on m1 systemctl show etcd --property MainPID --value)
+  echo $(on m1 awk '/^VmRSS/ {print int($2 / 1024)}' $process/status) $(on m1 ls $process/fd | wc --lines) \
+    $(du --summarize --total --block-size 1M $HOSTS/m[123]/data/ | awk 'END {print $1}')
 }
 
 start=$SECONDS

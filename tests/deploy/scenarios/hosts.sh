@@ -1,7 +1,5 @@
-# The commands for systemd and for moving from etcd. This machine has all addresses that they name.
-for address in 10.0.0.{1,2,3} 10.0.52.{13,14,6}; do ip address add $address/32 dev lo; done
-mkdir target
-ln --symbolic $CHECK/image/usr/local/bin target/release
+# The commands for moving from etcd. This machine has all addresses that they name.
+for address in 10.0.0.{1,2,3}; do ip address add $address/32 dev lo; done
 
 stop_servers() { kill $(jobs -pr); wait; }
 put() { eventually etcdctl put greeting "$@"; }
@@ -14,7 +12,7 @@ set_flags() {
 }
 
 for block in cargo-{1,2}; do skipped install/$block "it builds a release"; done
-for block in install/{install-the-package-1,the-image-1} migrate/debian-1; do skipped $block "dist-check runs it"; done
+skipped install/the-image-1 "dist-check runs it"
 for block in $CHECK/blocks/performance/*; do skipped "performance/${block##*/}" "it is a measurement"; done
 for block in the-gateway-1 the-grpc-proxy-1; do skipped proxies/$block "the proxies have their own tests"; done
 
@@ -32,39 +30,14 @@ has "for etcd"
 stop_servers
 rm --recursive /var/lib/etcd
 
-# systemd
-
-unit=/etc/systemd/system/etcd.service
-source $CHECK/scripts/systemctl.sh
-
-issue tls /CN=etcd "$(printf IP:%s, 10.0.0.{1,2,3} 10.0.52.{13,14})IP:10.0.52.6,IP:127.0.0.1"
-tls=(--{,peer-}{cert-file=tls/tls.crt,key-file=tls/tls.key,trusted-ca-file=ca.crt})
-mkdir --parents /opt/etcd/ssl
-cp ca.crt /opt/etcd/ssl/ca.pem
-cp tls/tls.crt /opt/etcd/ssl/server.pem
-cp tls/tls.key /opt/etcd/ssl/server-key.pem
-mkdir peer
-(cd peer && issue tls /CN=peer IP:10.0.52.13,IP:10.0.52.14)
-cp peer/ca.crt /opt/etcd/ssl/peer-ca.pem
-cp peer/tls/tls.crt /opt/etcd/ssl/peer.pem
-cp peer/tls/tls.key /opt/etcd/ssl/peer-key.pem
-documented install/systemd-1
-echo "# adjusted" >> /etc/etcd/etcd.conf
-documented install/systemd-1
-grep adjusted /etc/etcd/etcd.conf
-documented install/systemd-2
-cluster=$(source deploy/systemd/etcd.conf && echo "$ETCD_INITIAL_CLUSTER")
-set_flags etcd02 https://10.0.52.14:{2380,2379}
-etcd "${usual_flags[@]}" "${tls[@]}" \
-  --peer-{cert-file=peer/tls/tls.crt,key-file=peer/tls/tls.key,trusted-ca-file=peer/ca.crt} &> etcd02.log &
-client=(--cacert ca.crt --cert tls/tls.crt --key tls/tls.key)
-put service "${client[@]}"
-etcdctl snapshot save backup.db "${client[@]}"
-stop_servers
-rm --recursive /var/lib/etcd
-
 # Restoring and following
 
+etcd --data-dir saved.etcd &> saved.log &
+put service
+etcdctl snapshot save backup.db
+stop_servers
+issue tls /CN=etcd "$(printf IP:%s, 10.0.0.{1,2,3})IP:127.0.0.1"
+tls=(--{,peer-}{cert-file=tls/tls.crt,key-file=tls/tls.key,trusted-ca-file=ca.crt})
 cp tls/tls.crt client.crt
 cp tls/tls.key client.key
 client=(--endpoints https://10.0.0.1:2379 --cacert ca.crt --cert client.crt --key client.key)

@@ -4,18 +4,11 @@ mkdir --parents target /var/{log/apt,cache/apt/archives/partial,lib/apt/lists/pa
 cp --archive $CHECK/dpkg /var/lib
 ln --symbolic $CHECK/dist target/dist
 
-unit=/lib/systemd/system/etcd.service
-source $CHECK/scripts/systemctl.sh
-
 cp target/dist/etcd-rust_*_"$(dpkg --print-architecture)".deb .
 documented install/install-the-package-1 <<< y
-printf ETCD_NAME=moved > /etc/default/etcd
-for _ in 1 2; do documented migrate/debian-1; done
-[ ! -e /etc/default/etcd ]
-systemctl enable --now etcd
+etcd --data-dir member.etcd &> member.log &
 prints "etcd-rust: /usr/bin/etcdctl" dpkg --search "$(command -v etcdctl)"
 eventually etcdctl put greeting hello
-etcdctl member list | grep ', moved,'
 
 source $CHECK/scripts/launchers/kubespray_download.sh
 kubespray_installs target/dist/etcd-v*-"$(dpkg --print-architecture)".tar.gz

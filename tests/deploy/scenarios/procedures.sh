@@ -1,4 +1,6 @@
 # The life of the manual's cluster, with TLS and users: it is installed, backed up, damaged and recovered.
+# Each host has another layout.
+LAYOUTS=(default own_disk link_and_wal_disk elsewhere)
 source $CHECK/scripts/member_hosts.sh
 export ETCDCTL_DIAL_TIMEOUT=60s
 # A busy machine exceeds the default timeout. etcdctl refuses a flag beside its variable.
@@ -31,14 +33,19 @@ configure() {
   on $1 documented install/configure-each-host-1
   # No election may interrupt a command on a busy machine.
   echo ETCD_ELECTION_TIMEOUT=3000 >> $HOSTS/$1/etc/etcd.conf
+  use_layout $1
 }
 
 # again HOST BLOCK: pasted a second time, the block leaves the running member and its directories alone.
 again() {
-  local before=$(cat $HOSTS/$1/pid $HOSTS/$1/etc/etcd.conf; ls --inode $HOSTS/$1/data)
-  on $1 documented $2
-  [ "$(cat $HOSTS/$1/pid $HOSTS/$1/etc/etcd.conf; ls --inode $HOSTS/$1/data)" = "$before" ] || fail "$2 is not safe to paste twice"
+  local before=$(condition $1)
+  on $1 documented $2 || true
+  prints "$before" condition $1 || fail "$2 is not safe to paste twice"
 }
+condition() { on $1 systemctl show etcd --property MainPID; cat $HOSTS/$1/etc/etcd.conf; ls --inode $HOSTS/$1/data/; }
+
+# logs HOST PAGE/HEADING-N: the member has logged that text.
+logs() { journal $1 > $1.log; shows $2 $1.log 3>&1; }
 
 # pasted BLOCK: runs it as a terminal does, which goes on after an error.
 pasted() { setsid --wait bash --norc -i < $CHECK/blocks/$1 || true; }
@@ -46,13 +53,11 @@ pasted() { setsid --wait bash --norc -i < $CHECK/blocks/$1 || true; }
 add() {
   local NAME=$1 IP=10.0.0.${1#m}
   documented operate/add-a-member-1
-  # A second paste ends, and leaves the file alone.
+  # A second paste ends.
   documented operate/add-a-member-1
-  shows operate/add-a-member-1 join.env
-  cp join.env $HOSTS/$1
   on $1 documented operate/add-a-member-2
   again $1 operate/add-a-member-2
-  checked operate/add-a-member-3 2
+  checked operate/add-a-member-3 1
 }
 
 # A busy machine can cause findings, and doctor would wait out the long timeouts for each dead member.
@@ -60,7 +65,7 @@ doctor_shows() { env --unset ETCDCTL_DIAL_TIMEOUT etcdctl doctor &> doctor.log |
 
 # damage HOST FILE TEXT: overwrites the start of this text in a file below `member`.
 damage() {
-  local file=$(echo $HOSTS/$1/data/default/member/$2) offset
+  local file=$(echo $HOSTS/$1/data/member/$2) offset
   offset=$(grep --text --byte-offset --only-matching "$3" $file | tail --lines 1)
   printf damaged | dd of=$file bs=1 seek=${offset%:*} conv=notrunc
 }
@@ -68,8 +73,8 @@ damage() {
 documented install/make-certificates-1
 say "a host without an address gets no settings"
 cp --recursive m1 $HOSTS/m1/m1
-on m1 eval "$(declare -f pasted); unset IP; pasted install/configure-each-host-1"
-[ ! -e $HOSTS/m1/etc/etcd.conf ]
+on m1 env --unset IP setsid --wait bash --norc -i < $CHECK/blocks/install/configure-each-host-1 || true
+cmp deploy/debian/etcd.conf $HOSTS/m1/etc/etcd.conf
 rm --recursive $HOSTS/m1/m1
 for host in m1 m2 m3; do configure $host; done
 for host in m1 m2 m3; do on $host documented install/start-1; done
@@ -120,16 +125,15 @@ if [ -e $CHECK/bin/weed ]; then
   URL=s3://bucket/prod
   source $CHECK/scripts/s3.sh
   (mkdir s3-server && cd s3-server && start_s3 10.0.0.254)
-  for host in m1 m2 m3; do
-    cp s3-server/ca.crt $HOSTS/$host/etc/s3-ca.crt
-    install --mode 0600 <(cat s3-server/s3.env; echo AWS_CA_BUNDLE=/etc/etcd/s3-ca.crt) $HOSTS/$host/etc/backup.env
-  done
+  for host in m1 m2 m3; do cp s3-server/ca.crt $HOSTS/$host/etc/s3-ca.crt; done
+  { cat s3-server/s3.env; echo AWS_CA_BUNDLE=/etc/etcd/s3-ca.crt; } > backup.env
   # Nothing is exported, so that the hosts have only their file.
   etcdutl() { env $(< s3-server/s3.env) AWS_CA_BUNDLE=s3-server/ca.crt etcdutl "$@"; }
 else
   URL=file:///run/archive
-  install --directory --owner etcd /run/archive
 fi
+# As an editor on Windows saves it.
+printf 'ETCD_BACKUP_URL=%s\r\nETCD_BACKUP_KEY_FILE=/etc/etcd/backup.key' $URL >> backup.env
 restores() { etcdutl backup restore $URL --backup-key-file backup.key --dry-run --to-revision "$1"; }
 put_revision() { etcdctl put "$@" --write-out fields | awk '/Revision/ {print $3}'; }
 documented continuous-backup/turn-it-on-1
@@ -137,7 +141,7 @@ key=$(< backup.key)
 documented continuous-backup/turn-it-on-1
 prints "$key" cat backup.key
 for host in m1 m2 m3; do
-  cp backup.key $HOSTS/$host
+  cp backup.{key,env} $HOSTS/$host
   on $host documented continuous-backup/turn-it-on-2
 done
 eventually documented continuous-backup/check-it-1
@@ -173,18 +177,18 @@ lose m2
 on m2 documented operate/lost-data-1
 again m2 operate/lost-data-1
 intact m1 m2 m3
-eventually shows operate/lost-data-1 $HOSTS/m2/log
+eventually logs m2 operate/lost-data-1
 
 lose m1
 lose m3
 eventually doctor_shows operate/a-lost-quorum-1
-eventually shows troubleshoot/no-leader-1 $HOSTS/m2/log
+eventually logs m2 troubleshoot/no-leader-1
 for host in m1 m2 m3; do on $host documented operate/a-lost-quorum-1; done
-on m2 documented operate/compare-the-copies-1
+SNAPSHOT= on m2 documented operate/compare-the-copies-1
 shows operate/compare-the-copies-1
 say "the settings of the backup start no stopped member"
 on m1 documented continuous-backup/turn-it-on-2
-on m1 is_stopped
+is_stopped m1
 on m2 documented operate/a-lost-quorum-2
 IP=10.0.0.2 checked operate/a-lost-quorum-3 2
 intact m2
@@ -206,11 +210,9 @@ intact m1 m2 m4
 say "a live member is replaced through a follower"
 use m1
 [ "$(etcdctl endpoint status -w fields | awk '/"(MemberID|Leader)"/ {print $3}' | uniq | wc --lines)" = 2 ] || use m2
-rm join.env
 OLD=m4 NAME=m3 IP=10.0.0.3 documented operate/replace-a-member-1 &> replace.log &
 replacing=$!
-eventually grep --quiet STATE join.env
-cp join.env $HOSTS/m3
+eventually grep --quiet "Waiting for the new member" replace.log
 on m3 documented operate/add-a-member-2
 wait $replacing
 cat replace.log
@@ -224,8 +226,8 @@ refuses "permission denied" as_app get key/100
 
 say "a lone member"
 for host in m1 m2 m3 m4; do on $host systemctl stop etcd; done
-rm --recursive $HOSTS/m4/data/default
-printf '%s\n' ETCD_INITIAL_CLUSTER=m4=https://10.0.0.4:2380 ETCD_INITIAL_CLUSTER_STATE=new \
+lose m4
+printf '\n%s' ETCD_INITIAL_CLUSTER=m4=https://10.0.0.4:2380 \
   ETCD_QUOTA_BACKEND_BYTES=100000 >> $HOSTS/m4/etc/etcd.conf
 on m4 systemctl start etcd
 use m4
@@ -245,8 +247,7 @@ etcdctl put later "than the damaged entry"
 on m4 systemctl stop etcd
 damage m4 "log/*.segment" "$VALUE"
 on m4 systemctl enable --now --no-block etcd
-on m4 eventually is_stopped
-shows operate/a-lone-member-that-does-not-start-1 $HOSTS/m4/log
+eventually logs m4 operate/a-lone-member-that-does-not-start-1
 on m4 documented operate/a-lone-member-that-does-not-start-1 && fail "verify has found no damage"
 shows operate/a-lone-member-that-does-not-start-2
 on m4 documented operate/a-lone-member-that-does-not-start-2
@@ -260,3 +261,4 @@ while fill; do :; done
 refuses "database space exceeded" fill
 checked operate/free-space-1
 fill
+for host in m1 m2 m3 m4; do has_layout $host; done

@@ -40,6 +40,9 @@ const MANUAL: &[Prerequisite] = &[
     CURL,
     program("openssl", "openssl", "to make certificates"),
     program("jq", "jq", "to read responses"),
+    DEBOOTSTRAP,
+    DEBIAN_KEYRING,
+    program("systemd-nspawn", "systemd-container", "to boot hosts"),
 ];
 const NODE: &[Prerequisite] = &[
     AUTHORITIES,
@@ -92,7 +95,7 @@ const PACKAGES: &[(&str, &[&[Prerequisite]])] = &[
     ("suites", &[SUITES]),
     ("manual-check", &[MANUAL]),
     ("deploy-check", &[&[CURL, PYTHON]]),
-    ("deploy-check --control-plane", &[MANUAL, NODE, &[SYSUSERS]]),
+    ("deploy-check --control-plane", &[MANUAL, NODE]),
     ("dist", &[DIST]),
     ("dist-check", &[DIST_CHECK]),
     ("readme-check", &[&[DEBOOTSTRAP]]),
@@ -178,9 +181,9 @@ mod tests {
 
     #[test]
     fn flags_add_packages_in_any_order_but_a_suite_is_no_command() {
-        assert!(names("test --release --full").contains(&"debootstrap"));
+        assert!(names("test --release --full").contains(&"umoci"));
         assert!(names("test --release --full").contains(&"jq"));
-        assert!(!names("test --full").contains(&"debootstrap"));
+        assert!(!names("test --full").contains(&"umoci"));
         assert_eq!(names("test --release"), names("test"));
         assert_eq!(names("test torture"), names("test"));
     }

@@ -1,4 +1,4 @@
-//! Parses the parts of a Dockerfile that define the final image's contents and command.
+//! Parses the parts of a Dockerfile that define the final image's contents.
 
 use anyhow::{Context, Result, bail};
 
@@ -11,10 +11,6 @@ pub(crate) struct Dockerfile {
     /// The base image of the last stage.
     pub(crate) base: String,
     pub(crate) copies: Vec<CopyInstruction>,
-    /// The `WORKDIR` of the image.
-    pub(crate) directory: String,
-    /// `CMD`, the default command line.
-    pub(crate) command: Vec<String>,
     /// The ports of `EXPOSE`.
     pub(crate) ports: Vec<String>,
 }
@@ -59,8 +55,6 @@ impl Dockerfile {
             layout_directory: files.only("WORKDIR")?.to_owned(),
             base: last.base.to_owned(),
             copies,
-            directory: last.only("WORKDIR")?.to_owned(),
-            command: serde_json::from_str(last.only("CMD")?)?,
             ports: last.only("EXPOSE")?.split_whitespace().map(str::to_owned).collect(),
         })
     }
@@ -159,7 +153,6 @@ mod tests {
         assert_eq!(read.layout_directory, "/image");
         assert_eq!(read.base, "base:tag");
         assert_eq!(read.ports, ["3", "4"]);
-        assert_eq!(read.command, ["/usr/p"]);
         let copied = |from: &str, to: &str, owner| CopyInstruction {
             from: from.into(),
             to: to.into(),

@@ -27,15 +27,9 @@ const PROGRAMS: [(&str, &str); 4] = [
     ("etcdutl", "version"),
 ];
 
-/// An image's files and its runtime defaults.
+/// An image's files.
 pub(crate) struct Image {
     pub(crate) files: PathBuf,
-    /// The default user ID and group ID.
-    pub(crate) user: (u32, u32),
-    /// The working directory.
-    pub(crate) directory: String,
-    /// The default command line. There is no entrypoint.
-    pub(crate) command: Vec<String>,
 }
 
 impl Image {
@@ -73,25 +67,7 @@ impl Image {
             }
         }
         check_programs(&files)?;
-        Ok(Image {
-            files,
-            user: (0, 0),
-            directory: dockerfile.directory,
-            command: dockerfile.command,
-        })
-    }
-
-    /// Creates a member's own copy of the file system. The files are hard links.
-    pub(crate) fn root(&self, host_path: &Path) -> Result<RootFs> {
-        if let Some(parent) = host_path.parent() {
-            fs::create_dir_all(parent)?;
-        }
-        run_checked(
-            Command::new("cp").args(["--archive", "--link"]).arg(&self.files).arg(host_path),
-        )?;
-        let root = RootFs { host_path: host_path.to_path_buf() };
-        root.create_directory("/proc", (0, 0), 0o755)?;
-        Ok(root)
+        Ok(Image { files })
     }
 }
 
@@ -220,7 +196,7 @@ fn lay_out(scratch: &Path, server: &Path, dockerfile: &Dockerfile, files: &Path)
 }
 
 /// Copies the program's shared libraries and loader into `root`, unless it has them. A release has none.
-pub(super) fn add_libraries(program: &Path, root: &Path) -> Result<()> {
+fn add_libraries(program: &Path, root: &Path) -> Result<()> {
     // ldd fails on some static programs.
     let text = String::from_utf8(Command::new("ldd").arg(program).output()?.stdout)?;
     for library in text.lines().filter_map(library) {

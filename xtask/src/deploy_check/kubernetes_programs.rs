@@ -73,7 +73,7 @@ fn conda(checkout: &Checkout, name: &str, packages: &[&str]) -> Result<PathBuf> 
 }
 
 /// Returns a directory that `fetch` has filled. It does so again if `packages` change.
-fn fetch_once(
+pub(super) fn fetch_once(
     checkout: &Checkout,
     name: &str,
     packages: &[&str],

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::image::Image;
 use super::subprocess::run_checked;
-use super::{chart, command_blocks, kubernetes_programs, tools};
+use super::{chart, command_blocks, kubernetes_programs, systemd_hosts, tools};
 use crate::checkout::Checkout;
 use crate::compatibility::RELEASES;
 use crate::dist::oci;
@@ -20,6 +20,10 @@ use crate::timings::Timings;
 const PACKAGES: &str = "packages";
 /// A scenario that sources one of these scripts runs a kubelet.
 const NODE_SCRIPTS: [&str; 2] = ["scripts/control_plane.sh", "scripts/kubeadm_hosts.sh"];
+/// A scenario that sources one of these scripts boots hosts with systemd.
+const HOST_SCRIPTS: [&str; 2] = ["scripts/member_hosts.sh", "scripts/systemd_hosts.sh"];
+/// The scenarios of `manual-check` that do.
+const ON_HOSTS: [&str; 2] = ["procedures", "debian_move"];
 /// The last release with chart 0.1.
 const FIRST_CHART: &str = RELEASES[3];
 /// The last release with chart 0.2.
@@ -51,9 +55,20 @@ pub(crate) fn run(
     let mut blocks = write_blocks(&deploy, &directory.join("blocks"))?;
     let probe = run_checked(Command::new("bash").arg(directory.join("scripts/node/probe.sh")));
     let mut has_run_all = selected.is_empty();
+    let mut hosts = None;
     for name in names {
+        if hosts.is_none() && sources(directory, name, &HOST_SCRIPTS)? {
+            let programs = image.files.join("usr/local/bin");
+            hosts = Some(
+                timings.part("hosts", || systemd_hosts::provide(checkout, &programs, directory))?,
+            );
+        }
         match &probe {
-            Err(reason) if needs_node(directory, name)? => {
+            _ if hosts == Some(false) && sources(directory, name, &HOST_SCRIPTS)? => {
+                say!("Left out: {name}");
+                has_run_all = false;
+            }
+            Err(reason) if sources(directory, name, &NODE_SCRIPTS)? => {
                 say!("Left out: {name}. This machine cannot run a Kubernetes node: {reason}");
                 has_run_all = false;
             }
@@ -79,9 +94,9 @@ fn names(checkout: &Checkout) -> Result<Vec<String>> {
     Ok(names)
 }
 
-fn needs_node(directory: &Path, name: &str) -> Result<bool> {
+fn sources(directory: &Path, name: &str, scripts: &[&str]) -> Result<bool> {
     let text = fs::read_to_string(directory.join(format!("scripts/scenarios/{name}.sh")))?;
-    Ok(NODE_SCRIPTS.iter().any(|script| text.contains(script)))
+    Ok(scripts.iter().any(|script| text.contains(script)))
 }
 
 /// Runs the procedures for hosts and the imitations of launchers, with `server` and the programs beside it.
@@ -101,8 +116,16 @@ pub(super) fn run_manual(checkout: &Checkout, server: &Path, directory: &Path) -
     // The members run as their own user, whatever the umask was.
     run_checked(Command::new("chmod").args(["--recursive", "a+rX"]).arg(directory))?;
     write_blocks(&checkout.root.join("deploy"), &directory.join("blocks"))?;
-    run_scenario(directory, "procedures")?;
-    run_scenario(directory, "launchers")
+    // The first run mostly waits for Debian's packages.
+    let (has_hosts, launchers) = std::thread::scope(|scope| {
+        let launchers = scope.spawn(|| run_scenario(directory, "launchers"));
+        (systemd_hosts::provide(checkout, &bin, directory), launchers.join())
+    });
+    launchers.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+    if has_hosts? {
+        ON_HOSTS.iter().try_for_each(|name| run_scenario(directory, name))?;
+    }
+    Ok(())
 }
 
 /// Runs the scenario that installs the release in `dist` on a private copy of this machine.
@@ -201,7 +224,7 @@ fn run_scenario(directory: &Path, name: &str) -> Result<()> {
     for name in ["KEYS", "SEED", "ROUNDS"] {
         command.envs(std::env::var_os(format!("ETCD_TEST_{name}")).map(|value| (name, value)));
     }
-    if needs_node(directory, name)? {
+    if sources(directory, name, &[NODE_SCRIPTS, HOST_SCRIPTS].concat())? {
         command.args(["--pdeathsig=TERM", "bash", "scripts/node/cgroups.sh", "setpriv"]);
     }
     let rounds = std::env::var("ETCD_TEST_ROUNDS").ok().and_then(|it| it.parse().ok()).unwrap_or(0);

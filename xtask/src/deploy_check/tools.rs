@@ -32,25 +32,15 @@ pub(crate) struct Tools {
     pub(crate) python: PathBuf,
     /// Directories with CRDs.
     pub(crate) definitions: Vec<PathBuf>,
-    /// etcd's own client.
-    pub(crate) etcdctl: PathBuf,
-    /// etcd's own server, which writes the data for the migration check.
-    pub(crate) etcd: PathBuf,
 }
 
 impl Tools {
     /// Finds or fetches the tools. Downloads are cached in `work_directory`.
-    pub(crate) fn provide(
-        checkout: &Checkout,
-        work_directory: &Path,
-        options: &Options,
-    ) -> Result<Tools> {
+    pub(crate) fn provide(work_directory: &Path, options: &Options) -> Result<Tools> {
         Ok(Tools {
             kustomize: kustomize(work_directory, options)?,
             python: python(work_directory)?,
             definitions: all_definitions(work_directory)?,
-            etcdctl: etcd(checkout, "3.7", "go.etcd.io/etcd/etcdctl/v3", "etcdctl-3.7.5")?,
-            etcd: go_etcd(checkout)?,
         })
     }
 

@@ -66,12 +66,6 @@ pub(crate) fn name(document: &Value) -> &str {
     document["metadata"]["name"].as_str().unwrap_or_default()
 }
 
-/// Returns the strings in a list. A missing list counts as empty.
-pub(crate) fn strings(list: &Value) -> Vec<String> {
-    let strings = list.as_array().into_iter().flatten().filter_map(Value::as_str);
-    strings.map(str::to_owned).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

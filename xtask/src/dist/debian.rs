@@ -1,12 +1,13 @@
 //! Makes the Debian package from `deploy/debian` and `deploy/systemd`.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::Result;
 
 use super::file_tree::FileTree;
-use super::programs::Programs;
+use super::programs::{NAMES, PACKAGES, Programs};
 use super::release::Release;
 use crate::subprocess::{output, run_checked};
 
@@ -35,6 +36,32 @@ pub(super) fn package(
     let doc = tree.subtree("usr/share/doc/etcd-rust")?;
     doc.copy(&documents.root, "")?;
     fs::rename(doc.path("LICENSE"), doc.path("copyright"))?;
+    let mut build = dpkg_deb(&deploy, &tree, &release.version, programs.architecture)?;
+    build.env("SOURCE_DATE_EPOCH", release.time.to_string());
+    run_checked(build.args(["-Zgzip", "-z6", "--build"]).arg(&tree.root).arg(&out.root))
+}
+
+/// Writes a package of these programs to the file `out`, without documents and compression.
+pub(crate) fn test_package(deploy: &Path, programs: &Path, out: &Path) -> Result<()> {
+    let tree = FileTree::create(out.with_extension("tree"))?;
+    let bin = tree.subtree("usr/bin")?;
+    for (package, name) in PACKAGES.into_iter().zip(NAMES) {
+        let mut strip = Command::new("strip");
+        run_checked(
+            strip.args(["--strip-all", "-o"]).arg(bin.path(name)).arg(programs.join(package)),
+        )?;
+    }
+    std::os::unix::fs::symlink("etcd", bin.path("etcd-server"))?;
+    let architecture = output(Command::new("dpkg").arg("--print-architecture"))?;
+    let mut build = dpkg_deb(deploy, &tree, "0", architecture.trim())?;
+    // The members run as their own user, whatever the umask was.
+    run_checked(Command::new("chmod").args(["--recursive", "u=rwX,go=rX"]).arg(&tree.root))?;
+    run_checked(build.args(["-Znone", "--build"]).arg(&tree.root).arg(out))?;
+    Ok(fs::remove_dir_all(&tree.root)?)
+}
+
+/// Adds the unit, the settings and the package's own files to `tree`. Returns the start of the command that packs it.
+fn dpkg_deb(deploy: &Path, tree: &FileTree, version: &str, architecture: &str) -> Result<Command> {
     for (source, name) in FILES {
         tree.copy(&deploy.join(source), name)?;
     }
@@ -52,13 +79,12 @@ pub(super) fn package(
     tree.write("DEBIAN/md5sums", sums)?;
     let sizes = files.iter().map(|name| Ok(fs::metadata(tree.path(name))?.len().div_ceil(1024)));
     let control = fs::read_to_string(deploy.join("debian/control"))?
-        .replace("@VERSION@", &release.version)
-        .replace("@ARCHITECTURE@", programs.architecture)
+        .replace("@VERSION@", version)
+        .replace("@ARCHITECTURE@", architecture)
         .replace("@KIB@", &sizes.sum::<Result<u64>>()?.to_string());
     tree.write("DEBIAN/control", control)?;
 
     let mut build = Command::new("dpkg-deb");
-    build.env("SOURCE_DATE_EPOCH", release.time.to_string());
-    build.args(["--root-owner-group", "-Zgzip", "-z6", "--build"]);
-    run_checked(build.arg(&tree.root).arg(&out.root))
+    build.arg("--root-owner-group");
+    Ok(build)
 }
