@@ -12,6 +12,7 @@ use std::fs::{self, File, TryLockError};
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::time::UNIX_EPOCH;
 
 use etcd_raft::{Applied, HardState, Identity};
 use etcd_storage::{Log, LogOptions, Storage, StorageOptions};
@@ -101,7 +102,8 @@ impl Recovery {
         etcd_raft::check_state(&log, applied)?;
         let identity = Identity::load(&log)?.ok_or_else(|| self.without_data())?;
         let HardState { term, commit, .. } = HardState::load(&log)?;
-        etcd_raft::force_new_cluster(&log, &storage, identity.member).await?;
+        let now = UNIX_EPOCH.elapsed().map_or(0, |it| it.as_micros() as i64);
+        etcd_raft::force_new_cluster_at(&log, &storage, identity.member, now).await?;
         let is_forced = HardState::load(&log)?.term > term;
         if !is_forced && (etcd_raft::is_recovering(&log)? || commit.index.max(applied.index) == 0) {
             return Err(self.without_data());
