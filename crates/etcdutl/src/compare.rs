@@ -9,7 +9,7 @@ use std::{env, fs};
 use etcd_cli::{Failure, ParsedArgs, print_error};
 use etcd_migration::DataPaths;
 
-use self::source::{Kind, Source, data_directories};
+use self::source::{Kind, Source, data_directories, is_replaced, replaced_directories};
 use crate::report::Recovered;
 use crate::{arguments, backup};
 
@@ -90,16 +90,34 @@ pub(crate) fn after(
     recover: fn(&ParsedArgs) -> Result<Recovered, Failure>,
     parsed: &ParsedArgs,
 ) -> Result<String, Failure> {
+    after_with(MemberData::Stay, recover, parsed)
+}
+
+/// What a recovery does with the data that the member has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MemberData {
+    Stay,
+    AreReplaced,
+}
+
+/// Like [`after`], for a recovery that may replace the member's data.
+pub(crate) fn after_with(
+    member_data: MemberData,
+    recover: fn(&ParsedArgs) -> Result<Recovered, Failure>,
+    parsed: &ParsedArgs,
+) -> Result<String, Failure> {
+    let replaces = member_data == MemberData::AreReplaced;
     let is_source = |text: &str| parsed.arguments.iter().any(|it| Path::new(it) == Path::new(text));
     let variable = |name| env::var(name).ok().filter(|it| !it.is_empty() && !is_source(it));
     let wal_dir = variable("ETCD_WAL_DIR").map(PathBuf::from);
     let paths = variable("ETCD_DATA_DIR").map(|it| DataPaths { data_dir: it.into(), wal_dir });
     // Before the recovery, which may write there.
-    let paths = paths.filter(|paths| paths.state().is_dir());
+    let is_of_etcd = |paths: &DataPaths| paths.member().join("snap/db").is_file();
+    let paths = paths.filter(|paths| paths.state().is_dir() || replaces && is_of_etcd(paths));
     let Recovered { output, revision, past } = recover(parsed)?;
     let Some(own) = revision else { return Ok(output) };
-    let data =
-        paths.map(|it| (it.data_dir.display().to_string(), Source::data(&it).map(|it| vec![it])));
+    let describe = |source: Source| vec![if replaces { source.replaced() } else { source }];
+    let data = paths.map(|it| (it.data_dir.display().to_string(), Source::data(&it).map(describe)));
     let backup = variable("ETCD_BACKUP_URL")
         .map(|url| (url.clone(), Source::timelines(&url, BACKUP_TIMEOUT)));
     let mut sources = Vec::new();
@@ -139,13 +157,25 @@ fn read(parsed: &ParsedArgs, argument: &str) -> Result<Vec<Source>, Failure> {
     } else if !path.is_dir() {
         return Ok(vec![Source::snapshot(path, parsed.time_limit("timeout"))?]);
     }
-    let directories = data_directories(path);
+    let (mut directories, replaced) = (data_directories(path), replaced_directories(path));
+    if directories.is_empty() {
+        directories = replaced;
+    } else {
+        // They are usually of an earlier past, beside which nothing would be advised.
+        for directory in replaced.iter().map(|it| it.display()) {
+            print_error(&format!(
+                "not compared with {directory}, which a recovery has replaced: name it if you may want its writes\n"
+            ));
+        }
+    }
     if directories.is_empty() {
         return archive_directory(path);
     }
     let mut sources = Vec::new();
     for data_dir in directories {
-        let paths = DataPaths { data_dir, wal_dir: arguments::path(parsed, "wal-dir") };
+        // Replaced data have their log inside.
+        let wal_dir = arguments::path(parsed, "wal-dir").filter(|_| !is_replaced(&data_dir));
+        let paths = DataPaths { data_dir, wal_dir };
         match Source::data(&paths) {
             Ok(source) => sources.push(source),
             Err(failure) if paths.data_dir == path => return Err(failure),

@@ -8,6 +8,7 @@ use etcd_membership::{InitialCluster, PeerUrls};
 use etcd_migration::known_peers;
 
 use crate::command::PROGRAM;
+use crate::compare::MemberData;
 use crate::settings::Settings;
 use crate::{backup, compare, snapshot};
 
@@ -31,12 +32,12 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
 
     let recovery = settings.begin_recovery(parsed)?;
     flags.push(format!("--data-dir={}", recovery.new_data_dir().display()));
-    let output = match is_archive {
-        true => {
-            compare::after(backup::restore_quietly, &restore_arguments("backup", source, flags)?)
-        }
-        false => compare::after(snapshot::restore, &restore_arguments("snapshot", source, flags)?),
-    }?;
+    let (parent, recover): (_, fn(&ParsedArgs) -> _) = match is_archive {
+        true => ("backup", backup::restore_quietly),
+        false => ("snapshot", snapshot::restore),
+    };
+    let arguments = restore_arguments(parent, source, flags)?;
+    let output = compare::after_with(MemberData::AreReplaced, recover, &arguments)?;
     let next = match size {
         1 => "Start the member: it is a cluster of one".to_owned(),
         _ => format!("Start the member, and do the same for all {size}"),

@@ -2,13 +2,14 @@
 
 use super::steps::{hash, keys, on, put};
 use etcd_tests::backup::Archive;
-use etcd_tests::cluster::eventually;
 use etcd_tests::operator::{
-    TIMEOUT, add_wal_dir, assert_fails, assert_refuses, command, listing, lone_member, succeed,
+    add_wal_dir, assert_fails, assert_refuses, command, listing, lone_member, succeed,
 };
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, ClusterConfig, Fixture, Signal};
+use etcd_tests::wait::eventually;
+use etcd_tests::{Cluster, ClusterConfig, Fixture, Signal, SmallDisk};
 use std::fs;
+use std::path::Path;
 
 #[test]
 fn a_survivor_becomes_a_cluster_that_an_emptied_member_joins_with_unchanged_flags() {
@@ -21,12 +22,12 @@ fn a_survivor_becomes_a_cluster_that_an_emptied_member_joins_with_unchanged_flag
     put(&cluster.members[0], "k1");
 
     // It keeps its id.
-    let id = eventually(TIMEOUT, "an id", || cluster.members[2].role().ok()).0;
+    let id = cluster.members[2].id();
     cluster.members[2].stop(Signal::TERM);
     succeed(&mut on(&cluster.members[2], "empty"));
     assert_fails(&mut on(&cluster.members[2], "force-new-cluster"), "has no data");
     assert_eq!(keys(&cluster.members[2].start_serving()), "k1");
-    assert_eq!(eventually(TIMEOUT, "an id", || cluster.members[2].role().ok()).0, id);
+    assert_eq!(cluster.members[2].id(), id);
 
     cluster.members[2].stop(Signal::KILL);
     put(&cluster.members[0], "k2");
@@ -42,7 +43,7 @@ fn a_survivor_becomes_a_cluster_that_an_emptied_member_joins_with_unchanged_flag
 
     succeed(&mut on(other, "empty"));
     assert_refuses(other, None, "add it with `etcdctl member add`");
-    eventually(TIMEOUT, "an addition", || client.add_member(other.advertised_peer_url()).ok());
+    eventually("an addition", || client.add_member(other.advertised_peer_url()).ok());
     assert_eq!(keys(&other.start_serving()), "k1 k2 k3");
     survivor.stop(Signal::TERM);
     assert_eq!(survivor.start_serving().members().expect("the members").members.len(), 2);
@@ -75,6 +76,59 @@ fn a_lone_member_is_restored_from_its_backup_and_from_what_that_has_replaced() {
     let kept = member.data_dir.join("replaced-1");
     succeed(&mut on(&member, &format!("restore {}", kept.display())));
     assert_eq!(keys(&member.start_serving()), "k1 k2");
+}
+
+#[test]
+fn the_advice_leads_to_the_writes_that_were_replaced() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = lone_member(&fixture);
+    add_wal_dir(&mut member);
+    let snapshot = fixture.home().join("snapshot.db");
+    member.start_serving().save_snapshot(&snapshot).expect("a snapshot");
+    put(&member, "k1");
+    member.stop(Signal::TERM);
+    let output = on(&member, &format!("restore {}", snapshot.display())).output().expect("it runs");
+    let advice = "To keep those writes, run `etcdutl member restore`";
+    assert!(String::from_utf8_lossy(&output.stderr).contains(advice), "{output:?}");
+
+    member.start_serving();
+    member.stop(Signal::TERM);
+    let kept = member.data_dir.join("replaced-1");
+    let compare = |path: &Path| {
+        let wal_dir = ["--wal-dir", member.flag("--wal-dir")];
+        command("compare").arg(path).args(wal_dir).output().expect("it runs")
+    };
+    let output = compare(&member.data_dir);
+    let hint = format!("not compared with {}", kept.display());
+    assert!(String::from_utf8_lossy(&output.stderr).contains(&hint), "{output:?}");
+    let output = compare(&kept);
+    let advice =
+        format!("revision 2: restore them with `etcdutl member restore {}`", kept.display());
+    assert!(String::from_utf8_lossy(&output.stdout).contains(&advice), "{output:?}");
+}
+
+#[test]
+fn a_disk_without_room_for_the_earlier_log_changes_nothing() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = lone_member(&fixture);
+    add_wal_dir(&mut member);
+    let disk = SmallDisk::mount(fixture.home().join("disk"), 160);
+    member.set_data_dir(disk.path.join("data"));
+    member.start_serving();
+    put(&member, "k1");
+    member.stop(Signal::TERM);
+    let large = Path::new(member.flag("--wal-dir")).join("0.tmp");
+    fs::File::create(&large).and_then(|file| file.set_len(1 << 30)).expect("a file");
+    assert_fails(&mut on(&member, "empty --peer-urls=http://127.0.0.1:1"), "nothing was changed");
+    fs::remove_file(large).expect("the file");
+    assert_eq!(keys(&member.start_serving()), "k1");
+    member.kill();
 }
 
 #[test]

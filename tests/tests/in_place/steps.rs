@@ -1,7 +1,7 @@
 //! What the tests of `etcdutl member` share.
 
-use etcd_tests::cluster::eventually;
-use etcd_tests::operator::{TIMEOUT, command, succeed};
+use etcd_tests::operator::{command, succeed};
+use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Member};
 use std::path::Path;
 use std::process::Command;
@@ -14,12 +14,12 @@ pub(super) fn on(member: &Member, words: &str) -> Command {
 }
 
 pub(super) fn put(member: &Member, key: &str) {
-    eventually(TIMEOUT, "a put", || member.client().put(key, "").ok());
+    eventually("a put", || member.client().put(key, "").ok());
 }
 
 /// All keys, with spaces between them.
 pub(super) fn keys(client: &Client) -> String {
-    let stored = eventually(TIMEOUT, "a read", || client.get_prefix("k").ok());
+    let stored = eventually("a read", || client.get_prefix("k").ok());
     Vec::from_iter(stored.iter().map(|it| String::from_utf8_lossy(&it.key))).join(" ")
 }
 

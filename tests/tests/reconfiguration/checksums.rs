@@ -255,7 +255,7 @@ fn a_late_member_outvotes_an_odd_leader_whose_data_are_then_not_advised() {
     // The snapshot is from before the restore, and so of another past than the repaired data.
     let text = operator::succeed(operator::command("compare").arg(&cluster.members[0].data_dir));
     assert!(text.contains("member.damaged, which differed from those of other"), "{text}");
-    assert!(text.ends_with("once with --force-new-cluster\n"), "{text}");
+    assert!(text.ends_with("after `etcdutl member force-new-cluster`\n"), "{text}");
 }
 
 #[test]

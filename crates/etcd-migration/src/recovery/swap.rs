@@ -4,6 +4,7 @@
 
 use std::fs;
 use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -72,7 +73,32 @@ impl Swap {
         Ok(path)
     }
 
+    /// A log on another file system is copied, and a full disk must not stop that after the commit.
+    fn check_room(&self) -> Result<(), Error> {
+        let Some(wal_dir) = &self.paths.wal_dir else { return Ok(()) };
+        let device = |path: &Path| fs::metadata(path).map(|it| it.dev()).map_err(Error::io(path));
+        if device(wal_dir)? == device(&self.home)? {
+            return Ok(());
+        }
+        let size = |path: PathBuf| fs::metadata(path).map_or(0, |it| it.len());
+        let needed: u64 = files::names(wal_dir)?.iter().map(|name| size(wal_dir.join(name))).sum();
+        let disk =
+            rustix::fs::statvfs(&self.home).map_err(|it| Error::io(&self.home)(it.into()))?;
+        let reserve = size(self.paths.state().join(etcd_storage::RESERVE_FILE));
+        if disk.f_bavail * disk.f_frsize + reserve >= needed {
+            return Ok(());
+        }
+        let reason = format!(
+            "nothing was changed, since the earlier log needs {} MiB here: make room, or move the files of {} \
+             away yourself",
+            needed.div_ceil(1 << 20),
+            wal_dir.display()
+        );
+        Err(Error::data(&self.home, reason))
+    }
+
     pub(super) fn commit(&self) -> Result<(), Error> {
+        self.check_room()?;
         let unfinished = self.unfinished();
         files::copy_owner(&unfinished.join(PLAN), &unfinished)?;
         files::sync_all(&unfinished)?;

@@ -106,10 +106,14 @@ impl Source {
         } else if !report.findings.is_empty() || lost > 0 || marker.is_some() {
             let name = format!("the damaged data in {path}; keys with a lost value: {lost}");
             (Kind::DamagedData, name, salvage + "; other copies may have the keys that it lacks")
+        } else if is_replaced(&paths.data_dir) {
+            let advice = format!("restore them with `etcdutl member restore {path}`");
+            (Kind::KeptData, format!("the data that a recovery has replaced, in {path}"), advice)
         } else if !member.ends_with("member") {
             (Kind::KeptData, format!("the data that were kept aside in {path}"), salvage)
         } else {
-            let advice = format!("start the member of {path} once with --force-new-cluster");
+            let advice =
+                format!("start the member of {path} after `etcdutl member force-new-cluster`");
             (Kind::IntactData, format!("the intact data in {path}"), advice)
         };
         let (revision, provenance) = (report.revision, report.provenance);
@@ -118,6 +122,13 @@ impl Source {
         let written = provenance.written_micros.map_or_else(changed, last_write);
         let past = Past::of_data(&provenance, revision);
         Ok(Source { revision, kind, name, past, written, advice, unverified: None })
+    }
+
+    /// The member's data, as they are once a recovery has moved them aside.
+    pub(super) fn replaced(self) -> Source {
+        let name = "the earlier data of this member".to_owned();
+        let advice = "run `etcdutl member restore` with the directory that has them now".to_owned();
+        Source { name, advice, ..self }
     }
 
     /// Its line in a list of several pasts.
@@ -158,6 +169,21 @@ pub(super) fn data_directories(directory: &Path) -> Vec<PathBuf> {
         found.extend(KeptCopy::list(&state).into_iter().map(|copy| copy.path));
     }
     found
+}
+
+/// The data directories in which recoveries have kept the earlier data of this one.
+pub(super) fn replaced_directories(directory: &Path) -> Vec<PathBuf> {
+    let entries =
+        [directory.to_owned(), directory.join("member")].into_iter().flat_map(fs::read_dir);
+    let mut found = Vec::from_iter(entries.flatten().flatten().map(|entry| entry.path()));
+    found.retain(|path| is_replaced(path));
+    found.sort();
+    found
+}
+
+pub(super) fn is_replaced(directory: &Path) -> bool {
+    let number = directory.file_name().and_then(|name| name.to_str()?.strip_prefix("replaced-"));
+    number.is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
 /// The directory `member` of a data directory. Any other directory is returned as it is.
