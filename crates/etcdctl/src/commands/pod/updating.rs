@@ -77,8 +77,12 @@ async fn step(context: &Context, unready: &mut Unready) -> Result<(), Error> {
     let survey = peers.survey().await;
     let mut pods = Vec::new();
     for (pod, object) in Pod::voters().zip(&objects) {
-        let mut observed =
-            Observed { state: State::Changing, is_outdated: false, unready_for: Duration::ZERO };
+        let mut observed = Observed {
+            state: State::Changing,
+            is_outdated: false,
+            has_run: false,
+            unready_for: Duration::ZERO,
+        };
         if let Some(object) = object {
             let first = earlier.get(&object.uid).copied();
             let (since, restarts) = first.unwrap_or((Instant::now(), object.restarts));
@@ -87,6 +91,7 @@ async fn step(context: &Context, unready: &mut Unready) -> Result<(), Error> {
                 observed.state = State::Changing;
             }
             observed.is_outdated = object.revision != revision;
+            observed.has_run = object.restarts > 0;
             observed.unready_for = since.elapsed();
             if observed.state != State::Ready {
                 unready.insert(object.uid.clone(), (since, restarts));

@@ -10,6 +10,8 @@ use std::time::Duration;
 const STUCK_TIME: Duration = Duration::from_secs(15);
 /// The same for a member that runs. It may be catching up, or waiting for an election.
 const UNREADY_TIME: Duration = Duration::from_secs(60);
+/// The same for a pod whose eviction deletes data that a quorum may need. It outlasts the kubelet's longest back-off.
+const LAST_COPY_TIME: Duration = Duration::from_secs(360);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum State {
@@ -29,6 +31,8 @@ pub(crate) enum State {
 pub(crate) struct Observed {
     pub(crate) state: State,
     pub(crate) is_outdated: bool,
+    /// Whether its container has run, and so may have data.
+    pub(crate) has_run: bool,
     /// As far as this pod has watched it.
     pub(crate) unready_for: Duration,
 }
@@ -65,6 +69,11 @@ impl Rollout {
         };
         self.pods.iter().rposition(|pod| match pod.state {
             _ if !pod.is_outdated => false,
+            State::Stuck if pod.has_run && !self.is_persistent && !self.has_quorum => {
+                pod.unready_for >= LAST_COPY_TIME
+            }
+            // This pod's own server has refused to start, perhaps because of the template.
+            State::Stuck if own.state == State::Changing => pod.unready_for >= UNREADY_TIME,
             State::Stuck => pod.unready_for >= STUCK_TIME,
             State::Running => pod.unready_for >= UNREADY_TIME && may_stop_member,
             State::Ready | State::Idle | State::Changing => false,
@@ -88,6 +97,7 @@ mod tests {
                 _ => State::Changing,
             },
             is_outdated: letter.is_lowercase(),
+            has_run: true,
             unready_for: Duration::from_secs(seconds),
         };
         let has_quorum = pods.matches(['r', 'R']).count() > pods.len() / 2;
@@ -101,6 +111,8 @@ mod tests {
             ("one after the other", "sCI", 2, 15, Some(0)),
             ("a memory limit is raised", "ssU", 2, 15, Some(1)),
             ("a crash may pass", "ssU", 2, 14, None),
+            ("it gets longer if this pod's server does not start", "usC", 2, 59, None),
+            ("but not for ever", "usC", 2, 60, Some(1)),
             ("an empty pod replaces itself", "isS", 0, 15, Some(0)),
             ("and nobody else does", "iiI", 2, 600, None),
             ("an update waits for a broken pod", "srr", 2, 15, Some(0)),
@@ -131,5 +143,15 @@ mod tests {
             assert_eq!(rollout(pods, own, 600).next(), None, "{case}");
         }
         assert_eq!(Rollout { is_persistent: false, ..rollout("uuI", 2, 600) }.next(), None);
+    }
+
+    #[test]
+    fn without_persistence_a_crashing_member_keeps_its_data_while_it_may_recover() {
+        let next = |seconds, has_run| {
+            let mut rollout = Rollout { is_persistent: false, ..rollout("usI", 2, seconds) };
+            rollout.pods[1].has_run = has_run;
+            rollout.next()
+        };
+        assert_eq!([next(359, true), next(360, true), next(15, false)], [None, Some(1), Some(1)]);
     }
 }
