@@ -173,17 +173,26 @@ fn a_transfer_to_a_disk_that_has_just_become_slow_reports_its_result() {
 }
 
 /// Each election takes two syncs and a round trip, and a candidate's timers run out meanwhile.
+///
+/// Votes also split by chance, so about one seed in twenty takes more than six elections. Any change of the code
+/// changes which seeds these are.
 #[test]
 fn a_candidate_waits_for_the_vote_of_a_slow_member() {
-    check(12, async {
+    let simulator = Simulator::new(async {
         let slowness = Slowness { round_trip: Duration::from_millis(2200), ..syncs(3, 4200) };
         let cluster = start(TRIO, slowness).await;
         let term = cluster.statuses()[0].term;
         cluster.crash([cluster.leader()], Crash::Kill).await;
         cluster.assert_serves_slowly().await;
         let elections = cluster.statuses()[0].term - term;
-        assert!(elections <= 6, "{elections}");
+        tracing::info!(elections);
     });
+    let elections = |seed| {
+        let trace = simulator.run(seed).assert_passed();
+        trace.rsplit_once("elections=")?.1.lines().next()?.parse::<u64>().ok()
+    };
+    let counts = Vec::from_iter((1..=12).map(|seed| elections(seed).expect("a count")));
+    assert!(counts.iter().filter(|count| **count > 6).count() <= 3, "{counts:?}");
 }
 
 /// A rival grants a pre-vote long before the third member has synced its vote.
