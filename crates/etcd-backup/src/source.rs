@@ -19,6 +19,8 @@ use crate::{Archive, Error, TimelineId, now_micros};
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a new uploader waits for its checksum, and for the comparison with those of the other members.
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(30);
+/// A lone member's own peer URL may lead nowhere, which must not keep its backup waiting.
+const ORIGINAL_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const ORIGINAL_RUNS: &str = "another process answers as this member at its peer URLs, so this one runs on a \
     copy of its data, and backs nothing up: restore those data as a cluster of their own";
@@ -98,11 +100,12 @@ impl<R: Send + 'static> Consensus for Raft<R> {
             self.compare_checksums().await
         };
         Box::pin(async move {
-            if self.members().len() == 1 && self.finds_original().await {
+            let is_alone = self.members().len() == 1;
+            if is_alone && timeout(ORIGINAL_TIMEOUT, self.finds_original()).await == Ok(true) {
                 return Err(Error::Options(ORIGINAL_RUNS.to_owned()));
             }
             match timeout(COMPARISON_TIMEOUT, comparison).await {
-                Ok(Agreement::Outvoted) => {
+                Ok(Agreement::Outvoted | Agreement::Disputed) => {
                     Err(Error::Unavailable("the other members have other data".to_owned()))
                 }
                 _ => Ok(()),

@@ -259,10 +259,12 @@ impl Gate {
     }
 
     /// Where the sender of a handshake must answer. This member's log may lack the entry that has added or moved it. So
-    /// the URLs in the sender's log count too if that is ahead; those of a copy lead to its original.
+    /// the URLs in the sender's log count too if that is ahead in the same history; those of a copy lead to its original.
     pub(crate) fn urls_of(&self, id: MemberId, handshake: Option<&Handshake>) -> Vec<String> {
         let known = self.state.lock().addresses.get(&id.0).cloned();
-        let newer = handshake.filter(|it| known.is_none() || it.last > self.log.last());
+        let own = self.record().history;
+        let is_ahead = |it: &Handshake| own.matches(it.record.history) && it.last > self.log.last();
+        let newer = handshake.filter(|it| known.is_none() || is_ahead(it));
         let urls = known.iter().chain(newer.map(|it| &it.urls)).flatten();
         Vec::from_iter(BTreeSet::from_iter(urls.cloned()))
     }

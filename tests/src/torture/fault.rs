@@ -57,6 +57,8 @@ pub enum Fault {
     OldDirectory,
     /// It runs on a copy of another member's directory, and is then wiped.
     CopiedDirectory,
+    /// A copy of its directory runs at another address, while it is killed and started again.
+    RunningCopy,
     /// It alone is restored from a snapshot while the others run, and is then wiped.
     RestoreOne,
     /// All others are restored from a snapshot. It returns with its old directory, and is then wiped.

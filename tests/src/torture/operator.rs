@@ -12,7 +12,7 @@ use super::fault::Fault;
 use super::nemesis::{Nemesis, TIMEOUT};
 use super::violation::{Property, Violation};
 use crate::disks::data_directory::{self, DataCopy};
-use crate::{Member, growth};
+use crate::{Member, NetworkNamespace, growth};
 
 /// The run's clients know only port 2379.
 const HIDDEN_PORT: &str = ":12379";
@@ -34,6 +34,7 @@ impl Operator<'_> {
             Fault::EmptyVolume => self.empty_volume(),
             Fault::OldDirectory => self.old_directory(),
             Fault::CopiedDirectory => self.copied_directory(),
+            Fault::RunningCopy => self.running_copy(),
             Fault::RestoreOne => self.restore_one(),
             Fault::RestoreOthers => self.restore_others(),
             Fault::ForceNewCluster => self.force_new_cluster(),
@@ -93,6 +94,31 @@ impl Operator<'_> {
         copy.install(self.member());
         self.leave_uncorrected(&[self.target])?;
         self.wipe_and_rejoin()
+    }
+
+    /// The copy shares the host of its original, and listens on loopback.
+    fn running_copy(&mut self) -> Result<(), Violation> {
+        let cluster = &self.nemesis.cluster;
+        let host = cluster.network.as_ref().expect("the run has namespaces").name(self.target);
+        let original = &cluster.members[self.target];
+        let mut copy =
+            Member::new("copy", cluster.home.path(), NetworkNamespace::Named(host.into()));
+        copy.arguments.clone_from(&original.arguments);
+        copy.set_data_dir(copy.data_dir.clone());
+        copy.set_flag("--listen-client-urls", &format!("http://127.0.0.1{HIDDEN_PORT}"));
+        copy.set_flag("--listen-peer-urls", "http://127.0.0.1:12380");
+        DataCopy::of(original).install(&copy);
+        copy.start();
+        let has_logged = |part: &str| copy.process().lines().iter().any(|line| line.contains(part));
+        let has_served = || has_logged("ready to serve client requests");
+        self.kill(&[self.target]);
+        let is_decided = || (has_logged("only if it answers at") || has_served()).then_some(());
+        self.nemesis.wait(Property::Recovery, "the refusal of the copy", is_decided)?;
+        sleep(self.duration);
+        self.nemesis.wait_for_writes(&self.others())?;
+        self.nemesis.recover()?;
+        doctor::consult(&self.nemesis.cluster)?;
+        Property::Agreement.require(!has_served(), || "a copy has served as a member".to_owned())
     }
 
     fn restore_one(&mut self) -> Result<(), Violation> {

@@ -2,9 +2,8 @@
 
 use etcd_tests::backup::Archive;
 use etcd_tests::client::Consistency::Serializable;
-use etcd_tests::cluster::eventually;
-use etcd_tests::operator::TIMEOUT;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Cluster, ClusterConfig, Member, Signal, data_directory};
 
 /// Restores a member from a snapshot of one put with this value.
@@ -31,8 +30,8 @@ fn the_base_of_an_outvoted_leader_is_replaced_and_marked() {
     archive.configure(&mut cluster.members[0], "10ms");
     cluster.members[..2].iter_mut().for_each(Member::start);
     cluster.members[..2].iter().for_each(Member::wait_until_ready);
-    let put = |member: &Member| eventually(TIMEOUT, "a put", || member.client().put("a", "").ok());
-    eventually(TIMEOUT, "a leadership transfer", || {
+    let put = |member: &Member| eventually("a put", || member.client().put("a", "").ok());
+    eventually("a leadership transfer", || {
         let (id, leads) = cluster.members[0].role().ok()?;
         // It fails if that member does not lead.
         let _ = cluster.members[1].client().move_leader(id);
@@ -46,7 +45,7 @@ fn the_base_of_an_outvoted_leader_is_replaced_and_marked() {
         archive.configure(member, "10ms");
         member.start();
     }
-    cluster.members[0].process().wait_for_line("the data of this member differ", TIMEOUT);
+    cluster.members[0].process().wait_for_line("the data of this member differ");
     cluster.members[0].kill();
     put(&cluster.members[1]);
     archive.wait_for(put(&cluster.members[1]));

@@ -24,7 +24,7 @@ impl Site {
         let mut member = Member::standalone(home.path());
         archive.configure(&mut member, "10ms");
         let run = |member: &mut Member, name: &str, puts: usize| {
-            let client = member.start_serving().with_deadline(Archive::TIMEOUT);
+            let client = member.start_serving();
             let put = |_, _| client.put(name, "value").expect("a put");
             let timeline = archive.wait_for((0..puts).fold(0, put));
             client.save_snapshot(&home.path().join(format!("{name}.db"))).expect("a snapshot");

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use etcd_tests::backup::Archive;
 use etcd_tests::client::Consistency::Linearizable;
-use etcd_tests::cluster::eventually;
-use etcd_tests::operator::{TIMEOUT, succeed};
+use etcd_tests::operator::succeed;
 use etcd_tests::process::{
     built_program, command_without_etcd_env, kill_on_parent_exit, server_is_ours, server_program,
 };
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, History, Signal, ports};
 
 use super::volumes::start_copy;
@@ -54,9 +54,11 @@ fn a_rehearsal_leaves_the_members_the_data_and_the_archive_alone() {
     if !server_is_ours() {
         return;
     }
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    // A rehearsal watches the archive for two seconds, which a busy disk can take for one sync.
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).flag("--unsafe-no-fsync"));
+    let memory = tempfile::tempdir_in("/dev/shm").expect("a directory");
     let home = cluster.home.path().to_owned();
-    let (archive, key) = (Archive::in_directory(&home.join("archive")), home.join("key"));
+    let (archive, key) = (Archive::in_directory(&memory.path().join("archive")), home.join("key"));
     fs::write(&key, format!("{}=\n", "A".repeat(43))).expect("a key");
     let key = key.to_str().expect("UTF-8");
     for member in &mut cluster.members {
@@ -64,7 +66,7 @@ fn a_rehearsal_leaves_the_members_the_data_and_the_archive_alone() {
         member.set_flag("--backup-key-file", key);
     }
     cluster.start_all();
-    let client = cluster.members[0].client().with_deadline(TIMEOUT);
+    let client = cluster.members[0].client();
     let members = client.members().expect("the members").members;
     let timeline = archive.wait_for(1);
     archive.wait_for(client.put("real", "yes").expect("a put"));
@@ -86,7 +88,7 @@ fn a_rehearsal_leaves_the_members_the_data_and_the_archive_alone() {
     let copies = Vec::from_iter((0..3).map(|index| start_copy(&cluster, index)));
     for member in &mut cluster.members {
         member.stop(Signal::TERM);
-        load.wait_for_more(3, TIMEOUT);
+        load.wait_for_more(3);
         member.start_serving();
     }
     let record = load.finish();
@@ -94,11 +96,11 @@ fn a_rehearsal_leaves_the_members_the_data_and_the_archive_alone() {
 
     for member in &cluster.members {
         let client = member.client();
-        assert_eq!(eventually(TIMEOUT, "a read", || client.get("drill", Linearizable).ok()), None);
+        assert_eq!(eventually("a read", || client.get("drill", Linearizable).ok()), None);
         record.check(&member.name, &client.get_prefix("load/").expect("a read"));
         assert_eq!(client.members().expect("the members").members, members);
     }
-    let last = eventually(TIMEOUT, "a put", || cluster.members[0].client().put("last", "").ok());
+    let last = eventually("a put", || cluster.members[0].client().put("last", "").ok());
     archive.wait_for(last);
     assert_eq!(archive.ranges(), [(timeline, 1..=last)]);
     archive.run(&["verify", "--backup-key-file", key]).expect("no problem");

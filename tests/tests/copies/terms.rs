@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use etcd_tests::cluster::eventually;
 use etcd_tests::data_directory::{self, DataCopy};
-use etcd_tests::operator::{TIMEOUT, bootstrap, serve, succeed};
+use etcd_tests::operator::{bootstrap, serve, succeed};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Member, Release, Signal};
 
 /// The cluster id and the term that a client sees.
 fn seen(member: &Member) -> (u64, u64) {
-    let header = eventually(TIMEOUT, "a status", || member.client().status().ok()?.header);
+    let header = eventually("a status", || member.client().status().ok()?.header);
     (header.cluster_id, header.raft_term)
 }
 
@@ -42,7 +42,7 @@ fn each_restore_with_the_same_token_has_a_later_term() {
         member.kill();
         // These elections were far more frequent than those of a real cluster.
         let now = || std::time::UNIX_EPOCH.elapsed().unwrap_or(Duration::ZERO).as_secs();
-        eventually(TIMEOUT, "a second for each term", || (now() >= before.1).then_some(()));
+        eventually("a second for each term", || (now() >= before.1).then_some(()));
         data_directory::restore(&member, &snapshot);
         member.start_serving();
         assert_later(&member, before);
@@ -58,8 +58,8 @@ fn a_forced_member_that_has_missed_elections_has_a_later_term() {
     let old = DataCopy::of(&cluster.members[0]);
     for _ in 0..4 {
         let leader = cluster.leader();
-        let id = cluster.members[1 - leader].role().expect("its id").0;
-        eventually(TIMEOUT, "a transfer", || {
+        let id = cluster.members[1 - leader].id();
+        eventually("a transfer", || {
             cluster.members[cluster.leader()].client().move_leader(id).ok()
         });
     }

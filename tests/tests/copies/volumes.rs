@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use etcd_tests::backup::Archive;
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
 use etcd_tests::data_directory::DataCopy;
-use etcd_tests::operator::TIMEOUT;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Member, NetworkNamespace, Signal, ports};
 
 const REFUSED: &str = "refused a process that is not at its member's peer URLs";
@@ -34,7 +33,7 @@ pub(super) fn start_copy(cluster: &Cluster, index: usize) -> Member {
 }
 
 fn put(member: &Member, key: &str) {
-    eventually(TIMEOUT, "a put", || member.client().put(key, "value").ok());
+    eventually("a put", || member.client().put(key, "value").ok());
 }
 
 #[test]
@@ -42,22 +41,22 @@ fn a_copy_is_reported_and_takes_nothing_over_while_its_original_restarts() {
     if !server_is_ours() {
         return;
     }
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
     put(&cluster.members[0], "old");
     let copy = start_copy(&cluster, 2);
     cluster.members[2].stop(Signal::TERM);
     put(&cluster.members[0], "new");
     assert!(copy.stays_unready(WATCHED), "the copy serves");
-    copy.process().wait_for_line(ORIGINAL_IS_DOWN, TIMEOUT);
+    copy.process().wait_for_line(ORIGINAL_IS_DOWN);
 
     let client = cluster.members[2].start_serving();
-    eventually(TIMEOUT, "the new key", || client.get("new", Consistency::Serializable).ok()?);
-    copy.process().wait_for_line(ORIGINAL_RUNS, TIMEOUT);
+    eventually("the new key", || client.get("new", Consistency::Serializable).ok()?);
+    copy.process().wait_for_line(ORIGINAL_RUNS);
     for member in &cluster.members[..2] {
-        member.process().wait_for_line(REFUSED, TIMEOUT);
+        member.process().wait_for_line(REFUSED);
     }
     let etcdctl = Etcdctl::ours().with_endpoints(&cluster.client_urls());
-    eventually(TIMEOUT, "the finding", || {
+    eventually("the finding", || {
         let report = etcdctl.run(&["doctor", "--interval=200ms"], "").stdout;
         String::from_utf8_lossy(&report).contains("copy: m3 ").then_some(())
     });
@@ -70,14 +69,14 @@ fn a_copy_completes_no_quorum() {
     if !server_is_ours() {
         return;
     }
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(2));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(2).default_timeouts());
     cluster.members[1].kill();
     let copy = start_copy(&cluster, 1);
     // It has never met the original since its start.
     cluster.members[0].kill();
     cluster.members[0].start();
     assert!(cluster.members[0].stays_unready(WATCHED) && !copy.is_ready(), "there is a quorum");
-    cluster.members[0].process().wait_for_line(REFUSED, TIMEOUT);
+    cluster.members[0].process().wait_for_line(REFUSED);
     cluster.members[1].start_serving();
     put(&cluster.members[0], "key");
     assert!(!copy.is_ready());
@@ -98,23 +97,40 @@ fn a_copy_of_a_lone_member_stays_out_of_its_archive() {
     put(&copy, "drill");
     let outcomes = ["copy of its data, and backs nothing up", "uploading changes"];
     let is_decided = |line: &String| outcomes.iter().any(|it| line.contains(it));
-    let line =
-        eventually(TIMEOUT, "an attempt", || copy.process().lines().into_iter().find(is_decided));
+    let line = eventually("an attempt", || copy.process().lines().into_iter().find(is_decided));
     assert!(line.contains(outcomes[0]), "{line}");
     assert_eq!(archive.ranges(), [(timeline, 1..=1)]);
+}
+
+#[test]
+fn a_lone_member_with_the_ids_of_another_one_is_no_copy() {
+    if !server_is_ours() {
+        return;
+    }
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
+    put(&cluster.members[0], "key");
+    let mut other = Member::standalone(cluster.home.path());
+    for flag in ["--name", "--initial-advertise-peer-urls", "--initial-cluster"] {
+        other.set_flag(flag, cluster.members[0].flag(flag));
+    }
+    let archive = Archive::in_directory(&cluster.home.path().join("archive"));
+    archive.configure(&mut other, "10ms");
+    other.start_serving();
+    assert_eq!(other.id(), cluster.members[0].id());
+    archive.wait_for(1);
 }
 
 #[test]
 fn a_member_that_has_missed_the_move_of_its_leader_follows_it() {
     let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     cluster.members[2].stop(Signal::TERM);
-    let id = cluster.members[0].role().expect("its id").0;
+    let id = cluster.members[0].id();
     let url = format!("http://127.0.0.1:{}", ports::free());
-    eventually(TIMEOUT, "the change", || cluster.members[0].client().update_member(id, &url).ok());
+    eventually("the change", || cluster.members[0].client().update_member(id, &url).ok());
     cluster.members[0].stop(Signal::TERM);
     cluster.members[0].set_flag("--listen-peer-urls", &url);
     cluster.members[0].start_serving();
-    eventually(TIMEOUT, "a leadership transfer", || {
+    eventually("a leadership transfer", || {
         // It fails if that member does not lead.
         let _ = cluster.members[1].client().move_leader(id);
         cluster.members[0].role().ok().filter(|(_, leads)| *leads)

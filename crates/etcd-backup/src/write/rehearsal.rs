@@ -9,7 +9,7 @@ use crate::read::timeline::Damage;
 use crate::write::context::Context;
 use crate::{Error, Origin, Timeline};
 
-/// The other cluster gets this time to upload a change: twice the default interval.
+/// The other cluster gets two intervals to upload a change, and at least this time.
 const UPLOAD_TIME: Duration = Duration::from_secs(2);
 
 /// Fails if the timeline of `origin` is still being written. The restore is a rehearsal then, whose timeline would
@@ -22,7 +22,7 @@ pub(crate) async fn refuse(context: &Context, origin: Origin) -> Result<(), Erro
         return Ok(());
     }
     if !context.has_origin_grown.load(Relaxed) {
-        sleep(UPLOAD_TIME).await;
+        sleep(UPLOAD_TIME.max(context.schedule.interval * 2)).await;
         if load().await?.complete_micros == before.complete_micros {
             return Ok(());
         }

@@ -82,7 +82,8 @@ pub(crate) const FLAGS: &[Flag] = &[
         "compaction-sleep-interval",
         Kind::Duration,
         "0",
-        "Pause between compaction batches; 0 means 10ms.",
+        "Pause between compaction batches; 0 means 10ms. A pause of up to 10ms is skipped while \
+         no keys are read or written.",
     ),
     Flag::new(
         "watch-progress-notify-interval",

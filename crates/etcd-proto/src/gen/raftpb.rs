@@ -140,7 +140,7 @@ pub struct Message {
     pub context: ::prost::bytes::Bytes,
     /// The number of a request in its stream. The response has the same number. The highest bit marks the reverse
     /// direction: requests of the member that accepted the stream, and the responses to them. They are used while
-    /// only one of two members can connect to the other, on streams with the metadata `x-raft-reverse`.
+    /// only one of two members can connect to the other, on streams with the metadata `x-raft-reverse-verified`.
     #[prost(uint64, tag = "20")]
     pub sequence: u64,
     /// The sender's vote: its term, its candidate, and whether a quorum has

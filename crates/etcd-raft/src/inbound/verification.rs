@@ -56,8 +56,8 @@ impl Verifier {
             )),
             Err(error) => Err(format!(
                 "a process counts as member {id} only if it answers at {urls}: if it runs on a copy of that \
-                 member's data, stop it; if the member has moved, run `etcdctl member update`; otherwise \
-                 let the other members connect to it ({error})"
+                 member's data, stop it; if the member has moved, run `etcdctl member update`; otherwise, \
+                 or without a quorum, make it reachable there ({error})"
             )),
         }
     }

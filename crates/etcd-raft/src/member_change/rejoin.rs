@@ -201,8 +201,8 @@ impl<M: StateMachine> Rejoin<M> {
         };
         let force = |best| {
             format!(
-                "restart member {}, which has the longest log, with --force-new-cluster, and add \
-                 the others again",
+                "restart member {}, which has the longest log, with --force-new-cluster (in the Helm \
+                 chart, run force_new_cluster on its pod), and add the others again",
                 name(best)
             )
         };

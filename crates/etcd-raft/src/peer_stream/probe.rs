@@ -33,7 +33,14 @@ pub(crate) async fn probe(
     });
     let opened = timeout(limit, select_ok(attempts)).await.map_err(|_| "no answer in time")?;
     let (response, _) = opened.map_err(|status| Dialer::reason(&status))?;
-    let found = Handshake::incarnation(Handshake::read(&response).as_ref());
+    let handshake = Handshake::read(&response);
+    // Clusters that were founded with the same flags have the same ids, but neither is a copy of the other.
+    let ids = [Some(route.gate.record()), handshake.as_ref().map(|it| it.record)];
+    let [own, theirs] = ids.map(|record| record.map_or(0, |it| it.history.id));
+    if route.to == route.from && own != theirs && own != 0 && theirs != 0 {
+        return Err("another cluster answers there".to_owned());
+    }
+    let found = Handshake::incarnation(handshake.as_ref());
     route.gate.incarnations().record_found((route.to, found));
     Ok(found)
 }
