@@ -43,6 +43,7 @@
   only_slow: true
   tests:
     - "backup::reports::a_lag_outlasts_the_leader_and_followers_check_the_bucket"
+    - "copies::rehearsal::"
     - "disk::full::a_rocksdb_compaction_waits_for_free_space"
     - "doctor::availability::a_healthy_cluster_under_load_has_no_finding"
     - "doctor::sources::"
@@ -52,6 +53,7 @@
     - "etcdctl::scenarios::check_perf_reports_and_leaves_no_keys"
     - "foreign_peers::a_member_with_another_cluster_token_is_rejected_on_both_sides"
     - "foreign_peers::a_member_with_another_initial_cluster_is_rejected_on_both_sides"
+    - "in_place::kills::"
     - "interrupted::rewrite::kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file"
     - "interrupted::transaction::"
     - "leader_loss::a_leader_without_followers_accepts_proposals_only_until_it_steps_down"
@@ -89,6 +91,7 @@
     - "auth_attacks::revoked_watch::"
     - "backup::plain_etcd::"
     - "backup::restores::etcd_starts_from_a_restored_snapshot"
+    - "copies::terms::a_live_move_to_etcd"
     - "disk::damaged_files::a_lone_member_with_a_damaged_value_serves_as_many_keys_as_etcd"
     - "disk::failing::a_lone_member_that_cannot_read_a_value_serves_as_many_keys_as_etcd"
     - "disk::local_damage::a_lone_member_serves_as_many_keys_as_etcd_after_the_same_damage"

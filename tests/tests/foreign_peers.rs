@@ -22,6 +22,8 @@ struct Fixture {
     /// The index of the stopped follower.
     stopped: usize,
     history: History,
+    /// The term before the foreign peer came.
+    term: u64,
 }
 
 impl Fixture {
@@ -34,7 +36,8 @@ impl Fixture {
         let urls = members.map(|at| cluster.members[at].client_url.clone());
         let history = History::start_with_long_timeout(&urls, 2, "during/");
         history.wait_for_more(10);
-        Fixture { cluster, members, stopped, history }
+        let term = term_of(&cluster, leader);
+        Fixture { cluster, members, stopped, history, term }
     }
 
     /// Configures a member with the stopped follower's name and URLs, but without its data.
@@ -70,7 +73,7 @@ impl Fixture {
         }
     }
 
-    /// Checks that the peer stays unready, the member list is unchanged, and no put has failed.
+    /// Checks that the peer stays unready, the member list and the term are unchanged, and no put has failed.
     fn check_undisturbed(self, foreign_peer: &Member) {
         assert!(foreign_peer.stays_unready(UNREADY_PERIOD), "a foreign peer serves clients");
         self.history.wait_for_more(50);
@@ -79,10 +82,15 @@ impl Fixture {
             let mut names: Vec<_> = list.members.into_iter().map(|m| m.name).collect();
             names.sort();
             assert_eq!(names, ["m1", "m2", "m3"]);
+            assert_eq!(term_of(&self.cluster, at), self.term);
         }
         let record = self.history.finish();
         assert!(record.failures.is_empty(), "puts failed: {:?}", record.failures);
     }
+}
+
+fn term_of(cluster: &Cluster, member: usize) -> u64 {
+    cluster.members[member].client().status().expect("a status").raft_term
 }
 
 #[test]
@@ -157,6 +165,7 @@ fn a_member_that_lost_its_data_cannot_bootstrap_again() {
     assert_eq!(status.code(), Some(1));
     for at in fixture.members {
         fixture.cluster.members[at].client().put("after", "").expect("the cluster serves");
+        assert_eq!(term_of(&fixture.cluster, at), fixture.term);
     }
 }
 

@@ -69,7 +69,7 @@ fn check_unreachable_leader(size: usize) {
     let follower = cluster.members[(leader + 1) % size].client();
     let lease = follower.grant(0, 60).expect("a lease");
     proxies.set(leader, Traffic::Held);
-    let ttl = eventually("a renewal", || follower.keep_alive(lease).ok());
+    let ttl = within(LIMIT * 2, "a renewal", || follower.keep_alive(lease).ok());
     assert_eq!(ttl, 60);
     // The former leader hears its successor on streams that it has opened itself.
     cluster.members.iter().for_each(wait_for_put);

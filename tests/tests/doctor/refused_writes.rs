@@ -3,9 +3,8 @@
 use super::visit::Doctor;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};
-use etcd_tests::cluster::eventually;
-use etcd_tests::operator::TIMEOUT;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, SmallDisk};
 
 #[test]
@@ -19,13 +18,13 @@ fn full_disks_and_alarms_come_first() {
     cluster.start_all();
     let (doctor, client) = (Doctor::of(&cluster), cluster.members[0].client());
     let begins_with = |text: &str| {
-        eventually(TIMEOUT, text, || {
+        eventually(text, || {
             let output = doctor.etcdctl.run(&["doctor", "--interval=200ms"], "");
             output.stdout.starts_with(text.as_bytes()).then_some(())
         });
     };
     let ballast = disk.fill(8 << 20);
-    eventually(TIMEOUT, "a refused put", || client.put("key", "").err());
+    eventually("a refused put", || client.put("key", "").err());
     begins_with("The cluster has a quorum, but no voter that serves has disk space left");
     std::fs::remove_file(ballast).expect("a file");
     begins_with("The cluster can take 0 failures");
@@ -35,7 +34,7 @@ fn full_disks_and_alarms_come_first() {
             member_id: 7,
             alarm: alarm as i32,
         };
-        eventually(TIMEOUT, "an alarm", || client.alarm(request).ok());
+        eventually("an alarm", || client.alarm(request).ok());
         begins_with(&format!("The cluster has a quorum, but it refuses {refused}"));
     }
 }

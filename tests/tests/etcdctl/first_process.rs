@@ -1,8 +1,7 @@
 //! As the first process of a container, a command ends at SIGTERM and at Ctrl-C.
 
-use etcd_tests::cluster::eventually;
-use etcd_tests::operator::TIMEOUT;
 use etcd_tests::process::{built_program, command_without_etcd_env};
+use etcd_tests::wait::eventually;
 use etcd_tests::{Fixture, Process, Signal};
 use rustix::process::{Pid, kill_process};
 use std::fs::{self, File};
@@ -17,12 +16,11 @@ fn signal(fixture: &Fixture, words: &str, ready: &str, signal: Signal) -> Option
     unshare.arg(built_program(program)).args(words.split(' '));
     let log = File::create(fixture.home().join("command.log")).expect("a file");
     let mut process = Process::start(program, &unshare, log);
-    process.wait_for_line(ready, TIMEOUT);
+    process.wait_for_line(ready);
     let children = format!("/proc/{0}/task/{0}/children", process.id());
-    let first =
-        eventually(TIMEOUT, "a child", || fs::read_to_string(&children).ok()?.trim().parse().ok());
+    let first = eventually("a child", || fs::read_to_string(&children).ok()?.trim().parse().ok());
     kill_process(Pid::from_raw(first).expect("an id"), signal).expect("it runs");
-    process.wait_for_exit(TIMEOUT).code()
+    process.wait_for_exit().code()
 }
 
 #[test]
@@ -32,7 +30,7 @@ fn signals_end_it_unless_it_handles_them() {
     let etcdctl = format!("etcdctl --endpoints={} --command-timeout=60s", member.client_url);
     member.client().put("key", "value").expect("a put");
     let granted = etcd_tests::Etcdctl::ours().with_endpoints(&[&member.client_url]);
-    let granted = granted.with_long_timeouts().succeed(&["lease", "grant", "600"]);
+    let granted = granted.succeed(&["lease", "grant", "600"]);
     let lease = granted.split(' ').nth(1).expect("an id");
     // Nobody writes to it, so it is never opened.
     let pipe = fixture.home().join("pipe");

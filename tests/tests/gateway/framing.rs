@@ -2,15 +2,13 @@
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
-use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Fixture, Member, Scrape};
 use serde_json::Value;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// Watches all keys, with their previous values.
 const WATCH: &str = r#"{"create_request":{"key":"AA==","range_end":"AA==","prev_kv":true}}"#;
 const VALUE_BYTES: [usize; 7] = [500, 1300, 1500, 3500, 30_000, 40_000, 300_000];
@@ -49,7 +47,7 @@ impl Connection {
     fn open(member: &Member, request: &str, rest: &str) -> Connection {
         let address = member.client_url.strip_prefix("http://").expect("a plain URL");
         let mut socket = TcpStream::connect(address).expect("the member listens");
-        socket.set_read_timeout(Some(TIMEOUT)).expect("a time limit");
+        socket.set_read_timeout(Some(PATIENCE)).expect("a time limit");
         let request = format!("{request} HTTP/1.1\r\nHost: {address}\r\n{rest}");
         socket.write_all(request.as_bytes()).expect("the request is sent");
         let mut socket = BufReader::new(socket);
@@ -117,7 +115,7 @@ fn event_count(message: &Value) -> usize {
 
 /// Checks that `next` returns each event of a watch, up to a message of 5 MB.
 fn check_events(member: &Member, mut next: impl FnMut() -> Value) {
-    let client = member.client().with_deadline(TIMEOUT);
+    let client = member.client();
     let lens = VALUE_BYTES.into_iter().chain([1_200_000; 4]);
     for (key, len) in lens.clone().enumerate() {
         let value = "v".repeat(len);
@@ -202,14 +200,14 @@ fn while_memory_is_short_an_event_waits_and_stays_one_frame() {
     const KEYS: usize = 8;
     let fixture = Fixture::new();
     let member = fixture.start(&["--memory-limit=128MiB", "--stalled-client-timeout=0"]);
-    let client = member.client().with_deadline(TIMEOUT);
+    let client = member.client();
     for key in 0..KEYS {
         client.put(&format!("k{key}"), &"v".repeat(1_000_000)).expect("a put");
     }
     // Their messages are longer than a socket's buffers, and together exceed the pool.
     let sockets = [(); 5].map(|()| Connection::watching(&member));
     client.delete_prefix("k").expect("a delete");
-    eventually(TIMEOUT, "a message that waits", || {
+    eventually("a message that waits", || {
         let scrape = Scrape::of(&member.client_url);
         (scrape.value("etcd_budget_waiting{pool=\"json\"}") > 0.0).then_some(())
     });

@@ -1,16 +1,13 @@
 //! The metrics of memory tell a cache from other allocations.
 
-use std::time::Duration;
-
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Fixture, Scrape};
 
 use super::workload::{WatchStream, get, put, txn};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const VALUE_BYTES: usize = 3000;
 const KEYS_PER_TXN: usize = 100;
 const TXNS: usize = 10;
@@ -50,7 +47,7 @@ fn caches_are_counted_and_a_compaction_frees_the_blocks_of_its_files() {
     client.compact(pb::CompactionRequest { revision, physical: true }).expect("a compaction");
     client.defragment().expect("a defragmentation");
     client.get("last", Consistency::Linearizable).expect("a get");
-    eventually(TIMEOUT, "a cache without the removed blocks", || {
+    eventually("a cache without the removed blocks", || {
         (cached(&Scrape::of(&member.client_url), "revisions") < 0.01 * data_bytes).then_some(())
     });
 }

@@ -90,7 +90,10 @@ impl Floods {
             .flag(&format!("--memory-limit={limit_mib}MiB"))
             // With a large limit the floods write several gigabytes.
             .flag("--quota-backend-bytes=17179869184");
-        if !is_full {
+        if is_full {
+            // A flood that would depose a real leader must do so here.
+            config = config.default_timeouts();
+        } else {
             // Neither a slow test nor a slow disk may cause a timeout.
             config = config.flag("--stalled-client-timeout=0").flag("--unsafe-no-fsync");
         }
