@@ -15,11 +15,7 @@ fn a_member_without_a_certificate_dials_a_peer_with_one() {
     secured.set_flag("--peer-key-file", &files.server_key.to_string_lossy());
     secured.peer_url = url;
     cluster.members[1].set_flag("--peer-trusted-ca-file", &files.ca.to_string_lossy());
-    // Only the member without a certificate can open a connection. etcd needs both directions.
-    if etcd_tests::process::server_is_ours() {
-        let elsewhere = format!("http://127.0.0.1:{}", etcd_tests::ports::free());
-        cluster.members[1].set_flag("--listen-peer-urls", &elsewhere);
-    }
+    // Neither is ready before each has dialed the other.
     let initial = cluster.initial_cluster();
     cluster.members.iter_mut().for_each(|member| member.set_flag("--initial-cluster", &initial));
     cluster.start_all();

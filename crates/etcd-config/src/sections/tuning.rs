@@ -82,8 +82,7 @@ pub(crate) const FLAGS: &[Flag] = &[
         "compaction-sleep-interval",
         Kind::Duration,
         "0",
-        "Pause between compaction batches; 0 means 10ms. A pause of up to 10ms is skipped while \
-         no keys are read or written.",
+        "Pause between compaction batches; 0 means 10ms. A member without requests skips up to 10ms.",
     ),
     Flag::new(
         "watch-progress-notify-interval",
