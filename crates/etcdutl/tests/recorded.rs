@@ -15,12 +15,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The commands that etcd's program lacks.
-const ADDITIONS: [&str; 9] = [
+const ADDITIONS: [&str; 10] = [
     "backup",
     "compare",
     "decompress",
     "export",
     "follow",
+    "member",
     "preflight",
     "rollback",
     "salvage",
