@@ -121,10 +121,11 @@ impl Site {
         let home = tempfile::tempdir().expect("a directory");
         let mut new = Member::standalone(home.path());
         match Vec::from_iter(verdict.split(' '))[..] {
-            ["start", "the", "member", "of", path, "once", "with", flag] => {
+            ["start", "the", "member", "of", path, "after", "`etcdutl", ref words @ ..] => {
                 let mut members = self.cluster.members.iter_mut();
                 let member = members.find(|it| it.data_dir == Path::new(path)).expect("a member");
-                member.set_flag(flag, "true");
+                let words = format!("{} --", words.join(" ").trim_end_matches('`'));
+                succeed(command(&words).args(&member.arguments));
                 return keys(&member.start_serving());
             }
             ["restore", "the", "backup", _, "with", ref flags @ ..] => {
