@@ -52,7 +52,7 @@ impl Incarnations {
         }
     }
 
-    /// Whether another member has dialed this process. None ever dials a copy.
+    /// Whether another member has dialed this process, or could not have yet. None ever dials a copy.
     pub(crate) fn was_reached(&self) -> bool {
         self.was_reached.load(Relaxed)
     }

@@ -29,6 +29,7 @@ use crate::peer_stream::message_stream::{Connector, MessageSink, MessageStream};
 use crate::peer_stream::pending_calls::{BATCH_BYTES, PendingCalls};
 use crate::peer_stream::reverse_calls::{ReverseCalls, is_reverse};
 use crate::peer_stream::route::{Route, header, with_metadata};
+use crate::recovery::member_status::MemberStatus;
 use crate::timing::{MIN_PAUSE, Timing};
 
 /// Waiting requests that one batch carries.
@@ -247,6 +248,11 @@ impl ConnectionDriver {
         incarnations.record_found((route.to, found));
         let remote = route.gate.accept_handshake(route.to, handshake)?;
         self.check(&remote)?;
+        // A new member dials nobody before it has the log, so a lone leader would wait for that for ever.
+        let is_new = remote.record.is_none_or(|it| it.status == MemberStatus::Joining);
+        if found == Incarnation::EARLIER_RELEASE && is_new {
+            incarnations.record_reached();
+        }
         // An earlier release verifies nobody, and would vote for a copy.
         if found == Incarnation::EARLIER_RELEASE && !incarnations.was_reached() {
             return Err(Status::unavailable(
