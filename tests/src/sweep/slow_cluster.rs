@@ -1,10 +1,12 @@
 //! A cluster that starts healthy, and then becomes slow.
 
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
 
 use crate::faulty_disk::FaultyDisk;
 use crate::peer_latency::{Link, PeerLatency};
+use crate::wait::eventually;
 use crate::{Cluster, ClusterConfig, Member, Signal};
 
 /// A burst of slow syncs begins this often.
@@ -13,6 +15,8 @@ const BURST_PERIOD_MS: u128 = 7_000;
 const BURST_MS: u128 = 1_000;
 /// A starved member runs for a tenth of this, as under a cgroup's default period.
 const CPU_PERIOD: Duration = Duration::from_millis(100);
+/// The times to live of the leases that nobody renews. One expires in each second of a trial.
+const LEASE_SECONDS: RangeInclusive<i64> = 2..=60;
 
 /// What is slow.
 #[derive(Debug, Clone, Copy, Default)]
@@ -65,6 +69,10 @@ impl SlowCluster {
         let mut disks =
             if slowness.disks > 0 { FaultyDisk::under_all(&mut cluster) } else { Vec::new() };
         cluster.start_all();
+        let client = cluster.members[0].client();
+        for ttl_seconds in LEASE_SECONDS {
+            eventually("a lease", || client.grant(0, ttl_seconds).ok());
+        }
         let leader = cluster.leader();
         if !disks.is_empty() {
             disks.rotate_left(leader);

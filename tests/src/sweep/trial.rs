@@ -31,7 +31,7 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// Runs a trial: a client at each member puts and gets in turn, and pauses.
+    /// Runs a trial: a client at each member puts and gets in turn, and pauses. Leases expire meanwhile.
     pub fn measure(slowness: Slowness, program: Option<&Path>) -> Counts {
         let slow = SlowCluster::start(slowness, program);
         let start = Instant::now();

@@ -138,3 +138,26 @@ fn a_member_that_has_missed_the_move_of_its_leader_follows_it() {
     cluster.members[2].start_serving();
     put(&cluster.members[2], "key");
 }
+
+#[test]
+fn a_second_update_mends_a_mistyped_peer_url_that_the_quorum_depends_on() {
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(2).default_timeouts());
+    let id = cluster.members[1].id();
+    let [mistyped, url] = [(); 2].map(|()| format!("http://127.0.0.1:{}", ports::free()));
+    eventually("the change", || cluster.members[0].client().update_member(id, &mistyped).ok());
+    cluster.members[1].kill();
+    cluster.members[1].set_flag("--listen-peer-urls", &url);
+    cluster.members[1].start();
+    if server_is_ours() {
+        let etcdctl = Etcdctl::ours().with_endpoints(&cluster.client_urls()[..1]);
+        let report = eventually("the finding", || {
+            let report = etcdctl.run(&["doctor", "--interval=200ms"], "").stdout;
+            String::from_utf8(report).ok().filter(|report| report.contains("copy: m2 "))
+        });
+        let first_advice = report.split("no-quorum: ").next().expect("a first part");
+        assert!(first_advice.contains(&mistyped), "{report}");
+        assert!(first_advice.contains(&format!("member update {id:x}")), "{report}");
+    }
+    eventually("the correction", || cluster.members[0].client().update_member(id, &url).ok());
+    put(&cluster.members[1], "key");
+}

@@ -146,6 +146,11 @@ impl Cluster {
         self.checker().lock().leader().expect("the cluster has served")
     }
 
+    /// The leader and one follower of a cluster of three.
+    pub(crate) fn leader_and_follower(&self) -> [Member; 2] {
+        [self.leader(), self.leader() % 3 + 1].map(|id| self.member(id).expect("it runs"))
+    }
+
     /// Starts a member unless it runs.
     pub(crate) async fn start(&self, id: u64) {
         if self.member(id).is_none() {

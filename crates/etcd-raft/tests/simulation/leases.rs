@@ -62,7 +62,7 @@ impl Member {
                 lessor.set_time_without_quorum(term, self.raft.time_without_quorum(term));
                 if !lessor.due(1, Duration::ZERO).ids.is_empty()
                     && self.raft.confirm_leader().await.is_some()
-                    && self.clone().write().await
+                    && self.propose_expiry().await
                 {
                     return;
                 }

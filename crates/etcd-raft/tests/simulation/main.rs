@@ -20,6 +20,7 @@ mod unhealthy_follower;
 mod unhealthy_leader;
 mod roles;
 mod slowness;
+mod waits;
 
 use disk::Syncs;
 use nemesis::Fault;

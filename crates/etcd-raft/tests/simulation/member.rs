@@ -54,11 +54,21 @@ impl Member {
         assert!(self.propose(&vec![0; 1 << 20], deadline()).await);
     }
 
-    pub(crate) async fn propose(&self, payload: &[u8], deadline: Instant) -> bool {
+    fn new_command(&self, payload: &[u8]) -> (u64, Bytes) {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
         self.checker.lock().issued.insert(id);
-        let command = Bytes::from([&id.to_be_bytes(), payload].concat());
+        (id, Bytes::from([&id.to_be_bytes(), payload].concat()))
+    }
+
+    /// Proposes a command in the way in which a leader revokes an expired lease. Returns whether it was applied in time.
+    pub(crate) async fn propose_expiry(&self) -> bool {
+        let (_, command) = self.new_command(&[]);
+        self.raft.propose_from_state(|| vec![command], deadline()).await == Ok(1)
+    }
+
+    pub(crate) async fn propose(&self, payload: &[u8], deadline: Instant) -> bool {
+        let (id, command) = self.new_command(payload);
         let result = self.raft.propose(command, deadline).await;
         tracing::info!(member = self.id, id, ?result, "write");
         self.checker.lock().proposed(id, &result);

@@ -95,10 +95,11 @@ enum Act {
     Force,
     Promote,
     LeaveBareQuorum,
+    StopBesideStalledApply,
 }
 
 impl Act {
-    const ALL: [Act; 11] = {
+    const ALL: [Act; 12] = {
         use Act::*;
         [
             WipeWithOriginalFlags,
@@ -112,6 +113,7 @@ impl Act {
             Force,
             Promote,
             LeaveBareQuorum,
+            StopBesideStalledApply,
         ]
     };
 }
@@ -345,11 +347,27 @@ impl Nemesis<'_> {
                 cluster.cut(|from, to| !links(&quorum, from, to) && !links(&bridge, from, to));
                 cluster.assert_writable().await;
             }
+            Act::StopBesideStalledApply if is_redundant && config.pre_vote => {
+                self.stop_beside_stalled_apply(target).await
+            }
             Act::Promote if voters.len() < 7 => cluster.promote_and_fail().await,
             _ if voters.len() > 1 => cluster.wipe_and_start(target, Flags::Existing).await,
             _ => {}
         }
         cluster.recover().await;
+    }
+
+    /// Stalls the apply of one voter, and stops so many others that each write needs that one.
+    async fn stop_beside_stalled_apply(&self, stalled: u64) {
+        let (cluster, voters) = (self.cluster, self.cluster.voters());
+        self.set_speeds(stalled, Speed::Normal, Speed::Stalled);
+        let others = voters.iter().copied().filter(|id| *id != stalled);
+        let stopped = others.sample(&mut rand::rng(), (voters.len() - 1) / 2);
+        cluster.crash(stopped, Crash::Kill).await;
+        for _ in 0..8 {
+            cluster.load(ELECTION_TIMEOUT * 2).await;
+            cluster.assert_writable().await;
+        }
     }
 
     /// Notes that a member loses its data, unless the cluster would not tolerate that.

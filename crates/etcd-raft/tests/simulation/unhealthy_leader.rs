@@ -12,10 +12,6 @@ use crate::scenarios::{PAIR, check};
 const TRIO: Config = Config { members: 3, snapshot_entries: 5000, ..PAIR };
 const SECOND: Duration = Duration::from_secs(1);
 
-fn leader_and_follower(cluster: &Cluster) -> [Member; 2] {
-    [cluster.leader(), cluster.leader() % 3 + 1].map(|id| cluster.member(id).expect("it runs"))
-}
-
 /// Writes a command that is applied at the speed of the state's device.
 async fn write_slowly(member: &Member, limit: Duration) -> bool {
     member.propose(&member.id.to_be_bytes(), Instant::now() + limit).await
@@ -25,7 +21,7 @@ async fn write_slowly(member: &Member, limit: Duration) -> bool {
 fn a_leader_whose_apply_is_stuck_costs_the_others_no_write_and_no_lease() {
     check(2, async {
         let cluster = Cluster::new(TRIO).await;
-        let [leader, follower] = leader_and_follower(&cluster);
+        let [leader, follower] = cluster.leader_and_follower();
         // It does not get leadership back for its priority.
         leader.raft.set_leader_priority(9);
         leader.disk.state_speed.send_replace(Speed::Stalled);
@@ -43,19 +39,19 @@ fn a_leader_whose_apply_is_stuck_costs_the_others_no_write_and_no_lease() {
 fn a_long_apply_at_the_leader_delays_no_write_at_the_others() {
     check(1, async {
         let cluster = Cluster::new(TRIO).await;
-        let [leader, follower] = leader_and_follower(&cluster);
+        let [leader, follower] = cluster.leader_and_follower();
         let term = follower.raft.status().term;
         leader.disk.state_speed.send_replace(Speed::Stalled);
         assert!(write_slowly(&follower, SECOND).await);
         // The expiry of a lease waits for the apply, and must hold up nothing meanwhile.
-        let expiry = leader.raft.propose_from_state(Vec::new, Instant::now() + SECOND * 5);
+        let expiry = leader.propose_expiry();
         let writes = async {
             for _ in 0..40 {
                 assert!(write_slowly(&follower, SECOND / 2).await);
             }
             cluster.heal();
         };
-        assert_eq!(tokio::join!(expiry, writes).0, Ok(0));
+        assert!(tokio::join!(expiry, writes).0);
         assert_eq!(follower.raft.status().term, term);
     });
 }
@@ -64,7 +60,7 @@ fn a_long_apply_at_the_leader_delays_no_write_at_the_others() {
 fn a_stuck_apply_at_the_leader_fills_no_stream_of_a_busy_follower() {
     check(1, async {
         let cluster = Cluster::new(TRIO).await;
-        let [leader, follower] = leader_and_follower(&cluster);
+        let [leader, follower] = cluster.leader_and_follower();
         leader.disk.state_speed.send_replace(Speed::Stalled);
         assert!(write_slowly(&follower, SECOND).await);
         let (follower, end) = (&follower, Instant::now() + SECOND * 4);
@@ -83,14 +79,14 @@ fn a_stuck_apply_at_the_leader_fills_no_stream_of_a_busy_follower() {
 fn a_series_of_long_applies_at_the_leader_keeps_no_lease_from_expiring() {
     check(1, async {
         let cluster = Cluster::new(TRIO).await;
-        let [leader, _] = leader_and_follower(&cluster);
+        let [leader, _] = cluster.leader_and_follower();
         leader.disk.state_speed.send_replace(Speed::Steady(SECOND / 2));
         for _ in 0..3 {
             leader.spawn(|leader| async move { while write_slowly(&leader, SECOND * 9).await {} });
             sleep(SECOND / 3).await;
         }
-        let expiry = leader.raft.propose_from_state(Vec::new, Instant::now() + SECOND * 5);
-        assert_eq!(expiry.await, Ok(0));
+        let expiry = leader.propose_expiry();
+        assert!(expiry.await);
     });
 }
 
@@ -98,7 +94,7 @@ fn a_series_of_long_applies_at_the_leader_keeps_no_lease_from_expiring() {
 fn a_follower_whose_apply_is_stuck_is_not_the_successor() {
     check(1, async {
         let cluster = Cluster::new(TRIO).await;
-        let [leader, stuck] = leader_and_follower(&cluster);
+        let [leader, stuck] = cluster.leader_and_follower();
         stuck.disk.state_speed.send_replace(Speed::Stalled);
         assert!(write_slowly(&leader, SECOND).await);
         sleep(SECOND * 2).await;
@@ -113,7 +109,7 @@ fn a_follower_whose_apply_is_stuck_is_not_the_successor() {
 fn applies_that_take_long_on_all_members_move_no_leader() {
     check(1, async {
         let cluster = Cluster::new(TRIO).await;
-        let [leader, follower] = leader_and_follower(&cluster);
+        let [leader, follower] = cluster.leader_and_follower();
         let term = follower.raft.status().term;
         for time in [1, 3, 20].map(Duration::from_secs) {
             for member in cluster.hosts().filter_map(|id| cluster.member(id)) {
@@ -134,7 +130,7 @@ fn applies_that_take_long_only_at_the_leader_soon_stop_moving_it() {
         let term = || cluster.statuses()[0].term;
         let first = term();
         for _ in 0..30 {
-            let [leader, _] = leader_and_follower(&cluster);
+            let [leader, _] = cluster.leader_and_follower();
             leader.disk.state_speed.send_replace(Speed::Steady(SECOND * 6));
             assert!(write_slowly(&leader, SECOND * 15).await);
             cluster.heal();
@@ -148,7 +144,7 @@ fn applies_that_take_long_only_at_the_leader_soon_stop_moving_it() {
 fn a_leader_whose_log_hangs_hands_over_although_it_reaches_only_one_follower() {
     check(1, async {
         let cluster = Cluster::new(TRIO).await;
-        let [leader, follower] = leader_and_follower(&cluster);
+        let [leader, follower] = cluster.leader_and_follower();
         let link = [leader.id, follower.id];
         cluster.cut(|from, to| link.contains(&from) && link.contains(&to));
         leader.disk.log_speed.send_replace(Speed::Stalled);
