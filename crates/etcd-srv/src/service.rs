@@ -2,7 +2,7 @@
 
 use std::io;
 
-use hickory_resolver::proto::rr::{Name, RData, RecordType};
+use hickory_proto::rr::{Name, RData, RecordType};
 
 use crate::query::query;
 use crate::resolv_conf::ResolvConf;

@@ -1,9 +1,9 @@
 //! A DNS server with the records of one domain, on the bridge between the members.
 
 use etcd_tests::cluster::ADDRESSES;
-use hickory_resolver::proto::op::{Message, ResponseCode};
-use hickory_resolver::proto::rr::rdata::{A, PTR, SRV};
-use hickory_resolver::proto::rr::{Name, RData, Record, RecordType};
+use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::rr::rdata::{A, PTR, SRV};
+use hickory_proto::rr::{Name, RData, Record, RecordType};
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
 use std::sync::Arc;
