@@ -72,7 +72,8 @@ pub struct ServerConfig {
 
 impl ServerConfig {
     /// The names and values of etcd's flags, as fields for a log line. It leaves out the sections `audit`,
-    /// `backup`, `role` and `limits`, which etcd does not have.
+    /// `backup`, `role` and `limits`, which etcd does not have. The names are sorted, unless the program turns on
+    /// serde_json's feature `preserve_order`.
     pub fn fields(&self) -> serde_json::Map<String, serde_json::Value> {
         match serde_json::to_value(self) {
             Ok(serde_json::Value::Object(fields)) => fields,

@@ -5,7 +5,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use chrono::Local;
-use serde_json::{Map, Value};
+use indexmap::IndexMap;
+use serde_json::Value;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::{Event, Level, Metadata, Subscriber};
@@ -29,7 +30,7 @@ pub(crate) enum Zap {
 impl Zap {
     /// A line of this crate about one output, which is no event of `tracing`.
     pub(crate) fn warning(self, message: &str, field: &str, value: Value) -> String {
-        let others = Map::from_iter([(field.to_owned(), value)]);
+        let others = IndexMap::from_iter([(field.to_owned(), value)]);
         let fields = Fields { message: message.to_owned(), others };
         self.line("warn", env!("CARGO_PKG_NAME").to_owned(), fields)
     }
@@ -39,19 +40,35 @@ impl Zap {
         let Fields { message, others } = fields;
         match self {
             Zap::Json => {
-                let mut line = Map::new();
+                let mut line = IndexMap::new();
                 line.insert("level".to_owned(), level.into());
                 line.insert("ts".to_owned(), time.into());
                 line.insert("caller".to_owned(), caller.into());
                 line.insert("msg".to_owned(), message.into());
                 line.extend(others);
-                format!("{}\n", Value::Object(line))
+                format!("{}\n", JsonObject(line))
             }
             Zap::Console if others.is_empty() => format!("{time}\t{level}\t{caller}\t{message}\n"),
             Zap::Console => {
-                format!("{time}\t{level}\t{caller}\t{message}\t{}\n", Value::Object(others))
+                format!("{time}\t{level}\t{caller}\t{message}\t{}\n", JsonObject(others))
             }
         }
+    }
+}
+
+/// Displays fields as JSON, in the order of their insertion.
+///
+/// A `serde_json::Map` would need the feature `preserve_order`, which affects the whole program.
+struct JsonObject(IndexMap<String, Value>);
+
+impl fmt::Display for JsonObject {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("{")?;
+        for (index, (name, value)) in self.0.iter().enumerate() {
+            let comma = if index == 0 { "" } else { "," };
+            write!(formatter, "{comma}{}:{value}", Value::from(name.as_str()))?;
+        }
+        formatter.write_str("}")
     }
 }
 
@@ -121,7 +138,7 @@ fn caller(metadata: &Metadata<'_>) -> String {
 #[derive(Default)]
 struct Fields {
     message: String,
-    others: Map<String, Value>,
+    others: IndexMap<String, Value>,
 }
 
 impl Fields {

@@ -4,7 +4,8 @@ use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::{Duration, Instant};
 
-use serde_json::{Map, Value};
+use indexmap::IndexMap;
+use serde_json::Value;
 
 /// A failure that lasts is logged again after this time.
 pub const REMINDER_INTERVAL: Duration = Duration::from_secs(5 * 60);
@@ -108,7 +109,7 @@ impl Repeats {
     pub(crate) fn admit(
         &mut self,
         message: &str,
-        fields: &Map<String, Value>,
+        fields: &IndexMap<String, Value>,
         now: Instant,
     ) -> Option<u64> {
         // A slow request with its keys is an event of its own.
@@ -153,8 +154,8 @@ fn hash(message: &str, value: Option<&str>) -> u64 {
 mod tests {
     use super::*;
 
-    fn reason(text: &str) -> Map<String, Value> {
-        Map::from_iter([("reason".to_owned(), text.into())])
+    fn reason(text: &str) -> IndexMap<String, Value> {
+        IndexMap::from_iter([("reason".to_owned(), text.into())])
     }
 
     #[test]
@@ -171,10 +172,10 @@ mod tests {
     #[test]
     fn slow_requests_are_logged_up_to_a_rate() {
         let (mut repeats, now) = (Repeats::default(), Instant::now());
-        let content = Map::from_iter([("request content".to_owned(), "key:\"a\"".into())]);
+        let content = IndexMap::from_iter([("request content".to_owned(), "key:\"a\"".into())]);
         let written = (0..1000).filter_map(|_| repeats.admit("request stats", &content, now));
         assert_eq!(written.collect::<Vec<_>>(), [0; 100]);
-        assert_eq!(repeats.admit("apply request took too long", &Map::new(), now), None);
+        assert_eq!(repeats.admit("apply request took too long", &IndexMap::new(), now), None);
         let later = now + Duration::from_secs(1);
         assert_eq!(repeats.admit("request stats", &content, later), Some(901));
     }
@@ -194,7 +195,7 @@ mod tests {
     fn a_flood_of_one_refusal_is_counted_and_hides_no_other() {
         let (mut repeats, now) = (Repeats::default(), Instant::now());
         for message in REFUSALS {
-            let mut admit = |now| repeats.admit(message, &Map::new(), now);
+            let mut admit = |now| repeats.admit(message, &IndexMap::new(), now);
             assert_eq!((0..150).filter_map(|_| admit(now)).count(), 100);
             assert_eq!(admit(now + Duration::from_secs(1)), Some(50));
         }
