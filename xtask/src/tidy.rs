@@ -9,6 +9,7 @@ mod confined_libraries;
 mod crate_layering;
 mod proxy_dependencies;
 mod host_allocator;
+mod host_effects;
 mod module_graph;
 mod module_cycles;
 
@@ -32,6 +33,7 @@ pub(crate) fn run(checkout: &Checkout) -> Result<()> {
     problems.extend(crate_layering::check(&tree, &packages));
     problems.extend(proxy_dependencies::check(&tree));
     problems.extend(host_allocator::check(&checkout.root)?);
+    problems.extend(host_effects::check(&tree));
     if !problems.is_empty() {
         bail!("tidy found problems:\n{}", problems.join("\n"));
     }
