@@ -13,7 +13,7 @@ pub(crate) enum Output {
     File(RotatingFile),
     /// A descriptor that the process was started with. Under journald it is a socket, which no path opens.
     Inherited(File),
-    /// To open it waits for a reader, so the writer's thread does that.
+    /// A named pipe. Opening it blocks until there is a reader, so the writer thread opens it.
     Pipe(PathBuf, LogRotation),
 }
 

@@ -43,7 +43,8 @@ impl Policy {
     }
 }
 
-/// Spaces and a `*` are seldom part of a key. The result covers the text as it stands, too.
+/// Splits `text` at spaces, and cuts each word at its first `*`, since keys seldom contain either.
+/// The resulting prefixes also match keys that do.
 fn meant_prefixes(text: &str) -> Vec<String> {
     let before_star = |word: &str| word.split('*').next().unwrap_or_default().to_owned();
     let prefixes = Vec::from_iter(text.split_whitespace().map(before_star));

@@ -56,7 +56,7 @@ impl Queue {
             self.changed.wait_for(&mut pending, RETRY_INTERVAL);
         }
         pending.is_writing = true;
-        // With room for the next batch, no request copies the lines under the lock.
+        // Allocate the next buffer now, so that no request has to grow it under the lock.
         let next = String::with_capacity(MAX_BYTES.min(2 * pending.lines.len()));
         std::mem::replace(&mut pending.lines, next)
     }

@@ -96,7 +96,8 @@ impl Record {
         }
     }
 
-    /// Audited prefixes count most, since only this log knows of a read. Then come writes.
+    /// How important it is to log a range. Audited prefixes rank highest, because nothing else
+    /// records a read. Writes come next.
     pub(crate) fn rank(&self, range: &Range) -> u8 {
         let is_write = range.action.ends_with("put") || range.action.ends_with("delete");
         let is_audited = self.prefixes.iter().flat_map(|it| &**it).any(|it| range.overlaps(it));

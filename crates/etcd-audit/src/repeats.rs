@@ -6,9 +6,11 @@ use std::time::{Duration, Instant};
 use crate::line;
 
 const PERIOD: Duration = Duration::from_secs(60);
-/// The lines of a period for one unknown caller, and for one user, whose attempts are worth more.
+/// The maximum number of lines in a period for one anonymous caller, and for one authenticated
+/// user. A user's attempts matter more to an audit.
 const LINES_PER_CALLER: [u64; 2] = [20, 200];
-/// Those for all unknown callers together, and for all users.
+/// The maximum number of lines in a period for all anonymous callers together, and for all users
+/// together.
 const LINES: [u64; 2] = [100, 1000];
 /// Further callers are counted as one without an address.
 const MAX_CALLERS: usize = 50;
@@ -17,9 +19,9 @@ const MAX_CALLERS: usize = 50;
 #[derive(Debug, Default)]
 pub(crate) struct Repeats {
     started: Option<Instant>,
-    /// For each user and host, its lines, and its requests without one.
+    /// For each user and host, the numbers of logged and of suppressed requests.
     callers: BTreeMap<(String, String), (u64, u64)>,
-    /// Those of unknown callers, and those of users.
+    /// The numbers of lines written for anonymous callers, and for users.
     lines: [u64; 2],
 }
 
@@ -30,7 +32,8 @@ impl Repeats {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let mut caller = (user.to_owned(), host.to_owned());
         if self.callers.len() >= MAX_CALLERS && !self.callers.contains_key(&caller) {
-            // There are only as many users as root has added.
+            // Drop the host, but keep the user. The map stays bounded, because only root can add
+            // users.
             caller.1.clear();
         }
         let (lines, repeats) = self.callers.entry(caller).or_default();

@@ -51,7 +51,8 @@ impl Archive {
         Archive { bucket: self.bucket.with_retries(report), ..self }
     }
 
-    /// Reads more than a usual object only once its header has proved the size.
+    /// Fetches an object. An unusually large one is read in full only after its header has
+    /// confirmed the size.
     pub(crate) async fn fetch(&self, name: Name, extent: Extent) -> Result<Object, Error> {
         let usual = 2 * OBJECT_BYTES as usize;
         let first = if extent == Extent::Whole { usual } else { HEADER_BYTES };

@@ -37,7 +37,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 const LEADER_PIN_TIME: Duration = Duration::from_secs(15 * 60);
 /// The same for a follower, which does not know what is uploaded, but may lead soon.
 const FOLLOWER_PIN_TIME: Duration = Duration::from_secs(30);
-/// A retention below this is more likely a slip than meant.
+/// A retention below this is probably a mistake, and causes a warning.
 const SHORT_RETENTION: Duration = Duration::from_secs(3600);
 /// Each reader of the history holds a few objects in memory.
 const MAX_READERS: usize = 2;
@@ -148,8 +148,9 @@ impl Backup {
         }
     }
 
-    /// Runs until it is dropped, and needs no quorum. While the member has no leader, it keeps the archive's last
-    /// revision in a metric, by which `etcdctl doctor` compares the archive with the survivors.
+    /// Exports the archive's last revision as a metric while the member has no leader.
+    /// `etcdctl doctor` compares it with the surviving members. Runs until it is dropped, and needs
+    /// no quorum.
     pub async fn report_newest(self) {
         let Context { archive, source, status, .. } = &*self.context;
         newest::watch(archive, source, status).await;

@@ -27,12 +27,13 @@ use crate::format::name::{Name, TimelineId};
 
 /// A request fails after this time without a byte of its response.
 const SILENCE: Duration = Duration::from_secs(30);
-/// The progress of a put cannot be seen, so it gets the time for its size at this rate, too.
+/// The progress of an upload cannot be observed, so its timeout grows by the time that its size
+/// takes at this rate.
 const MIN_BYTES_PER_SECOND: usize = 32 << 10;
 /// For a page of a listing, and for a thousand deletions.
 const BULK_TIMEOUT: Duration = Duration::from_secs(90);
 const MAX_FOREIGN_NAMES: usize = 100;
-/// Every name of ours begins with so many hex digits.
+/// Every name in an archive begins with this many hex digits.
 const LEADING_DIGITS: usize = 6;
 /// The object with which a member finds out whether it may write.
 const WRITE_CHECK: &str = "write-check";
@@ -199,7 +200,8 @@ impl Bucket {
     /// Fails with `Conflict` if the object exists.
     pub(crate) async fn create(&self, object: &Sealed) -> Result<(), Error> {
         if let Place::Directory(directory, _) = &*self.place {
-            // The library would make it readable for everybody, and also create a lost mount's path.
+            // Create the folder here. object_store would make it readable for everybody, and would
+            // also create its parents if the mount is missing.
             let folder = directory.join(object.name.timeline.to_string());
             let made = tokio::fs::DirBuilder::new().mode(0o700).create(&folder).await;
             if let Some(error) = made.err().filter(|it| it.kind() != ErrorKind::AlreadyExists) {
@@ -209,7 +211,8 @@ impl Bucket {
         self.put(&self.path(object.name), object.chunks.iter().cloned().collect()).await
     }
 
-    /// Succeeds if this process may create objects. A server checks the right before the name.
+    /// Succeeds if this process may create objects. A conflict counts as success, because a server
+    /// checks the permission first.
     pub(crate) async fn check_writable(&self) -> Result<(), Error> {
         if let Place::Directory(directory, _) = &*self.place {
             tokio::fs::metadata(directory).await.map_err(|it| not_writable(directory, &it))?;
@@ -258,7 +261,8 @@ impl Bucket {
         }
     }
 
-    /// A call of the file system cannot be given up.
+    /// The timeout of a request. A local directory has none, because a call of the file system
+    /// cannot be cancelled.
     fn limit(&self, limit: Duration) -> Duration {
         if let Place::Remote(_) = *self.place { limit } else { Duration::MAX }
     }

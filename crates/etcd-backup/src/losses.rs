@@ -4,7 +4,8 @@ use crate::catalog::Catalog;
 use crate::format::name::Sequence;
 use crate::format::state::TimelineState;
 
-/// Whether a listing lacks more than the last one did. It may miss uploads after `head`.
+/// Whether more objects are missing than at the last listing. Uploads after `head` do not count,
+/// because the listing may be older than they are.
 pub(crate) fn has_new(state: &TimelineState, catalog: &Catalog, head: Sequence, now: i64) -> bool {
     lacks_oldest_base(state, catalog, now) || missing_objects(catalog, head) > state.missing_objects
 }

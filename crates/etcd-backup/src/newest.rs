@@ -43,7 +43,8 @@ pub(crate) async fn warn_of_longer_timeline(
     Point { index, revision, .. }: Point,
 ) {
     let ends = ends(archive, source, |_| true).await.into_iter().flatten();
-    // The revisions of a restore say nothing against these data, unless there are none.
+    // A restore raises the revision, so its timeline does not prove that this member lacks data. It
+    // counts only if this member is empty.
     let later = ends.filter(|(_, end)| {
         revision <= 1 || may_share_past((index, revision), (end.index, end.revision))
     });

@@ -150,7 +150,8 @@ impl Status {
         self.state.lock().is_uploader
     }
 
-    /// Takes a follower's finding that the archive has lacked changes `since` then. It has all from before `complete`.
+    /// Records that a follower has found the archive behind since `since`. The archive has all
+    /// changes from before `complete`.
     pub(crate) fn set_behind(&self, since: Instant, complete: Option<Instant>) {
         let mut state = self.state.lock();
         state.restorable_until = Some(state.restorable_until.unwrap_or(since)).max(complete);
@@ -173,7 +174,8 @@ impl Status {
         state.failing = error.map(|_| (state.failing.map_or(now, |(first, _)| first), now));
     }
 
-    /// Takes what the last upload has recorded. Its writer may never have seen the base that this member remembers.
+    /// Adopts the state that the last upload has recorded. It first checks for the oldest base that
+    /// this member remembers, because the uploader may never have seen that base.
     pub(crate) fn adopt(&self, catalog: &Catalog, last: Option<&Object>) {
         let recorded = last.map(|it| &it.state).filter(|it| it.is_recorded());
         let mut known = self.timeline.lock().clone();

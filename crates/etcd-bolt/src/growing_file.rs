@@ -9,7 +9,7 @@ use crate::page::PAGE_SIZE;
 use crate::tree_builder::{Pages, Tree};
 use crate::{BoltWriter, Error, LeafRun};
 
-/// A run is written with the leaf that gives it this size.
+/// A run of this size is written as soon as its last leaf is full.
 const RUN_BYTES: usize = 256 << 10;
 
 /// A file whose largest bucket grows over any length of time. The time to finish it does not depend on
@@ -57,8 +57,8 @@ impl GrowingFile {
         Ok(self.file.get_ref().sync_data()?)
     }
 
-    /// Completes and syncs the file. `fill` writes all buckets. When it begins the one that has
-    /// grown, that has its pairs.
+    /// Completes and syncs the file. `fill` writes all buckets. It must also begin the growing
+    /// bucket, which then already contains the appended pairs.
     ///
     /// # Errors
     /// The errors of `fill` and of [`BoltWriter`]; `NoBucket` if `fill` leaves that bucket out.

@@ -4,8 +4,8 @@ use crate::Error;
 use crate::node::Node;
 use crate::page::{ELEMENT_BYTES, HEADER_BYTES, Kind, PAGE_SIZE};
 
-/// A leaf gets overflow pages until it has so many pairs; bbolt does not split such a leaf either. The pairs share
-/// the padding of one page.
+/// A leaf gets overflow pages until it has this many pairs; bbolt does not split such a leaf
+/// either. The pairs share the padding of one page.
 const LEAF_PAIRS_MIN: usize = 4;
 /// A leaf of this size gets no more overflow pages, since its padding hardly counts.
 const LARGE_LEAF_BYTES: usize = 16 * PAGE_SIZE;
@@ -36,7 +36,7 @@ pub(crate) struct Leaf {
 }
 
 impl LeafRun {
-    /// Allocates so many bytes for pages.
+    /// Allocates this many bytes for pages.
     pub fn with_capacity(bytes: usize) -> LeafRun {
         let (pages, last) = (Vec::with_capacity(bytes), Node::new(Kind::Leaf));
         LeafRun { layout: RunLayout::default(), pages, last }
@@ -86,7 +86,7 @@ impl LeafRun {
 }
 
 impl RunLayout {
-    /// Appends a pair whose value has so many bytes.
+    /// Appends a pair whose value has this many bytes.
     ///
     /// # Errors
     /// As [`LeafRun::pair`].

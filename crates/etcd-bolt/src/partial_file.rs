@@ -23,7 +23,8 @@ impl PartialFile {
         PartialFile { layout, trees: None, next_page: FIRST_PAGE }
     }
 
-    /// Writes the pages that `fill` completes. It returns whether the contents are at their end, and so does this.
+    /// Writes the pages that `fill` completes. Both `fill` and this method return true at the end
+    /// of the contents.
     ///
     /// # Errors
     /// As [`Layout::write`].

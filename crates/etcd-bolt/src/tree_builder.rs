@@ -35,7 +35,7 @@ impl<'s> Pages<'s> {
         Ok(self.sink.as_mut().map_or(Ok(()), |sink| sink.write_all(pages))?)
     }
 
-    /// Counts pages of so many bytes.
+    /// Counts pages of this many bytes.
     pub(crate) fn skip(&mut self, bytes: usize) -> Result<(), Error> {
         self.next += (bytes / PAGE_SIZE) as u64;
         if self.sink.is_some() && bytes > 0 { Err(Error::Changed) } else { Ok(()) }

@@ -208,7 +208,8 @@ pub(crate) fn move_damaged_data(paths: &DataPaths) -> Result<PathBuf, Error> {
         })
     };
     if let Some(log) = &paths.wal_dir {
-        // A start that finds only some files of the log must go on here.
+        // Mark the data first. If a crash interrupts the move, the next start must finish it
+        // instead of using the partial log.
         if !paths.member().join(DAMAGE_MARKER).exists() {
             mark_damaged(&paths.member(), "the raft log is being moved away")?;
         }
@@ -224,7 +225,7 @@ pub(crate) fn move_damaged_data(paths: &DataPaths) -> Result<PathBuf, Error> {
             sync_parents(&to)?;
         }
     }
-    // The new data need its space. There may be none.
+    // Remove the reserve file, if there is one, because the new data need its space.
     let _ = fs::remove_file(paths.state().join(etcd_storage::RESERVE_FILE));
     moved(&paths.member(), &kept)?;
     sync_parents(&kept)?;

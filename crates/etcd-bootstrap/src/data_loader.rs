@@ -168,7 +168,8 @@ impl<'c> DataLoader<'c> {
             }
             if is_restored(&opened.1) {
                 log.write(etcd_raft::mark_restored(&log, opened.1.mvcc.revision().unsigned_abs()))?;
-                // The members that join a lone one get its state.
+                // A lone member needs no checksum yet, because members that join it get a copy of
+                // its state.
                 if members.len() > 1 {
                     opened.0.checksum_state()?;
                 }

@@ -159,7 +159,8 @@ impl Founders {
         self.find(&self.ask(peers.iter(), timeout).await, timeout).await
     }
 
-    /// Finds another cluster that can serve. The noted answer stands for a peer that is silent now.
+    /// Finds another cluster that can serve. For a peer that does not respond, it uses the answer
+    /// that an earlier refusal has saved.
     async fn find(&self, answers: &[Answer<'_>], timeout: Duration) -> Option<OtherCluster> {
         let noted = OtherCluster::load(self.note.clone()).await;
         for (peer, response) in answers {
@@ -177,9 +178,11 @@ impl Founders {
         None
     }
 
-    /// Whether a quorum of the other cluster's voters is left. A silent voter counts if it is an initial member, since
-    /// it is then expected back. But if this member takes the place of a voter, the cluster is being created anew, and
-    /// the silent ones are starting as this one is.
+    /// Whether the other cluster still has a quorum. A voter that does not respond counts if it is
+    /// also one of our initial members, since it is expected back.
+    ///
+    /// It does not count if this member replaces one of the voters. The cluster is then being
+    /// recreated, and the silent voters are starting like this one.
     async fn can_serve(&self, other: &OtherCluster, timeout: Duration) -> bool {
         let voters = other.voters.iter().map(|urls| Member::unstarted(MemberId(0), urls.clone()));
         let (replaced, voters): (Vec<Member>, Vec<Member>) =

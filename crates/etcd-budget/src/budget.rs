@@ -20,13 +20,13 @@ use crate::{Client, Cost, Error, Holder, Pool, RateLimits, Usage};
 
 /// A refusal takes between this and twice as long, so that retries come slowly and not together.
 const REFUSAL_DELAY: Duration = Duration::from_millis(500);
-/// A request that is further over its rate is refused.
+/// A request is refused if its rate limit would delay it for longer than this.
 const MAX_THROTTLE: Duration = Duration::from_secs(2);
 /// The limit divided by this is the reserve: for Raft, for each client's first few small requests, and for what
 /// grows between two measurements.
 const RESERVE_DIVISOR: usize = 8;
 
-/// How long each connection may stall that holds memory which others lack.
+/// The stall timeouts of the connections that hold memory which others need.
 pub(crate) type StallTimeouts = HashMap<Option<SocketAddr>, Duration>;
 
 /// The limits of a member.
@@ -38,8 +38,8 @@ pub struct Options {
     pub max_connections: usize,
     /// Watchers of all clients.
     pub max_watchers: usize,
-    /// How long a client may leave a response unread, or a request unfinished, while others lack
-    /// the memory that it holds; zero for ever.
+    /// How long a client may leave a response unread, or a request unfinished, while others need
+    /// the memory that it holds. Zero means no limit.
     pub stall_timeout: Duration,
 }
 
@@ -207,8 +207,8 @@ impl Budget {
         (self.options().memory_bytes / 2048).clamp(64 << 10, 2 << 20)
     }
 
-    /// The flow-control window of a connection. The requests that wait never fill it, or they would block those
-    /// that they wait for.
+    /// The flow-control window of a connection. Requests that wait for memory must never fill it,
+    /// or they would block the requests that hold that memory.
     pub fn connection_window_bytes(&self) -> usize {
         512 * self.stream_window_bytes()
     }

@@ -7,7 +7,8 @@ use std::sync::Weak;
 
 use crate::{Client, Pool};
 
-/// The owner of some [`Charge`](crate::Charge)s. These know no client, so the budget asks their owner.
+/// The owner of some [`Charge`](crate::Charge)s. A charge does not record its client, so the budget
+/// asks the owner.
 pub trait Holder: Send + Sync {
     /// The client that the charges belong to.
     fn client(&self) -> &Client;
@@ -16,7 +17,7 @@ pub trait Holder: Send + Sync {
     fn bytes(&self, pool: Pool) -> usize;
 }
 
-/// All holders, and at most about as many that were dropped.
+/// Weak references to all holders. Dropped holders are removed whenever the vector is full.
 #[derive(Debug, Default)]
 pub(crate) struct Holders(Vec<Weak<dyn Holder>>);
 

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// One in this many turns of pages goes to the page that has waited longest, so that none starves.
+/// One in this many page reads serves the page that has waited longest, so that no response
+/// starves.
 const OLDEST_PAGE_PERIOD: u64 = 4;
 
 /// A read's place in the queue. Of two pages, the lesser ticket has the shorter response left.
@@ -20,7 +21,8 @@ pub(crate) struct ReadQueue<R> {
     reads: BTreeMap<Ticket, R>,
     /// The tickets of the pages, by arrival.
     pages: BTreeMap<u64, Ticket>,
-    /// The arrivals at which some page is due. Invariant: as many as `pages`.
+    /// The places in the order of arrival that belong to pages. Any page may use any of them.
+    /// Invariant: as many as `pages`.
     page_turns: VecDeque<u64>,
     served_pages: u64,
 }

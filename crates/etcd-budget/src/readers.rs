@@ -139,8 +139,8 @@ impl Readers {
         Queued(&self.queue, ticket)
     }
 
-    /// Waits until a large read may queue with the others. So they wait for one round of a tenant's
-    /// large reads, however many it has.
+    /// Waits until a large read may join the common queue. Each tenant has only a few large reads
+    /// there at a time, so a flood of them hardly delays other reads.
     async fn admit_large(&self, client: &Client) -> OwnedSemaphorePermit {
         self.semaphore(client.tenant()).acquire_owned().await.expect("it is never closed")
     }

@@ -5,7 +5,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use crate::fair_queue::{FairQueue, Ticket};
 use crate::{Budget, Client, Error, Pool};
 
-/// While memory is exhausted, a queue of this length takes no more requests of the clients that are in it.
+/// While memory is exhausted, a queue of this length refuses clients that already hold or wait for
+/// memory of its pool.
 pub(crate) const MAX_WAITING: usize = 2048;
 
 /// Bytes that a client holds until this is dropped.

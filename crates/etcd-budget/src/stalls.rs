@@ -8,7 +8,8 @@ use crate::budget::StallTimeouts;
 use crate::holders::largest;
 use crate::{Budget, Client, Error, Pool, Reservation};
 
-/// Those who hold most get the timeout divided by this.
+/// The timeout is divided by this for clients that hold at least the average amount of a scarce
+/// pool.
 const SHORT_TIMEOUT_DIVISOR: u32 = 20;
 /// The holders are listed at most once in this time, since thousands may stall at once.
 const LIST_INTERVAL: Duration = Duration::from_secs(1);
@@ -26,8 +27,9 @@ impl Reservation {
 }
 
 impl Budget {
-    /// Completes when a connection that makes no progress from now on must make way: others lack memory that it
-    /// holds, and it has had its time. While memory is plentiful it never does.
+    /// Completes when a stalled connection must be closed: its timeout has passed, and others need
+    /// memory that it holds. Call it when the stall begins. It never completes while memory is
+    /// plentiful.
     pub async fn must_make_way(&self, client: &Client) {
         self.time_out(|timeouts| timeouts.get(&client.address).copied()).await;
     }
@@ -67,7 +69,8 @@ impl Budget {
 
     fn is_scarce(&self, pool: Pool) -> bool {
         match pool {
-            // All connections have the same size, and the others do not wait for a client.
+            // A stall does not matter for these pools. All connections have the same size, and
+            // proposals and hashes do not wait for a client.
             Pool::Connections | Pool::Peers | Pool::Proposals | Pool::Hashes => false,
             _ => self.waiting(pool) > 0 || self.is_exhausted() && self.is_full(pool),
         }

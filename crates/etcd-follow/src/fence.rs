@@ -19,7 +19,8 @@ use tokio::time::{Instant, sleep};
 use crate::Error;
 use crate::source::{REQUEST_TIMEOUT, Source};
 
-/// The member id of an alarm has [`FENCE_MARK`], two bytes of the new cluster's id, and so many random bits.
+/// The member id of an alarm has [`FENCE_MARK`], two bytes of the new cluster's id, and this many
+/// random bits.
 const RANDOM_BITS: u32 = 24;
 /// For how long, and how often, lifting the alarm is tried.
 const LIFT_TIMEOUT: Duration = Duration::from_secs(30);

@@ -27,7 +27,8 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The polling interval while the cut-over is pending.
 const CUT_OVER_INTERVAL: Duration = Duration::from_millis(50);
-/// The interval for asking a silent source whether another host has fenced it. Its clients wait that long.
+/// How often an idle source is asked whether another host has fenced it. It is short, because it
+/// adds to the pause that clients see.
 const FENCE_INTERVAL: Duration = Duration::from_millis(10);
 /// The longest time for which the copy may lag behind a fenced source.
 const FENCE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -259,7 +260,8 @@ impl Follower<'_> {
                     (is_requested, is_fenced) = (true, true);
                 }
             }
-            // Behind a fence the clients wait, and the cut-over syncs all at once.
+            // Clients are blocked once the source is fenced, so skip this sync. The cut-over syncs
+            // everything at once.
             if is_fenced {
                 catch_up.is_fenced = true;
             } else {
@@ -303,7 +305,8 @@ impl Follower<'_> {
         } else if !is_due && !catch_up.has_caught_up && has_leases {
             catch_up.has_caught_up = !self.options.verify || self.verify(copy).await?;
             if catch_up.has_caught_up {
-                // Hosts cut over together only if they agree on it.
+                // Show the cluster id, because hosts cut over together only if they have the same
+                // one.
                 self.progress.print(&format!("the new cluster has the id {}", self.plan.cluster));
                 self.progress.print(&format!("caught up at revision {}", copy.revision()));
             }
@@ -325,7 +328,8 @@ impl Follower<'_> {
         Ok(is_last.then_some(leases))
     }
 
-    /// Fetches more leases. Returns whether the copy has all, or gains no longer on the source's clients.
+    /// Fetches more leases. Returns true if none is missing, or if clients grant new ones as fast
+    /// as they are fetched.
     async fn fetch_leases(
         &self,
         copy: &mut LocalCopy,

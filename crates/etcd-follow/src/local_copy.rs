@@ -89,7 +89,8 @@ impl LocalCopy {
         self.commit(batch)
     }
 
-    /// Does what the changes so far would otherwise add to the cut-over. Blocks on the disk.
+    /// Prepares the files for the changes so far, so that the cut-over has less to do. Blocks on
+    /// the disk.
     pub(crate) fn prepare(&mut self) -> Result<(), Error> {
         if std::mem::replace(&mut self.prepared_changes, self.changes) < self.changes {
             self.bootstrap.prepare()?;

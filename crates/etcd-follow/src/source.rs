@@ -31,7 +31,8 @@ const PING_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) const RESPONSE_BYTES_MAX: usize = 256 << 20;
 /// The key for requests of which only the response header matters.
 const ANY_KEY: &[u8] = b"\0";
-/// The root of the v2 API answers with the first if it has keys, and with the second if they need a password.
+/// Texts in the response for the root of the v2 API. The first means that it has keys, and the
+/// second that reading them needs a password.
 const V2_MARKERS: [&str; 2] = [r#""nodes":["#, r#""errorCode":110,"#];
 
 /// In a request, revision 0 means the latest revision.

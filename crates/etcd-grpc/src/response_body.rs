@@ -17,8 +17,9 @@ use tonic::{Code, Status};
 use crate::method_metrics::{Call, grpc_status};
 use crate::methods::RpcType;
 
-/// A frame of more than twice this length is sent in parts. The transport would take it at once,
-/// and keep it for a client that does not read, beyond the reach of the budget and its timeout.
+/// A frame of more than twice this length is sent in parts. Otherwise the transport would buffer
+/// the whole frame for a client that does not read, and neither the budget nor the stall timeout
+/// would apply to it.
 const PART_BYTES: usize = 64 << 10;
 
 /// An extension of a response: memory that is held until the response is sent.

@@ -7,7 +7,8 @@ use etcd_storage::Storage;
 use tokio::time::{Instant, sleep};
 
 const INTERVAL: Duration = Duration::from_secs(5);
-/// Commits wait for one sync of each flush. So on a slow disk flushes take at most one part in so many of the time.
+/// The pause after a flush is at least this many times as long as the flush took. Each flush blocks
+/// commits for one sync, so flushes must be rare on a slow disk.
 const TIME_SHARE: u32 = 50;
 
 /// Runs until it is dropped. An idle member writes nothing.

@@ -47,7 +47,7 @@ pub enum ReadEnd {
 pub enum Relation {
     /// The state has passed it, and the journal has all entries since.
     Within,
-    /// It is older than the journal, and nothing speaks against the same past.
+    /// The point is older than the journal, and nothing shows that its history differs.
     Before,
     /// The state has not passed it.
     Diverged,

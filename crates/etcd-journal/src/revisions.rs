@@ -69,7 +69,8 @@ impl<'j> RevisionReader<'j> {
     }
 
     fn fill(&mut self, main: i64, sub: i64) -> Result<(), Error> {
-        // A compaction pins before it removes, so in this order one of the two has the row.
+        // Freeze the storage before looking at the pins. A compaction pins rows before it removes
+        // them, so one of the two has the row.
         let current = self.storage.freeze_revisions();
         let pinned = self.pins.lock().pins.iter().find(|it| it.0.contains(&main)).cloned();
         let RevisionReader { records, values, .. } = self;

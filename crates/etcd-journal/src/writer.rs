@@ -13,10 +13,10 @@ use crate::{Error, Journal};
 
 /// The size to which the journal of a small state is trimmed.
 pub(crate) const MAX_BYTES: u64 = 32 << 20;
-/// That of a large state may take one part in so many of it. The state's history grows with the rate of writes, so the
-/// journal covers about as many minutes at any rate.
+/// The journal of a large state may grow to the state's size divided by this. The state's history
+/// grows with the rate of writes, so the journal covers about the same time at any rate.
 const STATE_DIVISOR: u64 = 32;
-/// It is trimmed by at least this much at a time.
+/// The journal is trimmed by at least this many bytes at a time.
 const TRIM_BYTES: u64 = 128 << 10;
 
 /// Adds the journal's rows to the batches of a state. It writes none until it is enabled.

@@ -28,7 +28,7 @@ pub(crate) enum Zap {
 }
 
 impl Zap {
-    /// A line of this crate about one output, which is no event of `tracing`.
+    /// Formats a warning about one output. It is written directly, and not through `tracing`.
     pub(crate) fn warning(self, message: &str, field: &str, value: Value) -> String {
         let others = IndexMap::from_iter([(field.to_owned(), value)]);
         let fields = Fields { message: message.to_owned(), others };

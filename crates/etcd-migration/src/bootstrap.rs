@@ -98,8 +98,9 @@ impl Bootstrap {
         guard::reserve(data_dir)
     }
 
-    /// Empties `wal_dir` if it has only what an interrupted [`Bootstrap::finish`] has copied there from
-    /// `directory`, and that is unchanged. Its data directory must still be reserved.
+    /// Removes the log that an interrupted [`Bootstrap::finish`] has copied from `directory` to
+    /// `wal_dir`. Does nothing if `wal_dir` has any other or changed file. The log's data directory
+    /// must still be reserved.
     ///
     /// # Errors
     /// An I/O error occurs.

@@ -198,7 +198,8 @@ fn present_owner(paths: &DataPaths) -> Result<(u32, u32), Error> {
     Ok((found.uid(), found.gid()))
 }
 
-/// Creates a directory and its missing parents for `owner`. It also gets an empty one, such as a new disk.
+/// Creates a directory and its missing parents for `owner`. An existing empty directory, such as a
+/// new disk, is given to `owner` too.
 fn create_for(owner: (u32, u32), directory: &Path) -> Result<(), Error> {
     if !files::exists(directory)? {
         if !files::exists(files::parent(directory))? {
@@ -213,7 +214,8 @@ fn create_for(owner: (u32, u32), directory: &Path) -> Result<(), Error> {
     }
 }
 
-/// Only root can. The files of any other user stay that user's, as in a pod whose volume belongs to root.
+/// Changes the owner of `path` if this process runs as root. It never gives a file to root, because
+/// a pod's volume may belong to root while the member runs as another user.
 fn give_to((user, group): (u32, u32), path: &Path) -> Result<(), Error> {
     let found = fs::metadata(path).map_err(Error::io(path))?;
     if found.uid() == user || user == 0 || !rustix::process::geteuid().is_root() {

@@ -62,7 +62,8 @@ pub async fn record_raft_failure(
     }
 }
 
-/// The same for the start of raft, which applies entries.
+/// Like [`record_raft_failure`], for the result of starting raft. A start applies entries, so it
+/// can find damage too.
 pub async fn check_start<T>(
     started: Result<T, etcd_raft::Error>,
     views: &Views,

@@ -10,8 +10,8 @@ use etcd_raft::{DiskSpace, Raft};
 use etcd_storage::{Disk, Storage};
 use tokio::time::Instant;
 
-/// The pause between two checks is as long as the fastest writes take to fill the disk, within these
-/// bounds.
+/// The shortest pause between two checks. Up to `POLL_INTERVAL`, a pause lasts as long as the
+/// fastest writes would take to fill the disk.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout of a transfer of leadership.

@@ -153,8 +153,9 @@ fn read(path: &Path) -> Result<LimitsFile, String> {
     parsed.map_err(|reason| format!("--limits-file {}: {reason}", path.display()))
 }
 
-/// Proposes the quotas if this member leads and others are in force. The first ones need every
-/// member to know quotas. Later changes do not ask again, so they work while a member is down.
+/// Proposes the wanted quotas if this member leads and they differ from the current ones. Before
+/// the first quota is set, every member must confirm that it supports quotas. Later changes skip
+/// that check, so they work while a member is down.
 async fn replicate(target: &Target, wanted: PrefixQuotas) -> Result<(), String> {
     let current = target.views.prefix_quotas();
     if !target.raft.status().is_leader()

@@ -14,7 +14,8 @@ use self::system::CgroupLimit;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The interval while clients hold memory, or little is left.
 const BUSY_INTERVAL: Duration = Duration::from_millis(50);
-/// What a member needs without data. The baseline is never less, since pools also count bytes that are only promised.
+/// The memory of a member without data. It is a floor for the baseline, which would be measured too
+/// low while pools count bytes that are not allocated yet.
 const FIXED_BYTES: usize = 40 << 20;
 /// The memory of a key in the index.
 const KEY_BYTES: usize = 100;

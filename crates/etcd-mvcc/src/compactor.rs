@@ -60,8 +60,9 @@ impl Default for CompactorOptions {
 pub struct Compactor {
     store: Arc<Store>,
     options: CompactorOptions,
-    /// Set once an unreadable record could not be removed. If it became readable, and the tombstone after
-    /// it were gone, the next start would bring its key back.
+    /// Set once an unreadable record could not be removed. Tombstones are kept from then on: if the
+    /// record became readable again without its tombstone, the next start would bring the deleted
+    /// key back.
     keeps_tombstones: Arc<AtomicBool>,
     /// The number of the store's reads and writes when the last pause began.
     seen_operations: Arc<AtomicU64>,
@@ -228,7 +229,7 @@ impl Compactor {
         match storage.commit(batch) {
             Err(error) if error.is_damage() => {
                 self.keeps_tombstones.store(true, Ordering::Relaxed);
-                // The halves without the unreadable record can be removed.
+                // Retry each half, so that only the unreadable records remain.
                 let mut halves =
                     dropped.chunks(dropped.len().div_ceil(2)).filter(|_| dropped.len() > 1);
                 halves.try_for_each(|half| self.delete(storage, half))

@@ -119,8 +119,8 @@ impl Store {
         (self.visible(), self.storage())
     }
 
-    /// The stored rows. They have every record that a later step of a cursor finds, as that fails
-    /// once a compaction or a snapshot has removed any.
+    /// Freezes the stored rows. They include every record that a cursor finds later, because a
+    /// cursor fails once a compaction or a snapshot has removed any of its records.
     pub(crate) fn freeze(&self) -> FrozenRevisions {
         // Without the lock, a snapshot could be installed in between, while the index is still the old one.
         let _index = self.index.read();

@@ -134,7 +134,7 @@ impl Decoder {
     fn close_operation(&mut self) {
         if let Some(OpenOperation { mut operation, list, .. }) = self.operations.pop() {
             if let Some(Request::RequestTxn(txn)) = &mut operation.request {
-                // A list of one has room for four.
+                // Free the spare capacity: a `Vec` with one element allocates room for four.
                 txn.compare.shrink_to_fit();
                 txn.success.shrink_to_fit();
                 txn.failure.shrink_to_fit();

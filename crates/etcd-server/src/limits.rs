@@ -6,7 +6,8 @@ use crate::Error;
 
 /// File descriptors that client connections cannot use (etcd: 150).
 const RESERVED_DESCRIPTORS: u64 = 150;
-/// An eighth of a higher limit is reserved, up to this: each 32 MiB of data keep a file open.
+/// An eighth of the limit of open files is reserved, up to this number. The storage keeps one file
+/// open for each 32 MiB of data.
 const RESERVED_DESCRIPTORS_MAX: u64 = 8192;
 
 /// Raises the limit of open files to the allowed maximum, as the Go runtime does. Connections and a large

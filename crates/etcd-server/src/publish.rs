@@ -13,8 +13,8 @@ use tokio::time::Instant;
 
 /// The pause after a failed attempt.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// Each attempt gets twice the time of the last, up to so many request timeouts: on slow disks every commit takes longer
-/// than one.
+/// The timeout doubles with each attempt, up to this many request timeouts. On a slow disk, every
+/// commit may take longer than one request timeout.
 const MAX_TIMEOUTS: u32 = 4;
 
 /// Proposes the name and client URLs of a member until they are applied.

@@ -15,7 +15,7 @@ const DEFAULT_CAPACITY: usize = 2048;
 /// While spans keep being lost, the log says so this often.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The account of the SDK's queue, which itself drops spans silently.
+/// Counts the spans in the SDK's queue, because the SDK drops spans without reporting it.
 #[derive(Debug)]
 pub(crate) struct Backlog {
     capacity: usize,

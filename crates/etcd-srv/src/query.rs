@@ -12,7 +12,7 @@ use crate::resolv_conf::ResolvConf;
 
 /// The size of a UDP response that servers are told to keep to, which avoids fragments.
 const UDP_PAYLOAD_BYTES: u16 = 1232;
-/// Some send more.
+/// The receive buffer is larger, because some servers ignore that size.
 const UDP_BUFFER_BYTES: usize = 4096;
 
 /// Returns the records of an absolute name, at least one. A server that fails or refuses is passed over.

@@ -19,7 +19,7 @@ pub(crate) struct ResolvConf {
     pub(crate) only_tcp: bool,
     /// Domains without their final dots.
     domains: Vec<String>,
-    /// A name with so many dots is tried as it is before the domains are appended.
+    /// A name with this many dots is tried as it is before the domains are appended.
     ndots: u8,
 }
 

@@ -1,4 +1,5 @@
-//! Keeps files in their form while a snapshot is sent, so that an interrupted transfer can resume.
+//! Pauses compression and decompression while a snapshot is sent, so that an interrupted transfer
+//! can resume.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,7 +8,7 @@ use parking_lot::Mutex;
 
 /// How long a pause outlasts an interrupted transfer.
 const LINGER: Duration = Duration::from_secs(60);
-/// Pauses that follow each other without a gap are ignored after this time.
+/// Conversions resume after this time, even if new pauses keep following each other.
 const PAUSE_MAX: Duration = Duration::from_secs(30 * 60);
 
 /// The pauses of one state.
@@ -26,8 +27,8 @@ impl Pauses {
     }
 }
 
-/// Pauses background compression and decompression until it is ended, or a minute after it is
-/// dropped, but for at most half an hour.
+/// Pauses background compression and decompression, for at most half an hour. If you drop it
+/// without calling [`ConversionPause::end`], the pause lasts another minute.
 #[derive(Debug)]
 #[must_use]
 pub struct ConversionPause {
@@ -41,7 +42,7 @@ impl ConversionPause {
         ConversionPause { pauses, lingers: true }
     }
 
-    /// Ends the pause at once, and also those that were dropped before.
+    /// Ends this pause at once. Pauses that were dropped earlier stop lingering too.
     pub fn end(mut self) {
         self.lingers = false;
     }

@@ -8,7 +8,8 @@ use std::time::Duration;
 use rustix::io::Errno;
 
 const PAUSE: Duration = Duration::from_millis(50);
-/// A shortage that lasts for so many pauses, a minute, may be a leak that only a restart ends.
+/// The wait ends after this many pauses, which take a minute. A longer shortage may be a leak that
+/// only a restart ends.
 const MAX_PAUSES: u32 = 1200;
 /// About how many files RocksDB opens for a flush and the compaction after it.
 const FLUSH_FILES: usize = 8;

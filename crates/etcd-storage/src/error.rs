@@ -25,7 +25,8 @@ pub enum Error {
     },
     /// Data on disk is missing or is not what was written. Nothing was changed on disk.
     ///
-    /// The text advises nothing, since what mends it depends on the member's peers and on what was lost.
+    /// The message gives no advice, because the remedy depends on the member's peers and on what
+    /// was lost.
     #[error("{path} is damaged: {reason}")]
     Damaged {
         /// The directory or the file.

@@ -42,12 +42,12 @@ const UNSYNCED_BYTES: usize = 4 << 20;
 /// until concurrent commits have left little unsynced data.
 const SYNCS_MAX: usize = 4;
 
-/// How many bytes of rows a flush indexes, so that damage is local after a crash too. Under a heavier
-/// load it leaves them to the maintainer.
+/// A flush indexes up to this many bytes of rows, so that they have their own checksums even after
+/// a crash. The maintainer indexes larger amounts.
 const FLUSH_INDEX_BYTES: u32 = 4 << 20;
-/// How many more it indexes while commits wait.
+/// A flush indexes up to this many additional bytes while it blocks commits.
 const BLOCKING_INDEX_BYTES: u32 = 64 << 10;
-/// How many the last flush before a stop indexes.
+/// The last flush before a stop indexes up to this many bytes.
 const STOP_INDEX_BYTES: u32 = 64 << 20;
 
 /// All tables in one directory.
@@ -71,9 +71,10 @@ pub(crate) struct Generation {
     damage: OnceLock<Error>,
     /// About how many bytes the memtable holds.
     unflushed_bytes: AtomicU64,
-    /// The part of them that the journal and the authors have. No later row replaces those.
+    /// The part of `unflushed_bytes` that is in the tables of the journal and the authors. Their
+    /// rows are never overwritten.
     unflushed_appended_bytes: AtomicU64,
-    /// The most that the rewrite in progress takes of the disk.
+    /// An upper bound on the disk space that the running rewrite takes.
     pub(crate) rewriting_bytes: AtomicU64,
     /// See [`Storage::set_refuses_puts`](crate::Storage::set_refuses_puts).
     pub(crate) refuses_puts: AtomicBool,
@@ -258,7 +259,8 @@ impl Generation {
         })
     }
 
-    /// Calls `change` while no flush removes the file and no checkpoint links it.
+    /// Calls `change`, unless the file is obsolete. Meanwhile no flush can remove the file, and no
+    /// checkpoint can link it.
     pub(crate) fn unless_obsolete(
         &self,
         file: &IndexedFile,
@@ -380,7 +382,8 @@ impl Generation {
         })
     }
 
-    /// Passes on the result of reading a checkpoint, and looks for its damage in the linked file.
+    /// Returns the result of reading a checkpoint. If a file of the checkpoint is damaged, this
+    /// verifies the state's own hard link to that file.
     pub(crate) fn record_checkpoint_damage(&self, read: Result<(), Error>) -> Result<(), Error> {
         if let Err(Error::Damaged { path, .. }) = &read
             && let Some(name) = Path::new(path).file_name()
@@ -435,7 +438,7 @@ impl Generation {
         flushing: &mut MutexGuard<'_, AutoCompaction>,
         active_file: ActiveFile,
     ) -> Result<Contents, Error> {
-        // Without room, the write that fails reports it.
+        // A lack of space is ignored here, because the write that fails will report it.
         let make_room = || free_space::check(&self.path, self.flush_bytes(), Reserve::None);
         let _ = make_room();
         let wait_for_descriptors = || {
@@ -557,7 +560,7 @@ fn rocksdb_options(options: &StorageOptions, is_new: bool, cache: &Cache) -> roc
     rocksdb.set_max_background_jobs(2);
     // RocksDB aborts the process if it cannot start a thread.
     rocksdb.set_max_file_opening_threads(1);
-    // Each flush adds to it, and a start reads all of it.
+    // Each flush appends to RocksDB's manifest, and a start reads the whole manifest.
     rocksdb.set_max_manifest_file_size(4 << 20);
     rocksdb.set_compression_type(DBCompressionType::Lz4);
     rocksdb.set_bytes_per_sync(1 << 20);

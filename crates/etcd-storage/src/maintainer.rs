@@ -8,31 +8,34 @@ use crate::revisions::{IndexedFile, Replacement};
 use crate::space::free_space::{self, Reserve};
 use crate::{Error, Storage};
 
-/// This much of the newest closed files stays plain: watchers read it, and much is compacted soon.
+/// This many bytes of the newest closed files stay uncompressed, because watchers read them and a
+/// compaction soon removes many of their rows.
 const YOUNG_BYTES: u64 = 32 << 20;
-/// A file is hot if it is read this many times over within `HEAT_WINDOW`.
+/// A file is hot if the bytes read from it within `HEAT_WINDOW` reach this multiple of its size.
 const HOT_READS: u64 = 4;
 const HEAT_WINDOW: Duration = Duration::from_secs(10);
 /// How long a file stays plain after it was hot.
 const HOT_FOR: Duration = Duration::from_secs(600);
-/// One of this many files may be hot, but at least `HOT_FILES_MIN`.
+/// At most one file in this many may be hot. `HOT_FILES_MIN` hot files are always allowed.
 const FILES_PER_HOT_FILE: usize = 32;
 const HOT_FILES_MIN: usize = 8;
 
 /// The state is busy while more bytes than this are appended in a second.
 const BUSY_BYTES: f64 = 2e6;
-/// Indexes of small rows also wait while more bytes than this are read from closed files in a second.
+/// The indexing of small rows waits while more bytes than this are read from closed files in a
+/// second.
 const BUSY_READ_BYTES: f64 = 20e6;
-/// They also wait while the block cache serves more lookups than this in a second.
+/// The indexing of small rows waits while the block cache serves more lookups than this in a
+/// second.
 const BUSY_CACHE_HITS: f64 = 10e3;
-/// While it is busy, conversions take one part in this many of the time. Indexes of small rows and
-/// verifications never take more than that.
+/// Verification and the indexing of small rows each take at most `1 / BUSY_SHARE` of the time.
+/// Conversions have the same limit while the state is busy.
 const BUSY_SHARE: u32 = 16;
 /// The pause when there is no work, and the period over which appended bytes are counted.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The time between two parts of the index file of the active file.
 const ACTIVE_INDEX_PAUSE: Duration = Duration::from_secs(2);
-/// The time between the verifications of two files, and between two of the same file.
+/// The minimum time between the verifications of two files.
 const SCRUB_PAUSE: Duration = Duration::from_secs(2);
 const SCRUB_PERIOD: Duration = Duration::from_secs(24 * 3600);
 /// How long all work rests after an error such as a full disk.
@@ -52,7 +55,7 @@ pub enum Compression {
 #[derive(Debug)]
 pub struct Maintainer {
     storage: Storage,
-    /// The generation that `files` are of.
+    /// The generation that `files` belong to.
     generation: u64,
     files: HashMap<u64, FileState>,
     is_busy: bool,
@@ -72,7 +75,8 @@ pub struct Maintainer {
 #[derive(Debug, Clone, Copy, Default)]
 struct FileState {
     verified: Option<Instant>,
-    /// What others have read since the heat was last counted.
+    /// The bytes read from the file since the last check for hot files, without the maintainer's
+    /// own reads.
     read_bytes: u64,
     hot_until: Option<Instant>,
     is_incompressible: bool,
@@ -140,7 +144,7 @@ impl Maintainer {
         let started = Instant::now();
         let state = self.files.entry(file.file.number).or_default();
         let done = generation.record_damage(run(task, &generation, &file, state, now));
-        // The task's own reads are no load.
+        // Discard the task's own reads, so that they do not count as load.
         file.file.take_read_bytes();
         let (took, path) = (started.elapsed(), file.file.path.display());
         match done {

@@ -48,11 +48,12 @@ const MANY_STREAMS: usize = 64;
 const IDLE_TIME: Duration = Duration::from_secs(1);
 /// How often a connection that waits looks for room.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// So many clients are served beyond a full pool, so that probes and operators get through.
+/// This many spare connections are served even if the pool is full, so that probes and operators
+/// get through.
 const SPARE_CONNECTIONS: usize = 64;
-/// After this time such a connection moves into the pool or is closed.
+/// After this time a spare connection moves into the pool or is closed.
 const SPARE_TIME: Duration = Duration::from_secs(5);
-/// The time that its open requests then have.
+/// The grace period for the open requests of a spare connection that is closed.
 const SPARE_DRAIN_TIME: Duration = Duration::from_secs(2);
 
 /// What a connection counts against.
@@ -138,7 +139,7 @@ pub(crate) struct Account {
     connection: OnceLock<Connection>,
     /// Open HTTP/2 streams.
     streams: AtomicUsize,
-    /// What HTTP/2 allows the client. It holds further calls back.
+    /// HTTP/2's limit of concurrent streams. At the limit, the client queues further calls.
     max_streams: AtomicUsize,
     /// The streams that were opened before the pool was full and are still open, mostly watches. The
     /// guaranteed streams come on top of them.
@@ -186,7 +187,8 @@ impl Account {
         has_room
     }
 
-    /// Whether the connection may go on. Its streams were admitted by their headers, and their small requests come later.
+    /// Whether the connection may stay open. Streams are admitted when their headers arrive, so the
+    /// request data that follow can still overdraw the budget.
     pub(crate) fn admit_data(&self) -> bool {
         let must_close = self.streams.load(Relaxed) > MANY_STREAMS
             && !self.admission.is_for_peers()
@@ -197,8 +199,8 @@ impl Account {
         !must_close
     }
 
-    /// Counts the first data of a response until h2 has sent them. `None` if they are refused: only the reserve
-    /// is left, and this client has not taken its earlier ones.
+    /// Counts the first data of a response until h2 has sent them. Returns `None` if the pool is
+    /// full and this client has too many unread responses.
     pub(crate) fn admit_response(self: Arc<Self>, data: Bytes) -> Option<Bytes> {
         let budget = &self.admission.budget;
         if self.admission.is_for_peers() {
@@ -262,7 +264,8 @@ impl Account {
         }
     }
 
-    /// Completes when the connection has to make way, or has had its time beyond a full pool.
+    /// Completes when the connection must close: others need its memory, or its time as a spare
+    /// connection is over.
     pub(crate) async fn evicted(&self) {
         self.cut_off.run_until_cancelled(self.lost_place()).await;
     }
@@ -342,7 +345,8 @@ impl Account {
             .then(|| self.admission.budget.charge(Pool::Streams, bytes))
     }
 
-    /// Closes the connection when a client that reads nothing from now on must make way. Counts `unsent` bytes meanwhile.
+    /// Runs while a client reads nothing, and counts its `unsent` bytes. Closes the connection if
+    /// the stall lasts and others need its memory.
     ///
     /// hyper can reset a stream that waits for its window only with CANCEL, after which etcd's clients give up a watch.
     /// After the loss of a connection they resume.

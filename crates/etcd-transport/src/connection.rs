@@ -38,7 +38,8 @@ impl Connection {
         &self.shared.address
     }
 
-    /// Names the user of a request. The log has the last one when this connection reaches a limit.
+    /// Records the user of a request. If this connection reaches a limit, the log names the last
+    /// recorded user.
     pub fn note_user(&self, user: &str) {
         if let Ok(mut last) = self.shared.last_user.lock() {
             user.clone_into(&mut last);

@@ -70,7 +70,7 @@ impl ClientListener {
         self
     }
 
-    /// Counts its connections and handshakes with those of `other`, against the limits of that.
+    /// Makes this listener share the limits of `other` on connections and handshakes.
     #[must_use]
     pub fn sharing_limits_with(mut self, other: &ClientListener) -> ClientListener {
         self.0.limits.sockets = other.0.limits.sockets.clone();

@@ -12,7 +12,7 @@ use crate::Error;
 
 /// What a change takes in memory beside its record, in bytes.
 const CHANGE_OVERHEAD_BYTES: usize = 256;
-/// How much larger than the change itself a previous value may be to be kept for other watchers.
+/// A previous value is cached for other watchers if it is at most this much larger than the change.
 const PREVIOUS_KEPT_BYTES: usize = 4 << 10;
 
 /// One change of one key.

@@ -12,7 +12,8 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::hub::Hub;
 
-/// A request this soon after another was held back: kube-apiserver's gap, and a margin for a busy machine.
+/// If two requests for progress are this close, the client has probably delayed the second one.
+/// This is kube-apiserver's gap of 100 ms, plus a margin for a busy machine.
 pub(crate) const HELD_BACK: Duration = Duration::from_millis(120);
 /// How long pushes go on after such a request. It doubles each time that they are needed again at once.
 pub(crate) const WINDOW: Duration = Duration::from_millis(200);
@@ -20,7 +21,8 @@ pub(crate) const WINDOW: Duration = Duration::from_millis(200);
 pub(crate) const MAX_WINDOW: Duration = Duration::from_secs(5);
 /// The least time between two pushes to one stream.
 pub(crate) const STREAM_INTERVAL: Duration = Duration::from_millis(2);
-/// All streams together push to one watcher in this time, beside the first push of each window.
+/// Limits the total rate of all streams to one notified watcher per interval. The first push of
+/// each window is exempt.
 pub(crate) const WATCHER_INTERVAL: Duration = Duration::from_micros(100);
 
 /// The pushes of one stream.

@@ -14,7 +14,8 @@ const REVISIONS: usize = 4096;
 const BYTES: usize = 4 << 20;
 /// The most that it keeps for watchers that lag, with previous values: a few seconds of the largest clusters.
 const MAX_BYTES: usize = 512 << 20;
-/// That is also at most one part in so many of what events may take.
+/// For watchers that lag, the cache also keeps at most the capacity of the pool `events` divided by
+/// this.
 const BUDGET_DIVISOR: usize = 4;
 /// A watcher counts as stalled once it has taken nothing for one to two of these periods.
 const DEMAND_PERIOD: Duration = Duration::from_secs(1);

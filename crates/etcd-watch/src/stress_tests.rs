@@ -16,7 +16,8 @@ use crate::{Changed, Filter, Interest, Notification, WatchStream};
 const KEYS: u64 = 12;
 /// More revisions than the hub caches, so that watchers with old start revisions read storage.
 const OLD_REVISIONS: u64 = 6000;
-/// The writer goes on beyond so many batches, up to a hundred times, until the readers have checked enough changes.
+/// The writer goes on beyond this many batches, up to a hundred times, until the readers have
+/// checked enough changes.
 const BATCHES: u64 = 4000;
 const CHECKED_CHANGES: usize = 10_000;
 const READERS: u64 = 12;

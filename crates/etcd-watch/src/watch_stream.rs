@@ -52,8 +52,8 @@ struct StreamWatcher {
     /// How many watchers were created before this one.
     number: u64,
     state: WatcherState,
-    /// The revision of its last notification from history. That overtakes the queue, and storage may be ahead of the
-    /// hub.
+    /// The revision of its last notification from history. It can be newer than a queued progress
+    /// notice, because history bypasses the queue and storage may be ahead of the hub.
     history_revision: i64,
 }
 
@@ -443,7 +443,8 @@ impl WatchStream {
 
     fn finish_read(&mut self, read: HistoryRead) -> Result<(), Error> {
         self.reading = None;
-        // Storage may be ahead of the hub, whose revision would then take the client back.
+        // Stop pushing progress. Storage may be ahead of the hub, so a push could report an older
+        // revision than the client has seen.
         self.push = None;
         let HistoryRead { result, group, reloads } = read;
         let shared = &self.hub.shared;

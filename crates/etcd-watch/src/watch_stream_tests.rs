@@ -150,7 +150,8 @@ async fn a_slow_watcher_becomes_unsynced_and_misses_nothing() {
     assert_eq!(next(&mut stream).await, format!("0@{0}: {0}:a+", last + 1));
 }
 
-/// Puts so many values of 1 MiB, and returns how many of them the stream has without a read of storage.
+/// Puts this many values of 1 MiB, and returns how many of them the stream has without a read of
+/// storage.
 fn cached_of_burst(harness: &mut Harness, stream: &mut WatchStream, puts: usize) -> usize {
     let value = Bytes::from(vec![7; 1 << 20]);
     for _ in 0..puts {

@@ -152,7 +152,8 @@ impl Client {
         let is_login = method.path == AuthenticateRequest::METHOD.path;
         let can_log_in =
             !is_login && matches!(self.config.credentials, Credentials::Password { .. });
-        // A call without a deadline is sent in the end, so that it fails with the member's error.
+        // A call without a deadline waits for a quorum only for a while. It is then sent anyway, so
+        // that it fails with the member's error.
         let patience = match self.deadline {
             _ if !method.needs_quorum(&message) => Duration::ZERO,
             Some(_) => Duration::MAX,

@@ -52,7 +52,7 @@ pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
     let mut failures = Vec::new();
     let timelines = block_on(async {
         let mut timelines = Timeline::describe(&archive, only).await?;
-        // Before the long reading, which would add to the age.
+        // Check the age first, because the verification takes long and would add to it.
         let newest = timelines.iter().max_by_key(|timeline| timeline.complete_micros);
         if let Some((timeline, max_age)) = newest.zip(parsed.time_limit("max-age")) {
             failures = timeline.warnings(max_age);
@@ -115,10 +115,12 @@ fn summary(parsed: &ParsedArgs, done: &Restored) -> Recovered {
     Recovered { output, revision: Some(moment.revision), past: Past::of_restore(done) }
 }
 
-/// An age means another time on each host, and a revision does not name later leases, users or roles.
+/// The command that restores the same state on other hosts. It names a log index, because an age
+/// means a different time on each host, and a revision leaves out later changes of leases, users
+/// and roles.
 fn exact_command(parsed: &ParsedArgs, target: Target, done: &Restored) -> String {
     let target = match target {
-        // It may lie within an entry.
+        // Keep a requested revision, because it may lie in the middle of an entry.
         Target::Revision(revision) => format!("--to-revision={revision}"),
         _ => format!("--to-index={}", done.moment.index),
     };

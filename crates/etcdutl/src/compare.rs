@@ -64,7 +64,8 @@ pub(crate) fn compare(parsed: &ParsedArgs) -> Result<String, Failure> {
 fn group(mut sources: Vec<Source>) -> (Vec<Source>, Vec<Vec<Source>>) {
     let mut different = Vec::from_iter(sources.extract_if(.., |it| it.kind == Kind::DifferentData));
     different.sort_by_key(Source::rank);
-    // Timelines and intact data show the most of their pasts, so they go first. Other sources may fit several.
+    // Group timelines and intact data first, because they identify their past best. Other sources
+    // may fit several groups.
     sources.sort_by_key(|it| (it.kind != Kind::Backup, it.kind != Kind::IntactData));
     let mut pasts: Vec<Vec<Source>> = Vec::new();
     for source in sources {
@@ -111,7 +112,7 @@ pub(crate) fn after_with(
     let variable = |name| env::var(name).ok().filter(|it| !it.is_empty() && !is_source(it));
     let wal_dir = variable("ETCD_WAL_DIR").map(PathBuf::from);
     let paths = variable("ETCD_DATA_DIR").map(|it| DataPaths { data_dir: it.into(), wal_dir });
-    // Before the recovery, which may write there.
+    // Look at the data directory now, because the recovery may write to it.
     let is_of_etcd = |paths: &DataPaths| paths.member().join("snap/db").is_file();
     let paths = paths.filter(|paths| paths.state().is_dir() || replaces && is_of_etcd(paths));
     let Recovered { output, revision, past } = recover(parsed)?;
@@ -161,7 +162,8 @@ fn read(parsed: &ParsedArgs, argument: &str) -> Result<Vec<Source>, Failure> {
     if directories.is_empty() {
         directories = replaced;
     } else {
-        // They are usually of an earlier past, beside which nothing would be advised.
+        // Skip replaced data. They usually belong to an earlier past, and with several pasts the
+        // command gives no advice.
         for directory in replaced.iter().map(|it| it.display()) {
             print_error(&format!(
                 "not compared with {directory}, which a recovery has replaced: name it if you may want its writes\n"
@@ -179,7 +181,7 @@ fn read(parsed: &ParsedArgs, argument: &str) -> Result<Vec<Source>, Failure> {
         match Source::data(&paths) {
             Ok(source) => sources.push(source),
             Err(failure) if paths.data_dir == path => return Err(failure),
-            // The user has not named it, and so cannot leave it out.
+            // Only warn: the user has not named this directory, and so has no way to exclude it.
             Err(failure) => print_error(&format!(
                 "not compared with {}: {}\n",
                 paths.data_dir.display(),

@@ -1,5 +1,7 @@
-//! Which copies have the writes of one past. Only their revisions compare: a restore adds a billion to the revision, and
-//! a forced cluster gives the next revisions to other writes.
+//! Decides which copies share a *past*: one history of writes.
+//!
+//! Revisions are comparable only within one past. A restore adds a billion to the revision, and a
+//! forced cluster reuses revisions for other writes.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +13,7 @@ use etcd_migration::Provenance;
 /// The most members among which the initial ones are searched. Each further one doubles the work.
 const MAX_SEARCHED_MEMBERS: usize = 16;
 
-/// What a copy shows of its past. Whatever it does not show speaks against no other copy.
+/// What is known about the past of a copy. An unknown field matches any other copy.
 #[derive(Clone, Default)]
 pub(crate) struct Past {
     members: BTreeSet<MemberId>,
@@ -23,7 +25,7 @@ pub(crate) struct Past {
 }
 
 impl Past {
-    /// That of a snapshot or a data directory with this last revision.
+    /// The past of a snapshot or a data directory with this last revision.
     pub(crate) fn of_data(data: &Provenance, revision: i64) -> Past {
         let (members, point) = (data.members.clone(), data.index.map(|index| (index, revision)));
         Past { members, cluster: data.cluster, history: data.history, timeline: None, point }
@@ -33,7 +35,7 @@ impl Past {
         Past::of_backup(timeline.id, timeline.cluster_id, timeline.history_id(), timeline.end())
     }
 
-    /// That of the timeline which a restore has read.
+    /// The past of the timeline that a restore has read.
     pub(crate) fn of_restore(done: &Restored) -> Past {
         Past::of_backup(done.timeline, done.cluster_id, done.history_id, Some(done.moment))
     }
@@ -69,7 +71,8 @@ impl Past {
             && self.point.zip(other.point).is_none_or(|(one, other)| may_share_past(one, other))
     }
 
-    /// A snapshot has no cluster id. But that is the hash of the initial members, which are among those that it names.
+    /// Whether some of the known members may have founded `cluster`. A snapshot has no cluster id,
+    /// but it lists the initial members among others, and the id is their hash.
     fn may_have_founded(&self, cluster: ClusterId) -> bool {
         let subset = |bits: u32| {
             let members = self.members.iter().enumerate();

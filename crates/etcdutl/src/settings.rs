@@ -43,7 +43,8 @@ impl Settings {
                      variables with ETCD_DATA_DIR",
                 ));
             }
-            // The first start of this process has made these of the flags.
+            // Drop the variables that this process has derived from the flags before it restarted
+            // itself.
             invocation.environment.retain(|(name, _)| !is_copy_of_flag(name, flags));
         }
         let config = match invocation.load() {

@@ -14,7 +14,8 @@ use crate::{Authentication, Error, Limits};
 
 /// A message up to this size needs no reservation: its stream is counted.
 pub(crate) const SMALL_BYTES: usize = 32 << 10;
-/// How often a command is in memory: encoded, in the log, for each follower, and in a batch.
+/// The number of copies of a command in memory: encoded, in the log, for each follower, and in a
+/// batch.
 pub(crate) const COMMAND_COPIES: usize = 5;
 /// A smaller command is counted with its stream, and a larger one always needs a reservation.
 const MEDIUM_BYTES: RangeInclusive<usize> = (4 << 10)..=SMALL_BYTES;

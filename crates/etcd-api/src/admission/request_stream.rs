@@ -24,7 +24,7 @@ use crate::call::caller::Caller;
 /// Compressed messages need no reservation up to this estimate. A renewal or an ordinary watch request would
 /// otherwise count a thousand times its size for as long as its stream is open.
 const SMALL_COMPRESSED_BYTES: usize = 256 << 10;
-/// How often a message is in memory: in the decoder's buffer, and decoded.
+/// The number of copies of a message in memory: in the decoder's buffer, and decoded.
 const COPIES: usize = 2;
 
 /// Wraps a request of many messages.

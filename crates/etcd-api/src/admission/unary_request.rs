@@ -136,7 +136,8 @@ impl Upload {
         Ok(())
     }
 
-    /// The time is for each part, as a busy member may take long for the whole.
+    /// Restarts the stall timeout. It applies to each part of a request, because a busy member may
+    /// take long to read the whole request even from a fast client.
     fn restart_stall(&mut self) {
         self.received = 0;
         if let Some(memory) = &*self.memory.lock() {

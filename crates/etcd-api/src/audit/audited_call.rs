@@ -12,7 +12,8 @@ use tonic::{Code, Status};
 use crate::Error;
 use crate::audit::subject::{self, Subject};
 
-/// They are known by their texts, since their codes also stand for other errors, and locks report them as `Unknown`.
+/// The errors that count as denials. They are matched by text, because other errors share their
+/// codes, and locks report them as `Unknown`.
 const DENIALS: [Error; 5] = [
     Error::PermissionDenied,
     Error::InvalidAuthToken,
@@ -74,8 +75,8 @@ impl AuditedCall {
         record.revision = header.unwrap_or_default().revision;
     }
 
-    /// Logs a watcher of a stream as a request of its own. An election's observer has the line of its call,
-    /// which does not show a refusal.
+    /// Logs a watcher of a stream as a request of its own. An election's observer is logged here
+    /// only if it is refused, because the line of its call does not show that.
     pub(crate) fn log_watcher(&self, key: &[u8], range_end: &[u8], refusal: Option<&Error>) {
         let mut record = self.record.lock().clone();
         if record.operation == "Watch" || refusal.is_some() {

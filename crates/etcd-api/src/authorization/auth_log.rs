@@ -9,10 +9,11 @@ use crate::call::caller::Caller;
 
 /// Anyone can send a name as long as a request.
 const MAX_NAME_CHARS: usize = 256;
-/// So much of its hash stands for a token, as in etcd.
+/// The log identifies a token by this many bytes of its hash, as in etcd.
 const FINGERPRINT_BYTES: usize = 6;
 
-/// It is written when it is dropped: a change takes effect even if its client cancels the call.
+/// The log line of a change. It is written on drop, because the change takes effect even if its
+/// client cancels the call.
 pub(crate) struct ChangeLine<'m> {
     method: &'m str,
     client: Client,

@@ -18,8 +18,8 @@ const REQUIRE_LEADER: &str = "hasleader";
 
 /// Completes with the error that a stream must end with.
 ///
-/// A stream polls it each time that it waits. The set passes that on only after a wake-up, since the future inside
-/// takes locks that all streams share.
+/// A stream polls this whenever it waits. `FuturesUnordered` polls the inner future only after a
+/// wake-up, which avoids locks that all streams share.
 pub(crate) struct Cancellation(FuturesUnordered<BoxFuture<'static, Error>>);
 
 impl Future for Cancellation {

@@ -28,7 +28,8 @@ use crate::{Error, Limits};
 
 /// A page ends with the event that reaches this size.
 const PAGE_BYTES: usize = 1 << 20;
-/// For each page of a range, the archive is listed.
+/// The size of a page of an archived range. It is large, because each page needs a listing of the
+/// archive.
 const RANGE_PAGE_BYTES: usize = 8 << 20;
 /// The memory of a page: as it is read, decoded, and encoded.
 const PAGE_MEMORY_BYTES: usize = 3 * PAGE_BYTES;
@@ -123,7 +124,8 @@ impl HistoryService {
         self.authorizer.permit_read(caller, deadline, key, end).await
     }
 
-    /// The store answers only beyond its compact revision, whose deletions data from etcd may lack.
+    /// Reads a page from the store if it starts after the compact revision, and otherwise from the
+    /// archive. Data imported from etcd may lack the deletions of the compact revision itself.
     async fn page(
         &self,
         caller: &Caller,

@@ -12,7 +12,7 @@ use tokio::sync::{Mutex as AsyncMutex, Semaphore};
 
 use crate::Error;
 
-/// How often a call looks whether its user has received the page before.
+/// How often a call checks whether its user has received the previous page.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How many calls read the archive at a time. Each holds some of its objects in memory.
 const READS: usize = 2;
@@ -23,10 +23,11 @@ type Tenant = (String, Option<IpAddr>);
 /// The calls of a tenant wait for this lock. It has the memory of the tenant's last page, until that is sent.
 type Queue = Arc<AsyncMutex<Weak<Reservation>>>;
 
-/// Each user has at most one call that reads or waits for a turn, so another waits for at most one call of each.
+/// Shares the reads of the archive fairly. Each user has at most one call that reads or waits for
+/// its turn, so a call waits for at most one call of each other user.
 pub(super) struct Turns {
     reads: Semaphore,
-    /// Of those that have a call in progress.
+    /// The queues of the tenants that have a call in progress or an unsent page.
     queues: Mutex<HashMap<Tenant, Queue>>,
 }
 
@@ -35,8 +36,9 @@ impl Turns {
         Turns { reads: Semaphore::new(READS), queues: Mutex::default() }
     }
 
-    /// Runs `read`, which gets `bytes` of memory and returns a page with its size. No turn is held during a wait for
-    /// memory, and a user whose pages are not received gets more only from the half of the pool that others leave.
+    /// Reserves `bytes` of memory, waits for a turn, and runs `read`, which returns a page and its
+    /// size. If the user has not received its previous page, this first waits for that, unless half
+    /// of the pool stays free.
     pub(super) async fn read<T>(
         &self,
         (budget, client): (&Budget, Client),

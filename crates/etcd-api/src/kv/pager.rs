@@ -17,7 +17,8 @@ use crate::Error;
 const PAGE_BYTES: usize = 64 << 10;
 /// The most frames that are read ahead of the transport.
 const QUEUED_FRAMES: usize = 3;
-/// While memory is spare, the scattered records of a response are read in this many pages of at most this size.
+/// While memory is spare, the scattered records of a response are read in this many pages, each of
+/// at most `SCATTERED_PAGE_BYTES`.
 const SCATTERED_PAGES: usize = 4;
 const SCATTERED_PAGE_BYTES: usize = 32 << 20;
 /// A longer response always has small pages. The more pages there are, the fewer records of one share a block.

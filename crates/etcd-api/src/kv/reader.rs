@@ -60,7 +60,7 @@ enum Place<'p> {
 /// How a range is read.
 enum Method {
     OneKey,
-    /// At once, unless it has more than so many bytes. Then it is paged.
+    /// At once, unless it has more than this many bytes. Then it is paged.
     Whole(usize),
     /// It is measured in the index, and read as its client takes it. That needs a thread.
     Paged,
@@ -186,8 +186,8 @@ impl RangeReader {
         Ok(largest + kept)
     }
 
-    /// Waits for the budget, and reads on a blocking thread. That owns the memory, as it goes on
-    /// if the client leaves.
+    /// Waits for the budget, and reads on a blocking thread. The thread owns the reservation,
+    /// because it keeps running if the client leaves.
     pub(crate) async fn read_admitted<T: Send + 'static>(
         &self,
         caller: &Caller,
@@ -213,8 +213,8 @@ impl RangeReader {
         Ok(is_short.then(|| self.views.read_txn(request)).transpose()?)
     }
 
-    /// How many keys are read before their size is known. Even the largest ones take a 32nd of the
-    /// memory at most.
+    /// How many keys may be read before their size is known. Even with values of the maximum size,
+    /// they take about a 32nd of the memory limit.
     pub(crate) fn inline_keys(&self) -> i64 {
         let keys =
             self.admission.budget().options().memory_bytes / 32 / self.limits.max_message_bytes();

@@ -32,8 +32,9 @@ pub(crate) enum ReadResponse<T> {
 }
 
 impl<T> ReadResponse<T> {
-    /// As [`Admission::record_cost`] for `bytes` that include this response. Against high rates, its pages count only when
-    /// they are read: charged at once, a few large lists would exceed even those.
+    /// Like [`Admission::record_cost`], where `bytes` include this response. While all rate limits
+    /// are high, each page is charged when it is read. If a whole list were charged at once, a few
+    /// large ones would exceed even those limits.
     pub(crate) fn record_cost(
         &mut self,
         admission: &Admission,

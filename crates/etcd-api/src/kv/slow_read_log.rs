@@ -35,14 +35,15 @@ impl<'r> SlowRead<'r> {
         (took > limit).then_some(SlowRead { took, limit, caller, identity })
     }
 
-    /// Logs a range whose response has so many keys and bytes.
+    /// Logs a range whose response has this many keys and bytes.
     #[cold]
     pub(crate) fn log_range(&self, request: &RangeRequest, keys: usize, bytes: usize) {
         let response = format!("range_response_count:{keys} size:{bytes}");
         self.log("read-only range ", &RequestSummary::Range(request).to_string(), &response);
     }
 
-    /// Logs the branch of a read-only txn that was executed, whose ranges returned so many `keys`.
+    /// Logs the branch of a read-only txn that was executed, whose ranges returned this many
+    /// `keys`.
     #[cold]
     pub(crate) fn log_txn(
         &self,

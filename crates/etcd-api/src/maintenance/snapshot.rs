@@ -41,9 +41,10 @@ const MAX_SNAPSHOTS: usize = 1024;
 const MEASURING_BYTES: usize = 10 << 20;
 /// Its memory while it is sent: two parts of short records, and the send buffers.
 const SENDING_BYTES: usize = 896 << 10;
-/// Longer records may not fit into that.
+/// A longer record needs memory in addition to `SENDING_BYTES`.
 const SHORT_RECORD_BYTES: usize = 64 << 10;
-/// How often a record is in memory while it is read: compressed, in its block, in its leaf and in its pages.
+/// The number of copies of a record in memory while it is read: compressed, in its block, in its
+/// leaf and in its pages.
 const RECORD_COPIES: usize = 4;
 
 /// What all calls of Snapshot share.
@@ -152,7 +153,8 @@ async fn send(
         let excess = bytes.saturating_sub(2 * PART_BYTES);
         memory.resize(SENDING_BYTES + excess);
         slot.send(Ok(part));
-        // The call takes the empty part once it has sent this one. Only then does its memory count no more.
+        // Keep the memory reserved until this part is sent. To find out when that is, queue an
+        // empty part behind it, and wait until the call has taken that.
         if (excess > 0 || is_last) && sender.send(Ok(Part::new())).await.is_ok() {
             drop(sender.reserve().await);
             memory.resize(SENDING_BYTES);

@@ -24,7 +24,8 @@ const PAGE_BYTES: usize = 64 << 10;
 /// While memory is to spare, a response up to this length is one page. Each page waits for a thread, which takes
 /// so long on a busy member that its watcher would fall behind.
 const WHOLE_BYTES: usize = 4 << 20;
-/// Such pages get one part in so many of the pool, since stalled watchers keep theirs.
+/// A response is read as one page only while at most `1 / WHOLE_DIVISOR` of the pool is in use,
+/// because a stalled watcher keeps its page.
 const WHOLE_DIVISOR: usize = 8;
 /// Room for what precedes the events of a message.
 const HEAD_BYTES: usize = 128;

@@ -20,7 +20,8 @@ pub(crate) struct WatchPermit {
     /// The number of [changes](etcd_auth::Auth::changes) of users and roles when all watchers were
     /// checked.
     changes: u64,
-    /// Completes at the next change. A set polls it only after a wake-up, since it takes a lock that all streams share.
+    /// Completes at the next change. `FuturesUnordered` polls it only after a wake-up, which avoids
+    /// a lock that all streams share.
     next_change: FuturesUnordered<BoxFuture<'static, ()>>,
     /// The client's identity when it was last authenticated.
     identity: Identity,

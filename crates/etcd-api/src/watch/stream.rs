@@ -431,7 +431,8 @@ impl WatchCall {
         Ok(())
     }
 
-    /// A portion counts for the key of its last event.
+    /// Records the bytes of events in portions of `RECORDED_BYTES`. Each portion is attributed to
+    /// the key of its last event.
     fn record_usage(&mut self, changed: &Changed) {
         for change in changed.iter() {
             self.unrecorded_bytes += change.record.len();

@@ -12,7 +12,7 @@ use object_store::{Certificate, ClientOptions, ObjectStore, RetryConfig};
 
 use crate::Error;
 
-/// The library's own retries, which bridge a second.
+/// How often object_store retries by itself. That covers an outage of about a second.
 const MAX_RETRIES: usize = 5;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 const CA_BUNDLE: &str = "AWS_CA_BUNDLE";

@@ -49,7 +49,8 @@ pub(crate) enum Kind {
 }
 
 impl TimelineId {
-    /// Stands for the history in the owner of a timeline that no member writes.
+    /// The history id of a timeline that is written from a copy of the cluster, and not by a
+    /// member.
     pub(crate) const HISTORY_OF_COPY: u64 = u64::MAX;
 }
 

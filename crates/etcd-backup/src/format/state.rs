@@ -9,7 +9,8 @@ pub(crate) const DAY_MICROS: i64 = 24 * 3600 * 1_000_000;
 /// These fields follow those of `Header`. All are zero in the objects of release 0.1.2.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct TimelineState {
-    /// In a heartbeat, and in an upload after it that only changes this state: the chain has every command that was acknowledged before this time.
+    /// The chain has every command that was acknowledged before this time. It is set in a
+    /// heartbeat, and repeated by following uploads that only change this state.
     #[prost(int64, tag = "8")]
     pub(crate) complete_micros: i64,
     /// The retention that is in force, as [`retention_micros`] gives it.
@@ -29,7 +30,8 @@ pub(crate) struct TimelineState {
     /// The missing objects that were reported already.
     #[prost(uint32, tag = "14")]
     pub(crate) missing_objects: u32,
-    /// When the last gap was left or found; zero once that is longer ago than the retention.
+    /// When the last gap was made or found. It is reset to zero once the gap is older than the
+    /// retention.
     #[prost(int64, tag = "15")]
     pub(crate) gap_micros: i64,
     /// The text of an [`Origin`](crate::Origin), or empty.

@@ -25,7 +25,8 @@ pub(crate) async fn page(
     let Ok(mut plans) = Plan::all(std::slice::from_ref(timeline), Target::Revision(last)) else {
         return timeline.check_intact().map(|()| None);
     };
-    // Another base may have compacted the deletion of a key that an earlier page has.
+    // All pages must use the same base. Another base may lack the deletion of a key that an earlier
+    // page has returned.
     plans.retain(|plan| request.cursor.is_none_or(|it| it.base == base_id(plan)));
     let gone = || Error::Unavailable("the base of the earlier pages is gone".to_owned());
     let plan = *plans.first().ok_or_else(gone)?;

@@ -17,7 +17,8 @@ pub(crate) async fn plans_for_time<'t>(
     time: i64,
 ) -> Result<Vec<Plan<'t>>, Error> {
     let mut plans = Plan::all(timelines, Target::Time(time))?;
-    // Time rises only between two clock resets. Of these periods, the one that gets closest is meant.
+    // If the clock was set back, a time can occur in several periods. Choose the period with the
+    // state that is closest to it.
     let period = |plan: &Plan<'_>| (plan.span.last.chain, plan.span.clock_resets);
     let shortest = BTreeMap::from_iter(plans.iter().rev().map(|plan| (period(plan), *plan)));
     if shortest.len() > 1 {

@@ -48,7 +48,7 @@ pub struct Timeline {
     /// Whether another of the described timelines has the same cluster id and was written later, as after
     /// `--force-new-cluster`.
     pub has_successor: bool,
-    /// That of the last upload.
+    /// The state that the last upload has recorded.
     state: TimelineState,
     /// Whether an object is missing or damaged.
     has_damage: bool,
@@ -66,7 +66,7 @@ pub(crate) struct Span {
     pub(crate) last: Sequence,
     /// The steps back in time before the base, in its chain.
     pub(crate) clock_resets: u32,
-    /// Those up to its end.
+    /// The steps back in time up to the end of the span.
     pub(crate) end_clock_resets: u32,
     /// No change was made between `end` and this time.
     pub(crate) complete_micros: i64,

@@ -32,7 +32,8 @@ pub(crate) async fn upload_base(
     let manifest = reading.await??;
     let end = manifest.header.end.unwrap_or_default();
     let point = end.point.unwrap_or_default();
-    // Until the chain has reached the base, a copy of this cluster could continue it differently.
+    // The manifest waits until the chain has reached the base. Before that, a copy of this cluster
+    // could continue the chain with other changes.
     context.upload_now.notify_one();
     drop(head.subscribe().wait_for(|head| head.point().index >= point.index).await);
     context.upload(&manifest, ATTEMPTS).await?;

@@ -32,7 +32,7 @@ pub(crate) async fn find_head(context: &Arc<Context>) -> Result<Head, Error> {
     let differs = last.as_ref().is_some_and(|it| source.consensus.differs_from(&it.state.checksum));
     let is_continuable = is_continuable && !differs;
     let end = match last.as_ref().map(|last| last.authenticate(&archive.keys).map(|_| last.end())) {
-        // A member that lacks the flag must not put the state there in clear.
+        // A member without a key must not upload unencrypted data to an encrypted archive.
         Some(Err(error @ Error::WrongKey(_))) if archive.keys.current_id() == 0 => {
             return Err(error);
         }

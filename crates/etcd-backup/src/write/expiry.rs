@@ -13,7 +13,8 @@ pub(crate) async fn expire(context: &Context, catalog: &mut Catalog) -> Result<(
     // A base must be old by this member's clock and by the bucket's, as either may be wrong.
     let limit = now_micros().min(catalog.newest_micros()).saturating_sub(retention);
     let mut bases = catalog.bases();
-    // A base with too early a time must not take younger ones with it.
+    // Stop at the first young base, so that a later base with a wrong, early time cannot make it
+    // expire.
     let old = bases.iter().take_while(|it| catalog.objects[it].modified_micros <= limit).count();
     bases.truncate(old);
     while let Some(kept) = bases.pop() {

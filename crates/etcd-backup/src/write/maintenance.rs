@@ -25,7 +25,8 @@ use crate::write::retention;
 const PROBE_UPLOADS: u64 = 10;
 /// The timeline is listed after this many uploads, or after [`Catalog::listing_interval`].
 const LISTING_UPLOADS: u64 = 64;
-/// A large timeline takes many requests to list, so it waits for one upload for each of these.
+/// Listings are also at least `objects / OBJECTS_PER_UPLOAD` uploads apart, because a large
+/// timeline takes many requests to list.
 const OBJECTS_PER_UPLOAD: u64 = 100;
 /// A new base is due when the changes since the last have twice its size, and at least this.
 const MIN_CHANGE_BYTES: u64 = 256 << 20;

@@ -12,9 +12,11 @@ use crate::{Error, Origin, Timeline};
 /// The other cluster gets two intervals to upload a change, and at least this time.
 const UPLOAD_TIME: Duration = Duration::from_secs(2);
 
-/// Fails if the timeline of `origin` is still being written. The restore is a rehearsal then, whose timeline would
-/// make every later restore ambiguous. A live timeline may also have ended just before a real restore, which must not
-/// wait long for its backup. So only one that grows counts, and an idle one passes.
+/// Fails if another cluster still writes the timeline of `origin`. This restore is then a
+/// rehearsal, and a timeline of its own would make every later restore ambiguous.
+///
+/// A recent upload is no proof, because the original may have failed just before a real restore. So
+/// this waits briefly, and fails only if the timeline grows. It does not detect an idle original.
 pub(crate) async fn refuse(context: &Context, origin: Origin) -> Result<(), Error> {
     let load = async || Timeline::load(&context.archive, origin.timeline, &Damage::new()).await;
     let before = load().await?;

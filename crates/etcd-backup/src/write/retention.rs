@@ -13,9 +13,12 @@ pub(crate) fn update(state: &mut TimelineState, schedule: &Schedule, catalog: &C
     let (wanted, newest) = (retention_micros(schedule.retention), catalog.newest_micros());
     let bases = catalog.bases();
     if let Some(second) = bases.get(1).or(bases.first()).filter(|_| !state.is_recorded()) {
-        // With less than this, the earlier release would have deleted the base before it. A young archive tells nothing.
+        // An earlier release recorded no retention, so estimate it from the age of the second base:
+        // a shorter retention would have deleted the first base. For a young archive the estimate
+        // is too low.
         let age = newest - catalog.objects[second].modified_micros;
-        // A retention of hours is taken to be unchanged if the bases fit it.
+        // Assume that a configured retention of an hour or more is unchanged, if the age of the
+        // bases agrees with it.
         let is_plausible = wanted >= HOUR_MICROS && age / 2 <= wanted;
         let least = if is_plausible { wanted.min(DAY_MICROS) } else { DAY_MICROS };
         state.retention_micros = ((age / DAY_MICROS - 1) * DAY_MICROS).max(least);

@@ -132,7 +132,7 @@ impl Parts {
             (None, None, None, Some(true)) => today.yesterday(),
             (None, None, None, is_named) if is_named.is_some() || self.time.is_some() => Ok(today),
             (year, Some(month), Some(day), None) => {
-                // A log without years is of the past.
+                // A date without a year, as logs write it, means its most recent occurrence.
                 let is_ahead = (month, day) > (today.month(), today.day());
                 Date::new(year.unwrap_or(today.year() - i16::from(is_ahead)), month, day)
             }

@@ -70,7 +70,8 @@ impl Zone {
         }
     }
 
-    /// With `TZ=UTC-3`, even the local zone is called UTC.
+    /// The explicit offset, or zero for a name of UTC. Such a name never means the local zone,
+    /// although `TZ=UTC-3` calls that zone UTC too.
     fn fixed_offset(&self) -> Option<Offset> {
         let is_utc = matches!(self.abbreviation.as_deref(), Some("Z" | "UT" | "UTC" | "GMT"));
         self.offset.or(is_utc.then_some(Offset::UTC))

@@ -16,7 +16,8 @@ use crate::{duration, field};
 pub struct Backup {
     /// The archive; empty for no backup.
     pub backup_url: String,
-    // Only a backup parses these two. Scripts around an etcd may use variables with their names.
+    // These two are parsed only if a backup is configured, because scripts around an etcd may use
+    // the same variable names for something else.
     backup_retention: String,
     backup_interval: String,
     /// The keys of the archive.
@@ -61,7 +62,8 @@ impl Backup {
 }
 
 const WAS: &str = ",was=";
-/// A month and a year are as long as the longest, so that no day of them is deleted.
+/// The days of each unit. Months and years have their maximum length, so that nothing expires too
+/// early.
 const DAYS: [(char, u32); 4] = [('y', 366), ('M', 31), ('w', 7), ('d', 1)];
 
 fn parse_retention(text: &str) -> Result<Duration, String> {

@@ -4,10 +4,11 @@ use etcd_backup::{Origin, Timeline};
 
 const STEP: u64 = 1_000_000_000;
 
-/// The least multiple of a billion that leaves every timeline of the archive half a billion behind.
+/// Returns the smallest bump, in whole billions, that puts the revision at least half a billion
+/// ahead of every timeline of the archive.
 ///
-/// The first hosts of a restore may run already, and write a timeline as `cluster`. That is left out,
-/// so that the last host gets the same revision.
+/// Hosts that were restored first may already write a timeline as `cluster`. That timeline is
+/// ignored, so that all hosts get the same revision.
 pub(super) fn beyond(timelines: &[Timeline], origin: Origin, cluster: Option<u64>) -> u64 {
     let is_same_restore = |it: &Timeline| {
         it.id != origin.timeline

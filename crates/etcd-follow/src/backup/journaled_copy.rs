@@ -49,7 +49,8 @@ impl JournaledCopy {
             converter: EventConverter::new(Replica::load(&storage)?),
             auth: AuthState::load(&storage)?,
             leases,
-            // So the entries of this copy come after those of all earlier ones.
+            // Start at the current time, so that the indexes are higher than those of all earlier
+            // copies.
             index: now_micros().unsigned_abs(),
             pending: Vec::new(),
         };

@@ -39,8 +39,8 @@ pub struct RestoreOptions {
     pub target: Target,
     /// Added to the revision, below which all is then compacted. Zero keeps revision and history.
     pub bump_revision: u64,
-    /// Replaces `bump_revision` by as many billions as pass all revisions of the archive, also those
-    /// of earlier restores.
+    /// Ignores `bump_revision`, and adds enough billions to exceed every revision in the archive,
+    /// including those of earlier restores.
     pub bumps_beyond_archive: bool,
     /// The members of the new cluster.
     pub cluster: NewCluster,
@@ -136,10 +136,12 @@ pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Rest
     })
 }
 
-/// A cluster that was forced from an older copy has left a timeline with writes that its own lacks.
+/// Warns if another timeline of this cluster has later revisions. That happens after
+/// `--force-new-cluster` on an outdated copy.
 fn warn_of_longer_timelines(all: &[Timeline], chosen: &Timeline, progress: &Progress) {
     let (index, own) = chosen.end().map_or((0, 0), |end| (end.index, end.revision));
-    // The revisions of a restore say nothing against the chosen timeline, unless that is empty.
+    // A restore raises the revision, so its timeline does not prove that the chosen one lacks data.
+    // It counts only if the chosen one is empty.
     let compares =
         |end: &Moment| own <= 1 || may_share_past((index, own), (end.index, end.revision));
     for other in all.iter().filter(|other| other.cluster_id == chosen.cluster_id) {
@@ -313,7 +315,7 @@ impl StateWriter<'_> {
         self.batch_bytes = 0;
         if let Some(storage) = self.storage {
             storage.commit(batch)?;
-            // At once, while a finished file is in the file cache.
+            // Index finished files now, while they are still in the page cache.
             etcd_mvcc::write_indexes(storage)?;
         }
         Ok(())

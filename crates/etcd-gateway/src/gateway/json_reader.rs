@@ -19,7 +19,7 @@ use crate::json::to_proto::transcode;
 const SMALL_BYTES: usize = 48 << 10;
 /// Up to this length JSON is parsed on the task of its request.
 const INLINE_BYTES: usize = 32 << 10;
-/// How often a value is in memory, as JSON and as protobuf.
+/// The number of copies of a value in memory: as JSON and as protobuf.
 const COPIES: usize = 2;
 /// The task yields after this many values, since one read may bring thousands.
 const VALUES_PER_YIELD: usize = 16;
@@ -106,7 +106,8 @@ impl JsonReader {
                     false => Err(GatewayError::invalid("unexpected EOF")),
                 };
             }
-            // The timeout is for each part, as a busy member may take long for the whole.
+            // Restart the stall timeout after each part, because a busy member may take long to
+            // read the whole request even from a fast client.
             if self.buffer.len() > progress + SMALL_BYTES {
                 self.reserve().await?;
                 progress = self.buffer.len();
@@ -131,8 +132,8 @@ impl JsonReader {
         wire.map_err(GatewayError::invalid)
     }
 
-    /// Runs a step over so many bytes of JSON. A long one waits for a blocking thread: many of them would hold up
-    /// all other requests.
+    /// Runs a step over this many bytes of JSON. A long one waits for a blocking thread: many of
+    /// them would hold up all other requests.
     async fn run_parser<T: Send + 'static>(
         &mut self,
         bytes: usize,

@@ -87,7 +87,7 @@ impl KeyOwner {
             namespace.prefix_range(&mut key, &mut Bytes::new());
             key
         });
-        // Records change without a revocation.
+        // Never acquire the ownership records themselves, because they change without a revocation.
         if self.records.strip(&mut stored.clone()) {
             return None;
         }

@@ -25,9 +25,10 @@ use crate::{DataPaths, Error, EtcdVersion, files};
 
 const UNFINISHED: &str = "rollback.tmp";
 const PLAN: &str = "plan";
-/// By how much the term of etcd's original WAL is raised: more elections than a cluster holds. Otherwise
-/// etcd would use terms again that name other entries in a member that has kept the later writes. This
-/// server's log is not asked, since it may be damaged, and may lag behind that member's.
+/// A rollback raises the term of etcd's original WAL by this, which is more elections than a
+/// cluster ever holds. Otherwise etcd would reuse terms, and its entries could be confused with
+/// those of a member that has kept the later writes. The term is not taken from this server's log,
+/// which may be damaged or behind that member's.
 const SKIPPED_TERMS: u64 = 1_000_000;
 
 /// The options of [`rollback()`].

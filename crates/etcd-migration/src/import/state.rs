@@ -50,7 +50,7 @@ pub(crate) fn create(
             let batch: Batch = batch?;
             progress.add(batch.byte_size());
             storage.commit(batch)?;
-            // At once, while a finished file is in the file cache.
+            // Index finished files now, while they are still in the page cache.
             etcd_mvcc::write_indexes(&storage)?;
         }
         Ok::<_, Error>(())

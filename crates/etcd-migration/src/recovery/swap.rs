@@ -148,7 +148,7 @@ impl Swap {
         }
         for directory in [&member, files::parent(&kept), &kept] {
             files::create(directory)?;
-            // A kill may have left it to root.
+            // An earlier run as root may have been killed before it set the owner.
             if files::names(directory)?.iter().all(|name| name == LOST_AND_FOUND) {
                 files::copy_owner(model, directory)?;
             }
@@ -159,7 +159,8 @@ impl Swap {
         files::remove(&self.paths.state().join(etcd_storage::RESERVE_FILE))?;
         for entry in files::names(&member)? {
             let from = member.join(&entry);
-            // The log in the `--wal-dir` takes this name.
+            // The log from `--wal-dir` will be kept under this name, so a log in `member` gets a
+            // suffix.
             let is_unused = wal_dir.is_some() && LOGS.contains(&&*entry);
             let to = files::with_suffix(&kept.join(&entry), if is_unused { ".unused" } else { "" });
             let has_log = wal_dir.as_ref().is_some_and(|it| layout::contains(&from, it));

@@ -95,7 +95,7 @@ fn read(paths: &DataPaths, mut visit: impl FnMut(Salvaged<'_>)) -> Result<(), Er
     }
     let Some(log) = log else {
         let empty = tempfile::tempdir().map_err(Error::io(&std::env::temp_dir()))?;
-        // A kept state has no log, and so has lost none.
+        // A kept state never has a log, so do not report the missing log as damage.
         let visit_state = |found: Salvaged<'_>| match &found {
             Salvaged::Damage(etcd_storage::Error::Damaged { path, .. })
                 if std::path::Path::new(path).starts_with(&empty) => {}

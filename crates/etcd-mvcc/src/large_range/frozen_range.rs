@@ -32,7 +32,8 @@ const PREV_KVS: u32 = 3;
 pub struct FrozenRange {
     rows: FrozenRevisions,
     query: RangeQuery,
-    /// A faster source than `rows` if no values are wanted. A compaction may end it.
+    /// A faster source than `rows` if no values are wanted. Reads fall back to `rows` if the
+    /// revision is compacted.
     index: Option<IndexedKeys>,
     unread: RecordList,
     field_number: u32,

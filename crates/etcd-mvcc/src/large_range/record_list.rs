@@ -56,7 +56,8 @@ pub(crate) struct RecordList {
     pushed_main: i64,
     taken_main: i64,
     pub(crate) keys: usize,
-    /// How many were not put right before or after the previous one.
+    /// The number of records whose main revision differs from that of the previous record by more
+    /// than one.
     pub(crate) jumps: usize,
     /// The length of the records as fields of a response.
     pub(crate) field_bytes: usize,

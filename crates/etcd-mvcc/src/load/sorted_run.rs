@@ -204,12 +204,13 @@ pub(crate) struct Unpacked {
 }
 
 impl Unpacked {
-    /// Is ready to unpack the change after one of `key`.
+    /// The state for unpacking a change whose predecessor has `key`.
     fn after(key: Vec<u8>) -> Unpacked {
         Unpacked { key, revision: Revision::default(), change: Change::Tombstone }
     }
 
-    /// Becomes the first change of `left`. Returns how many bytes of the key stay.
+    /// Decodes the next change from `left` into `self`. Returns how many bytes its key shares with
+    /// the previous key.
     fn unpack(&mut self, left: &mut &[u8]) -> usize {
         let number = |left: &mut &[u8]| decode_varint(left).expect("it was packed here");
         let shared = number(left) as usize;

@@ -23,8 +23,8 @@ struct LostValue {
 }
 
 impl Mvcc {
-    /// The known damage of the storage, with the first of the keys that it costs and what mends each.
-    /// Current values come first.
+    /// The known damage of the storage. The error names the first few lost values, each with its
+    /// remedy. Current values come first.
     pub fn damage(&self) -> Option<Error> {
         let damage = self.store.storage().damage()?.into();
         let mut values = Vec::from_iter(self.classify(self.store.storage().lost_rows()));
@@ -48,7 +48,8 @@ impl Mvcc {
         })
     }
 
-    /// False in doubt: damage can garble the key too, and then the index does not know it.
+    /// Whether the key was put or deleted after `revision`. Returns false if the index does not
+    /// know the key, because damage may have garbled it.
     fn is_superseded(&self, key: &[u8], revision: Revision) -> bool {
         let reader = self.reader();
         let was_live =

@@ -20,15 +20,16 @@ const SCAN_MIN: usize = 64;
 /// A scan skips at most this many unwanted rows before it seeks the next wanted one. Skipping them
 /// costs about as much as a seek.
 const SKIPPED_MAX: usize = 32;
-/// The same in bytes, for large rows.
+/// A scan also seeks once the unwanted rows have this many bytes.
 const SKIPPED_BYTES_MAX: usize = 16 << 10;
 /// A scan must find this many wanted rows per seek; otherwise lookups are faster.
 const FOUND_PER_SEEK: usize = 8;
 /// A scan makes at least this many seeks before it may fall back to lookups, because a range may
 /// start with a few scattered keys.
 const SEEKS_MIN: usize = 4;
-/// Up to this many scattered records are looked up in key order. They then form long runs, which
-/// are sent without another copy. More of them would often share a block.
+/// Up to this many scattered records are looked up in key order, so that they can be sent without
+/// another copy. Larger sets are looked up in revision order, because their records often share a
+/// block.
 const KEY_ORDER_MAX: usize = 1024;
 /// Records that a scan finds are copied into shared buffers of this many bytes.
 const BUFFER_BYTES: usize = 64 << 10;

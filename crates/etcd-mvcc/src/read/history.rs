@@ -47,7 +47,7 @@ pub(crate) enum PageEnd {
     BetweenChanges,
 }
 
-/// What a wanted change does whose record is lost.
+/// What a read does if the record of a wanted change is lost.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Losses {
     Fail,
@@ -125,8 +125,9 @@ impl Page<'_> {
         Ok(outcome?.unwrap_or(Revision::first_of(end)))
     }
 
-    /// Returns the revision after the lost row at which a scan has failed, unless `losses` forbids that.
-    /// Revisions since the last compaction have no gaps, so no other row can lie before it.
+    /// Skips the lost row at which a scan has failed, and returns the revision after it. Fails if
+    /// the row is wanted and `losses` is `Fail`. No other row is skipped, because revisions since
+    /// the last compaction have no gaps.
     fn skip_lost(
         &mut self,
         storage: &Storage,

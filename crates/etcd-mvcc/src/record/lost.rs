@@ -20,7 +20,8 @@ pub(crate) fn records(rows: Vec<LostRow>) -> impl Iterator<Item = (RecordKey, By
     })
 }
 
-/// Adds to damage the lost keys that the read wanted. Its client may have no right to see others.
+/// Adds the lost keys that the read wanted to an error about damage. Other keys are left out,
+/// because the client may have no right to see them.
 ///
 /// The error advises nothing: a read of an earlier revision does not know whether the key has a newer value.
 #[cold]
@@ -36,7 +37,7 @@ pub(crate) fn name_keys(
     )
 }
 
-/// Appends to the reason of damage.
+/// Appends remarks to the reason of a `Damaged` error.
 pub(crate) fn with_remarks(mut error: Error, remarks: impl Iterator<Item = String>) -> Error {
     if let Error::Storage(etcd_storage::Error::Damaged { reason, .. }) = &mut error {
         reason.extend(remarks.map(|remark| format!("; {remark}")));

@@ -13,7 +13,8 @@ use crate::spans;
 /// How long a stopping member waits for the keys of its lock waiters to be deleted. Orphaned keys
 /// would block the lock queues.
 const LOCK_RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
-/// A transfer of leadership takes up to so many round trips: the target catches up, is asked, and wins its election.
+/// A transfer of leadership takes up to this many round trips: the target catches up, is asked, and
+/// wins its election.
 const TRANSFER_ROUND_TRIPS: u32 = 5;
 
 impl Server {

@@ -8,7 +8,7 @@ use crate::generation::Generation;
 use crate::revisions::{IndexedFile, ReclaimPolicy, rewrite_bytes};
 use crate::space::free_space::{self, Reserve, SHORT_BYTES};
 
-/// While clients may write, a rewrite stays this far from making the disk count as full.
+/// While the member accepts puts, a rewrite leaves this much free space above the level "full".
 const BUSY_MARGIN_BYTES: u64 = 2 << 20;
 /// The number of obsolete revision files at which a flush is due: only a flush can remove them.
 const OBSOLETE_FILES_MAX: usize = 8;

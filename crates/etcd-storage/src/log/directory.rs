@@ -95,7 +95,7 @@ impl Directory {
 
     /// Remembers the newest synced frame, so that a start detects if it is missing.
     pub(super) fn set_newest(&mut self, segment: u64, frame: u64) {
-        // Without syncs a power failure may lose the frame, but not the file that names it.
+        // Without syncs, a power failure could lose the frame and keep the file that names it.
         if self.sync {
             self.newest.update(FrameId { segment, frame });
         }

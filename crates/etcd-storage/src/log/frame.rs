@@ -37,7 +37,8 @@ const FIRST_NUMBERS: Range<u64> = 1..1 << 62;
 /// Capacity that is kept between two frames.
 const KEPT_CAPACITY: usize = 8 << 20;
 
-/// The longest frame in which a flipped bit is corrected. Other damage passes for one once in 2,000 such frames.
+/// The longest frame in which a flipped bit is corrected. At this length, other damage is mistaken
+/// for a flipped bit in one of 2,000 cases.
 const CORRECTED_BYTES_MAX: usize = 256 << 10;
 
 const ENTRY: u8 = 1;

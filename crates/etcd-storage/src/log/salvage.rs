@@ -24,7 +24,8 @@ pub(crate) fn salvage(directory: &Path, visit: &mut dyn FnMut(Salvaged<'_>)) {
                 corrected.push(path.clone());
             }
             let rest = &*rest;
-            // A value may look like a frame, but a client does not know the numbers.
+            // A client can store a value that looks like a frame, but cannot guess a frame number
+            // close to the last one.
             let is_near = |it: &Frame<'_>| {
                 last.is_none_or(|last| (1..1 << 32).contains(&it.header.number.wrapping_sub(last)))
             };

@@ -129,8 +129,9 @@ pub(super) fn verify(block: &[u8], file: u64, offset: u32) -> Option<&[u8]> {
     (is_complete && checksum(block, file, offset) == header.checksum).then_some(rows)
 }
 
-/// Flips the one bit that makes the checksum right, if there is one. Two flipped bits never pass for
-/// one. Other damage does once in 2³² for each bit of the block.
+/// Flips the one bit that makes the checksum right, if there is one. Two flipped bits are never
+/// mistaken for one. For other damage, the chance of that mistake is the block's length in bits
+/// divided by 2³².
 pub(super) fn correct_one_bit(block: &mut [u8], file: u64, offset: u32) {
     let Some(header) = block.first_chunk() else {
         return;

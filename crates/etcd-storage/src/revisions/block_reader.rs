@@ -86,7 +86,8 @@ impl BlockReader {
         let is_loaded =
             is_same_file && start >= self.offset && (end - self.offset) as usize <= self.len;
         if !is_loaded {
-            // To decompress a block in vain costs more than a system call.
+            // Compressed files get no readahead, because decompressing an unneeded block costs more
+            // than a system call.
             self.readahead = if is_sequential && !file.file.is_compressed() {
                 (self.readahead * 2).clamp(end - start, READ_BYTES.max(end - start))
             } else {

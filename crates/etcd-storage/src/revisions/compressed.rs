@@ -57,7 +57,7 @@ struct Layout {
 #[derive(Debug, Clone)]
 struct Trailer {
     dictionary: Vec<u8>,
-    /// One more than there are frames.
+    /// The start of each frame, followed by the end of the last one.
     bounds: Vec<Bound>,
 }
 

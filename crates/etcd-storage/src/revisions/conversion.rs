@@ -53,7 +53,8 @@ impl Replacement {
         Ok(Some(target))
     }
 
-    /// Decompresses the first `bytes` of a compressed file. After a crash it may hold more.
+    /// Decompresses the first `bytes` of a compressed file. After a crash the file may be longer
+    /// than that.
     pub(crate) fn plain(source: &RowFile, bytes: u64) -> Result<Replacement, Error> {
         let target = Replacement::create(source, bytes, Reserve::Small)?;
         let failed = |error| Error::from_io(&target.path, &error);

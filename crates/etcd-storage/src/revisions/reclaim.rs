@@ -49,7 +49,8 @@ impl Revisions {
     ) -> Result<Option<Vec<IndexedFile>>, Error> {
         self.close_active_file(policy)?;
         let pinned = self.appender().files_with_pinned_copies();
-        // So all slow readers together keep at most one old copy of a row.
+        // A file is not rewritten while a reader holds its previous copy. So slow readers keep at
+        // most one old copy of each row on disk.
         let must_wait = |file: &IndexedFile| {
             policy != ReclaimPolicy::AnyDeleted && pinned.contains(&file.file.number)
         };
@@ -113,8 +114,8 @@ impl Revisions {
         copied.inspect_err(|_| target.remove())
     }
 
-    /// Indexes and compresses a new file if its sources were. It is not synced yet, so its plain form
-    /// need never reach the disk.
+    /// Indexes the new file if a source has an index, and compresses it if a source is compressed.
+    /// The file is not synced yet, so its plain form need never reach the disk.
     fn finish_like(
         &self,
         mut new: IndexedFile,
@@ -195,7 +196,7 @@ fn pick_files(
     let due = (0..closed.len()).filter(|at| is_due(&closed[*at]) && can_copy(&closed[*at..=*at]));
     let picked = due.max_by_key(|at| deleted_percent(&closed[*at]));
     let mut first = picked.or_else(|| closed.windows(2).position(fit))?;
-    // Neighbours that fit are taken along, or a join would copy the rows a second time.
+    // Include the neighbours that fit. Otherwise a later join would copy the rows a second time.
     let mut last = first;
     while first > 0 && fit(&closed[first - 1..=last]) {
         first -= 1;

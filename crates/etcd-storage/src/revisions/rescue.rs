@@ -58,7 +58,8 @@ impl IndexedFile {
             return Some(intact);
         }
         let corrected = self.correct_one_bit(block, &bytes);
-        // In a long block a wrong correction is too likely, so it only helps to identify the row.
+        // A correction of a long block is too likely to be wrong, so it is used only to identify
+        // the lost row.
         let trusted = corrected.as_deref().filter(|it| it.len() <= CORRECTED_BYTES_MAX);
         let checked = || self.check_rows_by_index(block, bytes.get(HEADER_LEN..)?);
         trusted.and_then(verified).or_else(checked).or_else(|| {

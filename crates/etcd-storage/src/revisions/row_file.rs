@@ -177,7 +177,8 @@ impl RowFile {
         compressed.is_some_and(|it| it.correct_frame(&self.file, bytes, offset, is_right))
     }
 
-    /// Fails if what belongs to no block is damaged, even if that costs no row.
+    /// Fails if the header or the trailer of a compressed file is damaged, even if all rows are
+    /// readable.
     pub(super) fn verify_form(&self) -> Result<(), Error> {
         let Some(compressed) = &self.compressed else { return Ok(()) };
         read_twice(&self.path, || compressed.verify(&self.file))
@@ -218,7 +219,8 @@ impl RowFile {
         matches!((own, other), (Ok(own), Ok(other)) if own == other)
     }
 
-    /// Cuts off everything after the first `bytes`. In a compressed file it stays, and is not read.
+    /// Cuts off everything after the first `bytes`. A compressed file keeps the excess, which is
+    /// never read.
     pub(super) fn truncate(&self, bytes: u32) -> Result<(), Error> {
         if self.is_compressed() {
             return Ok(());

@@ -38,7 +38,7 @@ pub(crate) fn disk(directory: &Path) -> Result<Disk, Error> {
     ReserveFile::beside(directory).disk(directory)
 }
 
-/// Whether a write that is not needed fits without the reserve file.
+/// Whether an optional write fits without using the reserve file.
 pub(crate) fn has_spare(directory: &Path, bytes: u64) -> Result<bool, Error> {
     Ok(Disk::measure(directory)?.free >= bytes + FREE_BYTES_MIN)
 }

@@ -15,11 +15,14 @@ use crate::space::disk::Disk;
 /// The name of the [reserve](crate::Storage::adjust_reserve) in the directory of a state. It holds no data.
 pub const RESERVE_FILE: &str = "etcd-reserve";
 
-/// The most that it holds. With one segment of the raft log this is less than etcd allocates for its own.
+/// The maximum size of the reserve file. Even with one segment of the raft log, this is less than
+/// etcd preallocates for its WAL.
 const HELD_BYTES_MAX: u64 = 96 << 20;
-/// It grows only on a disk with less free space, which takes seconds to fill.
+/// The reserve file grows only while the disk has less free space than this. Filling this much
+/// takes seconds, which leaves time to react.
 const AMPLE_BYTES: u64 = 2 << 30;
-/// It changes by at least this much, which is also left for small writes beside the one that needs room.
+/// The minimum change of the reserve file's size. When the file shrinks for a write, at least this
+/// much more is freed for other small writes.
 const STEP_BYTES: u64 = 2 << 20;
 
 /// The reserve of one state. Its space counts as free for the member's own writes.
@@ -73,7 +76,8 @@ impl ReserveFile {
         }
     }
 
-    /// While it is locked, its size and the free space fit together.
+    /// Opens and locks the file, if it is on the disk of `directory`. The lock keeps its size
+    /// consistent with a measurement of the free space.
     fn lock_on_disk_of(&self, directory: &Path) -> Option<File> {
         let file = File::options().write(true).open(&self.path).ok()?;
         let is_on_disk = file.metadata().ok()?.dev() == directory.metadata().ok()?.dev();

@@ -3,8 +3,8 @@
 use crate::{Error, LostRow, Storage};
 
 impl Storage {
-    /// The first known damage of the current state that costs any row. It ends when the lost rows are
-    /// deleted. Reads that returned no error were not affected.
+    /// The first known damage that makes a row of the current state unreadable. It is no longer
+    /// reported once the lost rows are deleted. Reads that returned no error were not affected.
     pub fn damage(&self) -> Option<Error> {
         self.generation().damage()
     }
@@ -19,8 +19,9 @@ impl Storage {
         self.generation().revisions.contents().recheck_losses();
     }
 
-    /// Sets whether no other member has the rows of the files that exist now. Then a damaged block
-    /// gets two more chances, which a copy from elsewhere would beat:
+    /// Sets whether this member has the only copy of the rows in the existing files. If so, a
+    /// damaged block is recovered in two more ways, which are less reliable than a copy from
+    /// another member:
     ///
     /// * If it is small, its checksum corrects a single flipped bit.
     /// * Without an index file, [summaries](Storage::summaries) come from its unverified bytes.

@@ -63,8 +63,9 @@ impl Storage {
         KeptCopy::list(self.shared.generations.root())
     }
 
-    /// Makes a durable [checkpoint](Storage::checkpoint) beside the state, and returns its directory. `number`
-    /// identifies the state, so an earlier copy with this reason and number stands for it. May block.
+    /// Makes a durable [checkpoint](Storage::checkpoint) beside the state, and returns its
+    /// directory. `number` identifies the state, so an existing copy with the same reason and
+    /// number is reused. May block.
     ///
     /// # Errors
     /// `NoSpace` or `Io`.

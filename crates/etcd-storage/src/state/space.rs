@@ -16,11 +16,12 @@ impl Storage {
         self.reserve().disk(directory)
     }
 
-    /// Keeps up to 96 MiB of a disk that is filling up from other programs, and gives them back as the
-    /// state needs them. To be called whenever the free space is measured. May block.
+    /// Resizes the reserve file. On a disk that is filling up, it holds up to 96 MiB for the state,
+    /// so that other programs cannot take them. Call this whenever you measure the free space. May
+    /// block.
     pub fn adjust_reserve(&self) {
         let generation = self.generation();
-        // A flush relies on the room that it has made.
+        // The reserve must not take back the space that a running flush has freed for itself.
         if generation.is_writable
             && !generation.is_flushing()
             && let Err(error) = self.reserve().adjust()
@@ -34,8 +35,8 @@ impl Storage {
         self.generation().refuses_puts.store(refuses_puts, Ordering::Relaxed);
     }
 
-    /// What rewrites will give back to the disk: the file in progress, and replaced ones that are still
-    /// read. May block.
+    /// The disk space that rewrites use temporarily: the file that is being written, and replaced
+    /// files that are still read. May block.
     pub fn borrowed_bytes(&self) -> u64 {
         self.generation().borrowed_bytes()
     }

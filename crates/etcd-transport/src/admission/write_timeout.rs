@@ -98,7 +98,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<S> {
         self.stream.is_write_vectored()
     }
 
-    /// A socket is flushed at once, even while a write waits, so only a flush that had to wait is progress.
+    /// Only a flush that had to wait counts as progress, because the flush of a plain socket
+    /// succeeds even while a write is blocked.
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let flushed = self.poll_timed(cx, S::poll_flush);
         if std::mem::replace(&mut self.is_flushing, flushed.is_pending()) && flushed.is_ready() {

@@ -99,7 +99,8 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Send + Unpin> AnyQueue for Q
 struct Queue<B> {
     source: Source<B>,
     unread: BytesMut,
-    /// Counts what h2 may hold, from when `unread` is full until the handler has read all that there is.
+    /// Counts the data that h2 may buffer. It is set when `unread` is full, and cleared when the
+    /// handler has caught up.
     window: Option<Reservation>,
     _call: Charge,
     budget: Budget,

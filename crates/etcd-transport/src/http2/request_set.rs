@@ -15,8 +15,9 @@ const SAMPLE_INTERVAL: u8 = 15;
 const SLOW_POLL: Duration = Duration::from_micros(100);
 /// A slow sample adds this to the score of a stream, and a fast one takes one off.
 const SLOW_SCORE: u8 = 4;
-/// At the score of this many slow samples, a stream gets a task of its own. One says little, since
-/// the thread may have been preempted. Other streams stay, so that their responses share a write.
+/// A stream gets its own task when its score equals this many slow samples. A single sample proves
+/// little, since the thread may have been preempted. Other streams stay on the connection's task,
+/// so that their responses share a write.
 const SLOW_SAMPLES: u8 = 2;
 /// How many requests are polled before the connection is polled again.
 const MAX_READY: usize = 64;

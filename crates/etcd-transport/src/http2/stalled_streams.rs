@@ -18,17 +18,19 @@ use tonic::Status;
 use crate::admission::{Account, OpenStream, STALLED_STREAM_BYTES};
 use crate::http2::read_ahead::ReadAhead;
 
-// hyper's future owns the body, and offers no other way between it and the [`TimedStream`] around it.
+// The body and the [`TimedStream`] communicate through these variables, because hyper's future lies
+// between them and gives no access to the body.
 thread_local! {
     static BODY_POLL: Cell<Option<BodyPoll>> = const { Cell::new(None) };
-    /// Set during the poll of a stream whose response has had no data yet. The first data take it.
+    /// Set while a stream is polled whose response has had no data yet. The body takes the account
+    /// to count its first data.
     static ACCOUNT: Cell<Option<Arc<Account>>> = const { Cell::new(None) };
 }
 
 /// The result of the last poll of a body.
 #[derive(Clone, Copy)]
 enum BodyPoll {
-    /// The first data, which are counted by themselves.
+    /// The body has returned its first data, which are counted separately.
     First,
     Ready,
     Pending,

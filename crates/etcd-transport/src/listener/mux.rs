@@ -130,7 +130,8 @@ fn refuse(request: &Request<Incoming>) -> ResponseFuture {
     Box::pin(std::future::ready(Ok(refusal(request))))
 }
 
-/// The response to a request for whose stream there is no room. A delay would keep the stream.
+/// The response to a request whose stream does not fit into the budget. It is sent at once, because
+/// a delay would keep the stream in memory.
 fn refusal(request: &Request<Incoming>) -> Response<Body> {
     let text = etcd_budget::Error::Exhausted.to_string();
     if is_grpc(request.version(), request.headers()) {

@@ -56,8 +56,9 @@ const MAX_ACCEPT_BACKOFF: Duration = Duration::from_secs(1);
 
 /// A limit of streams from this number on counts as not set.
 const UNLIMITED_STREAMS: u32 = i32::MAX.unsigned_abs();
-/// A connection may then have one stream for this many bytes of the memory limit, which is more watches than fit. It
-/// bounds the refusals that h2 keeps for a client that does not read them.
+/// Without a configured limit, a connection may open one stream per this many bytes of the memory
+/// limit. Watches run out of memory before that. The limit only bounds the refusals that h2 buffers
+/// for a client that does not read them.
 const MEMORY_PER_STREAM: usize = 8 << 10;
 
 /// One bound address.
@@ -387,7 +388,8 @@ async fn serve_requests(
     let served = pin!(http.serve_connection_with_upgrades(TokioIo::new(io), mux));
     let time_slice = TimeSlice::new(shared.scheduler.clone());
     let mut driver = ConnectionDriver::new(served, new_requests, flusher, time_slice);
-    // In a set it is polled only when it is woken: a poll takes locks that all connections share.
+    // `FuturesUnordered` polls this future only when it is woken. That matters, because each poll
+    // takes locks that all connections share.
     let mut closing =
         FuturesUnordered::from_iter([shared.shutdown.run_until_cancelled(account.evicted())]);
     let ended = tokio::select! {

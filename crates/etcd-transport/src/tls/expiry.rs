@@ -13,7 +13,8 @@ use crate::tls::pem;
 pub struct Expiry {
     /// When the first certificate of the presented chain expires.
     pub certificate: Option<i64>,
-    /// When the first trusted CA expires that has no successor of its name in the file.
+    /// When the first trusted CA expires. A CA is ignored if the file has a successor with the same
+    /// name.
     pub authority: Option<i64>,
 }
 

@@ -96,7 +96,8 @@ async fn next_page(
     Ok(page)
 }
 
-/// Sets `prev_kv` in the events of a page, where that is still known. `values` has some keys as the page finds them.
+/// Sets `prev_kv` in the events of a page, where that is still known. `values` caches the values
+/// that some keys had before this page.
 async fn add_previous_values(
     reader: &PastReader,
     changes: &mut [Change],

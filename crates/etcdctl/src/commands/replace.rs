@@ -21,7 +21,7 @@ use crate::terminal::print;
 
 /// The pause between two steps, and the time by which a learner may lag.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// So many times in a row the learner must have kept up.
+/// The learner must have kept up in this many consecutive checks.
 const STABLE_CHECKS: u32 = 3;
 /// Refusals that end by themselves, or show that an earlier attempt has succeeded.
 const PASSING_ERRORS: [&str; 5] = [
@@ -153,7 +153,8 @@ impl Replacement {
         header.is_some_and(|it| (it.cluster_id, it.member_id) == (self.cluster, member.id))
     }
 
-    /// The leader asks only for nine tenths of the log, which in an old cluster can be days too few.
+    /// Promotes the learner once it keeps up. The leader's own check requires only 90 % of the log,
+    /// so in an old cluster it accepts a learner that is days behind.
     async fn promote(&mut self, new: &pb::Member, live: &[&pb::Member]) -> Result<String, Error> {
         let kept_up = std::mem::take(&mut self.kept_up);
         let Ok(learner) = self.client.at(&new.client_urls) else {

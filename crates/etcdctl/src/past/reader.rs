@@ -24,7 +24,8 @@ use crate::past::keys::Keys;
 use crate::settings::Settings;
 
 const PAGE_KEYS: usize = 1000;
-/// Up to so many keys are read from the archive one by one, since the whole store may lie between them.
+/// Up to this many keys are read from the archive one by one, since the whole store may lie between
+/// them.
 const SINGLE_KEYS: usize = 4;
 /// The time for a page unless `--command-timeout` is set. The archive may be far away.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(300);

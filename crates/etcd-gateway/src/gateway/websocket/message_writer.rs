@@ -32,7 +32,7 @@ impl<S: AsyncWrite + Unpin> MessageWriter<S> {
         MessageWriter { socket, is_in_message: false, is_in_frame: false }
     }
 
-    /// Itself, unless the client waits for the rest of a frame or a message.
+    /// Returns the writer, or `None` if it has sent only a part of a frame or a message.
     pub(crate) fn between_messages(self) -> Option<Self> {
         (!self.is_in_message && !self.is_in_frame).then_some(self)
     }

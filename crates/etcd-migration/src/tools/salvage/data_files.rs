@@ -16,7 +16,8 @@ impl DataFiles {
     pub(super) fn find(paths: &DataPaths) -> DataFiles {
         let DataPaths { data_dir: directory, wal_dir } = paths;
         if !paths.member().exists() && directory.join("state").exists() {
-            // It is a member's own directory. The log of `member.damaged` was moved within the `--wal-dir`.
+            // The path is a `member` directory, and not a data directory. With `--wal-dir`, the log
+            // of `member.damaged` is in `log.damaged` there.
             let is_moved = directory.ends_with("member.damaged");
             let log = match wal_dir.as_ref().map(|it| (it, it.join("log.damaged"))) {
                 Some((_, moved)) if is_moved && moved.exists() => moved,

@@ -9,7 +9,8 @@ use etcd_proto::leasepb::Lease;
 use etcd_storage::{Batch, Storage, Table};
 use prost::Message;
 
-/// The time to live of a lease whose own is lost. A client that still holds it has so long to renew it.
+/// The TTL with which a lost lease is granted again. A client that still holds the lease has this
+/// long to renew it.
 const TTL_SECONDS: i64 = 600;
 const AUTH_ENABLED: &[u8] = b"authEnabled";
 /// The user that authentication needs, and its role, which needs no row.

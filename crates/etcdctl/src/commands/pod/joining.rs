@@ -107,7 +107,7 @@ async fn look_around(context: &Context, survey: &Survey) -> EmptyPod {
     let Context { names, own, .. } = context;
     let set = kubernetes::statefulset(&names.statefulset(own.is_replica)).await;
     let size = set.map(|set| set.map_or(0, |set| set.replicas)).map_err(|it| it.to_string());
-    // That takes many calls, and matters only to a founder.
+    // Checking the volumes takes many calls, so only the pod that may found the cluster does it.
     let volumes = match size {
         Ok(size) if survey.members.is_none() && *own == Pod::voter(0) => {
             volumes(context, size).await.map_err(|error| error.to_string())

@@ -17,8 +17,9 @@ use super::objects::{PodObject, StatefulSet, is_deleted};
 
 /// Where the kubelet mounts the service account.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-/// The kubelet renews no token of a deleted pod. Most clusters extend the account's own token, which is for an hour. The
-/// chart asks for this one, which outlasts the grace period, for the others.
+/// A fallback token that outlasts the grace period, because the kubelet renews no token of a
+/// deleted pod. It is needed on clusters that do not extend the service account's own token beyond
+/// its hour.
 const LASTING_TOKEN: &str = "/etc/etcd/kubernetes/token";
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -81,7 +82,8 @@ pub(super) async fn set_waiting(name: &str, reason: Option<&str>) -> Result<(), 
         "firstTimestamp": now,
         "lastTimestamp": now,
     });
-    // Unlike a POST, this creates it under a role that names it.
+    // Create the event with PUT, because a role that is restricted to named objects cannot allow a
+    // POST.
     call(Method::PUT, "api/v1", &format!("/events/{name}.waiting"), &event).await.map(drop)
 }
 

@@ -16,7 +16,8 @@ use super::surplus::Surplus;
 use super::survey::Survey;
 use crate::Result;
 
-/// A member that has not been ready for so long, and in so many checks, is of no use to its cluster.
+/// A member counts as unwell once it has failed this many checks and has not been ready for
+/// `UNREADY_TIME`.
 const UNREADY_CHECKS: u32 = 3;
 const UNREADY_TIME: Duration = Duration::from_secs(10);
 

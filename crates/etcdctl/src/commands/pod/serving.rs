@@ -14,14 +14,16 @@ use crate::Result;
 /// The pauses between two checks of a member that is not ready, and of one that has nothing to do.
 const UNREADY_INTERVAL: Duration = Duration::from_secs(2);
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
-/// A start or an election takes less.
+/// A member says why it is not ready only after this time, which is longer than a normal start or
+/// election.
 const QUIET_TIME: Duration = Duration::from_secs(15);
 
 /// Why a member must not run in this pod.
 pub(super) enum Misplaced {
     /// The cluster does not list it.
     Removed,
-    /// Its data are a copy of those of the member with this peer URL, which the volume did not tell.
+    /// Its data are a copy of the member with this peer URL. That could not be seen on the volume
+    /// before the start.
     Copied(String),
 }
 

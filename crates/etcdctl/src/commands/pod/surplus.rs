@@ -14,7 +14,7 @@ use super::survey::{Health, Member};
 use crate::Result;
 use crate::log::log;
 
-/// So long a member has after it has closed its ports, to finish its clients' requests.
+/// How long a member gets to finish its clients' requests after it has closed its ports.
 const DRAIN_TIME: Duration = Duration::from_secs(3);
 
 #[derive(Default)]

@@ -22,7 +22,7 @@ const BUSY_INTERVAL: Duration = Duration::from_secs(2);
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 /// Enough to see that another pod keeps crashing.
 const LINGER_TIME: Duration = Duration::from_secs(120);
-/// So many restarts without becoming ready show that a container keeps crashing.
+/// This many restarts without becoming ready show that a container keeps crashing.
 const CRASHES: u64 = 2;
 
 /// By their uids, the pods that were not ready at the last check: since when, and their restarts until then.
@@ -43,8 +43,9 @@ pub(super) async fn evict_outdated(context: &Context) -> Infallible {
     }
 }
 
-/// Delays the end of an up-to-date pod whose server has refused to start, while outdated pods may be why no member is
-/// ready. The server of a removed member does so until a quorum confirms the removal, and no other pod may be running.
+/// Keeps an up-to-date pod alive after its server has refused to start, so that it can evict
+/// outdated pods while no member is ready. No other pod may be running to do that. For example, the
+/// server of a removed member refuses to start until a quorum confirms the removal.
 pub(super) async fn linger(context: &Context) {
     let Context { names, own, peers, .. } = context;
     let is_needed = async || {

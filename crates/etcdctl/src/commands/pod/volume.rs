@@ -37,8 +37,9 @@ impl Volume {
         mark(&self.protected_mark(), is_protected)
     }
 
-    /// The peer URL of the data's member. For data that no pod has recorded it for, those of all members, which the
-    /// server lists unless it has always been alone.
+    /// The peer URL that a pod has recorded for these data. Without one, it returns the peer URLs
+    /// of all members from `member/peers`, which a member that has always been alone does not
+    /// write.
     pub(super) fn peer_urls(&self) -> Vec<String> {
         let files = [self.peer_url_file(), self.data_dir.join("member/peers")];
         let text =

@@ -16,9 +16,10 @@ use crate::key_range::{prefix_end, prefix_request, successor};
 
 const PAGE_KEYS: i64 = 100;
 const MAX_PAGES: usize = 100;
-/// So many values stand for the rest of a prefix.
+/// This many values stand for the rest of a prefix.
 const SAMPLES: usize = 20;
-/// To find them, a scan lists keys in pages. After so many, each prefix gets only one.
+/// The most pages of keys that a scan lists to find its samples. After that, each prefix gets only
+/// one page.
 const MAX_LISTED_PAGES: usize = 100;
 const LISTED_PAGE_KEYS: i64 = 2000;
 

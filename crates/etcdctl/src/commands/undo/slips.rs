@@ -29,7 +29,8 @@ pub(super) fn stray_word(args: &ParsedArgs) -> Option<String> {
     })
 }
 
-/// A key that is older than a snapshot of the same cluster is in it, with the same creation.
+/// Detects a snapshot of another cluster. In the same cluster, a key that was created before the
+/// snapshot must be in it, with the same create revision.
 pub(super) fn other_cluster(steps: &[Step], snapshot_revision: i64) -> Option<String> {
     let step = steps.iter().filter(|step| step.status == Status::Planned).find(|step| {
         let created = step.target.as_ref().map(|kv| kv.create_revision);

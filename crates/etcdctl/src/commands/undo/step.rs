@@ -35,7 +35,8 @@ pub(super) enum Status {
 }
 
 impl Step {
-    /// `None` if the key is as it should be. One whose value is lost never is.
+    /// `None` if the key already has the target value and lease. A lost value never counts as
+    /// equal.
     pub(super) fn new(now: Option<&KeyValue>, target: Option<KeyValue>) -> Option<Step> {
         let [have, want] = [now, target.as_ref()].map(|kv| kv.map(|kv| (&kv.value, kv.lease)));
         let is_target_lost = target.as_ref().is_some_and(is_lost);

@@ -53,7 +53,8 @@ pub(super) async fn execute(client: &Client, steps: &mut [Step]) -> Result {
     Ok(())
 }
 
-/// Writes all steps, or none: then the status is that of at least one, or of their sum.
+/// Writes all steps in one txn, or none. After a failure, the status applies to at least one step,
+/// or for `TooLarge` to their total size.
 async fn write(client: &Client, batch: &[&mut Step]) -> Result<Status, Error> {
     let (compare, success) = batch.iter().map(|step| (guard(step), operation(step))).unzip();
     let txn = TxnRequest { compare, success, failure: Vec::new() };

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use crate::commands::pod::names::{Names, Pod};
 
-/// Longer than a check takes when nothing answers.
+/// The time that each pod with a higher ordinal gets to stop first. It is longer than a check takes
+/// when nothing answers.
 const HEAD_START: Duration = Duration::from_secs(30);
 
 /// What the Kubernetes API says about the kubelet's signal.
@@ -147,7 +148,9 @@ impl Situation {
         }
     }
 
-    /// Whether a restart before the surplus voters have left costs no more than one after that.
+    /// Whether this pod may restart before the surplus voters have left. The other remaining voters
+    /// must be ready, and the restart must keep the quorum, unless the final cluster is too small
+    /// for that anyway.
     fn may_overtake_surplus(&self, others: &BTreeSet<u32>) -> bool {
         let stays = |it: &u32| self.ready.contains(it) && !self.terminating.contains(it);
         let keeps_quorum = others.intersection(&self.running).count() * 2 > others.len() + 1;

@@ -6,7 +6,8 @@
 
 use std::time::Duration;
 
-/// How long a pod without a running member gets to recover. Whoever has watched it for so long has run for so long.
+/// How long a pod without a running member gets to recover. The wait also proves that the observing
+/// pod has run for this long.
 const STUCK_TIME: Duration = Duration::from_secs(15);
 /// The same for a member that runs. It may be catching up, or waiting for an election.
 const UNREADY_TIME: Duration = Duration::from_secs(60);
