@@ -14,10 +14,11 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     let members = survey.members.iter();
     let copies = members.clone().filter_map(|it| copy(survey, it));
     if !survey.has_quorum {
-        return [no_quorum(survey)].into_iter().chain(copies).collect();
+        // The refused process may be a member that the quorum lacks. Admitting it loses nothing, so that comes first.
+        return copies.chain([no_quorum(survey)]).collect();
     }
-    let mut findings: Vec<_> = members.clone().filter_map(|it| check_member(survey, it)).collect();
-    findings.extend(copies);
+    let own = members.clone().filter_map(|it| check_member(survey, it));
+    let mut findings: Vec<_> = copies.chain(own).collect();
     // Otherwise the endpoint may be that of a member which has its own finding.
     if members.clone().all(|member| member.last.id().is_some()) {
         findings.extend(survey.silent_endpoints.iter().map(|Endpoint { url, sample }| {
@@ -44,13 +45,15 @@ fn copy(survey: &Survey, member: &Member) -> Option<Finding> {
     let id = member.record.id;
     let refusal = |it: &Member| it.last.metrics.of_peer("etcd_member_copy_refused", "Remote", id);
     let witness = survey.members.iter().find(|it| refusal(it) > Some(0.0))?.name();
-    let predicate =
-        "has its id used by a process that does not answer at its peer URLs, and is refused";
+    let urls = member.record.peer_urls.join(",");
+    let predicate = format!(
+        "has its id used by a process that does not answer at its peer URLs ({urls}), and is refused"
+    );
     Some(
-        Finding::about(member, "copy", predicate)
+        Finding::about(member, "copy", &predicate)
             .note(&format!("The log of {witness} has the address of that process after `refused a process`."))
             .note("If it runs on a copy of the member's data, stop it. If it is the member, let the others connect to it.")
-            .note("If the member has moved:")
+            .note("If the member has moved, or those URLs are wrong, correct them. Without a quorum, do so at each member that answers:")
             .run(format!("etcdctl member update {id:x} --peer-urls NEW_URL")),
     )
 }
