@@ -7,6 +7,7 @@ pub(crate) mod keep_alive_batcher;
 pub(crate) mod leadership;
 pub(crate) mod time_to_live;
 pub(crate) mod renewal;
+mod pending_commands;
 pub(crate) mod expiry;
 pub(crate) mod renewal_queue;
 pub(crate) mod keep_alive_stream;

@@ -86,7 +86,6 @@ pub(crate) struct LeaderState {
     elected_at: Option<Instant>,
     /// When this member last lost its leader.
     lost_at: Option<Instant>,
-    pub(crate) is_apply_overtaken: bool,
 }
 
 impl LeaderWatch {
@@ -285,30 +284,9 @@ impl LeaderWatch {
     /// Completes when another member than `leader` leads, or none; with an error when raft has stopped. A leader that
     /// is only silent does not complete it.
     pub(crate) async fn changed_from(&mut self, leader: &Leader) -> Result<(), Ended> {
-        self.wait_until(|watch| !watch.current().is_same_member(leader)).await
-    }
-
-    /// Whether this member leads, and is still applying an entry that another voter has applied.
-    pub(crate) fn is_apply_overtaken(&self) -> bool {
-        self.state.borrow().is_apply_overtaken
-    }
-
-    /// As [`LeaderWatch::changed_from`], but also completes when [`LeaderWatch::is_apply_overtaken`] changes.
-    pub(crate) async fn changed_or_overtaken(
-        &mut self,
-        leader: &Leader,
-        was_overtaken: bool,
-    ) -> Result<(), Ended> {
-        self.wait_until(|it| {
-            it.is_apply_overtaken() != was_overtaken || !it.current().is_same_member(leader)
-        })
-        .await
-    }
-
-    async fn wait_until(&mut self, holds: impl Fn(&LeaderWatch) -> bool) -> Result<(), Ended> {
         loop {
             self.state.mark_unchanged();
-            if holds(self) {
+            if !self.current().is_same_member(leader) {
                 return Ok(());
             }
             self.state.changed().await.map_err(|_| Ended)?;

@@ -44,8 +44,6 @@ pub(crate) struct Leadership {
     quorum: Quorum,
     /// When this member was last elected, or confirmed by a quorum.
     led_at: Option<Instant>,
-    /// The last step that found a new applied index.
-    applied_at: Instant,
     election: Election,
     /// It starts anew with each epoch of [`LeaderLiveness`].
     following: Following,
@@ -68,7 +66,6 @@ impl Leadership {
             liveness: LeaderLiveness::new(timing.leader_timeout()),
             quorum: Quorum::new(timing.election_timeout),
             led_at: None,
-            applied_at: now,
             election: Election::new(now),
             following: Following::default(),
             leading: Leading::default(),
@@ -110,9 +107,6 @@ impl Leadership {
         }
         let before = std::mem::replace(&mut self.view, view);
         self.now = now;
-        if before.applied != self.view.applied {
-            self.applied_at = now;
-        }
         if before.led_term() != self.view.led_term() {
             self.leading = Leading::default();
             self.progress = ProgressChecks::default();
@@ -136,6 +130,11 @@ impl Leadership {
     /// Notes that a follower has accepted a request. Returns whether a step is due.
     pub(crate) fn responded(&mut self, now: Instant, response: Response) -> bool {
         self.quorum.record(now, &self.view, response)
+    }
+
+    /// Notes a ping on a connection that a member has opened. That outdates its report that it cannot connect.
+    pub(crate) fn pinged_by(&mut self, member: u64) {
+        self.leading.reports.remove(&member);
     }
 
     /// Notes that a connection to a member broke.
@@ -197,35 +196,8 @@ impl Leadership {
         self.quorum.follower(follower).map_or(Duration::ZERO, |it| it.response_time())
     }
 
-    /// Whether this member leads, and has applied nothing for a heartbeat interval, although another voter is ahead.
-    pub(crate) fn is_apply_overtaken(&self) -> bool {
-        let has_more =
-            |id| self.quorum.follower(id).is_some_and(|it| it.applied > self.view.applied);
-        self.view.leads
-            && self.now - self.applied_at >= self.timing.heartbeat_interval
-            && self.view.other_voters().any(|(id, _)| has_more(id))
-    }
-
     /// Whether a member has kept up with this leader for so many election timeouts.
     pub(crate) fn has_kept_up(&self, member: u64, timeouts: u32) -> bool {
         self.progress.has_kept_up(member, timeouts)
-    }
-
-    /// The best of the other voters for which `is_eligible` holds; `None` unless this member leads. Those that keep up and
-    /// are willing to lead come first, and then those with the longest log. Among equals it is a willing one, and then the
-    /// one that responded last: in an idle cluster the log of a dead member is complete, too.
-    pub(crate) fn successor(
-        &self,
-        view: &View,
-        is_eligible: impl Fn(u64, &Peer) -> bool,
-    ) -> Option<u64> {
-        let eligible =
-            view.other_voters().filter(|(id, peer)| view.leads && is_eligible(*id, peer));
-        let sent = |id| self.quorum.follower(id).map(|it| it.sent);
-        let rank = |(id, peer): &(u64, &Peer)| {
-            let is_willing = peer.priority > 0 && peer.is_reachable;
-            (is_willing && self.has_kept_up(*id, 0), peer.matched, is_willing, sent(*id))
-        };
-        eligible.max_by_key(rank).map(|(id, _)| id)
     }
 }

@@ -106,7 +106,6 @@ impl<M: StateMachine> LeadershipTask<M> {
         let mut machine = peers.leadership();
         let actions = machine.step(now, view, event);
         let (epoch, prepares_transfer) = (machine.epoch(), machine.prepares_transfer());
-        let is_overtaken = machine.is_apply_overtaken();
         drop(machine);
 
         peers.set_led_term(led_term);
@@ -119,10 +118,7 @@ impl<M: StateMachine> LeadershipTask<M> {
                 .map(|(epoch, urls)| (Leader::Other { member, urls: urls.into() }, (term, epoch))),
             None => None,
         };
-        self.channels.state.send_if_modified(|state| {
-            let was_overtaken = std::mem::replace(&mut state.is_apply_overtaken, is_overtaken);
-            state.set(now, leader) || was_overtaken != is_overtaken
-        });
+        self.channels.state.send_if_modified(|state| state.set(now, leader));
         self.log.update(&self.leader, peers, actions.contains(&Action::PreVote));
         if !prepares_transfer {
             for caller in self.callers.drain(..) {

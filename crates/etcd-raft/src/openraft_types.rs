@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::Bytes;
+use openraft::raft::responder::Responder;
+use tokio::sync::oneshot;
 
 openraft::declare_raft_types!(
     /// The parameters.
@@ -14,8 +16,23 @@ openraft::declare_raft_types!(
         Node = Node,
         Term = u64,
         LeaderId = openraft::impls::leader_id_std::LeaderId<Self::Term, Self::NodeId>,
+        Responder<T> = CommitResponder<T>,
         AsyncRuntime = openraft::TokioRuntime,
 );
+
+/// Sends the position of an entry at its commit, or else openraft's result.
+pub(crate) struct CommitResponder<T>(pub(crate) Option<oneshot::Sender<Result<LogId, T>>>);
+
+// The receiver may be gone.
+impl<T: Send + 'static> Responder<TypeConfig, T> for CommitResponder<T> {
+    fn on_commit(&mut self, log_id: LogId) {
+        drop(self.0.take().map(|sender| sender.send(Ok(log_id))));
+    }
+
+    fn on_complete(self, result: T) {
+        drop(self.0.map(|sender| sender.send(Err(result))));
+    }
+}
 
 /// An encoded `raftpb.ProposalBatch`. It is decoded once, when it is applied.
 #[derive(Clone, PartialEq, Eq)]

@@ -4,6 +4,7 @@
 //! entry of a later term, a batch that it has not applied never will be, and is proposed again.
 
 pub(crate) mod forwarding;
+pub(crate) mod commit;
 mod queue;
 pub(crate) mod state_proposal;
 mod pace;
@@ -18,24 +19,24 @@ use std::time::Duration;
 use bytes::Bytes;
 use etcd_membership::MemberId;
 use etcd_proto::raftpb::Proposal;
+use futures_util::future::OptionFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt};
-use openraft::errors::ClientWriteError;
-use openraft::impls::ProgressResponder;
 use prost::Message as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use crate::disk_space::{DiskSpace, DiskSpaces};
 use crate::leader_watch::{Leader, LeaderWatch};
-use crate::openraft_types::{Commands, Term};
+use crate::openraft_types::vote_and_last_log_id;
 use crate::outbound::{Peers, Purpose};
 use crate::peer_stream::call::CallError;
 use crate::proposer::batch_window::{BatchWindow, SentBatch};
+use crate::proposer::commit::Commit;
 use crate::proposer::forwarding::{ForwardResult, ForwardedBatch};
 use crate::proposer::pace::Waiting;
 use crate::proposer::queue::ProposalQueue;
-use crate::proposer::state_proposal::StateProposal;
+use crate::proposer::state_proposal::{StateProposal, WaitingProposal};
 use crate::state_machine::adapter::OpenRaft;
 use crate::state_machine::timed_batch::TimedBatch;
 use crate::state_machine::waiters::{Sent, Waiters};
@@ -85,10 +86,7 @@ pub(crate) struct ProposalBatcher<M: StateMachine> {
     /// Alternates with each entry, so that neither local nor forwarded commands can fill all entries.
     takes_forwarded_first: bool,
     state_proposals: VecDeque<StateProposal>,
-    /// The commands of a [`StateProposal`] are in flight. No other command may follow before they are applied.
-    is_state_proposal_in_flight: bool,
-    /// Whether a batch was applied since the first of `state_proposals` began to wait.
-    has_state_proposal_waited: bool,
+    state_proposal: Option<WaitingProposal>,
     in_flight: FuturesUnordered<Pin<Box<dyn Future<Output = Finished> + Send>>>,
     /// Invariant: it has the batches of `in_flight`.
     window: BatchWindow,
@@ -118,7 +116,6 @@ impl Batch {
 }
 
 /// A batch that has left the window.
-#[derive(Default)]
 struct Finished {
     /// The commands of callers on this member that have no reply yet.
     local: Vec<Proposal>,
@@ -155,8 +152,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
             forwarded: VecDeque::new(),
             takes_forwarded_first: false,
             state_proposals: VecDeque::new(),
-            is_state_proposal_in_flight: false,
-            has_state_proposal_waited: false,
+            state_proposal: None,
             in_flight: FuturesUnordered::new(),
             window: BatchWindow::default(),
             retry_at: None,
@@ -169,10 +165,9 @@ impl<M: StateMachine> ProposalBatcher<M> {
     async fn run(mut self) {
         let mut received = Vec::with_capacity(BATCH_COMMANDS);
         loop {
-            let lags = self.leader.is_apply_overtaken();
-            self.window.lagging_interval =
-                lags.then(|| self.peers.timing().lagging_append_interval());
-            let leader = self.dispatch();
+            let (leader, term) = self.leader.current_with_term();
+            self.propose_from_state(&leader, term).await;
+            self.dispatch(&leader, term).await;
             let waiting = self.local.len() + self.forwarded.len();
             let retry_at = self.retry_at;
             let wants_window = waiting > 0 && self.may_append();
@@ -180,6 +175,8 @@ impl<M: StateMachine> ProposalBatcher<M> {
                 retry_at.or_else(|| wants_window.then(|| self.window.opens_at(self.waiting()))?);
             // A small command can overtake a long queue only after it has left the channel.
             let max_waiting = if self.local.is_long() { QUEUE } else { BATCH_COMMANDS * 2 };
+            let index = self.state_proposal.as_ref().map(|it| it.index);
+            let abandoned = self.state_proposal.as_mut().map(|it| it.proposal.appended.closed());
             tokio::select! {
                 count = self.submissions.recv_many(&mut received, BATCH_COMMANDS),
                     if waiting < max_waiting || retry_at.is_some() => {
@@ -197,9 +194,11 @@ impl<M: StateMachine> ProposalBatcher<M> {
                 Some(finished) = self.in_flight.next(), if !self.in_flight.is_empty() => {
                     self.finish(finished);
                 }
-                Some(term) = later_term(&mut self.applied, self.unresolved_term),
-                    if self.unresolved_term.is_some() => self.resolve(term),
-                changed = self.leader.changed_or_overtaken(&leader, lags) => {
+                Some(term) = applied_term(&mut self.applied, self.unresolved_term, index) => {
+                    self.resolve(term);
+                }
+                Some(()) = OptionFuture::from(abandoned) => self.state_proposal = None,
+                changed = self.leader.changed_from(&leader) => {
                     if changed.is_err() {
                         return;
                     }
@@ -218,62 +217,39 @@ impl<M: StateMachine> ProposalBatcher<M> {
             }
             Submission::Local(proposal) => self.local.push(proposal),
             Submission::Forwarded(batch) => self.forwarded.push_back(batch),
-            Submission::FromState(proposal) => {
-                self.has_state_proposal_waited &= !self.state_proposals.is_empty();
-                self.state_proposals.push_back(proposal);
-            }
+            Submission::FromState(proposal) => self.state_proposals.push_back(proposal),
         }
     }
 
-    /// Proposes batches while there are commands, a leader, and room in the window. Returns the
-    /// leader.
-    fn dispatch(&mut self) -> Leader {
-        let (leader, term) = self.leader.current_with_term();
-        while self.window.is_open(self.waiting())
-            && !self.is_state_proposal_in_flight
+    /// Proposes batches while there are commands, a leader, and room in the window.
+    async fn dispatch(&mut self, leader: &Leader, term: u64) {
+        while !(self.local.is_empty() && self.forwarded.is_empty())
             && self.retry_at.is_none()
-            && !(self.local.is_empty()
-                && self.forwarded.is_empty()
-                && self.state_proposals.is_empty())
+            && self.may_append()
+            && self.window.is_open(self.waiting())
         {
-            let has_commands = !(self.local.is_empty() && self.forwarded.is_empty());
-            if leader != Leader::This {
-                // Only the leader's state includes all earlier commands.
-                self.state_proposals.clear();
+            if *leader != Leader::This {
                 // A forwarded batch is never forwarded again.
                 self.forwarded.drain(..).for_each(|batch| batch.respond(ForwardResult::Refused));
             }
-            match &leader {
+            match leader {
                 Leader::Unknown => {
                     self.remove_abandoned();
                     // No event signals that a quorum has confirmed this member again.
                     self.retry_at = Some(Instant::now() + RETRY_PAUSE);
                 }
-                Leader::This if self.may_append() && has_commands => self.append(term),
-                Leader::This if self.in_flight.is_empty() => self.propose_from_state(term),
-                Leader::This => break,
-                Leader::Other { member, urls } => self.forward(&leader, term, *member, urls),
+                Leader::This => self.append(term).await,
+                Leader::Other { member, urls } => self.forward(leader, term, *member, urls),
             }
         }
-        leader
     }
 
-    /// A state proposal waits until nothing is in flight. Other commands pass it only during one long apply, so that
-    /// a series of them cannot keep leases from expiring.
     fn may_append(&self) -> bool {
-        let is_held_up = self.window.lagging_interval.is_some()
-            && !self.in_flight.is_empty()
-            && !self.has_state_proposal_waited;
-        !self.is_state_proposal_in_flight && (self.state_proposals.is_empty() || is_held_up)
+        self.state_proposal.as_ref().is_none_or(|it| it.proposal.is_relevant.is_some())
     }
 
     fn waiting(&self) -> Waiting {
-        let mut waiting = Waiting {
-            commands: self.local.len(),
-            bytes: self.local.bytes(),
-            // All other commands wait for a state proposal, and none can share its entry.
-            is_urgent: !self.state_proposals.is_empty(),
-        };
+        let mut waiting = Waiting { commands: self.local.len(), bytes: self.local.bytes() };
         for batch in &self.forwarded {
             waiting.commands += batch.proposals.len();
             waiting.bytes += batch.bytes;
@@ -288,7 +264,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
     }
 
     /// Appends a batch to this member's log.
-    fn append(&mut self, term: u64) {
+    async fn append(&mut self, term: u64) {
         if self.disk_spaces.own() != DiskSpace::Enough {
             self.reject_for_disk_space();
         }
@@ -303,42 +279,51 @@ impl<M: StateMachine> ProposalBatcher<M> {
         if batch.proposals.is_empty() {
             return;
         }
-        if self.window.lagging_interval.is_some() {
-            // A stream has room for few requests without a response. Their senders find the commands in their own logs.
-            for result in forwarded.drain(..) {
-                let _ = result.send(ForwardResult::Unknown);
-            }
+        if let Some(waiting) = &mut self.state_proposal {
+            waiting.collect(&batch.proposals);
         }
         self.window.send(self.sent_batch(batch.proposals.len()));
         let commands = encode(batch.proposals, (self.clock)());
-        let raft = self.raft.clone();
+        let commit = Commit::begin(&self.raft, commands, term).await;
         self.in_flight.push(Box::pin(async move {
-            let result = write(&raft, commands, term).await;
-            // The callers have their replies when the entry is applied here.
+            let result = commit.result().await;
+            // The callers get their replies when the entry is applied here.
             let local = if let ForwardResult::Appended(_) = result { Vec::new() } else { local };
             Finished { local, forwarded, term, result: Some(result) }
         }));
     }
 
-    /// Builds commands from the state, and appends them. Nothing is in flight, so the state includes the whole log.
-    fn propose_from_state(&mut self, term: u64) {
-        let Some((commands, applied)) =
-            self.state_proposals.pop_front().and_then(StateProposal::build)
-        else {
-            return;
-        };
-        let count = commands.len();
-        let commands = commands.into_iter().map(|command| Proposal { id: NO_CALLER, command });
-        let (raft, commands) = (self.raft.clone(), encode(commands.collect(), (self.clock)()));
-        self.is_state_proposal_in_flight = true;
-        self.window.send(self.sent_batch(0));
-        self.in_flight.push(Box::pin(async move {
-            if let ForwardResult::Appended(_) = write(&raft, commands, term).await {
-                // The caller may be gone.
-                let _ = applied.send(count);
+    /// Appends the state proposals whose wait has ended, and begins the wait of the next one. They bypass the window.
+    async fn propose_from_state(&mut self, leader: &Leader, term: u64) {
+        if *leader != Leader::This {
+            self.state_proposals.clear();
+            self.state_proposal = None;
+        }
+        loop {
+            if self.state_proposal.is_none() {
+                let Some(proposal) = self.state_proposals.pop_front() else { return };
+                let state = self.raft.with_raft_state(vote_and_last_log_id).await;
+                let Ok(index) = state.map(|(_, last)| Position::of(last).index) else { return };
+                let pending = Vec::new();
+                self.state_proposal = Some(WaitingProposal { proposal, term, index, pending });
             }
-            Finished { result: Some(ForwardResult::Unknown), ..Finished::default() }
-        }));
+            let applied = self.applied.borrow().index;
+            let ended = self.state_proposal.take_if(|it| it.index <= applied || it.term != term);
+            let Some(waiting) = ended else { return };
+            if waiting.term != term || waiting.proposal.appended.is_closed() {
+                continue;
+            }
+            let commands = (waiting.proposal.build)(&waiting.pending);
+            let mut entry = None;
+            if let count @ 1.. = commands.len() {
+                let commands =
+                    commands.into_iter().map(|command| Proposal { id: NO_CALLER, command });
+                let commands = encode(commands.collect(), (self.clock)());
+                entry = Some((count, Commit::begin(&self.raft, commands, term).await));
+            }
+            // The caller may be gone by now.
+            let _ = waiting.proposal.appended.send(entry);
+        }
     }
 
     /// Rejects the commands that need disk space.
@@ -433,9 +418,6 @@ impl<M: StateMachine> ProposalBatcher<M> {
     }
 
     fn finish(&mut self, Finished { local, forwarded, term, result }: Finished) {
-        // The commands of a state proposal are alone in flight.
-        self.is_state_proposal_in_flight = false;
-        self.has_state_proposal_waited = true;
         match result {
             None | Some(ForwardResult::Appended(_)) => {
                 self.window.commit(self.tasks.busy_time(), self.waiting());
@@ -490,29 +472,18 @@ impl<M: StateMachine> ProposalBatcher<M> {
     }
 }
 
-/// Appends commands to this member's log if it leads in `term`, and waits until they are applied.
-pub(crate) async fn write<M: StateMachine>(
-    raft: &OpenRaft<M>,
-    commands: Bytes,
-    term: u64,
-) -> ForwardResult {
-    let (responder, written) = ProgressResponder::complete_only();
-    let request = raft.write(Commands(commands)).with_leader(Term::new(term)).responder(responder);
-    if request.await.is_err() {
-        return ForwardResult::Unknown;
-    }
-    match written.await {
-        Ok(Ok(written)) => ForwardResult::Appended(Position::of(Some(written.log_id)).index),
-        // Openraft returns this only before it appends.
-        Ok(Err(ClientWriteError::ForwardToLeader(_))) => ForwardResult::Refused,
-        Ok(Err(_)) | Err(_) => ForwardResult::Unknown,
-    }
-}
-
-/// The applied term, once it is later than `term`. `None` if raft has stopped.
-async fn later_term(applied: &mut watch::Receiver<Position>, term: Option<u64>) -> Option<u64> {
-    let term = term?;
-    applied.wait_for(|applied| applied.term > term).await.ok().map(|applied| applied.term)
+/// The applied term, once it is later than `term` or the entry at `index` is applied. `None` if neither is given, or raft
+/// has stopped.
+async fn applied_term(
+    applied: &mut watch::Receiver<Position>,
+    term: Option<u64>,
+    index: Option<u64>,
+) -> Option<u64> {
+    term.or(index)?;
+    let is_reached = |applied: &Position| {
+        term.is_some_and(|it| applied.term > it) || index.is_some_and(|it| applied.index >= it)
+    };
+    applied.wait_for(is_reached).await.ok().map(|applied| applied.term)
 }
 
 fn encode(proposals: Vec<Proposal>, time_micros: i64) -> Bytes {

@@ -6,6 +6,7 @@ mod transferring;
 mod members;
 mod listening;
 mod reading;
+mod state_proposals;
 mod comparing;
 
 use std::sync::Arc;
@@ -38,7 +39,6 @@ use crate::outbound::{NetworkFactory, Peers};
 use crate::peer_stream::message_stream::{ConnectFramed, Connector, connect_framed};
 use crate::peer_stream::route::Connect;
 use crate::proposer::Submission;
-use crate::proposer::state_proposal::StateProposal;
 use crate::read_index::leader_confirmation::confirm_leader;
 use crate::retention::purge_log;
 use crate::state_machine::adapter::{MachineRunner, OpenRaft, PublishedState, StateMachineAdapter};
@@ -345,32 +345,6 @@ impl<R: Send + 'static> Raft<R> {
             shared.metrics.proposals_failed.increment();
         }
         reply
-    }
-
-    /// Builds commands from this member's state if it leads, proposes them, and waits until they are applied. Returns
-    /// their number.
-    ///
-    /// No other command takes effect between the state that `build` reads and its commands: it is called when this
-    /// leader has applied its whole log, and nothing is proposed before its commands are applied. All proposals wait
-    /// for that, so `build` must be quick, and return no more than some hundred commands.
-    ///
-    /// # Errors
-    /// `Dropped` if this member does not lead, or no longer does; `Unknown` at the deadline. In both cases the
-    /// commands may still take effect. `Stopped`.
-    pub async fn propose_from_state(
-        &self,
-        build: impl FnOnce() -> Vec<Bytes> + Send + 'static,
-        deadline: Instant,
-    ) -> Result<usize, ProposeError> {
-        let (proposal, applied) = StateProposal::new(Box::new(build));
-        let applied = async {
-            let submission = Submission::FromState(proposal);
-            let sent = self.shared.channels.submissions.send(submission).await;
-            sent.map_err(|_| ProposeError::Stopped)?;
-            applied.await.map_err(|_| ProposeError::Dropped)
-        };
-        let applied = tokio::time::timeout_at(deadline, applied).await;
-        applied.unwrap_or(Err(ProposeError::Unknown))
     }
 
     /// Metrics since the start.

@@ -27,8 +27,8 @@ pub(crate) struct TaskGuard {
 pub type BlockingExecutor = Arc<dyn Fn(Box<dyn FnOnce() + Send>) + Send + Sync>;
 
 const THREAD_NAME: &str = "raft";
-/// Work takes no time in a simulation, so its thread counts as busy for one part in so many of the time.
-const SIMULATED_BUSY_DIVISOR: u32 = 8;
+/// Work takes no time in a simulation, so its thread counts as busy for the elapsed time divided by this.
+const SIMULATED_BUSY_DIVISOR: u32 = 10;
 
 /// The thread of the consensus: openraft and the connections to other members.
 ///

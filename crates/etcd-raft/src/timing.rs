@@ -88,12 +88,6 @@ impl Timing {
         self.election_timeout * 4 * backoff(hand_overs.min(2)) + others_took * 2
     }
 
-    /// The pause between the entries that a leader appends while its apply lags. The 512 of `proposer/batch_window.rs`
-    /// then outlast [`Timing::apply_timeout`].
-    pub(crate) fn lagging_append_interval(self) -> Duration {
-        self.election_timeout / 20
-    }
-
     /// A leader that stays for this long has proved itself, and earlier hand-overs are forgotten.
     pub(crate) fn long_tenure(self) -> Duration {
         self.election_timeout * 3600

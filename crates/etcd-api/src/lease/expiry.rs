@@ -10,13 +10,14 @@ use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::{
     InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest, LeaseExpireRequest,
 };
-use etcd_raft::Raft;
+use etcd_raft::{ProposeError, Raft};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep_until};
 
 use crate::call::request_metrics::RequestType;
 use crate::lease::leadership::LeaseLeader;
+use crate::lease::pending_commands::PendingCommands;
 use crate::proposal::command::EncodedCommand;
 use crate::proposal::proposer::Proposer;
 use crate::{Error, Leases, Limits, Metrics};
@@ -26,12 +27,15 @@ const REVOKE_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a member checks during an election whether it leads. A lease that is granted between
 /// its election and this check lives longer, like those of earlier terms.
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The maximum number of leases that are revoked at once. Other commands wait for them.
+/// The maximum number of leases that are revoked at once. Later commands wait for their apply.
 const REVOKE_BATCH: usize = 500;
 /// The maximum number of checkpoints in a command (etcd: 1000).
 const CHECKPOINT_BATCH: usize = 1000;
 /// The maximum number of commands with checkpoints in a round (etcd: 500).
 const CHECKPOINT_BATCHES_IN_ROUND: usize = 500;
+/// Expiries and checkpoints may take this many request timeouts. They wait for the entries in flight and then for their
+/// own, and a new attempt would begin with the same wait.
+const REQUEST_TIMEOUTS: u32 = 8;
 
 /// Revokes leases when they expire, whenever this member leads. Runs until it is dropped.
 pub(crate) async fn expire_leases(expiry: Arc<Expiry>) {
@@ -109,35 +113,37 @@ impl Expiry {
 
     /// Revokes leases that have expired. Returns whether that succeeded for all.
     ///
-    /// Whether a lease has expired is decided when the commands enter the log, with no other
-    /// command in between: a client may have revoked a lease and granted another one with the same
-    /// id.
+    /// Whether a lease has expired is decided when the commands enter the log: a client may have revoked a lease and
+    /// granted another one with the same id.
     pub(crate) async fn revoke_expired(&self, due: Due) -> bool {
         let due = self.confirmed_expired(due).await;
         if due.ids.is_empty() {
             return false;
         }
-        let (lessor, deadline, found) =
-            (self.views.lessor.clone(), self.limits.own_deadline(), due.clone());
-        let revoke = move || {
+        let lessor = self.views.lessor.clone();
+        let found = due.clone();
+        let revoke = move |pending: PendingCommands| {
             let term = found.term;
-            lessor.expired(found).into_iter().map(|id| expiry(id, term)).collect()
+            let ids = lessor.expired(found).into_iter();
+            ids.filter(|id| !pending.replaced.contains(id)).map(|id| expiry(id, term)).collect()
         };
-        let decided = self.raft.propose_from_state(revoke, deadline.at).await;
+        let started = Instant::now();
+        let decided = self.propose(revoke).await;
         let revoked = decided.as_ref().copied().unwrap_or(0);
         let metrics = self.metrics.requests();
         for _ in 0..revoked {
             let request = RequestType::Command(Kind::LeaseRevoke);
-            metrics.observe(request, Outcome::Done, deadline.started.elapsed());
+            metrics.observe(request, Outcome::Done, started.elapsed());
         }
         let remaining = self.views.lessor.expired(due);
-        metrics.leases_expired.add(revoked.saturating_sub(remaining.len()) as u64);
+        metrics.leases_expired.add(revoked as u64);
         if remaining.is_empty() {
             return true;
         }
         self.views.lessor.put_back(&remaining);
-        let reason = decided.err().map(|error| error.to_string());
-        tracing::warn!(reason, leases = remaining.len(), "failed to revoke expired leases");
+        if let Err(reason) = decided {
+            tracing::warn!(%reason, leases = remaining.len(), "failed to revoke expired leases");
+        }
         false
     }
 
@@ -171,15 +177,20 @@ impl Expiry {
 
     /// Replicates one batch of due checkpoints. Returns whether that succeeded.
     ///
-    /// They are taken when they enter the log, with no other command in between. So a renewal's reset
-    /// follows the checkpoint that it resets, and no checkpoint hits a new lease with the same id.
+    /// They are taken when they enter the log. So a renewal's reset follows the checkpoint that it resets, and no
+    /// checkpoint hits a new lease with the same id.
     async fn checkpoint_batch(&self) -> bool {
-        let (lessor, deadline) = (self.views.lessor.clone(), self.limits.own_deadline());
-        let build = move || match lessor.due_checkpoints(CHECKPOINT_BATCH) {
-            due if due.is_empty() => Vec::new(),
-            due => vec![EncodedCommand::of(&checkpoint(due)).into_bytes()],
+        let lessor = self.views.lessor.clone();
+        let build = move |PendingCommands { replaced, reset }| {
+            let mut due = lessor.due_checkpoints(CHECKPOINT_BATCH);
+            due.retain(|(id, _)| !replaced.contains(id) && !reset.contains(id));
+            match due.is_empty() {
+                true => Vec::new(),
+                false => vec![EncodedCommand::of(&checkpoint(due)).into_bytes()],
+            }
         };
-        let proposed = self.raft.propose_from_state(build, deadline.at).await;
+        let started = Instant::now();
+        let proposed = self.propose(build).await;
         let outcome = match &proposed {
             Ok(0) => return true,
             Ok(_) => Outcome::Done,
@@ -189,8 +200,18 @@ impl Expiry {
             }
         };
         let request = RequestType::Command(Kind::LeaseCheckpoint);
-        self.metrics.requests().observe(request, outcome, deadline.started.elapsed());
+        self.metrics.requests().observe(request, outcome, started.elapsed());
         proposed.is_ok()
+    }
+
+    /// Proposes the commands that `build` returns as they enter the log. Returns their number once they are applied.
+    async fn propose(
+        &self,
+        build: impl FnOnce(PendingCommands) -> Vec<Bytes> + Send + 'static,
+    ) -> Result<usize, ProposeError> {
+        let deadline = Instant::now() + self.limits.request_timeout * REQUEST_TIMEOUTS;
+        let build = |pending: &[Bytes]| build(PendingCommands::decode(pending));
+        self.raft.propose_after_pending(PendingCommands::is_relevant, build, deadline).await
     }
 
     /// Replicates the remaining seconds of leases, by id. Zero stands for the whole time to live.

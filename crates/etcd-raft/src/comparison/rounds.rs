@@ -16,10 +16,11 @@ use crate::member_change::reconfiguration::Context;
 use crate::openraft_metrics::OpenRaftMetrics;
 use crate::openraft_types::{Vote, addresses};
 use crate::outbound::Purpose;
+use crate::proposer::commit::Commit;
 use crate::proposer::forwarding::ForwardResult;
 use crate::state_machine::checksum::{Checksum, RESTART_ENTRY};
 use crate::tasks::Tasks;
-use crate::{RunningChecksum, StateMachine, proposer};
+use crate::{RunningChecksum, StateMachine};
 
 /// Starts the tasks, if the state machine keeps a checksum.
 pub(crate) fn start<M: StateMachine>(
@@ -107,7 +108,7 @@ impl<M: StateMachine> Rounds<M> {
             return;
         }
         tracing::info!("starting the checksums again; each member hashes its data");
-        let write = proposer::write(raft, Bytes::from_static(RESTART_ENTRY), term);
+        let write = Commit::begin(raft, Bytes::from_static(RESTART_ENTRY), term).await.result();
         // An entry that is late is still applied, unless the term ends.
         if !matches!(timeout(timing.leader_timeout(), write).await, Ok(ForwardResult::Refused)) {
             *restarted = Some((term, start));

@@ -23,6 +23,7 @@ use crate::outbound::Peers;
 use crate::outbound::priorities::Priorities;
 use crate::peer_stream::call::{MSG_BOUND_PROP, ping_request};
 use crate::peer_stream::codec;
+use crate::peer_stream::reverse_calls::is_reverse;
 use crate::proposer::Submission;
 use crate::proposer::forwarding::{ForwardResult, ForwardedBatch};
 use crate::read_index::leader_confirmation::confirm_leader;
@@ -32,9 +33,6 @@ use crate::state_machine::adapter::OpenRaft;
 use crate::tasks::Tasks;
 use crate::timing::Timing;
 use crate::{Position, RunningChecksum, StateMachine};
-
-/// A member with more committed entries to apply would stall its clients as the leader.
-const MAX_LEADER_BACKLOG: u64 = 1000;
 
 /// Handles the messages of other members.
 pub(crate) struct MessageHandler<M: StateMachine> {
@@ -93,6 +91,8 @@ impl<M: StateMachine> MessageHandler<M> {
             MessageType::MsgGreeting => {
                 if message.reject {
                     self.leader.report_unreachable(from);
+                } else if !is_reverse(&message) {
+                    self.peers.leadership().pinged_by(from);
                 }
                 ChecksumRequest::from_wire(&message)
                     .map_or_else(ping_request, |it| self.checksum(it))
@@ -192,9 +192,7 @@ impl<M: StateMachine> MessageHandler<M> {
             return lack_of_space;
         }
         let backlog = committed.index.saturating_sub(self.applied.borrow().index);
-        let is_fit = backlog <= MAX_LEADER_BACKLOG
-            && self.peers.gate().status().may_campaign()
-            && !self.peers.leadership().is_apply_stalled();
+        let is_fit = self.peers.leadership().is_fit_to_lead(backlog);
         Priorities::to_wire(if is_fit { self.peers.priorities().own() } else { 0 })
     }
 

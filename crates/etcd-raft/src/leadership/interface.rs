@@ -181,7 +181,7 @@ pub(crate) enum Action {
         target: u64,
         reason: Reason,
     },
-    /// Tell the callers that the target was not ready in time. This member goes on leading.
+    /// Tell the callers that the target was not ready in time, or the reason has gone. This member goes on leading.
     AbandonTransfer,
     /// Stop taking writes, and tell the target to campaign.
     Transfer(u64),

@@ -78,6 +78,8 @@ pub(super) struct Leading {
 pub(super) struct Transfer {
     pub(super) target: u64,
     pub(super) fallback: Fallback,
+    /// Whether no caller has asked for it. Then it begins only if the leader still has a reason.
+    pub(super) is_hand_over: bool,
     /// Until then the leader waits for the target to respond, and to have the entries up to `committed`.
     pub(super) has_begun: bool,
     pub(super) committed: u64,

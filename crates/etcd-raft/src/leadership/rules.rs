@@ -3,7 +3,7 @@
 //!
 //! | a member | when |
 //! |---|---|
-//! | [campaigns](Leadership::campaign) | it has heard no leader for 1 to 2 T; at once as the only voter, as the target of a transfer, or after its own has failed |
+//! | [campaigns](Leadership::campaign) | it has heard no leader for 1 to 2 T, or 2 to 3 T if its apply is stalled; at once as the only voter, as the target of a transfer, or after its own has failed |
 //! | [campaigns early](Leadership::replacement_due) | the leader's port refuses connections, and a quorum misses two heartbeats |
 //! | [refuses a candidate](Leadership::refuses) | its leader was alive within T, and has neither handed over nor failed |
 //! | [steps down](Leadership::check_quorum) | no quorum has responded for 2 T |
@@ -28,6 +28,8 @@ const STABLE_TIMEOUTS: [u32; 5] = [10, 40, 160, 640, 2560];
 /// After so many election timeouts of one write the leader hands over even while it applies entries, since it keeps
 /// all unsynced ones in memory.
 const MAX_WRITE_TIMEOUTS: u32 = 8;
+/// A member with more committed entries to apply would stall its clients as the leader.
+const MAX_LEADER_BACKLOG: u64 = 1000;
 
 impl Leadership {
     pub(super) fn handle(&mut self, event: Event) {
@@ -130,14 +132,15 @@ impl Leadership {
     }
 
     /// A member whose removal is not committed campaigns too, since it may be the only one that can win (Raft thesis,
-    /// section 4.2.2).
+    /// section 4.2.2). So does one whose apply is stalled, but only after the others have had their turns.
     pub(super) fn election_due(&self) -> Option<Instant> {
         let (view, election) = (&self.view, &self.election);
         if view.leads || view.is_learner || !view.may_campaign || election.is_syncing_vote {
             return None;
         }
         let is_immediate = view.is_only_voter() && !election.has_campaigned_alone;
-        let due = if is_immediate { self.now } else { election.since + election.timeout };
+        let delay = self.timing.election_timeout * u32::from(self.is_apply_stalled());
+        let due = if is_immediate { self.now } else { election.since + election.timeout + delay };
         Some(due).max(self.listens_until())
     }
 
@@ -226,7 +229,11 @@ impl Leadership {
         match candidacy {
             Candidacy::Transfer => false,
             // Of two members that could lead, only one campaigns: else each could get half of the votes.
-            Candidacy::LeaderFailed { outranks: true } if is_overdue => false,
+            Candidacy::LeaderFailed { outranks }
+                if is_overdue && (outranks || self.is_apply_stalled()) =>
+            {
+                false
+            }
             // A new leader has had no time for responses yet.
             _ if self.view.leads => {
                 self.quorum.responded(now, &self.view).is_none_or(|at| now - at < timeout)
@@ -298,11 +305,17 @@ impl Leadership {
         // The other members may notice it later.
         let retry_at = self.following.tried_at.map(|at| at + interval / 2);
         let due = Some(heard + self.timing.leader_failed_after()).max(retry_at);
-        due.filter(|_| has_ended && may_win)
+        due.filter(|_| has_ended && may_win && !self.is_apply_stalled())
     }
 
-    /// Whether this member would keep its clients waiting as the leader. It then reports the priority 0.
-    pub(crate) fn is_apply_stalled(&self) -> bool {
+    /// Whether this member could serve its clients as the leader, with `backlog` committed entries to apply. If not, it
+    /// reports the priority 0.
+    pub(crate) fn is_fit_to_lead(&self, backlog: u64) -> bool {
+        self.view.may_campaign && backlog <= MAX_LEADER_BACKLOG && !self.is_apply_stalled()
+    }
+
+    /// Whether an entry has waited for its apply for T.
+    pub(super) fn is_apply_stalled(&self) -> bool {
         self.progress.backlog.is_some_and(|backlog| backlog.checks >= CHECKS_PER_TIMEOUT)
     }
 
@@ -365,23 +378,23 @@ impl Leadership {
         if self.leading.transfer.is_some() || self.leader().is_none() {
             return;
         }
-        let choice = (self.for_connections())
-            .or_else(|| self.for_disk())
-            .or_else(|| self.for_apply())
-            .or_else(|| self.for_priority());
-        let Some((target, reason)) = choice else { return };
+        let Some((target, reason)) = self.reason_to_hand_over() else { return };
         let mut fallback = Fallback::TransferToAnother;
-        match reason {
-            Reason::Unreachable | Reason::DiskHangs(_) => {}
-            Reason::ApplyLags(_) => self.tenures.record_apply_lag(self.now, self.view.applied),
-            Reason::Priority { .. } => {
-                // A transfer that fails counts as a short tenure of its target.
-                self.tenures.observe(self.now, target, &self.view.voters);
-                fallback = Fallback::Campaign;
-            }
+        if let Reason::Priority { .. } = reason {
+            // A transfer that fails counts as a short tenure of its target.
+            self.tenures.observe(self.now, target, &self.view.voters);
+            fallback = Fallback::Campaign;
         }
         self.actions.push(Action::ExplainHandOver { target, reason });
         self.transfer(target, fallback);
+        self.leading.transfer.iter_mut().for_each(|transfer| transfer.is_hand_over = true);
+    }
+
+    fn reason_to_hand_over(&self) -> Option<(u64, Reason)> {
+        (self.for_connections())
+            .or_else(|| self.for_disk())
+            .or_else(|| self.for_apply())
+            .or_else(|| self.for_priority())
     }
 
     /// Proposals and reads reach a leader on the streams that it has opened, but renewals of leases do not. So it hands
@@ -416,11 +429,10 @@ impl Leadership {
             .then_some((target, Reason::DiskHangs(took)))
     }
 
-    /// A leader that does not apply its entries expires no lease, and appends only a limited number of further ones
-    /// (`proposer/batch_window.rs`). So it hands over, whatever the cause, to a voter that has applied them long before. An
-    /// entry that takes long on all members is no reason.
+    /// A leader that does not apply its entries expires no lease, and renews no new one. So it hands over, whatever the
+    /// cause, to a voter that has applied them long before. An entry that takes long on all members is no reason.
     fn for_apply(&self) -> Option<(u64, Reason)> {
-        let backlog = self.progress.backlog?;
+        let backlog = self.progress.backlog.filter(|it| it.index > self.view.applied)?;
         let others_took = self.time_of(backlog.others_took?);
         let has_applied =
             |id| self.quorum.follower(id).is_some_and(|it| it.applied >= backlog.index);
@@ -458,6 +470,24 @@ impl Leadership {
         Some((target, Reason::Priority { own, target: peer.priority }))
     }
 
+    /// The best of the other voters for which `is_eligible` holds; `None` unless this member leads. Those that keep up and
+    /// are willing to lead come first, and then those with the longest log. Among equals it is a willing one, and then the
+    /// one that responded last: in an idle cluster the log of a dead member is complete, too.
+    pub(crate) fn successor(
+        &self,
+        view: &View,
+        is_eligible: impl Fn(u64, &Peer) -> bool,
+    ) -> Option<u64> {
+        let eligible =
+            view.other_voters().filter(|(id, peer)| view.leads && is_eligible(*id, peer));
+        let sent = |id| self.quorum.follower(id).map(|it| it.sent);
+        let rank = |(id, peer): &(u64, &Peer)| {
+            let is_willing = peer.priority > 0 && peer.is_reachable;
+            (is_willing && self.has_kept_up(*id, 0), peer.matched, is_willing, sent(*id))
+        };
+        eligible.max_by_key(rank).map(|(id, _)| id)
+    }
+
     fn successor_with_space(&self, is_eligible: impl Fn(u64) -> bool) -> Option<u64> {
         self.successor(&self.view, |id, peer| peer.has_disk_space && is_eligible(id))
     }
@@ -471,11 +501,13 @@ impl Leadership {
             && (current.has_begun || current.target == target || current.fallback > fallback)
         {
             current.fallback = current.fallback.max(fallback);
+            current.is_hand_over = false;
             return;
         }
         self.leading.transfer = Some(Transfer {
             target,
             fallback,
+            is_hand_over: false,
             has_begun: false,
             committed: self.view.committed,
             since: self.now,
@@ -500,8 +532,7 @@ impl Leadership {
             && self.quorum.follower(target).is_some_and(|it| it.sent >= since)
             && self.view.peers.get(&target).is_some_and(|it| it.matched >= committed)
         {
-            self.leading.transfer = Some(Transfer { has_begun: true, since: self.now, ..transfer });
-            self.actions.push(Action::Transfer(target));
+            self.begin_transfer(transfer);
         } else if self.is_due(self.transfer_due()) {
             self.leading.transfer = None;
             self.tenures.failed_transfer_at = Some(self.now);
@@ -514,6 +545,22 @@ impl Leadership {
                     .map(|target| Action::TransferToAnother { failed, target }),
             });
         }
+    }
+
+    /// On a slow link the target takes seconds to be ready, and the reason for a hand-over may have gone by then.
+    fn begin_transfer(&mut self, transfer: Transfer) {
+        match self.reason_to_hand_over() {
+            None if transfer.is_hand_over => {
+                self.leading.transfer = None;
+                return self.actions.push(Action::AbandonTransfer);
+            }
+            Some((_, Reason::ApplyLags(_))) => {
+                self.tenures.record_apply_lag(self.now, self.view.applied);
+            }
+            _ => {}
+        }
+        self.leading.transfer = Some(Transfer { has_begun: true, since: self.now, ..transfer });
+        self.actions.push(Action::Transfer(transfer.target));
     }
 
     fn is_due(&self, due: Option<Instant>) -> bool {

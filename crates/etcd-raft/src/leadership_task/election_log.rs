@@ -29,8 +29,6 @@ struct Sample {
     term: u64,
     role: Role,
     leader: Option<MemberId>,
-    /// The other member that this member has voted for, until it is known to have won.
-    vote: Option<MemberId>,
 }
 
 pub(super) struct ElectionLog {
@@ -41,7 +39,7 @@ pub(super) struct ElectionLog {
 
 impl ElectionLog {
     pub(super) fn new(timing: Timing) -> ElectionLog {
-        let last = Sample { term: 0, role: Role::Follower, leader: None, vote: None };
+        let last = Sample { term: 0, role: Role::Follower, leader: None };
         let now = Instant::now();
         ElectionLog { last, had_leader_at: now, warn_at: now + timing.leader_timeout() }
     }
@@ -75,10 +73,7 @@ impl ElectionLog {
             (ServerState::Candidate, _) => Role::Candidate,
             _ => Role::Follower,
         };
-        // Openraft also adopts a vote that it only hears of, perhaps for a member that is down by now.
-        let candidate = vote.leader_id.voted_for;
-        let has_voted = !vote.committed && peers.is_connected_since(candidate, Instant::now());
-        Sample { term, role, leader, vote: has_voted.then_some(MemberId(candidate)) }
+        Sample { term, role, leader }
     }
 }
 
@@ -109,9 +104,6 @@ fn log_changes(member: MemberId, before: &Sample, after: &Sample) {
             // The member logs when it steps down.
             Role::IsolatedLeader => {}
         }
-    }
-    if let Some(candidate) = after.vote.filter(|_| is_new_term) {
-        log(format!("{member} cast MsgVote for {candidate} at term {term}"));
     }
     let change = match (before.leader, after.leader) {
         (Some(old), None) => format!("lost leader {old}"),

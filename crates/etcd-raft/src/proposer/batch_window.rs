@@ -1,13 +1,11 @@
 //! Decides when the batcher may send another batch.
 //!
-//! Two batches in flight keep nearby members busy, and make batches large. Between regions a command
-//! would wait a round trip for its turn, so more batches follow at intervals. None follows an overdue
-//! one: the leader may have failed, and commands that were not sent can go to the next leader.
+//! A batch is in flight until its commit. Waiting makes batches larger, which saves only processor time. So a member that is
+//! mostly idle, and has few commands in flight, sends each small batch at once.
 //!
-//! A batch stays in flight until this member has applied it. So if only the leader's apply lags, its window opens at
-//! intervals, and the other members keep taking writes.
-//!
-//! Even if the window has room, a busy member may delay a batch: see [`Pace`].
+//! Otherwise two batches in flight keep nearby members busy. Between regions a command would wait a round trip for its
+//! turn, so more batches follow at intervals. None follows an overdue one: the leader may have failed, and commands that
+//! were not sent can go to the next leader. Even if the window has room, a member may delay a batch: see [`Pace`].
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,13 +14,16 @@ use tokio::time::Instant;
 
 use crate::proposer::pace::{Pace, Round, Waiting};
 
-/// One batch is written while the one before is applied.
+/// One batch is written while the one before is replicated.
 const MIN_IN_FLIGHT: usize = 2;
 const MAX_IN_FLIGHT: usize = 48;
-/// The most while the leader's apply lags. With 1,024 commands for its state machine, openraft would stop handling messages.
-const MAX_LAGGING: usize = 512;
+/// An idle member sends a batch at once if fewer commands are in flight, and the batch has fewer bytes.
+const FEW_COMMANDS: usize = MAX_IN_FLIGHT / 2;
+const FEW_BYTES: usize = 64 << 10;
 /// The pause before a further batch, for each batch in flight.
 const INTERVAL: Duration = Duration::from_millis(2);
+/// The pause is only longer if the window would otherwise fill within a round trip.
+const MAX_PAUSE: Duration = Duration::from_millis(10);
 
 /// A batch in flight.
 pub(crate) struct SentBatch {
@@ -42,8 +43,6 @@ pub(crate) struct BatchWindow {
     /// How long the last committed batch took.
     latency: Duration,
     pace: Pace,
-    /// The interval of batches while this leader's apply lags behind another voter's.
-    pub(super) lagging_interval: Option<Duration>,
 }
 
 impl BatchWindow {
@@ -54,7 +53,7 @@ impl BatchWindow {
 
     /// Removes the oldest batch, which was committed. The thread of the consensus has worked for `busy` by now.
     pub(crate) fn commit(&mut self, busy: Duration, waiting: Waiting) {
-        let in_flight: usize = self.sent.iter().map(|batch| batch.commands).sum();
+        let in_flight = self.commands();
         let Some(batch) = self.sent.pop_front() else { return };
         self.latency = batch.at.elapsed();
         self.pace.record(&Round {
@@ -78,18 +77,23 @@ impl BatchWindow {
     /// When a batch may be sent. `None` if that is not a matter of time.
     pub(crate) fn opens_at(&self, waiting: Waiting) -> Option<Instant> {
         let Some(last) = self.last_sent else { return Some(Instant::now()) };
+        if self.pace.is_idle() && waiting.bytes < FEW_BYTES && self.commands() < FEW_COMMANDS {
+            return Some(last);
+        }
         let has_room_at = match self.sent.len() {
             ..MIN_IN_FLIGHT => last,
-            in_flight => {
-                let lagging = self.lagging_interval.filter(|_| in_flight < MAX_LAGGING);
-                self.spans_latency_at(last).or_else(|| Some(last + lagging?))?
-            }
+            _ => self.spans_latency_at(last)?,
         };
         Some(has_room_at.max(self.pace.next_round(last, self.sent.is_empty(), waiting)))
     }
 
+    fn commands(&self) -> usize {
+        self.sent.iter().map(|batch| batch.commands).sum()
+    }
+
     fn spans_latency_at(&self, last: Instant) -> Option<Instant> {
-        let at = last + INTERVAL * self.sent.len() as u32;
+        let longest = MAX_PAUSE.max(self.latency / (MAX_IN_FLIGHT - FEW_COMMANDS) as u32);
+        let at = last + longest.min(INTERVAL * self.sent.len() as u32);
         let overdue = self.sent.front()?.at + self.latency;
         (self.sent.len() < MAX_IN_FLIGHT && at < overdue && Instant::now() < overdue).then_some(at)
     }
@@ -101,18 +105,18 @@ mod tests {
 
     use super::*;
 
-    const ONE: Waiting = Waiting { commands: 1, bytes: 100, is_urgent: false };
+    const ONE: Waiting = Waiting { commands: 1, bytes: 100 };
 
     fn batch(busy: Duration, commands: usize) -> SentBatch {
         SentBatch { at: Instant::now(), busy, commands, is_forwarded: false }
     }
 
-    /// How many batches are sent to a silent leader after one that took `latency_ms`.
-    async fn batches_after(latency_ms: u64) -> usize {
+    /// How many batches are sent to a silent leader after one that took `latency_ms`, and `busy_ms` of work.
+    async fn batches_after(latency_ms: u64, busy_ms: u64) -> usize {
         let mut window = BatchWindow::default();
         window.send(batch(Duration::ZERO, 1));
         advance(Duration::from_millis(latency_ms)).await;
-        window.commit(Duration::ZERO, Waiting::default());
+        window.commit(Duration::from_millis(busy_ms), Waiting::default());
         for _ in 0..3000 {
             while window.is_open(ONE) {
                 window.send(batch(Duration::ZERO, 1));
@@ -132,8 +136,7 @@ mod tests {
             while window.sent.front().is_some_and(is_done) {
                 window.commit(started.elapsed(), waiting);
             }
-            let in_flight: usize = window.sent.iter().map(|batch| batch.commands).sum();
-            waiting.commands += arrivals(in_flight + waiting.commands);
+            waiting.commands += arrivals(window.commands() + waiting.commands);
             if waiting.commands > 0 && window.is_open(waiting) {
                 (batches, commands) = (batches + 1, commands + waiting.commands);
                 window.send(batch(started.elapsed(), std::mem::take(&mut waiting).commands));
@@ -152,22 +155,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_leader_whose_apply_lags_appends_at_intervals_up_to_a_bound() {
-        let interval = Duration::from_millis(50);
-        let mut window = BatchWindow { lagging_interval: Some(interval), ..BatchWindow::default() };
-        for step in 0..600 {
-            while window.is_open(ONE) {
-                window.send(batch(Duration::ZERO, 1));
-            }
-            assert_eq!(window.sent.len(), MAX_LAGGING.min(MIN_IN_FLIGHT + step));
-            advance(interval).await;
-        }
+    async fn an_idle_member_sends_a_few_commands_at_once() {
+        assert_eq!(batches_after(1, 0).await, FEW_COMMANDS);
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_window_spans_one_usual_latency() {
-        assert_eq!(batches_after(1).await, MIN_IN_FLIGHT);
-        assert_eq!(batches_after(120).await, 11);
-        assert_eq!(batches_after(60_000).await, MAX_IN_FLIGHT);
+        assert_eq!(batches_after(1, 1).await, MIN_IN_FLIGHT);
+        assert_eq!(batches_after(120, 60).await, 15);
+        assert_eq!(batches_after(60_000, 30_000).await, MAX_IN_FLIGHT);
     }
 }

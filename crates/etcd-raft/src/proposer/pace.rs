@@ -1,6 +1,6 @@
 //! Spaces the batches of a busy member, so that more commands share a round.
 //!
-//! A *round* takes one batch from its sending to its apply. Its syncs and messages cost about ten times as much as a
+//! A *round* takes one batch from its sending to its commit. Its syncs and messages cost about ten times as much as a
 //! small command in it, so a member that starts rounds whenever it can fills its processors at any rate of requests.
 
 use std::time::Duration;
@@ -16,7 +16,7 @@ const BUSY_FACTOR: u32 = 8;
 const MAX_INTERVAL: Duration = Duration::from_millis(10);
 /// A forwarded batch saves only a message, and waits again at the leader.
 const FORWARDED_DIVISOR: u32 = 3;
-/// The last round has this share in the interval.
+/// A moving average gives the last round the weight 1 / `SMOOTHING`.
 const SMOOTHING: u32 = 8;
 /// The number of rounds whose concurrency is remembered.
 const ROUNDS: usize = 4;
@@ -31,7 +31,6 @@ const TIMER_DELAY: Duration = Duration::from_millis(1);
 pub(crate) struct Waiting {
     pub(crate) commands: usize,
     pub(crate) bytes: usize,
-    pub(crate) is_urgent: bool,
 }
 
 /// A round that has ended.
@@ -50,6 +49,9 @@ pub(crate) struct Pace {
     /// From the start of one round to that of the next.
     interval: Duration,
     concurrency: [usize; ROUNDS],
+    /// The moving averages of the same fields of [`Round`].
+    latency: Duration,
+    busy: Duration,
 }
 
 impl Pace {
@@ -58,13 +60,20 @@ impl Pace {
         let divisor = if round.is_forwarded { FORWARDED_DIVISOR } else { 1 };
         let interval = longest.min(round.busy * BUSY_FACTOR) / divisor;
         // It falls at once when rounds become quick.
-        self.interval = ((self.interval * (SMOOTHING - 1) + interval) / SMOOTHING).min(longest);
+        self.interval = smooth(self.interval, interval).min(longest);
+        self.latency = smooth(self.latency, round.latency);
+        self.busy = smooth(self.busy, round.busy);
         if round.concurrency <= 1 {
             // The other clients are gone, or were only occasional.
             self.concurrency.fill(0);
         }
         self.concurrency.rotate_left(1);
         self.concurrency[ROUNDS - 1] = round.concurrency;
+    }
+
+    /// Whether the member has spent most of its last rounds waiting for disks or the network.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.busy * BUSY_FACTOR < self.latency
     }
 
     /// When the round after one that began at `previous` may begin.
@@ -78,7 +87,7 @@ impl Pace {
         waiting: Waiting,
     ) -> Instant {
         let expected = self.concurrency.into_iter().max().unwrap_or(0).min(ENOUGH_COMMANDS);
-        if waiting.is_urgent || waiting.commands >= expected || waiting.bytes >= ENOUGH_BYTES {
+        if waiting.commands >= expected || waiting.bytes >= ENOUGH_BYTES {
             return previous;
         }
         // While a round is in flight, its end wakes the batcher before the timer does.
@@ -87,11 +96,15 @@ impl Pace {
     }
 }
 
+fn smooth(average: Duration, last: Duration) -> Duration {
+    (average * (SMOOTHING - 1) + last) / SMOOTHING
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const ONE: Waiting = Waiting { commands: 1, bytes: 100, is_urgent: false };
+    const ONE: Waiting = Waiting { commands: 1, bytes: 100 };
 
     fn round(latency_micros: u64, busy_micros: u64, concurrency: usize) -> Round {
         let [latency, busy] = [latency_micros, busy_micros].map(Duration::from_micros);
@@ -142,10 +155,9 @@ mod tests {
     }
 
     #[test]
-    fn many_large_or_urgent_commands_do_not_wait() {
+    fn many_or_large_commands_do_not_wait() {
         let pace = steady(&round(4_000, 2_000, 1000));
         assert_eq!(micros(&pace, false, Waiting { commands: ENOUGH_COMMANDS, ..ONE }), 0);
         assert_eq!(micros(&pace, false, Waiting { bytes: ENOUGH_BYTES, ..ONE }), 0);
-        assert_eq!(micros(&pace, false, Waiting { is_urgent: true, ..ONE }), 0);
     }
 }

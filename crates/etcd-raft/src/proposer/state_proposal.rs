@@ -1,35 +1,39 @@
-//! Commands that are built from the applied state, and proposed only while it is still the same.
+//! Commands that the leader builds from its state at the moment at which they enter its log.
+//!
+//! The leader notes the end of its log, and waits until it has applied that entry. It goes on appending meanwhile, and
+//! collects the commands that may matter. So each command before the built ones is in the state, or was collected.
 
 use bytes::Bytes;
+use etcd_proto::raftpb::Proposal;
 use tokio::sync::oneshot;
 
-type Build = Box<dyn FnOnce() -> Vec<Bytes> + Send>;
+use crate::proposer::commit::Commit;
 
-/// The leader builds the commands when it has applied its whole log, so they follow right after the state that
-/// they were built from.
+type Build = Box<dyn FnOnce(&[Bytes]) -> Vec<Bytes> + Send>;
+
 pub(crate) struct StateProposal {
-    build: Build,
-    /// Receives the number of commands once all are applied. Dropped if their outcome is unknown.
-    applied: oneshot::Sender<usize>,
+    /// Selects the commands for `pending`. `None` if the leader must append nothing while the proposal waits.
+    pub(crate) is_relevant: Option<fn(&[u8]) -> bool>,
+    pub(crate) build: Build,
+    /// Receives the number of commands with their entry, or `None` if there are none.
+    pub(crate) appended: oneshot::Sender<Option<(usize, Commit)>>,
 }
 
-impl StateProposal {
-    pub(crate) fn new(build: Build) -> (StateProposal, oneshot::Receiver<usize>) {
-        let (applied, receiver) = oneshot::channel();
-        (StateProposal { build, applied }, receiver)
-    }
+/// The proposal whose turn it is.
+pub(super) struct WaitingProposal {
+    pub(super) proposal: StateProposal,
+    pub(super) term: u64,
+    /// The leader's last entry when the wait began.
+    pub(super) index: u64,
+    /// The relevant commands after that entry. The caller's deadline bounds them.
+    pub(super) pending: Vec<Bytes>,
+}
 
-    /// Builds the commands. `None` if there are none, or the caller is gone.
-    pub(crate) fn build(self) -> Option<(Vec<Bytes>, oneshot::Sender<usize>)> {
-        if self.applied.is_closed() {
-            return None;
-        }
-        let commands = (self.build)();
-        if commands.is_empty() {
-            // The caller may be gone by now.
-            let _ = self.applied.send(0);
-            return None;
-        }
-        Some((commands, self.applied))
+impl WaitingProposal {
+    pub(super) fn collect(&mut self, appended: &[Proposal]) {
+        let Some(is_relevant) = self.proposal.is_relevant else { return };
+        let relevant = appended.iter().filter(|it| is_relevant(&it.command));
+        // A forwarded command shares the memory of its whole batch.
+        self.pending.extend(relevant.map(|it| Bytes::copy_from_slice(&it.command)));
     }
 }

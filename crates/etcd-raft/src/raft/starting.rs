@@ -39,6 +39,9 @@ use crate::{Applied, Error, Metrics, Options, Position, StateMachine};
 
 /// How long a follower may take to install a snapshot.
 const INSTALL_SNAPSHOT_MS: u64 = 10 * 60 * 1000;
+/// The most commits that wait for the state machine. Openraft stores no entry and casts no vote while its queue is full,
+/// so this lasts for half an hour at 500 commits a second. The queue has only positions, and grows as it fills.
+const APPLY_QUEUE: u64 = 1 << 20;
 
 /// What the tasks beside openraft provide.
 pub(super) struct StartedTasks {
@@ -217,6 +220,7 @@ pub(super) fn config(options: &Options) -> Result<Config, Error> {
         replication_lag_threshold: u64::MAX,
         // `AcknowledgedLog` decides which members may.
         allow_log_reversion: Some(true),
+        state_machine_channel_size: Some(APPLY_QUEUE),
         ..adapter::config(timing(options))
     };
     config.validate().map_err(|error| Error::Stopped(error.to_string()))

@@ -99,6 +99,43 @@ async fn full_batches_of_the_leader_do_not_starve_a_follower() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn each_command_before_a_built_one_is_in_the_state_or_pending() {
+    let (_cluster, members) = start_with_stable_leader().await;
+    let at = leader(&members).await;
+    let mut callers = tokio::task::JoinSet::new();
+    for client in 0..12 {
+        let raft = members[client % 3].raft.clone();
+        callers.spawn(async move {
+            for number in (client..).step_by(12) {
+                raft.propose(command(number), default_deadline()).await.expect("applied");
+            }
+        });
+    }
+    let mut rounds_with_unapplied = 0;
+    for round in 0..10_000 {
+        let storage = members[at].storage.clone();
+        let built = Bytes::from(format!("built {round}"));
+        let commands = vec![built.clone()];
+        let (sender, seen) = tokio::sync::oneshot::channel();
+        let build = move |pending: &[Bytes]| {
+            sender.send((count(&storage), pending.to_vec())).expect("the test waits");
+            commands
+        };
+        let proposed = members[at].raft.propose_after_pending(|_| true, build, default_deadline());
+        assert_eq!(proposed.await, Ok(1));
+        let (applied, pending) = seen.await.expect("it was built");
+        let before: Vec<_> =
+            members[at].commands().into_iter().take_while(|it| *it != built).collect();
+        assert!(before.ends_with(&pending) && pending.ends_with(&before[applied..]));
+        rounds_with_unapplied += usize::from(applied < before.len());
+        if rounds_with_unapplied == 5 {
+            return;
+        }
+    }
+    panic!("other commands waited for the built ones");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn no_command_comes_between_a_state_and_the_commands_built_from_it() {
     const OTHERS: usize = 600;
     let (_cluster, members) = start_with_stable_leader().await;

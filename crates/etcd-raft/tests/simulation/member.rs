@@ -64,7 +64,7 @@ impl Member {
     /// Proposes a command in the way in which a leader revokes an expired lease. Returns whether it was applied in time.
     pub(crate) async fn propose_expiry(&self) -> bool {
         let (_, command) = self.new_command(&[]);
-        self.raft.propose_from_state(|| vec![command], deadline()).await == Ok(1)
+        self.raft.propose_after_pending(|_| true, |_| vec![command], deadline()).await == Ok(1)
     }
 
     pub(crate) async fn propose(&self, payload: &[u8], deadline: Instant) -> bool {

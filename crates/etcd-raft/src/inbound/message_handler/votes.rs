@@ -1,5 +1,6 @@
 //! Responds to requests for votes and pre-votes. The rules of `leadership` take the place of openraft's lease.
 
+use etcd_membership::MemberId;
 use etcd_proto::raftpb::{Message, MessageType};
 use openraft::raft::VoteResponse;
 use tokio::time::Instant;
@@ -26,6 +27,15 @@ impl<M: StateMachine> MessageHandler<M> {
                 self.raft.with_raft_state(vote_and_last_log_id).await.map_err(stopped)?;
             VoteResponse::new(vote, last, false)
         };
+        if response.vote_granted {
+            let candidate = MemberId(message.vote_for);
+            let term = response.vote.leader_id.term;
+            tracing::info!(
+                logger = "raft",
+                "{} cast MsgVote for {candidate} at term {term}",
+                self.member
+            );
+        }
         Ok(codec::vote_response_to_wire(MessageType::MsgVoteResp, &response))
     }
 
