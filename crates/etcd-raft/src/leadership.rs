@@ -196,7 +196,7 @@ impl Leadership {
         self.quorum.follower(follower).map_or(Duration::ZERO, |it| it.response_time())
     }
 
-    /// Whether a member has kept up with this leader for so many election timeouts.
+    /// Whether a member has kept up with this leader for this many election timeouts.
     pub(crate) fn has_kept_up(&self, member: u64, timeouts: u32) -> bool {
         self.progress.has_kept_up(member, timeouts)
     }

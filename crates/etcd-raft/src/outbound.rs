@@ -51,7 +51,7 @@ pub(crate) enum Purpose {
     Change,
 }
 
-/// So many heartbeat intervals a stream of another member may be silent and still be used for calls to that member.
+/// A stream of another member carries calls to that member until it has been silent for this many heartbeat intervals.
 const REVERSE_IDLE_INTERVALS: u32 = 3;
 
 /// How long a change of the members may wait for a quorum before its connection is closed.

@@ -257,7 +257,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
         waiting
     }
 
-    /// A batch with so many commands of clients, which is appended now.
+    /// A batch with this many commands of clients, which is appended now.
     fn sent_batch(&self, commands: usize) -> SentBatch {
         let (at, busy) = (Instant::now(), self.tasks.busy_time());
         SentBatch { at, busy, commands, is_forwarded: false }

@@ -28,7 +28,7 @@ const MAX_ATTEMPTS: usize = 8;
 const REFUSED_PAUSE: Duration = Duration::from_millis(20);
 /// Reads that wait for the next round. More callers wait for room in the queue.
 const QUEUE: usize = 16 << 10;
-/// So many callers are answered on the thread of the consensus; more are answered on their own runtime.
+/// This many callers are answered on the thread of the consensus; more are answered on their own runtime.
 const MAX_INLINE_REPLIES: usize = 16;
 
 /// The queue of a member's [`ReadIndexLoop`].

@@ -12,7 +12,7 @@ pub(crate) const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_DOUBLINGS: u32 = 3;
 /// A name lookup, a sidecar or a TLS handshake may take this long, whatever the election timeout (etcd: 10 s).
 const SLOW_HANDSHAKE: Duration = Duration::from_secs(10);
-/// A new connection takes so many round trips: TCP, TLS, the upgrade, and the first ping.
+/// A new connection takes this many round trips: TCP, TLS, the upgrade, and the first ping.
 const CONNECT_ROUND_TRIPS: u32 = 4;
 
 /// The two times that the user sets, from which the others follow.
@@ -25,7 +25,7 @@ pub(crate) struct Timing {
     pub(crate) pre_vote: bool,
 }
 
-/// The factor of a timeout after so many failures in a row.
+/// The factor of a timeout after this many failures in a row.
 pub(crate) fn backoff(failures: u32) -> u32 {
     1 << failures.min(MAX_DOUBLINGS)
 }
@@ -37,7 +37,7 @@ impl Timing {
         self.election_timeout * 2
     }
 
-    /// How long a new leader waits for the first response of a quorum, after so many terms in which it got none.
+    /// How long a new leader waits for the first response of a quorum, after this many terms in which it got none.
     /// That response takes a whole round trip, while later ones follow each other at the heartbeat interval.
     pub(crate) fn first_quorum_timeout(self, failures: u32) -> Duration {
         self.leader_timeout() * backoff(failures.saturating_add(1))
@@ -82,7 +82,7 @@ impl Timing {
         self.heartbeat_interval * 3 / 2
     }
 
-    /// How long a leader may take to apply an entry that a voter has applied within `others_took`, after so many
+    /// How long a leader may take to apply an entry that a voter has applied within `others_took`, after this many
     /// hand-overs for applies that ended after all.
     pub(crate) fn apply_timeout(self, others_took: Duration, hand_overs: u32) -> Duration {
         self.election_timeout * 4 * backoff(hand_overs.min(2)) + others_took * 2
@@ -93,7 +93,7 @@ impl Timing {
         self.election_timeout * 3600
     }
 
-    /// How much longer a candidate waits for a vote that is pending, after so many failed elections.
+    /// How much longer a candidate waits for a vote that is pending, after this many failed elections.
     pub(crate) fn pending_vote_timeout(self, failed_elections: u32) -> Duration {
         self.election_timeout * backoff(failed_elections)
     }
@@ -114,13 +114,13 @@ impl Timing {
         self.election_timeout + (response_time * 2).min(self.max_wait())
     }
 
-    /// How long a new member may take for a round of catching up (Raft thesis, section 4.2.1), after so many that
+    /// How long a new member may take for a round of catching up (Raft thesis, section 4.2.1), after this many that
     /// took longer. A member with a slow disk or link must get its vote too.
     pub(crate) fn catch_up_round(self, failures: u32) -> Duration {
         self.election_timeout * backoff(failures)
     }
 
-    /// How long a rejoining member waits for a report, after so many attempts. A member that hangs delays each one.
+    /// How long a rejoining member waits for a report, after this many attempts. A member that hangs delays each one.
     pub(crate) fn report_timeout(self, failures: u32) -> Duration {
         self.leader_timeout() * backoff(failures)
     }

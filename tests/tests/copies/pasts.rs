@@ -9,7 +9,8 @@ use etcd_tests::process::server_is_ours;
 use etcd_tests::{Member, Signal};
 use tempfile::TempDir;
 
-/// A lone member that has gone on after a restore of its backup was tried with its own flags, and so with its ids.
+/// A lone member and an abandoned restore of its backup. The restore used the member's flags, so both have the same ids.
+/// The member has taken further writes since.
 struct Site {
     home: TempDir,
     /// The timelines of the member and of the trial.

@@ -15,7 +15,7 @@ use crate::openraft_metrics::OpenRaftMetrics;
 use crate::openraft_types::{TypeConfig, addresses};
 use crate::outbound::{Peers, Purpose};
 
-/// So many questions are answered at once, and as many wait. A leader has one for each member that needs a snapshot.
+/// This many questions are answered at once, and as many wait. A leader has one for each member that needs a snapshot.
 pub(super) const MAX_QUESTIONS: usize = 16;
 
 pub(super) struct SnapshotGuard {

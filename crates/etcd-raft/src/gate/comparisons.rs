@@ -17,7 +17,7 @@ pub enum Agreement {
     Unknown,
     /// A majority has the same one.
     Agreed,
-    /// So many voters have other ones that no majority can have this one. The state must not be served.
+    /// No majority can have this state, because too many voters have other ones. The state must not be served.
     Disputed,
     /// A majority without copies has another one. The member fails with [`Error::Damaged`](crate::Error::Damaged).
     Outvoted,

@@ -21,7 +21,7 @@ const MAX_REFUSED: usize = 64;
 pub(crate) struct Incarnation(u64);
 
 impl Incarnation {
-    /// That of all processes of releases up to 0.1.4.
+    /// Stands for any process of a release up to 0.1.4, since those name no incarnation.
     pub(crate) const EARLIER_RELEASE: Incarnation = Incarnation(0);
 
     fn draw() -> Incarnation {

@@ -169,7 +169,7 @@ pub(crate) enum Action {
     /// Tell the callers that there has been no leader for long.
     ReportLeaderLost,
     Heartbeat,
-    /// Warn that so much time has passed between two heartbeats.
+    /// Warn that this much time has passed between two heartbeats.
     WarnOfLateHeartbeat(Duration),
     /// Become a follower in the term after this one. If the followers' processes have ended, they have elected nobody.
     StepDown {

@@ -76,7 +76,7 @@ impl ProgressChecks {
         self.passed = view.peers.iter().filter(keeps_up).map(|(id, _)| (*id, passed(id))).collect();
     }
 
-    /// Whether a follower has passed the last sample, and all of so many election timeouts.
+    /// Whether a follower has passed the last sample, and all of this many election timeouts.
     pub(super) fn has_kept_up(&self, member: u64, timeouts: u32) -> bool {
         let samples = timeouts * CHECKS_PER_TIMEOUT / CHECKS_PER_SAMPLE;
         self.passed.get(&member).is_some_and(|passed| *passed >= samples)

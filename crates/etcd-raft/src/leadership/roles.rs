@@ -26,7 +26,7 @@ pub(super) struct Election {
     pub(super) has_seen_longer_log: bool,
     pub(super) has_campaigned_alone: bool,
     pub(super) leaderless_samples: u32,
-    /// That of the last answered ping of any leader.
+    /// The round trip of the last ping that a leader answered.
     pub(super) round_trip: Duration,
 }
 

@@ -20,12 +20,12 @@ use super::interface::{Action, Candidacy, Event, Fallback, Peer, Ping, Reason, V
 use super::progress::{CHECKS_PER_SAMPLE, CHECKS_PER_TIMEOUT};
 use super::roles::Transfer;
 
-/// So many samples in a row, one in each election timeout, must find no leader before callers are told (etcd: 3).
+/// Callers are told of a lost leader after this many samples in a row, one in each election timeout (etcd: 3).
 const LEADERLESS_SAMPLES: u32 = 3;
-/// So many election timeouts a voter must have kept up before it leads for its priority, by the number of its short
-/// tenures in a row.
+/// A voter must keep up for this many election timeouts before it leads for its priority. The index is the number of its
+/// short tenures in a row.
 const STABLE_TIMEOUTS: [u32; 5] = [10, 40, 160, 640, 2560];
-/// After so many election timeouts of one write the leader hands over even while it applies entries, since it keeps
+/// After this many election timeouts of one write the leader hands over even while it applies entries, since it keeps
 /// all unsynced ones in memory.
 const MAX_WRITE_TIMEOUTS: u32 = 8;
 /// A member with more committed entries to apply would stall its clients as the leader.

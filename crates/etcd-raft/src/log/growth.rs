@@ -68,7 +68,7 @@ impl Growth {
         }
     }
 
-    /// An index from which on the entries have at least so many commands; 0 if all counted ones have fewer.
+    /// An index from which on the entries have at least this many commands; 0 if all counted ones have fewer.
     pub(super) fn first_with(&self, commands: u64) -> u64 {
         let enough = self.samples.partition_point(|it| self.commands - it.commands >= commands);
         enough.checked_sub(1).map_or(0, |last| self.samples[last].index)

@@ -9,7 +9,7 @@ use crate::log::records::{committed_operation, encode_entry, purge_operations, v
 use crate::openraft_types::{Commands, LogId, RaftEntry, RaftPayload, Vote};
 use crate::{Entry, Error, HardState, Identity, Payload, Position};
 
-/// Entries are written and synced in batches of so many bytes.
+/// Entries are written and synced in batches of this many bytes.
 const WRITE_BYTES: usize = 4 << 20;
 
 /// Fills the log of a member that has never run. Blocks on the disk.

@@ -8,12 +8,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// So many bytes of entries are kept after a snapshot of any size, if the disk has room for them.
+/// This many bytes of entries are kept after a snapshot of any size, if the disk has room for them.
 const MIN_LIMIT_BYTES: u64 = 1 << 30;
 /// A member that has installed a snapshot may acknowledge nothing for this long, or for as long as the snapshot took.
 const MIN_STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// However short space is, the log may keep so many bytes of entries, and take as many between snapshots.
+/// However short space is, the log may keep this many bytes of entries, and take as many between snapshots.
 const MIN_SHARE_BYTES: u64 = 4 << 20;
 
 /// The pins of one log. Indexes start at 0, as openraft's. Cheap to clone; clones share the pins.

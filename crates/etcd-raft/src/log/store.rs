@@ -27,7 +27,7 @@ use crate::{Error, LogStats, Position};
 
 /// The most bytes of recent entries in memory, for replication and for the state machine.
 const TAIL_BYTES: usize = 16 << 20;
-/// The next snapshot is due after so many appended bytes. This bounds the size of the log, and what a start applies
+/// The next snapshot is due after this many appended bytes. This bounds the size of the log, and what a start applies
 /// again.
 const SNAPSHOT_BYTES: u64 = 32 << 20;
 /// Appends of committed entries up to this size wait to share a sync with later ones.

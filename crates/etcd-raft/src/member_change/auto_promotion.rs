@@ -10,7 +10,7 @@ use crate::member_change::reconfiguration::{MemberChanges, PendingChange};
 use crate::openraft_types::StoredMembership;
 use crate::outbound::Peers;
 
-/// So many election timeouts a learner must have kept up with one leader.
+/// A learner must keep up with one leader for this many election timeouts.
 const STABLE_TIMEOUTS: u32 = 5;
 
 /// Runs until raft stops.

@@ -23,7 +23,7 @@ use crate::recovery::history::{History, Origin};
 use crate::recovery::member_status::{Event, MemberStatus};
 use crate::recovery::survey::{self, RejoinPoint, Undecided};
 
-/// So many election timeouts pass before a member logs why it cannot rejoin. The others may be electing a leader.
+/// This many election timeouts pass before a member logs why it cannot rejoin. The others may be electing a leader.
 const QUIET_TIMEOUTS: u32 = 3;
 /// The interval of these log lines.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(30);

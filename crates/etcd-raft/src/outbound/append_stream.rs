@@ -20,9 +20,9 @@ use crate::peer_stream::call::{CallError, CallResult};
 use crate::peer_stream::codec;
 use crate::peer_stream::connection::PeerConnection;
 
-/// No more requests are taken while so many are unanswered.
+/// No more requests are taken while this many are unanswered.
 const APPENDS_IN_FLIGHT: usize = 64;
-/// So many bytes of entries may be unanswered even if those for a slow member have filled the pool.
+/// This many bytes of entries may be unanswered even if those for a slow member have filled the pool.
 const GUARANTEED_BYTES: usize = 4 << 20;
 
 /// What is known of a request when its response arrives.

@@ -18,7 +18,7 @@ use crate::peer_stream::call::CallResult;
 use crate::peer_stream::codec;
 use crate::peer_stream::connection::PeerConnection;
 
-/// The most unanswered copies. They span a round trip of so many heartbeat intervals.
+/// The most unanswered copies. They span a round trip of this many heartbeat intervals.
 const MAX_COPIES: usize = 100;
 
 pub(super) struct Heartbeats {

@@ -61,7 +61,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// The seconds until a stream is open, if the attempts take so many seconds each.
+    /// The seconds until a stream is open, if the attempts take this many seconds each.
     async fn seconds_until_open(mut seconds: impl Iterator<Item = u32>) -> u64 {
         let timing =
             Timing { heartbeat_interval: SECOND / 10, election_timeout: SECOND, pre_vote: true };

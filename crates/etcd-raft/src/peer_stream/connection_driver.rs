@@ -236,7 +236,7 @@ impl ConnectionDriver {
         self.attempts.attempt(async move { connector.open(&urls, metadata).await }).await
     }
 
-    /// Checks the other member's response to an attempt that took so long.
+    /// Checks the other member's response to an attempt that took this long.
     fn accept(
         &mut self,
         (stream, metadata): (MessageStream, MetadataMap),

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::peer_stream::call::{CallError, CallResult, PeerCall};
 
-/// A batch takes no further request once it has so many bytes.
+/// A batch takes no further request once it has this many bytes.
 pub(crate) const BATCH_BYTES: usize = 1 << 20;
 /// How long a call whose caller has given up may stay without a response, at least.
 const ABANDONED_TIMEOUT: Duration = Duration::from_secs(300);

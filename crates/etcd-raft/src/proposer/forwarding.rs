@@ -6,7 +6,7 @@ use tokio::sync::oneshot;
 
 use crate::peer_stream::call::{DEFERRABLE, MSG_BOUND_PROP};
 
-/// The leader may defer its response to a batch of up to so many commands: the sender sees them in its log. Larger
+/// The leader may defer its response to a batch of up to this many commands: the sender sees them in its log. Larger
 /// batches are a sign of full load, where the log is applied later.
 const DEFERRABLE_COMMANDS: usize = 16;
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The interval is at most so many times the latency of a round. A command then waits for less than one round on
+/// The interval is at most this many times the latency of a round. A command then waits for less than one round on
 /// average, as it does in etcd for the round before, which takes longer than ours.
 const LATENCY_FACTOR: f64 = 1.5;
-/// It is also at most so many times the work of the thread of the consensus during a round. So a member that waits for
+/// It is also at most this many times the work of the thread of the consensus during a round. So a member that waits for
 /// its disk or the network, and has little else to do, is hardly paced.
 const BUSY_FACTOR: u32 = 8;
 const MAX_INTERVAL: Duration = Duration::from_millis(10);
@@ -20,7 +20,7 @@ const FORWARDED_DIVISOR: u32 = 3;
 const SMOOTHING: u32 = 8;
 /// The number of rounds whose concurrency is remembered.
 const ROUNDS: usize = 4;
-/// So many commands, or commands of so many bytes, outweigh their round.
+/// A batch with this many commands or bytes costs more than its round, so it does not wait.
 const ENOUGH_COMMANDS: usize = 32;
 const ENOUGH_BYTES: usize = 256 << 10;
 /// Tokio's timers are this late on average, on an idle thread.

@@ -21,7 +21,7 @@ const CHECKSUM_BYTES: usize = 33;
 pub(crate) const RESTART_ENTRY: &[u8] = &[0x10, 0];
 /// The owner of a state whose snapshot has named none, as that of an earlier release. No member has this id.
 const NOBODY: MemberId = MemberId(0);
-/// The checksums of so many entries are kept for members that are behind.
+/// The checksums of this many entries are kept for members that are behind.
 const RECENT_ENTRIES: usize = 8192;
 
 /// What a checksum covers beside the entries after its start. The value is the first byte of its encoding. A release
@@ -184,7 +184,7 @@ impl RunningChecksum {
     /// other. Calls `hash_state` only then.
     ///
     /// # Errors
-    /// That of `hash_state`.
+    /// The result of `hash_state`.
     pub fn cover_state<E>(&self, hash_state: impl FnOnce() -> Result<u32, E>) -> Result<(), E> {
         let latest = self.latest();
         if latest == Checksum::empty(latest.index) {

@@ -13,7 +13,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
-/// A transfer fails after so long without a message.
+/// A transfer fails after this long without a message.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Messages that wait for the network.
 const SEND_QUEUE: usize = 4;

@@ -15,7 +15,7 @@ use super::offer::Missing;
 use crate::Metrics;
 use crate::snapshot::{ScratchDirectory, invalid};
 
-/// A file is synced whenever it has grown by so much. A longer sync would delay others on the same disk.
+/// A file is synced whenever it has grown by this much. A longer sync would delay others on the same disk.
 const SYNC_BYTES: u64 = 4 << 20;
 
 /// A partial snapshot. It must be dropped after any error, which removes it.

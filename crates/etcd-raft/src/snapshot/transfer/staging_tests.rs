@@ -39,7 +39,7 @@ fn contents(directory: &Path) -> BTreeMap<String, Vec<u8>> {
     names.map(|name| (name.clone(), fs::read(directory.join(name)).unwrap())).collect()
 }
 
-/// Transfers up to so many messages, and compares a complete result. Returns the bytes that were missing, and the
+/// Transfers up to this many messages, and compares a complete result. Returns the bytes that were missing, and the
 /// number of files that needed a digest.
 #[track_caller]
 fn check(from: &Member, to: &mut Staging, own: Option<&Member>, messages: usize) -> (usize, usize) {
