@@ -49,6 +49,9 @@ const BATCH_COMMANDS: usize = 512;
 const BATCH_BYTES: usize = 512 << 10;
 /// Submissions that wait to be batched. More callers wait for room in the queue.
 const QUEUE: usize = 16 << 10;
+/// This member's own commands wait while this many of their batches are committed, but not applied here. Their replies
+/// would wait for those anyway, and a command that is still queued is dropped if its caller gives up.
+const MAX_UNAPPLIED: usize = 4;
 /// The pause before refused commands are proposed again, unless a new leader is known earlier.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
@@ -59,14 +62,14 @@ const NO_CALLER: u64 = 0;
 pub(crate) enum Submission {
     /// A command of a caller on this member.
     Local(Proposal),
-    /// A batch of another member, for which this one is the leader.
-    Forwarded(ForwardedBatch),
     /// Commands to build from the applied state.
     FromState(StateProposal),
 }
 
 /// The queue of a member's [`ProposalBatcher`].
 pub(crate) type Submissions = mpsc::Sender<Submission>;
+/// Its queue for the batches of other members, which must not wait behind this member's commands.
+pub(crate) type Forwards = mpsc::Sender<ForwardedBatch>;
 
 /// Batches the commands that wait, and proposes them.
 pub(crate) struct ProposalBatcher<M: StateMachine> {
@@ -80,8 +83,11 @@ pub(crate) struct ProposalBatcher<M: StateMachine> {
     unresolved_term: Option<u64>,
     disk_spaces: DiskSpaces,
     submissions: mpsc::Receiver<Submission>,
+    forwards: mpsc::Receiver<ForwardedBatch>,
     /// Commands of callers on this member.
     local: ProposalQueue,
+    /// The indexes of the committed entries that have such commands, and are not applied here.
+    unapplied: VecDeque<u64>,
     forwarded: VecDeque<ForwardedBatch>,
     /// Alternates with each entry, so that neither local nor forwarded commands can fill all entries.
     takes_forwarded_first: bool,
@@ -117,11 +123,13 @@ impl Batch {
 
 /// A batch that has left the window.
 struct Finished {
-    /// The commands of callers on this member that have no reply yet.
+    /// The commands of callers on this member.
     local: Vec<Proposal>,
     forwarded: Vec<oneshot::Sender<ForwardResult>>,
     /// The term of the leader that got the batch.
     term: u64,
+    /// Whether that leader is another member.
+    is_forwarded: bool,
     /// `None` if the batch was applied here before the leader's response.
     result: Option<ForwardResult>,
 }
@@ -135,7 +143,8 @@ impl<M: StateMachine> ProposalBatcher<M> {
         applied: watch::Receiver<Position>,
         clock: fn() -> i64,
         tasks: &Tasks,
-    ) -> Submissions {
+    ) -> (Submissions, Forwards) {
+        let (forward, forwards) = mpsc::channel(QUEUE);
         let (sender, submissions) = mpsc::channel(QUEUE);
         let disk_spaces = peers.disk_spaces().clone();
         let proposer = ProposalBatcher {
@@ -148,7 +157,9 @@ impl<M: StateMachine> ProposalBatcher<M> {
             clock,
             unresolved_term: None,
             submissions,
+            forwards,
             local: ProposalQueue::default(),
+            unapplied: VecDeque::new(),
             forwarded: VecDeque::new(),
             takes_forwarded_first: false,
             state_proposals: VecDeque::new(),
@@ -159,37 +170,41 @@ impl<M: StateMachine> ProposalBatcher<M> {
             tasks: tasks.clone(),
         };
         tasks.spawn(proposer.run());
-        sender
+        (sender, forward)
     }
 
     async fn run(mut self) {
         let mut received = Vec::with_capacity(BATCH_COMMANDS);
+        let mut forwarded = Vec::new();
         loop {
+            let applied = self.applied.borrow().index;
+            self.unapplied.retain(|index| *index > applied);
             let (leader, term) = self.leader.current_with_term();
             self.propose_from_state(&leader, term).await;
             self.dispatch(&leader, term).await;
-            let waiting = self.local.len() + self.forwarded.len();
+            let waiting = self.local_to_send() + self.forwarded.len();
             let retry_at = self.retry_at;
             let wants_window = waiting > 0 && self.may_append();
             let wake_at =
                 retry_at.or_else(|| wants_window.then(|| self.window.opens_at(self.waiting()))?);
             // A small command can overtake a long queue only after it has left the channel.
             let max_waiting = if self.local.is_long() { QUEUE } else { BATCH_COMMANDS * 2 };
-            let index = self.state_proposal.as_ref().map(|it| it.index);
+            let own = self.unapplied.front().copied().filter(|_| self.awaits_apply());
+            let index = self.state_proposal.iter().map(|it| it.index).chain(own).min();
             let abandoned = self.state_proposal.as_mut().map(|it| it.proposal.appended.closed());
             tokio::select! {
                 count = self.submissions.recv_many(&mut received, BATCH_COMMANDS),
-                    if waiting < max_waiting || retry_at.is_some() => {
+                    if self.local.len() < max_waiting || retry_at.is_some() => {
                     if count == 0 {
                         return;
                     }
-                    // A client's next command must not count as concurrent with its last one.
-                    while let Some(Some(finished)) = self.in_flight.next().now_or_never() {
-                        self.finish(finished);
-                    }
-                    for submission in received.drain(..) {
-                        self.accept(submission);
-                    }
+                    self.finish_ready();
+                    received.drain(..).for_each(|submission| self.accept(submission));
+                }
+                1.. = self.forwards.recv_many(&mut forwarded, BATCH_COMMANDS),
+                    if self.forwarded.len() < QUEUE => {
+                    self.finish_ready();
+                    self.forwarded.extend(forwarded.drain(..));
                 }
                 Some(finished) = self.in_flight.next(), if !self.in_flight.is_empty() => {
                     self.finish(finished);
@@ -209,6 +224,13 @@ impl<M: StateMachine> ProposalBatcher<M> {
         }
     }
 
+    /// Called before new commands are accepted: a client's next command must not count as concurrent with its last one.
+    fn finish_ready(&mut self) {
+        while let Some(Some(finished)) = self.in_flight.next().now_or_never() {
+            self.finish(finished);
+        }
+    }
+
     fn accept(&mut self, submission: Submission) {
         match submission {
             // There is no leader, so proposals accumulate.
@@ -216,14 +238,13 @@ impl<M: StateMachine> ProposalBatcher<M> {
                 self.fail(&[proposal]);
             }
             Submission::Local(proposal) => self.local.push(proposal),
-            Submission::Forwarded(batch) => self.forwarded.push_back(batch),
             Submission::FromState(proposal) => self.state_proposals.push_back(proposal),
         }
     }
 
     /// Proposes batches while there are commands, a leader, and room in the window.
     async fn dispatch(&mut self, leader: &Leader, term: u64) {
-        while !(self.local.is_empty() && self.forwarded.is_empty())
+        while self.local_to_send() + self.forwarded.len() > 0
             && self.retry_at.is_none()
             && self.may_append()
             && self.window.is_open(self.waiting())
@@ -242,6 +263,14 @@ impl<M: StateMachine> ProposalBatcher<M> {
                 Leader::Other { member, urls } => self.forward(leader, term, *member, urls),
             }
         }
+    }
+
+    fn awaits_apply(&self) -> bool {
+        self.unapplied.len() >= MAX_UNAPPLIED
+    }
+
+    fn local_to_send(&self) -> usize {
+        if self.awaits_apply() { 0 } else { self.local.len() }
     }
 
     fn may_append(&self) -> bool {
@@ -286,10 +315,13 @@ impl<M: StateMachine> ProposalBatcher<M> {
         let commands = encode(batch.proposals, (self.clock)());
         let commit = Commit::begin(&self.raft, commands, term).await;
         self.in_flight.push(Box::pin(async move {
-            let result = commit.result().await;
-            // The callers get their replies when the entry is applied here.
-            let local = if let ForwardResult::Appended(_) = result { Vec::new() } else { local };
-            Finished { local, forwarded, term, result: Some(result) }
+            Finished {
+                local,
+                forwarded,
+                term,
+                is_forwarded: false,
+                result: Some(commit.result().await),
+            }
         }));
     }
 
@@ -386,12 +418,15 @@ impl<M: StateMachine> ProposalBatcher<M> {
                 // A former leader may never respond, and the new one must get the next batch.
                 _ = watch.changed_from(&leader) => Some(ForwardResult::Unknown),
             };
-            Finished { local, forwarded: Vec::new(), term, result }
+            Finished { local, forwarded: Vec::new(), term, is_forwarded: true, result }
         }));
     }
 
     /// Takes a batch of this member's commands. The caller keeps them, to propose them again if they are refused.
     fn take_local(&mut self, sent: Sent) -> Vec<Proposal> {
+        if self.awaits_apply() {
+            return Vec::new();
+        }
         let mut local = self.local.take(BATCH_COMMANDS, BATCH_BYTES);
         local.extend(self.local.take_small(BATCH_COMMANDS - local.len(), M::may_overtake));
         self.waiters.dispatch(&mut local, sent);
@@ -417,7 +452,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
         }
     }
 
-    fn finish(&mut self, Finished { local, forwarded, term, result }: Finished) {
+    fn finish(&mut self, Finished { local, forwarded, term, is_forwarded, result }: Finished) {
         match result {
             None | Some(ForwardResult::Appended(_)) => {
                 self.window.commit(self.tasks.busy_time(), self.waiting());
@@ -430,7 +465,11 @@ impl<M: StateMachine> ProposalBatcher<M> {
             let _ = sender.send(result);
         }
         match result {
+            ForwardResult::Appended(_) if local.is_empty() => {}
+            // The entry is in this member's log, so no snapshot takes its place.
+            ForwardResult::Appended(index) if !is_forwarded => self.unapplied.push_back(index),
             ForwardResult::Appended(index) => {
+                self.unapplied.push_back(index);
                 self.waiters.committed(local.iter().map(|proposal| proposal.id), index);
             }
             ForwardResult::Refused => self.retry(local),

@@ -241,13 +241,12 @@ impl<R: Send + 'static> Raft<R> {
             applied,
             waiters: waiters.clone(),
             published,
-            retention_pins: log.retention_pins().clone(),
             first_error: first_error.clone(),
             metrics: metrics.clone(),
             on_applied: hooks.on_applied,
             guard: tasks.guard(),
         };
-        let machine = StateMachineAdapter::new(runner, tasks.clone());
+        let machine = StateMachineAdapter::new(runner, log.clone(), tasks.clone());
         let starting = openraft::Raft::new(options.member.0, config, network, log.clone(), machine);
         let raft: OpenRaft<M> = start_on(tasks.consensus(), starting).await?;
         let context = Context {

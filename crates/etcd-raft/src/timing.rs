@@ -60,6 +60,12 @@ impl Timing {
         start..start + margin / followers
     }
 
+    /// Moves a follower's timeout close to two election timeouts, so that it campaigns after the others, but no later than
+    /// in etcd. Several such followers keep their order.
+    pub(crate) fn last_turn(self, timeout: Duration) -> Duration {
+        self.leader_timeout() - self.leader_timeout().saturating_sub(timeout) / 8
+    }
+
     /// How long a starting or resuming member listens to the others before it campaigns. A leader dials a member that is down at the
     /// first heartbeat after each pause.
     pub(crate) fn listen_time(self) -> Duration {

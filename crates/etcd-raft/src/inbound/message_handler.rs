@@ -24,7 +24,6 @@ use crate::outbound::priorities::Priorities;
 use crate::peer_stream::call::{MSG_BOUND_PROP, ping_request};
 use crate::peer_stream::codec;
 use crate::peer_stream::reverse_calls::is_reverse;
-use crate::proposer::Submission;
 use crate::proposer::forwarding::{ForwardResult, ForwardedBatch};
 use crate::read_index::leader_confirmation::confirm_leader;
 use crate::recovery::member_status::{Event, MemberStatus};
@@ -289,7 +288,7 @@ MemberId(vote.leader_id.voted_for))))
         let term = (message.r#type == MSG_BOUND_PROP).then_some(message.term);
         let (sender, result) = oneshot::channel();
         let batch = ForwardedBatch { proposals, bytes, term, result: sender };
-        let queued = self.channels.submissions.send(Submission::Forwarded(batch)).await;
+        let queued = self.channels.forwards.send(batch).await;
         queued.map_err(|_| Status::unavailable("the member is stopping"))?;
         Ok(result.await.unwrap_or(ForwardResult::Unknown).to_wire())
     }

@@ -3,7 +3,7 @@
 //!
 //! | a member | when |
 //! |---|---|
-//! | [campaigns](Leadership::campaign) | it has heard no leader for 1 to 2 T, or 2 to 3 T if its apply is stalled; at once as the only voter, as the target of a transfer, or after its own has failed |
+//! | [campaigns](Leadership::campaign) | it has heard no leader for 1 to 2 T, and last if its apply is stalled; at once as the only voter, as the target of a transfer, or after its own has failed |
 //! | [campaigns early](Leadership::replacement_due) | the leader's port refuses connections, and a quorum misses two heartbeats |
 //! | [refuses a candidate](Leadership::refuses) | its leader was alive within T, and has neither handed over nor failed |
 //! | [steps down](Leadership::check_quorum) | no quorum has responded for 2 T |
@@ -139,8 +139,12 @@ impl Leadership {
             return None;
         }
         let is_immediate = view.is_only_voter() && !election.has_campaigned_alone;
-        let delay = self.timing.election_timeout * u32::from(self.is_apply_stalled());
-        let due = if is_immediate { self.now } else { election.since + election.timeout + delay };
+        let is_first_attempt = view.vote.has_won && election.first_to_ask != Some(view.id);
+        let timeout = match is_first_attempt && self.is_apply_stalled() {
+            true => self.timing.last_turn(election.timeout),
+            false => election.timeout,
+        };
+        let due = if is_immediate { self.now } else { election.since + timeout };
         Some(due).max(self.listens_until())
     }
 
@@ -549,7 +553,10 @@ impl Leadership {
 
     /// On a slow link the target takes seconds to be ready, and the reason for a hand-over may have gone by then.
     fn begin_transfer(&mut self, transfer: Transfer) {
-        match self.reason_to_hand_over() {
+        let holds = |(target, reason): &(u64, Reason)| {
+            *target == transfer.target || !matches!(reason, Reason::Priority { .. })
+        };
+        match self.reason_to_hand_over().filter(holds) {
             None if transfer.is_hand_over => {
                 self.leading.transfer = None;
                 return self.actions.push(Action::AbandonTransfer);

@@ -249,6 +249,18 @@ impl LogStore {
         Ok(take_bytes(entries.into_iter(), limit_bytes))
     }
 
+    /// Reads the first entries of a range that is committed: about one message of them, and at least one.
+    pub(crate) async fn read_committed_entries(
+        &mut self,
+        range: Range<u64>,
+    ) -> io::Result<Vec<RaftEntry>> {
+        let entries = self.limited_get_log_entries(range.start, range.end).await?;
+        match entries.first().is_some_and(|first| first.log_id.index == range.start) {
+            true => Ok(entries),
+            false => Err(io::Error::other(format!("the raft log lacks entry {}", range.start + 1))),
+        }
+    }
+
     /// Reads the entries for one append request on a blocking thread, so that no proposal waits while a follower
     /// catches up. `None` if they are in memory, if the log was truncated or purged meanwhile, or after an error.
     async fn read_from_disk(&self, range: Range<u64>) -> Option<Vec<RaftEntry>> {
@@ -277,6 +289,8 @@ impl LogStore {
 }
 
 impl RaftLogReader<TypeConfig> for LogStore {
+    /// Returns the entries without their commands, which the state machine's adapter reads when it applies them. Openraft
+    /// calls this only to read ahead for the state machine, and holds up to 2,048 entries of any size.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -284,24 +298,20 @@ impl RaftLogReader<TypeConfig> for LogStore {
     where
         RB: RangeBounds<u64> + Clone + Debug + Send,
     {
-        let store = self.clone();
-        let batches = stream::unfold(bounds(&range), move |range| {
-            let read = (!range.is_empty()).then(|| {
-                store.read(range.start..range.end.min(range.start + READ_ENTRIES), MESSAGE_BYTES)
-            });
-            let next = read
-                .filter(|read| read.as_ref().is_ok_and(|read| !read.is_empty()) || read.is_err());
-            async move {
-                next.map(|read| match read {
-                    Ok(entries) => {
-                        let rest = range.start + entries.len() as u64..range.end;
-                        (entries.into_iter().map(Ok).collect::<Vec<_>>(), rest)
-                    }
-                    Err(error) => (vec![Err(error)], 0..0),
-                })
+        let (mut rest, mut entries) = (bounds(&range), Vec::new());
+        while !rest.is_empty() {
+            match self.read_committed_entries(rest.clone()).await {
+                Ok(read) => {
+                    rest.start += read.len() as u64;
+                    entries.extend(read.into_iter().map(without_commands).map(Ok));
+                }
+                Err(error) => {
+                    entries.push(Err(error));
+                    break;
+                }
             }
-        });
-        Box::pin(futures_util::StreamExt::flat_map(batches, stream::iter))
+        }
+        stream::iter(entries)
     }
 
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + Send>(
@@ -484,6 +494,13 @@ impl Tail {
         self.last = self.last.max(Some(log_id));
         self.written = self.written.max(log_id.index + 1);
     }
+}
+
+fn without_commands(mut entry: RaftEntry) -> RaftEntry {
+    if let RaftPayload::Normal(Commands(data)) = &mut entry.payload {
+        *data = bytes::Bytes::new();
+    }
+    entry
 }
 
 fn bounds(range: &impl RangeBounds<u64>) -> Range<u64> {

@@ -28,10 +28,6 @@ impl ProposalQueue {
         self.proposals.len()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.proposals.is_empty()
-    }
-
     /// The bytes of their commands.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes

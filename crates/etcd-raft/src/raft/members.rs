@@ -154,6 +154,7 @@ impl<R: Send + 'static> Raft<R> {
             let leader = watch.current();
             if let (Leader::Unknown, Change::UpdatePeerUrls(id, urls)) = (&leader, change)
                 && self.refuses_copy_of(*id)
+                && !self.is_active_since(*id, Instant::now())
             {
                 // The quorum may need that member. The process that answers there counts as the member from now on.
                 tokio::select! {

@@ -74,7 +74,7 @@ pub(super) fn start_tasks<M: StateMachine>(
     status_monitor::start(&context, tasks);
     tasks.spawn(Rejoin { context: context.clone(), log }.run());
     let comparisons = rounds::start(context.clone(), leader.clone(), tasks);
-    let submissions = ProposalBatcher::start(
+    let (submissions, forwards) = ProposalBatcher::start(
         context.raft.clone(),
         context.peers.clone(),
         waiters.clone(),
@@ -96,7 +96,11 @@ pub(super) fn start_tasks<M: StateMachine>(
     tasks.spawn(member_log::run(peers.cluster(), member, context.members.clone()));
     let member_changes = Reconfiguration::start(context, leader.clone(), tasks);
     tasks.spawn(auto_promotion::run(leader.clone(), peers, member_changes.clone()));
-    StartedTasks { leader, comparisons, channels: Channels { submissions, reads, member_changes } }
+    StartedTasks {
+        leader,
+        comparisons,
+        channels: Channels { submissions, forwards, reads, member_changes },
+    }
 }
 
 /// Makes the service for the messages of other members.

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 
 use crate::first_error::FirstError;
 use crate::log::retention_pins::RetentionPins;
+use crate::log::store::LogStore;
 use crate::openraft_types::{
     LogId, RaftEntry, RaftPayload, SnapshotMeta, StoredMembership, TypeConfig,
 };
@@ -40,6 +41,7 @@ pub(crate) struct StateMachineAdapter<M: StateMachine> {
     /// Invariant: `None` only while a batch is applied or a snapshot installed on another thread, or if that
     /// panicked.
     runner: Option<Box<MachineRunner<M>>>,
+    log: LogStore,
     tasks: Tasks,
     /// Whether openraft has asked for the current snapshot before.
     was_snapshot_requested: bool,
@@ -51,7 +53,6 @@ pub(crate) struct MachineRunner<M: StateMachine> {
     pub(crate) applied: Applied,
     pub(crate) waiters: Arc<Waiters<M::Reply>>,
     pub(crate) published: PublishedState,
-    pub(crate) retention_pins: RetentionPins,
     pub(crate) first_error: FirstError,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) on_applied: Option<OnApplied>,
@@ -78,8 +79,17 @@ impl PublishedState {
 }
 
 impl<M: StateMachine> StateMachineAdapter<M> {
-    pub(crate) fn new(runner: MachineRunner<M>, tasks: Tasks) -> StateMachineAdapter<M> {
-        StateMachineAdapter { runner: Some(Box::new(runner)), tasks, was_snapshot_requested: false }
+    pub(crate) fn new(
+        runner: MachineRunner<M>,
+        log: LogStore,
+        tasks: Tasks,
+    ) -> StateMachineAdapter<M> {
+        StateMachineAdapter {
+            runner: Some(Box::new(runner)),
+            log,
+            tasks,
+            was_snapshot_requested: false,
+        }
     }
 
     fn runner(&mut self) -> &mut MachineRunner<M> {
@@ -228,14 +238,17 @@ struct ApplyBatch {
 }
 
 impl ApplyBatch {
-    /// Takes the entries up to the first one at which the checksums start again.
-    fn new(entries: &mut vec::IntoIter<EntryResponder<TypeConfig>>) -> io::Result<ApplyBatch> {
+    /// Takes the entries up to the first one at which the checksums start again, and their responders from `queued`.
+    fn new(
+        entries: Vec<RaftEntry>,
+        queued: &mut vec::IntoIter<EntryResponder<TypeConfig>>,
+    ) -> io::Result<ApplyBatch> {
         let mut batch = ApplyBatch {
             entries: Vec::with_capacity(entries.len()),
             times_micros: Vec::with_capacity(entries.len()),
             responders: Vec::new(),
         };
-        for (entry, responder) in entries {
+        for (entry, (_, responder)) in entries.into_iter().zip(queued) {
             batch.responders.extend(responder);
             let (entry, time_micros) = entry_from_openraft(entry)?;
             batch.entries.push(entry);
@@ -322,9 +335,12 @@ impl<M: StateMachine> RaftStateMachine<TypeConfig> for StateMachineAdapter<M> {
     {
         let mut batches = entries.ready_chunks(APPLY_ENTRIES);
         while let Some(batch) = batches.next().await {
-            let mut entries = batch.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter();
-            while !entries.as_slice().is_empty() {
-                let batch = ApplyBatch::new(&mut entries);
+            let mut queued = batch.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter();
+            while let Some(first) = queued.as_slice().first().map(|(it, _)| it.log_id.index) {
+                // The queued entries lack their commands: see `LogStore::entries_stream`.
+                let read =
+                    self.log.read_committed_entries(first..first + queued.len() as u64).await;
+                let batch = read.and_then(|entries| ApplyBatch::new(entries, &mut queued));
                 let batch = batch.map_err(|error| self.runner().first_error.record(error))?;
                 let is_restart = batch.ends_with_restart();
                 self.apply_batch(batch).await?;
@@ -337,11 +353,12 @@ impl<M: StateMachine> RaftStateMachine<TypeConfig> for StateMachineAdapter<M> {
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
+        let retention_pins = self.log.retention_pins().clone();
         let runner = self.runner();
         Builder {
             storage: runner.machine.storage().clone(),
             meta: runner.meta(),
-            retention_pins: runner.retention_pins.clone(),
+            retention_pins,
             first_error: runner.first_error.clone(),
             _guard: runner.guard.clone(),
             tasks: self.tasks.clone(),

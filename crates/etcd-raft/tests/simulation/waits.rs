@@ -113,3 +113,21 @@ fn a_member_whose_apply_hangs_leaves_the_election_to_the_others() {
         assert_eq!(cluster.leader(), 6 - leader.id - stalled.id);
     });
 }
+
+#[test]
+fn callers_that_give_up_add_no_work_to_a_slow_apply() {
+    check(1, async {
+        let cluster = Cluster::new(TRIO).await;
+        let members = cluster.leader_and_follower();
+        for member in &members {
+            member.disk.state_speed.send_replace(Speed::Stalled);
+        }
+        for member in members.iter().cycle().take(100) {
+            let deadline = Instant::now() + MILLISECOND * 30;
+            assert!(!member.propose(&member.id.to_be_bytes(), deadline).await);
+        }
+        let backlog = members[0].raft.backlog();
+        assert!(backlog <= 16, "{backlog} entries");
+        cluster.recover().await;
+    });
+}

@@ -53,7 +53,7 @@ fn copy(survey: &Survey, member: &Member) -> Option<Finding> {
         Finding::about(member, "copy", &predicate)
             .note(&format!("The log of {witness} has the address of that process after `refused a process`."))
             .note("If it runs on a copy of the member's data, stop it. If it is the member, let the others connect to it.")
-            .note("If the member has moved, or those URLs are wrong, correct them. Without a quorum, do so at each member that answers:")
+            .note("If it is the member, and has moved or those URLs are wrong, correct them. Without a quorum, do so at each member that answers; a password does not work then, but root's certificate does:")
             .run(format!("etcdctl member update {id:x} --peer-urls NEW_URL")),
     )
 }
