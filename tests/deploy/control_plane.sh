@@ -154,7 +154,7 @@ lose_data() {
 check_recovery() {
   local members volume
   members=$(ctl member list) volume=$(uids pvc data-etcd-1)
-  documented kubernetes/a-lost-volume-1
+  documented runbook-lost-member/its-data-are-lost-2
   [ "$(uids pvc data-etcd-1)" != "$volume" ]
   intact 3
   prints "$members" ctl member list
@@ -171,7 +171,7 @@ check_recovery() {
   volume=$(uids pvc)
   WAIT_SECONDS=10 refuses "gave up" force_new_cluster etcd-0
   prints "$volume" uids pvc
-  documented kubernetes/a-lost-quorum-1
+  documented runbook-lost-quorum/with-the-chart-1
   say "the survivor restarts without forcing another cluster"
   kubectl delete pod etcd-2
   settled 3
@@ -181,7 +181,7 @@ check_recovery() {
   say "a wrong file name deletes nothing"
   refuses "the job failed" restore_snapshot missing.db
   prints "than the snapshot" ctl get later --print-value-only
-  documented kubernetes/restoring-1
+  documented runbook-lost-quorum/with-the-chart-3
   intact 3
   prints "" ctl get later
   refuses compacted ctl get later --rev 1000000000

@@ -49,7 +49,7 @@ on() {
     set -- $1 bash -euo pipefail -c "$(< $CHECK/blocks/$3)"
   fi
   nsenter --target ${INIT[$1]} --all --root env --ignore-environment --chdir /root PATH=/usr/local/bin:/usr/sbin:/usr/bin \
-    HOME=/root NAME=$1 IP=10.0.0.${1#m} SNAPSHOT="${SNAPSHOT-}" TARGET="${TARGET-}" "${@:2}"
+    HOME=/root NAME=$1 IP=10.0.0.${1#m} SNAPSHOT="${SNAPSHOT-}" SOURCE="${SOURCE-}" TARGET="${TARGET-}" "${@:2}"
 }
 
 journal() { on $1 journalctl --unit etcd --output cat; }

@@ -1,6 +1,6 @@
 # The chart backs up to an S3 server with credentials and a private CA, and restore_backup restores from it.
 if [ ! -e $CHECK/bin/weed ]; then
-  skipped kubernetes/continuous-backup-1 "it needs SeaweedFS"
+  skipped runbook-lost-quorum/with-the-chart-2 "it needs SeaweedFS"
   return
 fi
 source $CHECK/scripts/control_plane.sh
@@ -14,7 +14,7 @@ kubectl() {
 }
 kubectl create secret generic etcd-bucket --from-env-file <(cat s3.env; echo AWS_CA_BUNDLE=/etc/etcd/backup/ca.crt)
 
-documented continuous-backup/turn-it-on-1
+documented guide/turn-the-continuous-backup-on-1
 kubectl create secret generic etcd-backup-key --from-file backup.key --from-file ca.crt
 helm install etcd deploy/helm --values - <<END
 backup: {url: s3://bucket/prod, credentialsSecret: etcd-bucket, keySecret: etcd-backup-key, egressPorts: [8443]}
@@ -41,7 +41,7 @@ timeline() { backup describe --write-out json | jq --exit-status --raw-output 'm
 first=$(timeline) wanted=$SECONDS
 for n in {1..15}; do ctl put tick $n; sleep 1; done
 ctl put later "than that time"
-TIME=$((SECONDS - wanted))s documented kubernetes/continuous-backup-1
+TIME=$((SECONDS - wanted))s documented runbook-lost-quorum/with-the-chart-2
 intact 3
 prints "" ctl get later
 mapfile -t restored < <(grep ^restored jobs.log)

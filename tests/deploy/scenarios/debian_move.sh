@@ -33,7 +33,7 @@ preflight ETCD_AUDIT_LOG=/usr/local/etcd/audit.log | grep "write ETCD_NAME=m1"
 echo ETCD_NAME=m1 >> $root/etc/default/etcd
 
 on m1 systemctl stop etcd
-on m1 documented migrate/debian-1 <<< y
+on m1 documented guide/move-in-1 <<< y
 eventually prints hello etcdctl get greeting --print-value-only
 grep "importing the data of an etcd" $root/var/log/etcd/etcd.log
 [ -e $root/usr/local/etcd/audit.log ]
@@ -45,6 +45,6 @@ etcdctl snapshot save $HOSTS/m1/salvaged.db
 eventually etcdctl put greeting later
 refuses "the member runs" on m1 etcdutl member restore salvaged.db --unit etcd
 on m1 systemctl stop etcd
-on m1 documented operate/a-lone-member-that-does-not-start-3
+on m1 documented runbook-damaged-data/a-lone-member-that-does-not-start-3
 eventually prints hello etcdctl get greeting --print-value-only
 [ ! -e $root/var/lib/etcd/default ]

@@ -83,10 +83,10 @@ stop_servers
 
 mkdir --parents /var/lib/etcd
 mv m2.etcd /var/lib/etcd/default
-documented upgrade/back-to-0-1-2-1
+documented earlier-releases/back-to-0-1-2-1
 [ ! -e /var/lib/etcd/default/member/snap ]
 install -D backup.db /var/lib/etcd/default/member/snap/db
-documented upgrade/back-to-0-1-2-1
+documented earlier-releases/back-to-0-1-2-1
 [ -f /var/lib/etcd/default/member/snap/db ]
 mv m1.etcd DIRECTORY
-documented upgrade/back-to-0-1-0-1
+documented earlier-releases/back-to-0-1-0-1

@@ -1,15 +1,15 @@
 # kubeadm sets up three control plane nodes on etcd. They move to this server, and back.
 source $CHECK/scripts/kubeadm_hosts.sh
 etcd_image=registry.k8s.io/etcd:3.7.5-0
-our_image=$(grep --only-matching 'etcd-rust:[^ ]*' $CHECK/blocks/migrate/kubeadm-1)
+our_image=$(grep --only-matching 'etcd-rust:[^ ]*' $CHECK/blocks/kubeadm/move-in-and-back-1)
 
 # paste_on HOSTS BLOCK...: as in a terminal, a failed command does not keep the next from running.
 paste_on() {
   local n pids=() blocks=("${@:2}")
-  say "on $1: ${blocks[*]/#/migrate/kubeadm-}"
-  printf 'migrate/kubeadm-%s\n' "${blocks[@]}" >> $CHECK/covered
+  say "on $1: ${blocks[*]/#/kubeadm/move-in-and-back-}"
+  printf 'kubeadm/move-in-and-back-%s\n' "${blocks[@]}" >> $CHECK/covered
   for n in $1; do
-    on $n timeout 10m bash -c "$(cat "${blocks[@]/#/$CHECK/blocks/migrate/kubeadm-}"); true" &
+    on $n timeout 10m bash -c "$(cat "${blocks[@]/#/$CHECK/blocks/kubeadm/move-in-and-back-}"); true" &
     pids+=($!)
   done
   for n in "${pids[@]}"; do wait $n; done

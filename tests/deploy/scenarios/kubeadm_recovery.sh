@@ -12,30 +12,31 @@ on 1 kubeadm init --config $configuration
 on 1 cat /etc/kubernetes/admin.conf > kubeconfig
 join 2
 
-# step N BLOCK [VARIABLE=VALUE]...: runs a block of the page on that node, after the one that sets etcdctl up.
+# step N BLOCK [VARIABLE=VALUE]...: runs a block of the manual on that node, after the one that sets etcdctl up.
 step() {
-  say "m$1: kubeadm/$2"
-  printf 'kubeadm/%s\n' back-up-and-recover-kubeadm-1 $2 >> $CHECK/covered
-  on $1 env "${@:3}" timeout 10m bash -euo pipefail -c "$(cat $CHECK/blocks/kubeadm/{back-up-and-recover-kubeadm-1,$2})"
+  local setup=runbook-lost-quorum/with-kubeadm-1
+  say "m$1: $2"
+  printf '%s\n' $setup $2 >> $CHECK/covered
+  on $1 env "${@:3}" timeout 10m bash -euo pipefail -c "$(cat $CHECK/blocks/$setup $CHECK/blocks/$2)"
 }
 stop_all() {
-  step 1 stop-the-control-plane-1 &
-  step 2 stop-the-control-plane-1
+  step 1 runbook-lost-quorum/with-kubeadm-2 &
+  step 2 runbook-lost-quorum/with-kubeadm-2
   wait $!
 }
 # add N PEER
 add() {
-  step $2 add-the-other-nodes-again-1 NAME=m$1 IP=10.0.0.$1
-  step $1 add-the-other-nodes-again-2 PEER=10.0.0.$2
+  step $2 runbook-lost-quorum/with-kubeadm-6 NAME=m$1 IP=10.0.0.$1
+  step $1 runbook-lost-quorum/with-kubeadm-7 PEER=10.0.0.$2
   eventually prints "m1 m2" voters
 }
 backs_up() { on $1 curl --silent http://127.0.0.1:2381/metrics | grep ^etcd_backup_info; }
 secret() { kubectl_at $1 get secret password --namespace prod --output jsonpath='{.metadata.uid} {.data}'; }
 
-documented continuous-backup/turn-it-on-1
+documented guide/turn-the-continuous-backup-on-1
 cp deploy/kubeadm/etcd+strategic.yaml .
 for n in 1 2; do
-  step $n turn-the-backup-on-1
+  step $n kubeadm/turn-the-backup-on-1
   eventually backs_up $n
   eventually ctl $n endpoint health
 done
@@ -52,8 +53,8 @@ kubectl delete namespace prod
 kubectl create configmap later
 
 stop_all
-step 1 restore-1 NAME=m1 IP=10.0.0.1 TIME="$time"
-shows kubeadm/restore-1
+step 1 runbook-lost-quorum/with-kubeadm-5 NAME=m1 IP=10.0.0.1 TIME="$time"
+shows runbook-lost-quorum/with-kubeadm-1
 add 2 1
 for n in 1 2; do eventually prints "$before" secret $n; done
 prints Active kubectl get namespace prod --output jsonpath='{.status.phase}'
@@ -64,8 +65,8 @@ eventually kubectl create configmap restored
 eventually kubectl_at 2 get configmap restored
 stop_all
 on 1 find /var/lib/etcd -mindepth 1 -delete
-step 2 a-lost-quorum-1
-step 2 a-lost-quorum-2
+step 2 runbook-lost-quorum/with-kubeadm-3
+step 2 runbook-lost-quorum/with-kubeadm-4
 add 1 2
 for n in 1 2; do eventually kubectl_at $n get configmap restored; done
 eventually kubectl create configmap forced

@@ -55,7 +55,7 @@ say "the rendered chart 0.2 is upgraded"
 helm template etcd released/deploy/helm --namespace etcd --skip-tests --set "image.tag=$IMAGE_TAG" | kubectl apply --filename -
 settled 3
 watch_service applied
-documented kubernetes/from-chart-0-2-1
+documented earlier-releases/from-chart-0-2-1
 render
 settled 3
 selects_only_members etcd

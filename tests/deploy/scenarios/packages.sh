@@ -5,7 +5,7 @@ cp --archive $CHECK/dpkg /var/lib
 ln --symbolic $CHECK/dist target/dist
 
 cp target/dist/etcd-rust_*_"$(dpkg --print-architecture)".deb .
-documented install/install-the-package-1 <<< y
+documented guide/install-the-package-1 <<< y
 etcd --data-dir member.etcd &> member.log &
 prints "etcd-rust: /usr/bin/etcdctl" dpkg --search "$(command -v etcdctl)"
 eventually etcdctl put greeting hello

@@ -30,7 +30,7 @@ intact() {
 
 configure() {
   cp --recursive $1 $HOSTS/$1
-  on $1 documented install/configure-each-host-1
+  on $1 documented guide/configure-each-host-1
   # No election may interrupt a command on a busy machine.
   echo ETCD_ELECTION_TIMEOUT=3000 >> $HOSTS/$1/etc/etcd.conf
   use_layout $1
@@ -52,12 +52,12 @@ pasted() { setsid --wait bash --norc -i < $CHECK/blocks/$1 || true; }
 
 add() {
   local NAME=$1 IP=10.0.0.${1#m}
-  documented operate/add-a-member-1
+  documented runbook-lost-quorum/on-hosts-6
   # A second paste ends.
-  documented operate/add-a-member-1
-  on $1 documented operate/add-a-member-2
-  again $1 operate/add-a-member-2
-  checked operate/add-a-member-3 1
+  documented runbook-lost-quorum/on-hosts-6
+  on $1 documented runbook-lost-quorum/on-hosts-7
+  again $1 runbook-lost-quorum/on-hosts-7
+  checked runbook-lost-quorum/on-hosts-8 2
 }
 
 # A busy machine can cause findings, and doctor would wait out the long timeouts for each dead member.
@@ -70,17 +70,17 @@ damage() {
   printf damaged | dd of=$file bs=1 seek=${offset%:*} conv=notrunc
 }
 
-documented install/make-certificates-1
+documented guide/make-certificates-1
 say "a host without an address gets no settings"
 cp --recursive m1 $HOSTS/m1/m1
-on m1 env --unset IP setsid --wait bash --norc -i < $CHECK/blocks/install/configure-each-host-1 || true
+on m1 env --unset IP setsid --wait bash --norc -i < $CHECK/blocks/guide/configure-each-host-1 || true
 cmp deploy/debian/etcd.conf $HOSTS/m1/etc/etcd.conf
 rm --recursive $HOSTS/m1/m1
 for host in m1 m2 m3; do configure $host; done
-for host in m1 m2 m3; do on $host documented install/start-1; done
-documented install/connect-1
-again m1 install/configure-each-host-1
-again m1 install/start-1
+for host in m1 m2 m3; do on $host documented guide/start-1; done
+documented guide/connect-1
+again m1 guide/configure-each-host-1
+again m1 guide/start-1
 say "a client without root's certificate does not lock itself out"
 ETCDCTL_CERT=m1/server.crt ETCDCTL_KEY=m1/server.key pasted security/add-a-user-1
 prints "" etcdctl user list
@@ -89,33 +89,33 @@ checked security/add-a-user-2
 pasted security/add-a-user-1
 as_app() { ETCDCTL_CERT=app.crt ETCDCTL_KEY=app.key etcdctl "$@"; }
 intact m1 m2 m3
-checked monitor/monitor-1
-checked troubleshoot/troubleshoot-1
-eventually documented doctor/etcdctl-doctor-1
-shows doctor/etcdctl-doctor-1
+checked monitor/probes-logs-and-metrics-1
+documented troubleshoot/troubleshoot-1
+eventually documented guide/monitor-1
+shows guide/monitor-1
 
-checked upgrade/rolling-upgrade-1
-on m1 documented upgrade/rolling-upgrade-2
-shows upgrade/rolling-upgrade-2
+documented guide/upgrade-1
+on m1 documented guide/upgrade-2
+shows guide/upgrade-1
 
 for key in cache db; do eventually etcdctl put /config/$key "value of $key"; done
 DELETED=$(etcdctl del --prefix /config/ --write-out fields | awk '/Revision/ {print $3}')
-checked history/a-deleted-prefix-1
-checked history/a-deleted-prefix-2 <<< y
+checked runbook-deleted-keys/a-deleted-prefix-1
+checked runbook-deleted-keys/a-deleted-prefix-2 <<< y
 prints "value of db" etcdctl get /config/db --print-value-only
 
-checked backup/back-up-1
+checked guide/save-a-snapshot-1
 etcdctl put key/later "than the backup"
 lose m3
-eventually doctor_shows doctor/etcdctl-doctor-2
-for host in m1 m2 m3; do on $host documented backup/restore-1; done
+eventually doctor_shows doctor/etcdctl-doctor-1
+for host in m1 m2 m3; do on $host documented guide/restore-1; done
 for host in m1 m2 m3; do
   cp $SNAPSHOT $HOSTS/$host/backup.db
-  on $host documented backup/restore-2
-  shows backup/restore-1
+  on $host documented guide/restore-2
+  shows guide/restore-1
 done
-again m1 backup/restore-2
-checked backup/restore-3 2
+again m1 guide/restore-2
+documented guide/restore-5
 intact m1 m2 m3
 refuses compacted etcdctl get key/100 --rev 1000000000
 
@@ -136,16 +136,16 @@ fi
 printf 'ETCD_BACKUP_URL=%s\r\nETCD_BACKUP_KEY_FILE=/etc/etcd/backup.key' $URL >> backup.env
 restores() { etcdutl backup restore $URL --backup-key-file backup.key --dry-run --to-revision "$1"; }
 put_revision() { etcdctl put "$@" --write-out fields | awk '/Revision/ {print $3}'; }
-documented continuous-backup/turn-it-on-1
+documented guide/turn-the-continuous-backup-on-1
 key=$(< backup.key)
-documented continuous-backup/turn-it-on-1
+documented guide/turn-the-continuous-backup-on-1
 prints "$key" cat backup.key
 for host in m1 m2 m3; do
   cp backup.{key,env} $HOSTS/$host
-  on $host documented continuous-backup/turn-it-on-2
+  on $host documented guide/turn-the-continuous-backup-on-2
 done
-eventually documented continuous-backup/check-it-1
-shows continuous-backup/check-it-1
+eventually documented guide/check-the-backup-1
+shows guide/check-the-backup-1
 documented rehearse/on-a-spare-host-1
 skipped rehearse/on-a-spare-host-2 "it needs a password here; the test copies::rehearsal runs it"
 documented rehearse/on-a-spare-host-3
@@ -161,40 +161,40 @@ eventually restores "$(put_revision key/later "than that time")"
   kill $!
 )
 for host in m1 m2 m3; do lose $host; done
-documented continuous-backup/restore-1
-documented continuous-backup/restore-2 &> dry-run.log
+etcdutl backup restore "$URL" --backup-key-file backup.key --dry-run
+documented guide/restore-3 &> dry-run.log
 cat dry-run.log
-shows continuous-backup/restore-1 dry-run.log
+shows guide/restore-2 dry-run.log
 TARGET=$(sed -n 's/.* --timeline=/--timeline=/p' dry-run.log)
 for host in m1 m2 m3; do
-  on $host documented continuous-backup/restore-3
-  shows continuous-backup/restore-2
+  on $host documented guide/restore-4
+  shows guide/restore-3
 done
-again m1 continuous-backup/restore-3
+again m1 guide/restore-4
 intact m1 m2 m3
 
 lose m2
-on m2 documented operate/lost-data-1
-again m2 operate/lost-data-1
+on m2 documented runbook-lost-member/its-data-are-lost-1
+again m2 runbook-lost-member/its-data-are-lost-1
 intact m1 m2 m3
-eventually logs m2 operate/lost-data-1
+eventually logs m2 runbook-lost-member/its-data-are-lost-1
 
 lose m1
 lose m3
-eventually doctor_shows operate/a-lost-quorum-1
+eventually doctor_shows runbook-lost-quorum/the-quorum-or-all-data-are-lost-1
 eventually logs m2 troubleshoot/no-leader-1
-for host in m1 m2 m3; do on $host documented operate/a-lost-quorum-1; done
-SNAPSHOT= on m2 documented operate/compare-the-copies-1
-shows operate/compare-the-copies-1
+for host in m1 m2 m3; do on $host documented runbook-lost-quorum/on-hosts-1; done
+SNAPSHOT= on m2 documented runbook-lost-quorum/on-hosts-2
+shows runbook-lost-quorum/choose-a-copy-1
 say "the settings of the backup start no stopped member"
-on m1 documented continuous-backup/turn-it-on-2
+on m1 documented guide/turn-the-continuous-backup-on-2
 is_stopped m1
-on m2 documented operate/a-lost-quorum-2
-IP=10.0.0.2 checked operate/a-lost-quorum-3 2
+on m2 documented runbook-lost-quorum/on-hosts-3
+IP=10.0.0.2 checked runbook-lost-quorum/on-hosts-5 1
 intact m2
 add m1
 add m3
-again m2 operate/a-lost-quorum-2
+again m2 runbook-lost-quorum/on-hosts-3
 say "the survivor restarts without forcing another cluster"
 on m2 systemctl restart etcd
 intact m1 m2 m3
@@ -210,16 +210,16 @@ intact m1 m2 m4
 say "a live member is replaced through a follower"
 use m1
 [ "$(etcdctl endpoint status -w fields | awk '/"(MemberID|Leader)"/ {print $3}' | uniq | wc --lines)" = 2 ] || use m2
-OLD=m4 NAME=m3 IP=10.0.0.3 documented operate/replace-a-member-1 &> replace.log &
+OLD=m4 NAME=m3 IP=10.0.0.3 documented runbook-lost-member/its-host-is-gone-1 &> replace.log &
 replacing=$!
 eventually grep --quiet "Waiting for the new member" replace.log
-on m3 documented operate/add-a-member-2
+on m3 documented runbook-lost-quorum/on-hosts-7
 wait $replacing
 cat replace.log
-shows operate/replace-a-member-1 replace.log
+shows runbook-lost-member/its-host-is-gone-1 replace.log
 intact m1 m2 m3
 
-documented operate/free-space-1
+documented runbook-no-space/the-quota-is-reached-1
 intact m1 m2 m3
 prints hello as_app get /app/greeting --print-value-only
 refuses "permission denied" as_app get key/100
@@ -237,28 +237,28 @@ on m4 systemctl stop etcd
 damage m4 "state/*/revisions-0*" "$VALUE"
 on m4 systemctl start etcd
 etcdctl get $KEY &> damaged.log || true
-shows operate/a-damaged-value-1 damaged.log
-documented operate/a-damaged-value-1
-VALUE="not put, since the key is readable" documented operate/a-damaged-value-1
-eventually documented operate/a-damaged-value-2
-shows operate/a-damaged-value-2
+shows runbook-damaged-data/a-damaged-value-1 damaged.log
+documented runbook-damaged-data/a-damaged-value-1
+VALUE="not put, since the key is readable" documented runbook-damaged-data/a-damaged-value-1
+eventually documented runbook-damaged-data/a-damaged-value-2
+shows runbook-damaged-data/a-damaged-value-2
 
 etcdctl put later "than the damaged entry"
 on m4 systemctl stop etcd
 damage m4 "log/*.segment" "$VALUE"
 on m4 systemctl enable --now --no-block etcd
-eventually logs m4 operate/a-lone-member-that-does-not-start-1
-on m4 documented operate/a-lone-member-that-does-not-start-1 && fail "verify has found no damage"
-shows operate/a-lone-member-that-does-not-start-2
-on m4 documented operate/a-lone-member-that-does-not-start-2
-shows operate/a-lone-member-that-does-not-start-3
-on m4 documented operate/a-lone-member-that-does-not-start-3
-again m4 operate/a-lone-member-that-does-not-start-3
+eventually logs m4 runbook-damaged-data/a-lone-member-that-does-not-start-1
+on m4 documented runbook-damaged-data/a-lone-member-that-does-not-start-1 && fail "verify has found no damage"
+shows runbook-damaged-data/a-lone-member-that-does-not-start-2
+on m4 documented runbook-damaged-data/a-lone-member-that-does-not-start-2
+shows runbook-damaged-data/a-lone-member-that-does-not-start-3
+on m4 documented runbook-damaged-data/a-lone-member-that-does-not-start-3
+again m4 runbook-damaged-data/a-lone-member-that-does-not-start-3
 prints "$VALUE" etcdctl get $KEY --print-value-only
 
 fill() { etcdctl put large "$(printf %20000s)"; }
 while fill; do :; done
 refuses "database space exceeded" fill
-checked operate/free-space-1
+checked runbook-no-space/the-quota-is-reached-1
 fill
 for host in m1 m2 m3 m4; do has_layout $host; done

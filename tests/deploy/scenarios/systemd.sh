@@ -6,18 +6,18 @@ etcd --data-dir saved.etcd &> saved.log &
 eventually etcdctl put greeting saved
 etcdctl snapshot save saved.db
 kill $!
-documented install/make-certificates-1
+documented guide/make-certificates-1
 member_certificates m4 10.0.0.4
 export ETCDCTL_CACERT=ca.crt ETCDCTL_CERT=root.crt ETCDCTL_KEY=root.key
 has() { ETCDCTL_ENDPOINTS=https://10.0.0.${1#m}:2379 eventually prints "$2" etcdctl get greeting --print-value-only; }
 add() {
-  NAME=$1 IP=10.0.0.${1#m} documented operate/add-a-member-1
+  NAME=$1 IP=10.0.0.${1#m} documented runbook-lost-quorum/on-hosts-6
   on $1 sh -ec "etcdutl member empty --unit etcd --peer-urls https://10.0.0.${2#m}:2380; systemctl start etcd"
-  IP=10.0.0.${1#m} documented operate/add-a-member-3
+  IP=10.0.0.${1#m} documented runbook-lost-quorum/on-hosts-8
 }
 for host in m1 m2 m3 m4; do
   cp --recursive $host $HOSTS/$host
-  on $host documented install/configure-each-host-1
+  on $host documented guide/configure-each-host-1
   use_layout $host
 done
 
@@ -26,13 +26,13 @@ for n in 1 2 3 4; do
   say "$host is restored, and outlives $other"
   export ETCDCTL_ENDPOINTS=https://10.0.0.$n:2379
   cp saved.db $HOSTS/$host
-  on $host sh -ec "etcdutl member restore saved.db --unit etcd --initial-cluster $host=https://10.0.0.$n:2380; systemctl start etcd"
+  SOURCE=saved.db on $host documented runbook-lost-quorum/on-hosts-4
   has $host saved
   add $other $host
   eventually etcdctl put greeting $host
   has $other $host
   for member in $other $host; do crash $member; done
-  on $host documented operate/a-lost-quorum-2
+  on $host documented runbook-lost-quorum/on-hosts-3
   eventually etcdctl put alone $host
   has $host $host
   has_layout $host

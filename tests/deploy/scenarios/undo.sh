@@ -74,19 +74,19 @@ time=$(now)
 kubectl delete namespace prod --wait=false
 kubectl delete secret leaked --namespace prod-eu
 other=$(objects prod-eu)
-checked history/a-kubernetes-namespace-1
+checked runbook-deleted-keys/a-kubernetes-namespace-1
 mapfile -t puts < <(puts_since "$time" /registry/namespaces/prod)
 
 say "after too late a revision, the namespace vanishes again"
 stop_controllers
-DELETED=${puts[1]} documented history/a-kubernetes-namespace-2 <<< y
+DELETED=${puts[1]} documented runbook-deleted-keys/a-kubernetes-namespace-2 <<< y
 prints Terminating phase
 start_controllers
-documented history/a-kubernetes-namespace-1
+documented runbook-deleted-keys/a-kubernetes-namespace-1
 
 say "after the right one, it stays"
 stop_controllers
-DELETED=${puts[0]} documented history/a-kubernetes-namespace-2 <<< y
+DELETED=${puts[0]} documented runbook-deleted-keys/a-kubernetes-namespace-2 <<< y
 start_controllers
 # Once an orphan is gone, the garbage collector has had its chance. The namespace's controller waits five seconds.
 kubectl create --filename - <<< '{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "orphan",
@@ -109,15 +109,15 @@ kubectl delete widget small --namespace prod-eu
 before=$(widgets)
 time=$(now)
 kubectl delete crd widgets.example.com --wait=false
-documented history/a-custom-resource-definition-1
+documented runbook-deleted-keys/a-custom-resource-definition-1
 mapfile -t puts < <(puts_since "$time" /registry/apiextensions.k8s.io/customresourcedefinitions/widgets.example.com)
 
 say "after too late a revision, the definition vanishes again"
-DELETED=${puts[1]} documented history/a-custom-resource-definition-2 <<< y
-documented history/a-custom-resource-definition-1
+DELETED=${puts[1]} documented runbook-deleted-keys/a-custom-resource-definition-2 <<< y
+documented runbook-deleted-keys/a-custom-resource-definition-1
 
 say "after the right one, it stays"
-DELETED=${puts[0]} documented history/a-custom-resource-definition-2 <<< y
+DELETED=${puts[0]} documented runbook-deleted-keys/a-custom-resource-definition-2 <<< y
 sleep 10
 diff <(echo "$before") <(widgets)
 kubectl patch widget large --namespace prod --type merge --patch '{"spec": {"size": 10}}'
