@@ -55,7 +55,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} reports damaged data'
           description: 'The CORRUPT alarm is raised. Find the member that differs before anything else.'
-          runbook_url: 'deploy/manual/troubleshoot.md#members-have-different-data'
+          runbook_url: 'deploy/manual/runbook-different-data.md'
       - alert: EtcdMembersDiffer
         expr: 'etcd_member_checksum_disputed > 0'
         for: 1m
@@ -64,7 +64,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has other data than another member'
           description: 'The members cannot tell which data are right, and clients may read either. Run etcdctl doctor before anything else.'
-          runbook_url: 'deploy/manual/operate.md#different-data'
+          runbook_url: 'deploy/manual/runbook-different-data.md'
       - alert: EtcdDisputedDataReplaced
         expr: 'etcd_member_kept_data{directory=~".*disputed.*"} > 0'
         for: 1m
@@ -73,7 +73,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} had other data than another member, and has kept them in {{ $labels.directory }}'
           description: 'A snapshot has replaced them, so the members may agree on the wrong data. Check that no key is missing or older, and delete that directory.'
-          runbook_url: 'deploy/manual/operate.md#data-that-were-kept-aside'
+          runbook_url: 'deploy/manual/runbook-kept-data.md'
       - alert: EtcdMemberBehind
         expr: 'etcd_server_proposals_applied_total < ignoring (instance, pod) group_left max without (instance, pod) (etcd_server_proposals_applied_total offset 5m)'
         for: 5m
@@ -187,7 +187,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has values that it cannot read'
           description: 'It cannot recover them from other members. Its log names the keys.'
-          runbook_url: 'deploy/manual/operate.md#corrupt-data'
+          runbook_url: 'deploy/manual/runbook-damaged-data.md'
       - alert: EtcdDataKeptAside
         expr: 'etcd_member_kept_data{directory!~".*disputed.*"} > 0'
         for: 5m
@@ -196,7 +196,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has kept its earlier data in {{ $labels.directory }}'
           description: 'It has taken the data of another member. Check that no key is missing or older, and delete that directory.'
-          runbook_url: 'deploy/manual/operate.md#data-that-were-kept-aside'
+          runbook_url: 'deploy/manual/runbook-kept-data.md'
       - alert: EtcdAuditLinesDropped
         expr: 'increase(etcd_audit_dropped_lines_total[15m]) > 0'
         labels:
@@ -213,7 +213,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has only {{ $value | humanize1024 }}B of disk space left'
           description: 'Delete other files on that disk, or enlarge it. The member needs no restart.'
-          runbook_url: 'deploy/manual/operate.md#a-full-or-stalled-disk'
+          runbook_url: 'deploy/manual/runbook-no-space.md#the-disk-is-full'
       - alert: EtcdDiskFull
         expr: 'etcd_member_disk_free_bytes < 48 * 1024 * 1024'
         for: 1m
@@ -222,7 +222,7 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} is full'
           description: 'The member keeps running, but soon stops replicating. Make room; it needs no restart.'
-          runbook_url: 'deploy/manual/operate.md#a-full-or-stalled-disk'
+          runbook_url: 'deploy/manual/runbook-no-space.md#the-disk-is-full'
       - alert: EtcdMemoryShort
         expr: 'etcd_budget_waiting > 0'
         for: 15m
@@ -240,7 +240,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its quota'
           description: 'At the quota every write is refused and the NOSPACE alarm is raised. Compact, or raise --quota-backend-bytes.'
-          runbook_url: 'deploy/manual/troubleshoot.md#the-database-is-full'
+          runbook_url: 'deploy/manual/runbook-no-space.md#the-quota-is-reached'
       - alert: EtcdDatabaseFillsSoon
         expr: >-
           predict_linear(etcd_mvcc_db_total_size_in_bytes[4h], 4 * 3600) >
@@ -251,7 +251,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} will be full in four hours'
           description: 'Find the clients that write the most, and check that the history is compacted.'
-          runbook_url: 'deploy/manual/troubleshoot.md#the-database-is-full'
+          runbook_url: 'deploy/manual/runbook-no-space.md#the-quota-is-reached'
       - alert: EtcdDescriptorsNearlyGone
         expr: 'process_open_fds{job="etcd"} / process_max_fds{job="etcd"} > 0.8'
         for: 10m
@@ -291,7 +291,7 @@ groups:
         annotations:
           summary: 'The backup of {{ $labels.instance }} lacks the last {{ $value | humanizeDuration }}'
           description: 'These changes cannot be restored. The log of the leader has the cause.'
-          runbook_url: 'deploy/manual/continuous-backup.md#check-it'
+          runbook_url: 'deploy/manual/runbook-backup.md'
       - alert: EtcdBackupHasNoUploader
         expr: 'max without (instance, pod) (etcd_backup_is_uploader) == 0'
         for: 10m
@@ -300,7 +300,7 @@ groups:
         annotations:
           summary: 'No member uploads the backup'
           description: 'Only the leader does. Give every member the --backup-url.'
-          runbook_url: 'deploy/manual/continuous-backup.md#turn-it-on'
+          runbook_url: 'deploy/manual/runbook-backup.md'
       - alert: EtcdBackupHasGap
         expr: 'increase(etcd_backup_gaps_total[1h]) > 0 or time() - (etcd_backup_gap_timestamp_seconds > 0) < 86400'
         for: 1m
@@ -327,7 +327,7 @@ groups:
         annotations:
           summary: 'A step of the backup keeps failing on {{ $labels.instance }}'
           description: 'A leader cannot make a base, merge or expire; a follower could not continue the archive. Its log has the cause.'
-          runbook_url: 'deploy/manual/continuous-backup.md#check-it'
+          runbook_url: 'deploy/manual/runbook-backup.md'
       - alert: EtcdBackupIsOffOnMember
         expr: '(etcd_server_is_learner == 0 unless etcd_backup_is_uploader) and ignoring (instance, pod) etcd_backup_is_uploader'
         for: 15m
@@ -336,7 +336,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has no --backup-url'
           description: 'While it leads, nothing is backed up. Give it the settings of the other members.'
-          runbook_url: 'deploy/manual/continuous-backup.md#turn-it-on'
+          runbook_url: 'deploy/manual/runbook-backup.md'
       - alert: EtcdBackupSettingsDiffer
         expr: 'count without (url_hash, key, retention) (count without (instance, pod) (etcd_backup_info)) > 1'
         for: 15m
@@ -345,7 +345,7 @@ groups:
         annotations:
           summary: 'The members differ in the URL, key or retention of the backup'
           description: 'What can be restored depends on who leads. etcdctl doctor names the members.'
-          runbook_url: 'deploy/manual/continuous-backup.md#turn-it-on'
+          runbook_url: 'deploy/manual/runbook-backup.md'
       - alert: EtcdBackupRetentionShrinks
         expr: 'etcd_backup_shorter_retention_timestamp_seconds > 0'
         for: 1m

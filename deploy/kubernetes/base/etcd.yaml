@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: da0e3d7cbf376960
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5b2051fe773d74e5
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

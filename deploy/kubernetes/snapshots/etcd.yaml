@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 991cb1e6a82ccb3e
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: d0f4aa04cdce6125
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 0463bbe8eaa7a7c1
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5592495882fdbdf3
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1
@@ -80,7 +80,7 @@ spec:
       annotations:
         description: The CORRUPT alarm is raised. Find the member that differs before
           anything else.
-        runbook_url: deploy/manual/troubleshoot.md#members-have-different-data
+        runbook_url: deploy/manual/runbook-different-data.md
         summary: '{{ $labels.instance }} reports damaged data'
       expr: etcd_server_healthcheck{name="data_corruption"} == 0
       labels:
@@ -89,7 +89,7 @@ spec:
       annotations:
         description: The members cannot tell which data are right, and clients may read
           either. Run etcdctl doctor before anything else.
-        runbook_url: deploy/manual/operate.md#different-data
+        runbook_url: deploy/manual/runbook-different-data.md
         summary: '{{ $labels.instance }} has other data than another member'
       expr: etcd_member_checksum_disputed > 0
       for: 1m
@@ -99,7 +99,7 @@ spec:
       annotations:
         description: A snapshot has replaced them, so the members may agree on the wrong
           data. Check that no key is missing or older, and delete that directory.
-        runbook_url: deploy/manual/operate.md#data-that-were-kept-aside
+        runbook_url: deploy/manual/runbook-kept-data.md
         summary: '{{ $labels.instance }} had other data than another member, and has
           kept them in {{ $labels.directory }}'
       expr: etcd_member_kept_data{directory=~".*disputed.*"} > 0
@@ -221,7 +221,7 @@ spec:
     - alert: EtcdDataDamaged
       annotations:
         description: It cannot recover them from other members. Its log names the keys.
-        runbook_url: deploy/manual/operate.md#corrupt-data
+        runbook_url: deploy/manual/runbook-damaged-data.md
         summary: '{{ $labels.instance }} has values that it cannot read'
       expr: etcd_state_damaged > 0
       for: 1m
@@ -231,7 +231,7 @@ spec:
       annotations:
         description: It has taken the data of another member. Check that no key is missing
           or older, and delete that directory.
-        runbook_url: deploy/manual/operate.md#data-that-were-kept-aside
+        runbook_url: deploy/manual/runbook-kept-data.md
         summary: '{{ $labels.instance }} has kept its earlier data in {{ $labels.directory
           }}'
       expr: etcd_member_kept_data{directory!~".*disputed.*"} > 0
@@ -251,7 +251,7 @@ spec:
       annotations:
         description: Delete other files on that disk, or enlarge it. The member needs
           no restart.
-        runbook_url: deploy/manual/operate.md#a-full-or-stalled-disk
+        runbook_url: deploy/manual/runbook-no-space.md#the-disk-is-full
         summary: '{{ $labels.instance }} has only {{ $value | humanize1024 }}B of disk
           space left'
       expr: etcd_member_disk_free_bytes < 256 * 1024 * 1024
@@ -262,7 +262,7 @@ spec:
       annotations:
         description: The member keeps running, but soon stops replicating. Make room;
           it needs no restart.
-        runbook_url: deploy/manual/operate.md#a-full-or-stalled-disk
+        runbook_url: deploy/manual/runbook-no-space.md#the-disk-is-full
         summary: The disk of {{ $labels.instance }} is full
       expr: etcd_member_disk_free_bytes < 48 * 1024 * 1024
       for: 1m
@@ -282,7 +282,7 @@ spec:
       annotations:
         description: At the quota every write is refused and the NOSPACE alarm is raised.
           Compact, or raise --quota-backend-bytes.
-        runbook_url: deploy/manual/troubleshoot.md#the-database-is-full
+        runbook_url: deploy/manual/runbook-no-space.md#the-quota-is-reached
         summary: '{{ $labels.instance }} has used {{ $value | humanizePercentage }}
           of its quota'
       expr: etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.85
@@ -293,7 +293,7 @@ spec:
       annotations:
         description: Find the clients that write the most, and check that the history
           is compacted.
-        runbook_url: deploy/manual/troubleshoot.md#the-database-is-full
+        runbook_url: deploy/manual/runbook-no-space.md#the-quota-is-reached
         summary: '{{ $labels.instance }} will be full in four hours'
       expr: predict_linear(etcd_mvcc_db_total_size_in_bytes[4h], 4 * 3600) > etcd_server_quota_backend_bytes
       for: 30m
@@ -340,7 +340,7 @@ spec:
       annotations:
         description: These changes cannot be restored. The log of the leader has the
           cause.
-        runbook_url: deploy/manual/continuous-backup.md#check-it
+        runbook_url: deploy/manual/runbook-backup.md
         summary: The backup of {{ $labels.instance }} lacks the last {{ $value | humanizeDuration
           }}
       expr: etcd_backup_lag_seconds > 300
@@ -350,7 +350,7 @@ spec:
     - alert: EtcdBackupHasNoUploader
       annotations:
         description: Only the leader does. Give every member the --backup-url.
-        runbook_url: deploy/manual/continuous-backup.md#turn-it-on
+        runbook_url: deploy/manual/runbook-backup.md
         summary: No member uploads the backup
       expr: max without (instance, pod) (etcd_backup_is_uploader) == 0
       for: 10m
@@ -381,7 +381,7 @@ spec:
       annotations:
         description: A leader cannot make a base, merge or expire; a follower could
           not continue the archive. Its log has the cause.
-        runbook_url: deploy/manual/continuous-backup.md#check-it
+        runbook_url: deploy/manual/runbook-backup.md
         summary: A step of the backup keeps failing on {{ $labels.instance }}
       expr: etcd_backup_failing_seconds > 300
       for: 10m
@@ -391,7 +391,7 @@ spec:
       annotations:
         description: While it leads, nothing is backed up. Give it the settings of the
           other members.
-        runbook_url: deploy/manual/continuous-backup.md#turn-it-on
+        runbook_url: deploy/manual/runbook-backup.md
         summary: '{{ $labels.instance }} has no --backup-url'
       expr: (etcd_server_is_learner == 0 unless etcd_backup_is_uploader) and ignoring
         (instance, pod) etcd_backup_is_uploader
@@ -402,7 +402,7 @@ spec:
       annotations:
         description: What can be restored depends on who leads. etcdctl doctor names
           the members.
-        runbook_url: deploy/manual/continuous-backup.md#turn-it-on
+        runbook_url: deploy/manual/runbook-backup.md
         summary: The members differ in the URL, key or retention of the backup
       expr: count without (url_hash, key, retention) (count without (instance, pod)
         (etcd_backup_info)) > 1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: dd32ce664f4715c2
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: e8d7c5b9adf3ae83
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 1310f867c0fa2c16
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 93051825429468e3
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
