@@ -149,7 +149,7 @@ fn a_second_update_mends_a_mistyped_peer_url_that_the_quorum_depends_on() {
     cluster.members[1].set_flag("--listen-peer-urls", &url);
     cluster.members[1].start();
     if server_is_ours() {
-        let etcdctl = Etcdctl::ours().with_endpoints(&cluster.client_urls()[..1]);
+        let etcdctl = Etcdctl::ours().with_endpoints(&[&cluster.members[0].client_url]);
         let report = eventually("the finding", || {
             let report = etcdctl.run(&["doctor", "--interval=200ms"], "").stdout;
             String::from_utf8(report).ok().filter(|report| report.contains("copy: m2 "))
