@@ -4,7 +4,11 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
+
+/// A percentile of fewer samples is not reported.
+pub(crate) const MIN_SAMPLES: u64 = 1000;
 
 /// A server keeps up if so much of the offered load is done, within this 99th percentile.
 const MIN_DONE_PERCENT: f64 = 99.0;
@@ -18,6 +22,18 @@ pub(crate) struct Figures(BTreeMap<Cow<'static, str>, f64>);
 impl Figures {
     pub(crate) fn set(&mut self, name: &'static str, value: f64) {
         self.0.insert(Cow::Borrowed(name), value);
+    }
+
+    /// Sets the latency at `quantile` in milliseconds, unless there are fewer than [`MIN_SAMPLES`].
+    pub(crate) fn set_percentile(
+        &mut self,
+        name: &'static str,
+        microseconds: &Histogram<u64>,
+        quantile: f64,
+    ) {
+        if microseconds.len() >= MIN_SAMPLES {
+            self.set(name, microseconds.value_at_quantile(quantile) as f64 / 1000.0);
+        }
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<f64> {
@@ -35,7 +51,9 @@ impl Figures {
         let Some(rate) = self.get("rate") else { return true };
         let done = self.get("requests/s").map(|done| 100.0 * done / rate);
         let percentages = [done, self.get("events %")];
-        let latencies = ["p99 ms", "write p99 ms", "event p99 ms"].map(|name| self.get(name));
+        // A short run has no percentiles.
+        let overall = self.get("p99 ms").or(self.get("max ms"));
+        let latencies = [overall, self.get("write p99 ms"), self.get("event p99 ms")];
         percentages.into_iter().flatten().all(|percent| percent >= MIN_DONE_PERCENT)
             && latencies.into_iter().flatten().all(|latency| latency < MAX_P99_MS)
     }

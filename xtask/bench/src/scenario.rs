@@ -18,13 +18,14 @@ use anyhow::Result;
 use clap::ValueEnum;
 use indicatif::ProgressBar;
 
-use crate::client::admin_client::AdminClient;
+use crate::client::admin_client::{AdminClient, Wait};
 use crate::client::kv_requests::Consistency;
 use crate::cluster::Cluster;
 use crate::figures::Figures;
-use crate::load::RunningLoad;
+use crate::load::fill::fill;
 use crate::load::keys::{Keys, Order};
 use crate::load::workloads::{Gets, GuardedPuts, Lists, Puts, StreamedLists};
+use crate::load::{LoadConfig, RunningLoad};
 use crate::outcome::{Measured, Outcome};
 use crate::program::Program;
 use crate::run_config::{Purpose, RunConfig};
@@ -142,13 +143,13 @@ impl Scenario {
                     + config.duration * (ordinary_day::IDLE_DURATIONS - 1)
             }
             Scenario::Requests | Scenario::EtcdsTool => config.load_duration() * loads,
-            Scenario::Kubernetes => SETUP_TIME + config.load_duration() * loads,
+            Scenario::Kubernetes => kubernetes::SAMPLING_TIME + config.load_duration() * loads,
             Scenario::LargeCluster => {
                 let filled = |nodes: &u64| fill(10 * nodes * (1 + config.pods_per_node));
                 let sizes = config.nodes.iter().map(|nodes| filled(nodes) + config.load_duration());
                 sizes.sum::<Duration>() * loads
             }
-            Scenario::Large => fill(config.keys) + config.load_duration() * loads,
+            Scenario::Large => fill(2 * config.keys) + config.load_duration() * loads,
             Scenario::Leases | Scenario::Watch | Scenario::ControlPlane => config.load_duration(),
             Scenario::Compaction => fill(config.keys) + config.load_duration() * 2,
             Scenario::Size => fill(config.pods.count) * (8 + 3 * loads),
@@ -212,7 +213,7 @@ async fn requests(
 }
 
 /// The loads of [`Scenario::Large`].
-const LARGE: [&str; 3] = ["page", "list", "list, streamed"];
+const LARGE: [&str; 5] = ["page", "list", "list, streamed", "page, aged", "list, aged"];
 
 async fn large(program: &Program, config: &RunConfig, progress: &ProgressBar) -> Result<Outcome> {
     let mut run = ScenarioRun::start(program, 1, config, progress).await?;
@@ -226,9 +227,9 @@ async fn large(program: &Program, config: &RunConfig, progress: &ProgressBar) ->
 
     let keys = Keys { count: config.keys, order: Order::Random };
     let pages = Lists { keys, limit: PAGE_KEYS };
-    run.load("page", Effect::Reads, config.load_config(10), pages).await?;
+    run.load("page", Effect::Reads, config.load_config(10), pages.clone()).await?;
     let lists = Lists { keys, limit: 0 };
-    run.load("list", Effect::Reads, config.load_config(1), lists).await?;
+    run.load("list", Effect::Reads, config.load_config(1), lists.clone()).await?;
     if AdminClient::new(run.cluster.addresses()[0])?.supports_range_stream().await {
         run.load("list, streamed", Effect::Reads, config.load_config(1), StreamedLists).await?;
     }
@@ -239,6 +240,17 @@ async fn large(program: &Program, config: &RunConfig, progress: &ProgressBar) ->
         start.set("start ms", started.as_secs_f64() * 1000.0);
         start.set("resident MiB", mebibytes(run.cluster.resident_bytes()?));
         run.record("start", start);
+    }
+    if config.selects("page, aged") || config.selects("list, aged") {
+        // In a store that has been in use, neighbouring keys were written at different times.
+        run.set_message("rewrite in random order");
+        fill(&run.cluster.addresses(), config.keys, Order::Random, VALUE_BYTES, progress).await?;
+        let admin = AdminClient::new(run.cluster.addresses()[0])?;
+        admin.compact(admin.revision().await?, Wait::UntilPhysical).await?;
+        run.load("page, aged", Effect::Reads, config.load_config(10), pages).await?;
+        // One such list can take many seconds, and at least one must end.
+        let longer = LoadConfig { duration: 3 * config.duration, ..config.load_config(1) };
+        run.load("list, aged", Effect::Reads, longer, lists).await?;
     }
     Ok(run.finish())
 }

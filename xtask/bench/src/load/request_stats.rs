@@ -101,11 +101,11 @@ impl RequestStats {
         for (name, quantile) in
             [("p50 ms", 0.5), ("p90 ms", 0.9), ("p99 ms", 0.99), ("p99.9 ms", 0.999)]
         {
-            figures.set(name, milliseconds(&self.microseconds, quantile));
+            figures.set_percentile(name, &self.microseconds, quantile);
         }
         figures.set("max ms", self.microseconds.max() as f64 / 1000.0);
         for (name, microseconds) in kinds.iter().zip(&self.kinds) {
-            figures.set(name, milliseconds(microseconds, 0.99));
+            figures.set_percentile(name, microseconds, 0.99);
         }
         figures
     }
@@ -123,11 +123,6 @@ impl RequestStats {
     }
 }
 
-/// Returns the latency at `quantile` in milliseconds.
-pub(crate) fn milliseconds(microseconds: &Histogram<u64>, quantile: f64) -> f64 {
-    microseconds.value_at_quantile(quantile) as f64 / 1000.0
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -135,7 +130,7 @@ mod tests {
     fn stats(succeeded: u64, failed: u64) -> RequestStats {
         let mut stats = RequestStats::new(2).expect("digits");
         for number in 0..succeeded {
-            let latency = Duration::from_millis(number + 1);
+            let latency = Duration::from_millis(number % 10 + 1);
             stats.record(Ok(3), (number % 2) as usize, latency).expect("a latency");
         }
         for _ in 0..failed {
@@ -147,13 +142,22 @@ mod tests {
 
     #[test]
     fn stats_are_merged_by_kind() {
-        let mut sum = stats(10, 0);
-        sum.add(&stats(10, 0)).expect("the same digits");
-        let figures = sum.figures(2.0, &["even", "odd"]).expect("no failures");
+        let mut sum = stats(1000, 0);
+        sum.add(&stats(1000, 0)).expect("the same digits");
+        let figures = sum.figures(200.0, &["even", "odd"]).expect("no failures");
         let figure = |name| figures.get(name).map(f64::round);
         assert_eq!(figure("requests/s"), Some(10.0));
         assert_eq!(figure("moved/s"), Some(30.0));
         assert_eq!((figure("even"), figure("odd")), (Some(9.0), Some(10.0)));
+    }
+
+    #[test]
+    fn a_percentile_needs_a_thousand_samples_of_its_kind() {
+        let has = |count, name| {
+            stats(count, 0).figures_ignoring_failures(1.0, &["even"]).get(name).is_some()
+        };
+        assert!(has(1000, "p99 ms") && has(999, "max ms"));
+        assert!(!has(999, "p99 ms") && !has(999, "p50 ms") && !has(1000, "even"));
     }
 
     #[test]

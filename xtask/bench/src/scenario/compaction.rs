@@ -26,7 +26,14 @@ pub(crate) async fn run(
     let cluster = Cluster::start(program, 1, &config.scratch).await?;
     progress.set_message("fill");
     for _ in 0..2 {
-        fill(&cluster.addresses(), config.keys / 2, config.value_bytes, progress).await?;
+        fill(
+            &cluster.addresses(),
+            config.keys / 2,
+            Order::Sequential,
+            config.value_bytes,
+            progress,
+        )
+        .await?;
     }
     let load_config = LoadConfig {
         connections: config.connections.min(CLIENTS),

@@ -17,7 +17,6 @@ use crate::client::range_counter::ResponseKind;
 use crate::client::tonic_connection::TonicConnection;
 use crate::cluster::Cluster;
 use crate::load::keys::value;
-use crate::load::request_stats::milliseconds;
 use crate::load::watchers::{Epoch, TIMESTAMP_BYTES, Watchers, watcher};
 use crate::load::workloads::{range, update};
 use crate::load::{Phase, RequestContext, Workload, measure_with_phase};
@@ -79,7 +78,7 @@ pub(crate) async fn run(
     let mut figures = measure_with_phase(&cluster, load_config, phase, requests).await?;
     let stats = watchers.close()?;
     figures.set("events/s", stats.events as f64 / load_config.duration.as_secs_f64());
-    figures.set("event p99 ms", milliseconds(&stats.microseconds, 0.99));
+    figures.set_percentile("event p99 ms", &stats.microseconds, 0.99);
     Ok(vec![("control plane", figures)])
 }
 

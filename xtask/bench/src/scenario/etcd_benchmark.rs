@@ -8,7 +8,7 @@ use indicatif::ProgressBar;
 use tokio::process::Command;
 
 use crate::client::admin_client::AdminClient;
-use crate::figures::Figures;
+use crate::figures::{Figures, MIN_SAMPLES};
 use crate::outcome::Outcome;
 use crate::program::Program;
 use crate::resource_usage::children_cpu_seconds;
@@ -89,7 +89,7 @@ impl Tool<'_> {
         self.run.set_message(name);
         let endpoints =
             cluster.addresses().into_iter().map(|at| format!("--endpoints={scheme}://{at}"));
-        let total = (ASSUMED_RATE * config.duration.as_secs_f64()).ceil();
+        let total = (ASSUMED_RATE * config.duration.as_secs_f64()).ceil().max(MIN_SAMPLES as f64);
         let (servers, client) = (cluster.usage()?, children_cpu_seconds()?);
         let output = Command::new(&self.path)
             .args(arguments)

@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::api_server::ApiServer;
 use crate::client::kubernetes_client::KubernetesClient;
+use crate::figures::MIN_SAMPLES;
 use crate::load::keys::{Keys, Order};
 use crate::load::request_stats::RequestStats;
 use crate::load::workloads::Puts;
@@ -38,6 +39,8 @@ const LISTED_OBJECTS: usize = 20;
 const PUT_RATE: f64 = 200.0;
 const PUT_CLIENTS: usize = 10;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// About how long the reads at a limited rate take to collect their samples.
+pub(crate) const SAMPLING_TIME: Duration = Duration::from_secs(300);
 
 /// Runs the scenario once.
 pub(crate) async fn run(
@@ -131,9 +134,10 @@ impl Kubernetes<'_> {
             return Ok(());
         }
         self.run.set_message(name);
-        repeat(config.warm_up, max_rate, &mut request).await.context(name)?;
+        repeat(config.warm_up, 0, max_rate, &mut request).await.context(name)?;
         let (members, server, begin) = (cluster.usage()?, self.server.usage()?, Instant::now());
-        let stats = repeat(config.duration, max_rate, &mut request).await.context(name)?;
+        let stats =
+            repeat(config.duration, MIN_SAMPLES, max_rate, &mut request).await.context(name)?;
         let seconds = begin.elapsed().as_secs_f64();
         let mut figures = stats.figures(seconds, &[])?;
         let requests = figures.get("requests/s").context("a load has no rate")? * seconds;
@@ -151,14 +155,18 @@ impl Kubernetes<'_> {
     }
 }
 
-/// Sends one request at a time. It does not catch up after a slow one.
+/// Sends one request at a time, until both `duration` and `min_requests` are reached.
+/// It does not catch up after a slow one.
 async fn repeat(
     duration: Duration,
+    min_requests: u64,
     max_rate: Option<u32>,
     request: &mut impl AsyncFnMut() -> Result<Duration>,
 ) -> Result<RequestStats> {
     let (mut stats, begin) = (RequestStats::new(0)?, Instant::now());
-    while begin.elapsed() < duration {
+    let mut requests = 0;
+    while begin.elapsed() < duration || requests < min_requests {
+        requests += 1;
         let sent = Instant::now();
         let latency = timeout(REQUEST_TIMEOUT, request()).await.context("no response")??;
         stats.record(Ok(1), 0, latency)?;

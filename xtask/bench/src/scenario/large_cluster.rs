@@ -16,7 +16,6 @@ use crate::client::go_client::GoClient;
 use crate::cluster::Cluster;
 use crate::figures::Figures;
 use crate::load::cluster_traffic::ClusterTraffic;
-use crate::load::request_stats::milliseconds;
 use crate::load::watchers::{Epoch, Watchers};
 use crate::load::{LoadConfig, Phase, RunningLoad, Workload};
 use crate::outcome::{Measurement, Outcome, Timeline};
@@ -119,14 +118,21 @@ async fn offer(
     let admin = AdminClient::new(members[0])?;
     let sampler = Sampler::start(cluster)?;
     let mut run = Run { cluster, away, traffic, go_client, admin: admin.clone(), sampler };
+    let interval = COMPACTION_INTERVAL.min(config.load_duration() / 3);
+    let mut compactions = 0;
     let mut figures = tokio::select! {
         figures = run.measure(running, watchers, load) => figures?,
-        Err(error) = compact(&admin, COMPACTION_INTERVAL.min(config.load_duration() / 3)) => {
+        Err(error) = compact(&admin, interval, &mut compactions) => {
             return Err(error);
         }
     };
     let timeline = run.sampler.finish();
     summarize(&timeline, &mut figures);
+    // The first compaction finds no history of the traffic to remove, and one in the last half
+    // interval may do its work after the measurement.
+    let in_time = (config.load_duration() - interval / 2).div_duration_f64(interval) as u32;
+    let compacted = interval * compactions.min(in_time).saturating_sub(1);
+    figures.set("compacted history s", compacted.as_secs_f64());
     figures.set("nodes", nodes as f64);
     Ok((figures, timeline))
 }
@@ -192,7 +198,7 @@ impl Run<'_> {
         figures.set("rate", self.traffic.rate());
         figures.set("done %", 100.0 * done / self.traffic.rate());
         figures.set("events %", 100.0 * received.events as f64 / seconds / caused);
-        figures.set("event p99 ms", milliseconds(&received.microseconds, 0.99));
+        figures.set_percentile("event p99 ms", &received.microseconds, 0.99);
         figures.set("progress requests/s", received.progress_requests as f64 / seconds);
         figures.set("resident MiB", self.cluster.resident_bytes()? as f64 / f64::from(1 << 20));
         Ok(figures)
@@ -240,12 +246,13 @@ impl Counts {
     }
 }
 
-/// After each interval, compacts the history before that interval.
-async fn compact(admin: &AdminClient, interval: Duration) -> Result<Infallible> {
+/// After each interval, compacts the history before that interval, and raises `count`.
+async fn compact(admin: &AdminClient, interval: Duration, count: &mut u32) -> Result<Infallible> {
     loop {
         let revision = admin.revision().await?;
         sleep(interval).await;
         admin.compact(revision, Wait::UntilCommitted).await.context("compacting")?;
+        *count += 1;
     }
 }
 

@@ -9,6 +9,7 @@ use crate::client::admin_client::AdminClient;
 use crate::cluster::Cluster;
 use crate::figures::Figures;
 use crate::load::fill::fill;
+use crate::load::keys::Order;
 use crate::load::{LoadConfig, Workload, measure};
 use crate::outcome::{Measurement, Outcome};
 use crate::profiler;
@@ -124,7 +125,7 @@ impl<'s> ScenarioRun<'s> {
             return Ok(());
         }
         self.progress.set_message("fill");
-        fill(&self.cluster.addresses(), keys, value_bytes, self.progress).await
+        fill(&self.cluster.addresses(), keys, Order::Sequential, value_bytes, self.progress).await
     }
 
     /// Adds the figures of a load to the outcome.

@@ -9,7 +9,6 @@ use crate::client::kv_requests;
 use crate::client::request_headers::Method;
 use crate::cluster::Cluster;
 use crate::figures::Figures;
-use crate::load::request_stats::milliseconds;
 use crate::load::watchers::{Epoch, Watchers, watcher};
 use crate::load::{LoadConfig, Phase, RequestContext, Workload, measure_with_phase};
 use crate::outcome::Measured;
@@ -41,8 +40,8 @@ pub(crate) async fn run(
     let rate = puts.get("requests/s").context("the measurement has no rate")?;
     let mut figures = Figures::default();
     figures.set("events/s", events);
-    figures.set("p50 ms", milliseconds(&stats.microseconds, 0.5));
-    figures.set("p99 ms", milliseconds(&stats.microseconds, 0.99));
+    figures.set_percentile("p50 ms", &stats.microseconds, 0.5);
+    figures.set_percentile("p99 ms", &stats.microseconds, 0.99);
     // Converts the cost per 1000 puts to the cost per 1000 events.
     for name in ["server CPU s/1000", "client CPU s/1000"] {
         let cost = puts.get(name).context("the measurement has no CPU time")?;
