@@ -61,6 +61,7 @@ impl Results {
     }
 
     /// A placeholder is the name of a fact, or `FORM; LOAD; FIGURE`. A fourth part divides the figure.
+    /// A form that ends with `?` shows a dash for a server without a result.
     pub(super) fn text(&self, placeholder: &str) -> Result<String> {
         let parts: Vec<_> = placeholder.split("; ").collect();
         let [form, load, name, ..] = parts[..] else {
@@ -68,12 +69,13 @@ impl Results {
         };
         let divisor: f64 = parts.get(3).unwrap_or(&"1").parse()?;
         let figure = self.figures.iter().find(|it| it.load == load && it.name == name);
-        let figure = figure.context("no run has measured it")?;
-        let [this, etcd] = figure.spreads.map(|spread| {
-            spread.map(|it| number(it.median / divisor)).context("a server has no result")
+        let [this, etcd] = figure.map_or([None; 2], |it| it.spreads).map(|spread| {
+            let dash = form.ends_with('?').then(|| "–".to_owned());
+            let text = spread.map(|it| number(it.median / divisor)).or(dash);
+            text.context("a server has no result, or too few samples for a percentile")
         });
-        let ratio = figure.ratio.context("there is no ratio");
-        Ok(match form {
+        let ratio = figure.and_then(|it| it.ratio).context("there is no ratio");
+        Ok(match form.trim_end_matches('?') {
             "this" => this?,
             "etcd" => etcd?,
             "both" => format!("{} / {}", this?, etcd?),
@@ -129,6 +131,7 @@ mod tests {
         assert_eq!(results.text("both; Kill; gap s").unwrap(), "0.22 / 1.3");
         assert_eq!(results.text("this; Stop; gap s; 4").unwrap(), "0.25");
         assert!(results.text("both; Stop; gap s").is_err());
+        assert_eq!(results.text("both?; Stop; gap s").unwrap(), "1.0 / –");
         assert!(results.text("this; Pause; gap s").is_err());
     }
 }

@@ -19,15 +19,17 @@ use crate::{bench, cargo};
 /// In the target directory. It has the programs and the results.
 const DIRECTORY: &str = "figures";
 
-/// The benchmark's arguments for each run beside etcd.
-const BESIDE_ETCD: [&str; 8] = [
-    "--only=kubernetes --runs=3 --duration=3",
-    "--only=idle,ordinary-day,control-plane,requests,watch,leases --runs=3 --duration=3",
+/// The benchmark's arguments for each run beside etcd. Each lasts long enough to give its published
+/// percentiles a thousand samples. The templates state the durations.
+const BESIDE_ETCD: [&str; 9] = [
+    "--only=kubernetes --runs=3 --duration=10",
+    "--only=idle,ordinary-day,control-plane,requests,watch,leases --runs=3 --duration=5",
     "--load=put, Go library --load=get by etcd's benchmark --runs=3 --duration=3",
-    "--only=large-cluster --load=three members --nodes=1000 --go-client --runs=3 --duration=8",
-    "--only=large-cluster --load=three members --nodes=1000 --go-client --kubernetes=1.38 --runs=3 --duration=8",
-    "--only=large-cluster --load=three members --nodes=2500,10000,20000 --duration=15",
-    "--only=large,compaction --runs=1 --duration=5",
+    "--only=large-cluster --load=three members --nodes=1000 --go-client --runs=3 --duration=20",
+    "--only=large-cluster --load=three members --nodes=1000 --go-client --kubernetes=1.38 --runs=3 --duration=20",
+    "--only=large-cluster --load=three members --nodes=2500,10000,20000 --duration=300",
+    "--only=large --runs=1 --duration=20",
+    "--only=compaction --runs=1 --duration=5",
     "--only=size --pods=200000 --load=pod start --load=pod get --load=pod page --duration=4",
 ];
 
