@@ -107,7 +107,7 @@ enum Command {
     Compatibility(compatibility::Options),
     /// Upgrade a cluster under load from an earlier release, and roll it back: before each release.
     Upgrade(upgrade::Options),
-    /// Fetch third-party clients and run their test suites.
+    /// Fetch and run Kubernetes' storage tests, etcd's robustness suite, and the tests of two clients.
     Suites(suites::Options),
     /// Test the contents of `deploy/`: manifests, image, unit, alerts, dashboard.
     DeployCheck(deploy_check::Options),

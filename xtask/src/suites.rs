@@ -1,19 +1,18 @@
-//! `cargo xtask suites`: runs the unmodified test suites of third-party clients against this
-//! server.
+//! `cargo xtask suites`: runs the tests of Kubernetes, of etcd and of two clients against this server.
 //!
-//! The clients come from crates.io and PyPI, pinned by version and checksum, and are cached in the
-//! target directory. They connect to localhost:2379, so each suite runs in its own network
-//! namespace.
+//! The suites are pinned by version and checksum, and are fetched into the target directory. Most use
+//! fixed ports, so each runs in its own network namespace.
 
 mod network;
 mod server;
+mod go;
 mod python;
 mod rust;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 use crate::cargo::Profile;
 use crate::checkout::Checkout;
@@ -25,13 +24,17 @@ pub(crate) struct Options {
     /// Test this server instead. A failure with a real etcd is the suite's own fault.
     #[arg(long)]
     server: Option<PathBuf>,
-    /// Run only this suite.
-    #[arg(long)]
-    only: Option<Suite>,
+    /// Run only these suites.
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<Suite>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Suite {
+    /// The storage tests of Kubernetes' API server.
+    Kubernetes,
+    /// etcd's robustness suite.
+    Robustness,
     /// The tests of the crate etcd-client.
     Rust,
     /// The tests of the package etcd3.
@@ -40,6 +43,8 @@ pub(crate) enum Suite {
 
 /// The paths that all suites share.
 pub(crate) struct RunContext {
+    /// The root of the checkout.
+    pub(crate) root: PathBuf,
     /// The server's executable.
     pub(crate) server: PathBuf,
     /// Where the suites and their servers' data are kept.
@@ -48,19 +53,25 @@ pub(crate) struct RunContext {
 
 /// Fetches and runs the suites. Tests that also fail with a real etcd are skipped.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
+    ensure!(rustix::process::geteuid().is_root(), "the suites need root, for network namespaces");
     let server = match &options.server {
-        Some(server) => server.clone(),
+        Some(server) => {
+            server.canonicalize().with_context(|| format!("looking for {}", server.display()))?
+        }
         None => server_build::run(checkout, Profile::Dev)?,
     };
     let work_directory = checkout.target.join("suites");
     std::fs::create_dir_all(&work_directory)
         .with_context(|| format!("creating {}", work_directory.display()))?;
-    let context = RunContext { server, work_directory };
+    let context = RunContext { root: checkout.root.clone(), server, work_directory };
     let mut failures = Vec::new();
-    for (suite, run) in
-        [(Suite::Rust, rust::run as fn(&RunContext) -> Result<()>), (Suite::Python, python::run)]
-    {
-        if options.only.is_none_or(|only| only == suite)
+    for (suite, run) in [
+        (Suite::Kubernetes, go::kubernetes as fn(&RunContext) -> Result<()>),
+        (Suite::Robustness, go::robustness),
+        (Suite::Rust, rust::run),
+        (Suite::Python, python::run),
+    ] {
+        if (options.only.is_empty() || options.only.contains(&suite))
             && let Err(error) = run(&context)
         {
             say!("{suite:?}: {error:#}");

@@ -48,7 +48,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "TIMES", conflicts_with_all = ["quick", "release"])]
     repeat: Option<NonZeroUsize>,
     /// Run all three tiers, with a new seed and all rounds of the random tests. Then run `torture`,
-    /// `upgrade` and `compatibility`.
+    /// `upgrade`, `compatibility`, and the `suites` of Kubernetes and etcd.
     #[arg(long)]
     full: bool,
     /// Also run all else that a release needs. This takes hours, and needs root.
@@ -85,10 +85,9 @@ impl Options {
 const SEED_VARIABLE: &str = "ETCD_TEST_SEED";
 
 /// The commands of xtask that `--release` adds.
-const RELEASE_COMMANDS: [&str; 8] = [
+const RELEASE_COMMANDS: [&str; 7] = [
     "sweep",
     "parity",
-    "suites",
     "deploy-check --control-plane",
     "dist",
     "dist-check",
@@ -186,9 +185,10 @@ fn seed(options: &Options) -> Result<Option<String>> {
     Ok(env::var(SEED_VARIABLE).ok().or(options.full.then(|| now.as_secs().to_string())))
 }
 
-/// The commands of xtask that the full tier adds. The first two need what the tests of torture need.
+/// The commands of xtask that the full tier adds. Those that need root run only where the tests of
+/// torture can.
 fn nightly(plan: &mut Plan) -> Vec<&'static str> {
-    let mut commands = vec!["torture", "upgrade"];
+    let mut commands = vec!["torture", "upgrade", "suites --only=kubernetes,robustness"];
     commands.retain(|_| plan.admit_check("torture::"));
     commands.push("compatibility");
     commands
@@ -233,7 +233,11 @@ fn check_release(checkout: &Checkout, timings: &mut Timings) -> Result<()> {
         let variable = ("ETCD_TEST_LARGE_MODELS", "1".into());
         cargo::run_with(&checkout.root, &arguments, &[variable].into())
     })?;
-    run_commands(checkout, &RELEASE_COMMANDS, timings)
+    run_commands(checkout, &RELEASE_COMMANDS, timings)?;
+    timings.part("suites on the build of dist", || {
+        let server = format!("--server={}/release/etcd-server", checkout.target.display());
+        cargo::run(&checkout.root, &["xtask", "suites", &server])
+    })
 }
 
 fn run_commands(

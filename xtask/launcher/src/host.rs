@@ -77,6 +77,7 @@ const GO_COMMANDS: &[&str] = &[
     "parity",
     "sweep",
     "figures",
+    "suites",
     "manual-check",
     "deploy-check",
 ];
@@ -84,8 +85,8 @@ const GO_COMMANDS: &[&str] = &[
 /// The packages that commands need beside [`BASE`].
 const PACKAGES: &[(&str, &[&[Prerequisite]])] = &[
     ("test --extended", &[CLUSTER_TESTS, MANUAL, NODE, &[PYTHON]]),
-    ("test --full", &[CLUSTER_TESTS, MANUAL, NODE, &[PYTHON]]),
-    ("test --full --release", &[SUITES, DIST, DIST_CHECK]),
+    ("test --full", &[CLUSTER_TESTS, MANUAL, NODE, SUITES]),
+    ("test --full --release", &[DIST, DIST_CHECK]),
     ("parity", &[CLUSTER_TESTS]),
     ("sweep", &[CLUSTER_TESTS]),
     ("figures", &[CLUSTER_TESTS]),
