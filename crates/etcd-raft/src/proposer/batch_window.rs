@@ -162,7 +162,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_window_spans_one_usual_latency() {
         assert_eq!(batches_after(1, 1).await, MIN_IN_FLIGHT);
-        assert_eq!(batches_after(120, 60).await, 15);
-        assert_eq!(batches_after(60_000, 30_000).await, MAX_IN_FLIGHT);
+        assert_eq!(batches_after(120, 120).await, 15);
+        assert_eq!(batches_after(60_000, 60_000).await, MAX_IN_FLIGHT);
     }
 }

@@ -14,6 +14,8 @@ const LATENCY_FACTOR: f64 = 1.5;
 /// its disk or the network, and has little else to do, is hardly paced.
 const BUSY_FACTOR: u32 = 8;
 const MAX_INTERVAL: Duration = Duration::from_millis(10);
+/// If rounds wait this long, a few clients cannot start enough of them to fill even a slow processor.
+const LONG_WAIT: Duration = Duration::from_millis(40);
 /// A forwarded batch saves only a message, and waits again at the leader.
 const FORWARDED_DIVISOR: u32 = 3;
 /// A moving average gives the last round the weight 1 / `SMOOTHING`.
@@ -71,9 +73,9 @@ impl Pace {
         self.concurrency[ROUNDS - 1] = round.concurrency;
     }
 
-    /// Whether the member has spent most of its last rounds waiting for disks or the network.
+    /// Whether the member has spent its last rounds waiting for disks or the network: nearly all of the time, or for long.
     pub(crate) fn is_idle(&self) -> bool {
-        self.busy * BUSY_FACTOR < self.latency
+        self.busy * BUSY_FACTOR < self.latency || self.busy + LONG_WAIT < self.latency
     }
 
     /// When the round after one that began at `previous` may begin.
@@ -130,6 +132,12 @@ mod tests {
         assert_eq!(interval(round(50_000, 100, 5)), 800, "a slow disk, or distant members");
         assert_eq!(interval(round(50_000, 40_000, 5)), 10_000);
         assert_eq!(interval(Round { is_forwarded: true, ..round(4_000, 2_000, 5) }), 2_000);
+    }
+
+    #[test]
+    fn distant_members_are_idle_even_on_slow_processors() {
+        let rounds = [round(4_000, 1_000, 8), round(10_000, 500, 8), round(100_000, 30_000, 8)];
+        assert_eq!(rounds.map(|round| steady(&round).is_idle()), [false, true, true]);
     }
 
     #[test]
