@@ -57,5 +57,12 @@ pub fn register(state: &AppState, role: Role, clustering: &Clustering) {
                 (vec![("Remote", name.as_str())], raft.refuses_copy_of(*id).into())
             }),
         );
+        families.gauges(
+            "etcd_member_peer_urls_unconfirmed",
+            "Whether that member is connected, but has not answered this one at its current peer URLs.",
+            members.iter().map(|(name, id)| {
+                (vec![("Remote", name.as_str())], raft.doubts_peer_urls_of(*id).into())
+            }),
+        );
     });
 }

@@ -125,7 +125,7 @@ impl Gate {
         let is_closed = AtomicBool::new(record.status == MemberStatus::Removed);
         Gate {
             member,
-            incarnations: Incarnations::new(),
+            incarnations: Incarnations::load(log.clone()),
             record: watch::Sender::new(record),
             is_closed,
             is_disputed: AtomicBool::default(),

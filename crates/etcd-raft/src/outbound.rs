@@ -361,6 +361,11 @@ impl Peers {
         connection.and_then(PeerConnection::connected_since).is_some_and(|since| since < moment)
     }
 
+    /// Whether a member has answered this one at its current peer URLs.
+    pub(crate) fn has_answered(&self, member: u64) -> bool {
+        self.shared.known.lock().urls.get(&member).is_some_and(PeerUrls::have_answered)
+    }
+
     /// How long the connection for heartbeats to this member has been down.
     pub(crate) fn disconnected_for(&self, member: u64) -> Duration {
         let known = self.shared.known.lock();

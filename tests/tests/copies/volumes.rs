@@ -32,6 +32,16 @@ pub(super) fn start_copy(cluster: &Cluster, index: usize) -> Member {
     copy
 }
 
+/// Waits until doctor reports a finding, and returns the report.
+fn report_with(member: &Member, finding: &str) -> String {
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]).with_default_timeouts();
+    eventually("the finding", || {
+        let report =
+            etcdctl.run(&["doctor", "--interval=200ms", "--command-timeout=2s"], "").stdout;
+        String::from_utf8(report).ok().filter(|report| report.contains(finding))
+    })
+}
+
 fn put(member: &Member, key: &str) {
     eventually("a put", || member.client().put(key, "value").ok());
 }
@@ -55,11 +65,7 @@ fn a_copy_is_reported_and_takes_nothing_over_while_its_original_restarts() {
     for member in &cluster.members[..2] {
         member.process().wait_for_line(REFUSED);
     }
-    let etcdctl = Etcdctl::ours().with_endpoints(&cluster.client_urls());
-    eventually("the finding", || {
-        let report = etcdctl.run(&["doctor", "--interval=200ms"], "").stdout;
-        String::from_utf8_lossy(&report).contains("copy: m3 ").then_some(())
-    });
+    report_with(&cluster.members[0], "copy: m3 ");
     assert!(!copy.is_ready());
 }
 
@@ -145,15 +151,19 @@ fn a_second_update_mends_a_mistyped_peer_url_that_the_quorum_depends_on() {
     let id = cluster.members[1].id();
     let [mistyped, url] = [(); 2].map(|()| format!("http://127.0.0.1:{}", ports::free()));
     eventually("the change", || cluster.members[0].client().update_member(id, &mistyped).ok());
+    // The other member may restart, since it remembers the process.
+    for _ in 0..2 {
+        if server_is_ours() {
+            report_with(&cluster.members[0], "peer-urls: m2 ");
+        }
+        cluster.members[0].kill();
+        cluster.members[0].start_serving();
+    }
     cluster.members[1].kill();
     cluster.members[1].set_flag("--listen-peer-urls", &url);
     cluster.members[1].start();
     if server_is_ours() {
-        let etcdctl = Etcdctl::ours().with_endpoints(&[&cluster.members[0].client_url]);
-        let report = eventually("the finding", || {
-            let report = etcdctl.run(&["doctor", "--interval=200ms"], "").stdout;
-            String::from_utf8(report).ok().filter(|report| report.contains("copy: m2 "))
-        });
+        let report = report_with(&cluster.members[0], "copy: m2 ");
         let first_advice = report.split("no-quorum: ").next().expect("a first part");
         assert!(first_advice.contains(&mistyped), "{report}");
         assert!(first_advice.contains(&format!("member update {id:x}")), "{report}");

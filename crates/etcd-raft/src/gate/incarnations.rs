@@ -6,17 +6,23 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use etcd_membership::MemberId;
+use etcd_storage::LogOperation;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::log::status_record::encode;
+use crate::log::store::LogView;
+
+/// The mark of the log with the found processes. It is only a cache, so it may be missing or old.
+const FOUND: &str = "incarnations";
 /// The most members whose incarnation is remembered. Beyond that, the one that was found first is probed again.
 const MAX_MEMBERS: usize = 256;
 /// The most refused processes that are remembered.
 const MAX_REFUSED: usize = 64;
 
-/// Tells a process from all others. It is drawn at each start, and never stored.
+/// Tells a process from all others. It is drawn anew at each start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Incarnation(u64);
 
@@ -40,15 +46,22 @@ pub(crate) struct Incarnations {
     found: watch::Sender<BTreeMap<MemberId, (Incarnation, Instant)>>,
     /// The times of the first and the latest refusal.
     refused: Mutex<BTreeMap<Claim, (Instant, Instant)>>,
+    log: LogView,
 }
 
 impl Incarnations {
-    pub(crate) fn new() -> Incarnations {
+    /// Remembers the processes that were found before this start, since a wrong URL or a firewall may hide them by now.
+    pub(crate) fn load(log: LogView) -> Incarnations {
+        let stored: Option<Vec<(u64, Incarnation)>> =
+            log.mark(FOUND).and_then(|value| serde_json::from_slice(&value).ok());
+        let found =
+            stored.into_iter().flatten().map(|(id, it)| (MemberId(id), (it, Instant::now())));
         Incarnations {
             own: Incarnation::draw(),
             was_reached: AtomicBool::default(),
-            found: watch::Sender::default(),
+            found: watch::Sender::new(found.collect()),
             refused: Mutex::default(),
+            log,
         }
     }
 
@@ -73,6 +86,8 @@ impl Incarnations {
                 let oldest = found.iter().min_by_key(|(_, (_, at))| *at).map(|(id, _)| *id);
                 found.retain(|id, _| Some(*id) != oldest);
             }
+            let value = encode(&Vec::from_iter(found.iter().map(|(id, (it, _))| (id.0, *it))));
+            self.log.submit_unsynced(LogOperation::Mark { name: FOUND, value });
         });
     }
 

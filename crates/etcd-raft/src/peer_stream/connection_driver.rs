@@ -246,6 +246,7 @@ impl ConnectionDriver {
         let (handshake, incarnations) = (Handshake::read(&metadata), route.gate.incarnations());
         let found = Handshake::incarnation(handshake.as_ref());
         incarnations.record_found((route.to, found));
+        route.urls.record_answer();
         let remote = route.gate.accept_handshake(route.to, handshake)?;
         self.check(&remote)?;
         // A new member dials nobody before it has the log, so a lone leader would wait for that for ever.

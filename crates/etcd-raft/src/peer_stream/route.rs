@@ -32,15 +32,26 @@ pub(crate) struct Route {
 #[derive(Debug, Clone)]
 pub(crate) struct PeerUrls {
     current: Arc<RwLock<Arc<[String]>>>,
+    /// The URLs when the member last answered an attempt to connect.
+    answered: Arc<RwLock<Arc<[String]>>>,
 }
 
 impl PeerUrls {
     pub(crate) fn new(urls: &[String]) -> PeerUrls {
-        PeerUrls { current: Arc::new(RwLock::new(urls.into())) }
+        PeerUrls { current: Arc::new(RwLock::new(urls.into())), answered: Arc::default() }
     }
 
     pub(crate) fn current(&self) -> Arc<[String]> {
         self.current.read().clone()
+    }
+
+    pub(crate) fn record_answer(&self) {
+        *self.answered.write() = self.current();
+    }
+
+    /// Whether one of the current URLs is among those at which the member last answered.
+    pub(crate) fn have_answered(&self) -> bool {
+        self.current().iter().any(|url| self.answered.read().contains(url))
     }
 
     pub(crate) fn set(&self, urls: &[String]) {

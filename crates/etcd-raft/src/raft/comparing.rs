@@ -52,6 +52,17 @@ impl<R: Send + 'static> Raft<R> {
         peers.gate().incarnations().refuses(member, timing.election_timeout, timing.max_wait())
     }
 
+    /// Whether `member` is connected, but has not answered this one at its current peer URLs. If those are wrong, it is
+    /// refused after its next start. Two followers need not dial each other, so between them this is `false`.
+    pub fn doubts_peer_urls_of(&self, member: MemberId) -> bool {
+        let peers = &self.shared.peers;
+        let has_lasted =
+            |since: tokio::time::Instant| since.elapsed() > peers.timing().leader_timeout();
+        self.leader().is_some_and(|leader| [member, self.shared.member].contains(&leader))
+            && peers.peer(member.0).connected_since.is_some_and(has_lasted)
+            && !peers.has_answered(member.0)
+    }
+
     /// Whether another process answers as this member at its peer URLs. Nobody refuses the copy of a lone member, so it
     /// must ask by itself.
     pub async fn finds_original(&self) -> bool {

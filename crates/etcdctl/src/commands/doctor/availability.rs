@@ -19,6 +19,7 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     }
     let own = members.clone().filter_map(|it| check_member(survey, it));
     let mut findings: Vec<_> = copies.chain(own).collect();
+    findings.extend(members.clone().filter_map(|it| peer_urls(survey, it)));
     // Otherwise the endpoint may be that of a member which has its own finding.
     if members.clone().all(|member| member.last.id().is_some()) {
         findings.extend(survey.silent_endpoints.iter().map(|Endpoint { url, sample }| {
@@ -54,6 +55,21 @@ fn copy(survey: &Survey, member: &Member) -> Option<Finding> {
             .note(&format!("The log of {witness} has the address of that process after `refused a process`."))
             .note("If it runs on a copy of the member's data, stop it. If it is the member, let the others connect to it.")
             .note("If it is the member, and has moved or those URLs are wrong, correct them. Without a quorum, do so at each member that answers; a password does not work then, but root's certificate does:")
+            .run(format!("etcdctl member update {id:x} --peer-urls NEW_URL")),
+    )
+}
+
+fn peer_urls(survey: &Survey, member: &Member) -> Option<Finding> {
+    let id = member.record.id;
+    let doubt =
+        |it: &Member| it.last.metrics.of_peer("etcd_member_peer_urls_unconfirmed", "Remote", id);
+    let witness = survey.members.iter().find(|it| doubt(it) > Some(0.0))?.name();
+    let urls = member.record.peer_urls.join(",");
+    let predicate = format!("has not answered {witness} at its peer URLs ({urls})");
+    Some(
+        Finding::about(member, "peer-urls", &predicate)
+            .note("After its next start, the others refuse it unless it answers there. If it is about to move there, go on.")
+            .note("If the URLs are wrong, correct them before you restart any member:")
             .run(format!("etcdctl member update {id:x} --peer-urls NEW_URL")),
     )
 }
