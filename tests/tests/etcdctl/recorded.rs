@@ -218,8 +218,11 @@ fn normalise_members(response: &str) -> String {
 
 /// Sorts the members listed in a line into an order that does not depend on their ids.
 fn sort_members(line: &str) -> String {
-    // etcdctl prints an id's leading zero as a space.
-    let line = line.replace("Member  $", "Member $");
+    // etcdctl prints each leading zero of an id as a space.
+    let mut line = line.to_owned();
+    for zeros in 1..16 {
+        line = line.replace(&format!("Member {}$", " ".repeat(zeros)), "Member $");
+    }
     let sorted = |list: &str, between: &str, from: char| {
         let mut members: Vec<&str> = list.split(between).collect();
         members.sort_by_key(|member| member.split_once(from).map(|(_, rest)| rest));
