@@ -256,12 +256,15 @@ impl LogStore {
         Ok(take_bytes(entries.into_iter(), limit_bytes))
     }
 
-    /// Reads the first entries of a range that is committed: about one message of them, and at least one.
+    /// Reads the first entries of a range that is committed, and at least one. From the disk it reads about one message.
     pub(crate) async fn read_committed_entries(
-        &mut self,
+        &self,
         range: Range<u64>,
     ) -> io::Result<Vec<RaftEntry>> {
-        let entries = self.limited_get_log_entries(range.start, range.end).await?;
+        let entries = match self.read_from_disk(range.clone()).await {
+            Some(entries) => entries,
+            None => self.read(range.clone(), TAIL_BYTES)?,
+        };
         match entries.first().is_some_and(|first| first.log_id.index == range.start) {
             true => Ok(entries),
             false => Err(io::Error::other(format!("the raft log lacks entry {}", range.start + 1))),

@@ -22,8 +22,6 @@ const FEW_COMMANDS: usize = MAX_IN_FLIGHT / 2;
 const FEW_BYTES: usize = 64 << 10;
 /// The pause before a further batch, for each batch in flight.
 const INTERVAL: Duration = Duration::from_millis(2);
-/// The pause is only longer if the window would otherwise fill within a round trip.
-const MAX_PAUSE: Duration = Duration::from_millis(10);
 
 /// A batch in flight.
 pub(crate) struct SentBatch {
@@ -92,8 +90,9 @@ impl BatchWindow {
     }
 
     fn spans_latency_at(&self, last: Instant) -> Option<Instant> {
-        let longest = MAX_PAUSE.max(self.latency / (MAX_IN_FLIGHT - FEW_COMMANDS) as u32);
-        let at = last + longest.min(INTERVAL * self.sent.len() as u32);
+        // About this many growing pauses fit into one latency. Batches that were sent at once must not lengthen them.
+        let spaced = (2 * self.latency.as_micros() / INTERVAL.as_micros()).isqrt() as usize + 1;
+        let at = last + INTERVAL * self.sent.len().min(spaced.max(MIN_IN_FLIGHT)) as u32;
         let overdue = self.sent.front()?.at + self.latency;
         (self.sent.len() < MAX_IN_FLIGHT && at < overdue && Instant::now() < overdue).then_some(at)
     }
@@ -162,7 +161,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_window_spans_one_usual_latency() {
         assert_eq!(batches_after(1, 1).await, MIN_IN_FLIGHT);
-        assert_eq!(batches_after(120, 120).await, 15);
+        assert_eq!(batches_after(120, 120).await, 11);
         assert_eq!(batches_after(60_000, 60_000).await, MAX_IN_FLIGHT);
     }
 }
