@@ -24,7 +24,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt};
 use prost::Message as _;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use crate::disk_space::{DiskSpace, DiskSpaces};
 use crate::leader_watch::{Leader, LeaderWatch};
@@ -54,6 +54,8 @@ const QUEUE: usize = 16 << 10;
 const MAX_UNAPPLIED: usize = 4;
 /// The pause before refused commands are proposed again, unless a new leader is known earlier.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// How often the queued commands whose callers are gone are dropped. No memory limit counts those.
+const CLEANUP_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The id of commands without a waiting caller.
 const NO_CALLER: u64 = 0;
@@ -176,17 +178,17 @@ impl<M: StateMachine> ProposalBatcher<M> {
     async fn run(mut self) {
         let mut received = Vec::with_capacity(BATCH_COMMANDS);
         let mut forwarded = Vec::new();
+        let mut cleanup = interval(CLEANUP_INTERVAL);
+        cleanup.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let applied = self.applied.borrow().index;
             self.unapplied.retain(|index| *index > applied);
             let (leader, term) = self.leader.current_with_term();
             self.propose_from_state(&leader, term).await;
             self.dispatch(&leader, term).await;
-            let waiting = self.local_to_send() + self.forwarded.len();
             let retry_at = self.retry_at;
-            let wants_window = waiting > 0 && self.may_append();
-            let wake_at =
-                retry_at.or_else(|| wants_window.then(|| self.window.opens_at(self.waiting()))?);
+            let opens_at = || self.wants_window().then(|| self.window.opens_at(self.waiting()))?;
+            let wake_at = retry_at.or_else(opens_at);
             // A small command can overtake a long queue only after it has left the channel.
             let max_waiting = if self.local.is_long() { QUEUE } else { BATCH_COMMANDS * 2 };
             let own = self.unapplied.front().copied().filter(|_| self.awaits_apply());
@@ -219,7 +221,10 @@ impl<M: StateMachine> ProposalBatcher<M> {
                     }
                     self.retry_at = None;
                 }
-                () = sleep_until(wake_at), if wake_at.is_some() => self.retry_at = None,
+                Some(()) = OptionFuture::from(wake_at.map(sleep_until)) => self.retry_at = None,
+                _ = cleanup.tick(), if self.local.len() > 0 => {
+                    self.local.extract(|proposal| !self.waiters.is_waiting(proposal.id));
+                }
             }
         }
     }
@@ -244,21 +249,15 @@ impl<M: StateMachine> ProposalBatcher<M> {
 
     /// Proposes batches while there are commands, a leader, and room in the window.
     async fn dispatch(&mut self, leader: &Leader, term: u64) {
-        while self.local_to_send() + self.forwarded.len() > 0
-            && self.retry_at.is_none()
-            && self.may_append()
-            && self.window.is_open(self.waiting())
+        while self.wants_window() && self.retry_at.is_none() && self.window.is_open(self.waiting())
         {
             if *leader != Leader::This {
                 // A forwarded batch is never forwarded again.
                 self.forwarded.drain(..).for_each(|batch| batch.respond(ForwardResult::Refused));
             }
             match leader {
-                Leader::Unknown => {
-                    self.remove_abandoned();
-                    // No event signals that a quorum has confirmed this member again.
-                    self.retry_at = Some(Instant::now() + RETRY_PAUSE);
-                }
+                // No event signals that a quorum has confirmed this member again.
+                Leader::Unknown => self.retry_at = Some(Instant::now() + RETRY_PAUSE),
                 Leader::This => self.append(term).await,
                 Leader::Other { member, urls } => self.forward(leader, term, *member, urls),
             }
@@ -269,16 +268,18 @@ impl<M: StateMachine> ProposalBatcher<M> {
         self.unapplied.len() >= MAX_UNAPPLIED
     }
 
-    fn local_to_send(&self) -> usize {
-        if self.awaits_apply() { 0 } else { self.local.len() }
-    }
-
-    fn may_append(&self) -> bool {
-        self.state_proposal.as_ref().is_none_or(|it| it.proposal.is_relevant.is_some())
+    /// Whether commands could be sent if the window were open.
+    fn wants_window(&self) -> bool {
+        let has_local = self.local.len() > 0 && !self.awaits_apply();
+        (has_local || !self.forwarded.is_empty())
+            && self.state_proposal.as_ref().is_none_or(|it| it.proposal.is_relevant.is_some())
     }
 
     fn waiting(&self) -> Waiting {
-        let mut waiting = Waiting { commands: self.local.len(), bytes: self.local.bytes() };
+        let mut waiting = match self.awaits_apply() {
+            true => Waiting::default(),
+            false => Waiting { commands: self.local.len(), bytes: self.local.bytes() },
+        };
         for batch in &self.forwarded {
             waiting.commands += batch.proposals.len();
             waiting.bytes += batch.bytes;
@@ -503,12 +504,6 @@ impl<M: StateMachine> ProposalBatcher<M> {
         self.local.put_back(proposals);
         self.retry_at = Some(Instant::now() + RETRY_PAUSE);
     }
-
-    /// Removes commands whose callers are gone.
-    fn remove_abandoned(&mut self) {
-        let waiters = &self.waiters;
-        self.local.extract(|proposal| !waiters.is_waiting(proposal.id));
-    }
 }
 
 /// The applied term, once it is later than `term` or the entry at `index` is applied. `None` if neither is given, or raft
@@ -527,10 +522,4 @@ async fn applied_term(
 
 fn encode(proposals: Vec<Proposal>, time_micros: i64) -> Bytes {
     Bytes::from(TimedBatch { proposals, time_micros }.encode_to_vec())
-}
-
-async fn sleep_until(at: Option<Instant>) {
-    if let Some(at) = at {
-        tokio::time::sleep_until(at).await;
-    }
 }

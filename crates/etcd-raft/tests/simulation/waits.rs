@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
@@ -128,6 +129,26 @@ fn callers_that_give_up_add_no_work_to_a_slow_apply() {
         }
         let backlog = members[0].raft.backlog();
         assert!(backlog <= 16, "{backlog} entries");
+        cluster.recover().await;
+    });
+}
+
+#[test]
+fn a_member_whose_apply_hangs_frees_the_commands_of_callers_that_gave_up() {
+    check(1, async {
+        let cluster = Cluster::new(TRIO).await;
+        let [_, stalled] = cluster.leader_and_follower();
+        stalled.disk.state_speed.send_replace(Speed::Stalled);
+        let soon = || Instant::now() + MILLISECOND * 30;
+        for _ in 0..8 {
+            assert!(!stalled.propose(&stalled.id.to_be_bytes(), soon()).await);
+        }
+        // The batcher takes only some of these from its channel at first.
+        let command = Bytes::from(vec![0; 100]);
+        let results = join_all((0..3000).map(|_| stalled.raft.propose(command.clone(), soon())));
+        assert!(results.await.iter().all(Result::is_err));
+        sleep(Duration::from_secs(1)).await;
+        assert!(command.is_unique(), "the member still holds the command");
         cluster.recover().await;
     });
 }
