@@ -47,7 +47,8 @@ impl ElectionLog {
     pub(super) fn update(&mut self, leader: &LeaderWatch, peers: &Peers, asks_for_pre_votes: bool) {
         let (now, after) = (Instant::now(), self.sample(leader, peers, asks_for_pre_votes));
         let before = std::mem::replace(&mut self.last, after);
-        log_changes(peers.member(), &before, &after);
+        let log = |line| tracing::info!(logger = "raft", "{line}");
+        log_changes(peers.member(), &before, &after, log);
         if before.leader.or(after.leader).is_some() {
             self.had_leader_at = now;
             self.warn_at = now + peers.timing().leader_timeout();
@@ -87,8 +88,7 @@ fn log_no_quorum(leader: &LeaderWatch, term: u64, duration: Duration) {
     );
 }
 
-fn log_changes(member: MemberId, before: &Sample, after: &Sample) {
-    let log = |line: String| tracing::info!(logger = "raft", "{line}");
+fn log_changes(member: MemberId, before: &Sample, after: &Sample, mut log: impl FnMut(String)) {
     let Sample { term, role, .. } = *after;
     let is_new_term = term != before.term;
     if is_new_term || role != before.role {
@@ -100,6 +100,8 @@ fn log_changes(member: MemberId, before: &Sample, after: &Sample) {
             Role::Follower => log(format!("{member} became follower at term {term}")),
             Role::PreCandidate => log(format!("{member} became pre-candidate at term {term}")),
             Role::Candidate => log(format!("{member} became candidate at term {term}")),
+            // A quorum confirms it again before it has stepped down, as after a pause of all members.
+            Role::Leader if before.role == Role::IsolatedLeader && !is_new_term => {}
             Role::Leader => log(format!("{member} became leader at term {term}")),
             // The member logs when it steps down.
             Role::IsolatedLeader => {}
@@ -112,4 +114,22 @@ fn log_changes(member: MemberId, before: &Sample, after: &Sample) {
         _ => return,
     };
     log(format!("raft.node: {member} {change} at term {term}"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_becomes_the_leader_once_in_a_term() {
+        let member = MemberId(1);
+        let isolated = Sample { term: 2, role: Role::IsolatedLeader, leader: None };
+        let mut lines = Vec::new();
+        for term in [2, 3] {
+            let confirmed = Sample { term, role: Role::Leader, leader: Some(member) };
+            log_changes(member, &isolated, &confirmed, |line| lines.push(line));
+        }
+        lines.retain(|line| line.contains("became"));
+        assert_eq!(lines, ["1 became leader at term 3"]);
+    }
 }
