@@ -59,8 +59,11 @@ pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
         }
         for timeline in &mut timelines {
             let bar = ProgressBar::new(timeline.bytes);
+            // The verification sees only this timeline.
+            let has_successor = timeline.has_successor;
             *timeline =
                 etcd_backup::verify(&archive, timeline.id, |it| bar.set_position(it)).await?;
+            timeline.has_successor = has_successor;
         }
         Ok::<_, etcd_backup::Error>(timelines)
     })?;

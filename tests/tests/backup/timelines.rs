@@ -61,3 +61,20 @@ fn writes_without_the_backup_are_a_gap() {
     assert_fails(setup.archive.run(&["restore", "--dry-run", "--to-revision=4"]), &["gap"]);
     assert_eq!(setup.archive.restored(&[]), setup.state());
 }
+
+#[test]
+fn the_timeline_before_a_forced_cluster_is_not_live() {
+    let mut setup = Setup::start(2);
+    setup.archive.wait_for(setup.client().put("key", "before").expect("a put"));
+    for member in &mut setup.cluster.members {
+        member.stop(Signal::TERM);
+    }
+    setup.member().set_flag("--force-new-cluster", "true");
+    let revision = setup.member().start_serving().put("key", "after").expect("a put");
+    setup.archive.wait_for(revision);
+    for command in ["describe", "verify"] {
+        let report = setup.archive.run(&[command]).expect("no problem");
+        let states = Vec::from_iter(report.lines().filter(|line| line.contains("live: ")));
+        assert!(states.len() == 2 && states[0].contains("not live"), "{command}: {report}");
+    }
+}
