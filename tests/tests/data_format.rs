@@ -51,6 +51,15 @@ const FORMAT_4: Written = Written {
     member: 0xbdae_9bbc_11dd_390d,
 };
 
+/// Written by the release of commit 29391600: a member, its backup and the key file. The backup is not encrypted up to
+/// revision 21.
+const FORMAT_5: Written = Written {
+    fixture: "fixtures/data-format-5.tar.gz",
+    revision: 44,
+    hash: 3_940_643_203,
+    member: 0x8e9e_05c5_2164_694d,
+};
+
 /// The backup of the member of format 3, with its key file. It is not encrypted up to revision 21.
 const ARCHIVE_FORMAT_1: &str = "fixtures/archive-format-1.tar.gz";
 
@@ -126,6 +135,11 @@ fn data_of_format_4_open_whole() {
 }
 
 #[test]
+fn data_of_format_5_open_whole() {
+    check_opens_whole(&FORMAT_5);
+}
+
+#[test]
 fn an_archive_of_format_1_is_restored_and_continued() {
     let history = restore_and_continue(&FORMAT_3, ARCHIVE_FORMAT_1);
     let deletion = "42, 2026-12-30T01:42:27.911355Z, -, 127.0.0.1:34850, DELETE, k7\n";
@@ -141,6 +155,15 @@ fn an_archive_of_release_0_1_3_is_restored_and_continued() {
         restore_and_continue(&BACKED_UP_FORMAT_4, BACKED_UP_FORMAT_4.fixture),
         "8, 2026-12-31T11:21:17.812719Z, -, 127.0.0.1:48894, PUT, k7\n\
          42, 2026-12-31T11:21:22.007605Z, -, 127.0.0.1:49176, DELETE, k7\n"
+    );
+}
+
+#[test]
+fn an_archive_of_release_0_1_4_is_restored_and_continued() {
+    assert_eq!(
+        restore_and_continue(&FORMAT_5, FORMAT_5.fixture),
+        "8, 2027-01-01T14:16:02.421010Z, -, 127.0.0.1:51058, PUT, k7\n\
+         42, 2027-01-01T14:16:03.018263Z, -, 127.0.0.1:51352, DELETE, k7\n"
     );
 }
 
