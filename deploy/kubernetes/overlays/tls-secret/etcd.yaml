@@ -299,7 +299,7 @@ spec:
             - --replica-domain=etcd-replica-peers.$(POD_NAMESPACE).svc
             - --
             - /usr/local/bin/etcd
-          image: etcd-rust:3.7.5-0.1.4
+          image: etcd-rust:3.7.5-0.1.5
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
