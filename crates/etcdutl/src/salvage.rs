@@ -25,7 +25,7 @@ pub(crate) fn salvage(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
     let report = etcd_migration::salvage(&paths(parsed), Path::new(&target))?;
     let (lines, revision) = (lines(&report), report.revision);
     let output = format!(
-        "{lines}Snapshot saved at {target}; restore it with --bump-revision and --mark-compacted\n\
+        "{lines}Snapshot saved at {target}; restore it with `etcdutl member restore`\n\
          It has the writes up to revision {revision}. `etcdutl compare` says whether a backup has more.\n"
     );
     Ok(Recovered {
