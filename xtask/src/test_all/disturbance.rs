@@ -61,7 +61,8 @@ fn stop_descendants(root: Pid) -> Vec<Pid> {
     let mut stopped = Vec::new();
     let mut generation = children(root);
     while !generation.is_empty() {
-        let running = generation.iter().filter(|process| !is_stopped(**process));
+        let running =
+            generation.iter().filter(|it| !is_stopped(**it) && !controls_a_terminal(**it));
         // A process may have ended.
         stopped.extend(running.filter(|process| kill_process(**process, Signal::STOP).is_ok()));
         thread::sleep(SIGNAL_DELAY);
@@ -86,13 +87,25 @@ fn children(process: Pid) -> Vec<Pid> {
 }
 
 fn is_stopped(process: Pid) -> bool {
+    stat(process).first().is_some_and(|state| state == "T")
+}
+
+/// `script` takes the stop of such a process for a Ctrl-Z, and stops itself once the stall is over.
+fn controls_a_terminal(process: Pid) -> bool {
+    let [_, _, _, session, terminal, ..] = &stat(process)[..] else { return false };
+    *session == process.to_string() && terminal != "0"
+}
+
+/// The fields that follow the name in `/proc/PID/stat`. A process that has ended has none.
+fn stat(process: Pid) -> Vec<String> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
-    stat.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with('T'))
+    let (_, fields) = stat.rsplit_once(") ").unwrap_or_default();
+    fields.split_whitespace().map(str::to_owned).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use std::io::{BufRead, BufReader};
+    use std::io::{BufRead, BufReader, Read, Write};
     use std::process::{Command, Stdio};
 
     use super::*;
@@ -117,5 +130,16 @@ mod tests {
         }
         shell.wait().unwrap();
         assert_eq!((stopped, states), (vec![running], [true, false]));
+    }
+
+    #[test]
+    fn a_command_on_a_terminal_goes_on_after_a_stall() {
+        let mut timeout = Command::new("timeout");
+        timeout.args(["--signal=KILL", "60", "script", "-qec", "echo ready; read x", "/dev/null"]);
+        let mut timeout = timeout.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        timeout.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        resume(&stop_descendants(Pid::from_child(&timeout)));
+        timeout.stdin.as_mut().unwrap().write_all(b"\n").unwrap();
+        assert!(timeout.wait().unwrap().success());
     }
 }
