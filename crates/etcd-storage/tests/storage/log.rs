@@ -115,7 +115,7 @@ fn only_the_owner_can_read_the_log_in_a_directory_that_was_open_to_all() {
 }
 
 /// The files of a log that end in `.extension`, sorted by name.
-fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
+pub(crate) fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
     let files = std::fs::read_dir(directory).expect("a directory").flatten();
     let files = files.map(|file| file.path());
     let mut files: Vec<_> =

@@ -4,9 +4,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::mpsc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use etcd_storage::{Log, LogOperation, LogOptions};
+
+use crate::log::files;
 
 /// The unit that a disk writes atomically.
 const SECTOR: usize = 512;
@@ -91,6 +94,15 @@ fn image(directory: &Path) -> Image {
     files.map(|file| (file.file_name().into_string().expect("text"), read(&file.path()))).collect()
 }
 
+/// The writer removes only a few purged segments between two writes.
+fn wait_for_removals(log: &Log, directory: &Path) {
+    let deadline = Instant::now() + Duration::from_secs(180);
+    while files(directory, "segment").len() > log.segments() {
+        assert!(Instant::now() < deadline, "purged segments stay on disk");
+        std::thread::yield_now();
+    }
+}
+
 /// The files after a power failure at some time between the two images.
 fn crashed(before: &Image, after: &Image, random: &mut Random) -> Image {
     let mut surviving = Image::new();
@@ -143,11 +155,12 @@ fn reported_writes_survive_power_failures_and_no_other_state_appears() {
             log.submit(model.advance(&mut random), Some(callback));
             written.recv().expect("the callback runs").expect("written");
         }
-        // The writer removes purged segments after the callback. The next callback proves that it
-        // has done so.
+        // The writer chooses the purged segments after the callback. The next callback proves that
+        // it has done so.
         let callback = Box::new(move |result| done.send(result).expect("the test waits"));
         log.submit(Vec::new(), Some(callback));
         written.recv().expect("the callback runs").expect("written");
+        wait_for_removals(&log, directory.path());
         let synced = image(directory.path());
         let mut states = vec![model.clone()];
         for _ in 0..random.below(6) {
