@@ -56,6 +56,8 @@ fn grpc_and_json_are_logged_alike_and_reads_only_by_prefix() {
     post("kv/txn", json!({"success": [{"request_range": {"key": "Yg=="}}]}));
     client.revoke(7).expect_err("no such lease");
     client.defragment().expect("a defragmentation");
+    // A stopping member waits only two seconds for the writer of the log.
+    eventually("the last line", || lines(&path).pop().filter(|it| it["operation"] == "Defragment"));
     member.stop(Signal::TERM);
     let mut found = lines(&path);
     for line in found.iter_mut().flat_map(Value::as_object_mut) {

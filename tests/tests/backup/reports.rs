@@ -138,9 +138,12 @@ fn a_lag_outlasts_the_leader_and_followers_check_the_bucket() {
     setup.wait_for_metric("etcd_backup_failing_seconds", 1.0);
 
     let other = setup.cluster.home.path().join("other");
+    // A put in flight would make a missing directory again.
+    setup.cluster.members.iter().for_each(|it| it.process().pause());
     fs::remove_file(&setup.directory)
         .and_then(|()| fs::rename(other, &setup.directory))
         .expect("the archive");
+    setup.cluster.members.iter().for_each(|it| it.process().signal(Signal::CONT));
     eventually("the end of the lag", || {
         let scrape = Scrape::of(&setup.cluster.members[0].client_url);
         (scrape.value("etcd_backup_lag_seconds") + scrape.value("etcd_backup_failing_seconds")

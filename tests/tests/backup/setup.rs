@@ -30,6 +30,12 @@ impl Setup {
         let mut setup = Setup::prepare(members);
         setup.cluster.start_all();
         setup.archive.wait_for(1);
+        // The uploader lists its new base, and records it in the next upload. If that came after a
+        // test's last write, it would be an extra object. The metric is set after the listing.
+        eventually("a listed base", || {
+            let mut scrapes = setup.cluster.members.iter().map(|it| Scrape::of(&it.client_url));
+            scrapes.any(|scrape| scrape.value("etcd_backup_revision") >= 1.0).then_some(())
+        });
         setup
     }
 

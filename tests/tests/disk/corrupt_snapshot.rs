@@ -29,7 +29,10 @@ fn a_follower_keeps_its_state_when_the_leaders_snapshot_is_damaged() {
         cluster.members[healthy].client().put("more", "").ok()?;
         (metric("etcd_raft_log_first_index") > last_index + 1.0).then_some(())
     });
-    Victim { place: Place::State, number: PUTS + 20 }.overwrite(&cluster.members[leader], b"y");
+    // A follower has answered the puts, and the leader may apply them later.
+    let victim = Victim { place: Place::State, number: PUTS + 20 };
+    eventually("the value in a file", || victim.locate(&cluster.members[leader]).pop());
+    victim.overwrite(&cluster.members[leader], b"y");
 
     cluster.members[lagging].start();
     let line = eventually("a snapshot", || {
