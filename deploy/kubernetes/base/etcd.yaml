@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5b2051fe773d74e5
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: a9cd098d53895d17
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: d0f4aa04cdce6125
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: a1535d53b1a45ffc
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: e8d7c5b9adf3ae83
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 22784548118a5bad
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 93051825429468e3
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: e5b0c3a95efaaeb3
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
