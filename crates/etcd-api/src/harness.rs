@@ -193,7 +193,8 @@ fn alone() -> Membership {
 
 /// The options of a member that does not serve while it defragments.
 pub(crate) fn api_options(registry: &prometheus::Registry) -> ApiOptions {
-    let dialer = Dialer::new(DialOptions::default());
+    let connect_timeout = Duration::from_secs(60);
+    let dialer = Dialer::new(DialOptions { connect_timeout, ..DialOptions::default() });
     let mut options = ApiOptions::new(
         "3.7.5",
         Authentication::new(authentication()),

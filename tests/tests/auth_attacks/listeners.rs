@@ -54,7 +54,7 @@ impl Listeners {
             ..Tls::default()
         };
         let tls = Some(tls.client().expect("good files"));
-        Dialer::new(DialOptions { tls, ..DialOptions::default() })
+        Dialer::new(DialOptions { tls, connect_timeout: PATIENCE, ..DialOptions::default() })
     }
 
     /// Returns the HTTP status of a GET, or `None` if the connection is rejected.

@@ -31,7 +31,8 @@ fn leader(grpc: Routes, http: Router) -> Member {
 
 /// A member of `cluster`, with just enough state to forward requests.
 fn follower(harness: &Harness, cluster: ClusterId) -> MemberServices {
-    let dialer = Dialer::new(DialOptions::default());
+    let connect_timeout = Duration::from_secs(60);
+    let dialer = Dialer::new(DialOptions { connect_timeout, ..DialOptions::default() });
     let connect = move |urls: &[String]| dialer.channel(urls).map_err(|error| error.to_string());
     let identity = Identity { cluster, member: MemberId(9) };
     let mut options = api_options(&prometheus::Registry::new());

@@ -116,7 +116,7 @@ async fn upgrade_to_echo(request: Request) -> impl IntoResponse {
 
 pub(crate) fn dialer(tls: Option<Tls>) -> Dialer {
     let tls: Option<ClientTls> = tls.map(|tls| tls.client().expect("good files"));
-    Dialer::new(DialOptions { tls, ..DialOptions::default() })
+    Dialer::new(DialOptions { tls, connect_timeout: TIMEOUT, ..DialOptions::default() })
 }
 
 /// Requests `/who`, and returns the response body.
