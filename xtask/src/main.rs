@@ -3,6 +3,7 @@
 #[macro_use]
 extern crate xtask_launcher;
 
+mod process_stat;
 mod subprocess;
 mod native_config;
 mod cargo;

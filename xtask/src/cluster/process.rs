@@ -12,6 +12,7 @@ use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::member::Member;
+use crate::process_stat;
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -89,9 +90,7 @@ pub(crate) fn is_running(member: &Member) -> bool {
 
 /// Whether the process is gone or a zombie.
 fn has_exited(process: u32) -> bool {
-    let Ok(stat) = fs::read_to_string(format!("/proc/{process}/stat")) else { return true };
-    // The state follows the command name, which is in parentheses and may contain some itself.
-    stat.rsplit(") ").next().is_some_and(|rest| rest.starts_with(['Z', 'X']))
+    process_stat::fields(process).first().is_none_or(|state| state == "Z" || state == "X")
 }
 
 /// Sends SIGTERM to the members, and SIGKILL to those that still run after the timeout.

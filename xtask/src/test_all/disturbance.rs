@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, getpid, kill_process};
 
+use crate::process_stat;
+
 /// How long the tests run between two stalls.
 const STALL_INTERVAL: Duration = Duration::from_secs(15);
 /// The stalls take these times in turn.
@@ -87,20 +89,13 @@ fn children(process: Pid) -> Vec<Pid> {
 }
 
 fn is_stopped(process: Pid) -> bool {
-    stat(process).first().is_some_and(|state| state == "T")
+    process_stat::fields(process).first().is_some_and(|state| state == "T")
 }
 
 /// `script` takes the stop of such a process for a Ctrl-Z, and stops itself once the stall is over.
 fn controls_a_terminal(process: Pid) -> bool {
-    let [_, _, _, session, terminal, ..] = &stat(process)[..] else { return false };
+    let [_, _, _, session, terminal, ..] = &process_stat::fields(process)[..] else { return false };
     *session == process.to_string() && terminal != "0"
-}
-
-/// The fields that follow the name in `/proc/PID/stat`. A process that has ended has none.
-fn stat(process: Pid) -> Vec<String> {
-    let stat = fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
-    let (_, fields) = stat.rsplit_once(") ").unwrap_or_default();
-    fields.split_whitespace().map(str::to_owned).collect()
 }
 
 #[cfg(test)]

@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions};
 
+use crate::process_stat;
+
 /// A job that takes longer hangs.
 const TIMEOUT: Duration = Duration::from_mins(30);
 /// The unit of the times in `/proc`.
@@ -70,9 +72,8 @@ impl Job {
 }
 
 fn processor_time(process: u32) -> Option<Duration> {
-    let stat = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    let times = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(4);
-    Some(TICK * times.flat_map(str::parse::<u32>).sum())
+    let fields = process_stat::fields(process);
+    Some(TICK * fields.get(11..15)?.iter().flat_map(|ticks| ticks.parse::<u32>()).sum())
 }
 
 #[cfg(test)]
