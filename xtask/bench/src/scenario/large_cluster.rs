@@ -1,7 +1,6 @@
 //! The `large-cluster` scenario: offers the traffic of a Kubernetes cluster at its fixed rate, and
 //! measures whether writes and watchers keep up, and what a request costs.
 
-use std::convert::Infallible;
 use std::io::{Write, stderr};
 use std::time::{Duration, Instant};
 
@@ -119,19 +118,19 @@ async fn offer(
     let sampler = Sampler::start(cluster)?;
     let mut run = Run { cluster, away, traffic, go_client, admin: admin.clone(), sampler };
     let interval = COMPACTION_INTERVAL.min(config.load_duration() / 3);
+    // A compaction in the last half interval may do its work after the measurement.
+    let rounds = (config.load_duration() - interval / 2).div_duration_f64(interval) as u32;
     let mut compactions = 0;
     let mut figures = tokio::select! {
         figures = run.measure(running, watchers, load) => figures?,
-        Err(error) = compact(&admin, interval, &mut compactions) => {
+        Err(error) = compact(&admin, interval, rounds, &mut compactions) => {
             return Err(error);
         }
     };
     let timeline = run.sampler.finish();
     summarize(&timeline, &mut figures);
-    // The first compaction finds no history of the traffic to remove, and one in the last half
-    // interval may do its work after the measurement.
-    let in_time = (config.load_duration() - interval / 2).div_duration_f64(interval) as u32;
-    let compacted = interval * compactions.min(in_time).saturating_sub(1);
+    // The first compaction finds no history of the traffic to remove.
+    let compacted = interval * compactions.saturating_sub(1);
     figures.set("compacted history s", compacted.as_secs_f64());
     figures.set("nodes", nodes as f64);
     Ok((figures, timeline))
@@ -246,14 +245,20 @@ impl Counts {
     }
 }
 
-/// After each interval, compacts the history before that interval, and raises `count`.
-async fn compact(admin: &AdminClient, interval: Duration, count: &mut u32) -> Result<Infallible> {
-    loop {
+/// After each interval, compacts the history before that interval, and raises `count` up to `rounds`.
+async fn compact(
+    admin: &AdminClient,
+    interval: Duration,
+    rounds: u32,
+    count: &mut u32,
+) -> Result<()> {
+    while *count < rounds {
         let revision = admin.revision().await?;
         sleep(interval).await;
         admin.compact(revision, Wait::UntilCommitted).await.context("compacting")?;
         *count += 1;
     }
+    Ok(())
 }
 
 /// Returns how long `member` takes until it is less than [`SAMPLE_INTERVAL`] behind `other`.
