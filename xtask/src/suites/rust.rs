@@ -24,6 +24,8 @@ const SMALL_CHUNK_TESTS: [&str; 4] = ["--test", "client", "test_get_stream", "--
 
 pub(crate) fn run(context: &RunContext) -> Result<()> {
     let sources = fetch(&context.work_directory)?;
+    // The namespace has no way to the registry.
+    run_checked(cargo::command(&sources).arg("fetch"))?;
     let network = Network::new()?;
     // The TTL is short because the tests wait for tokens to expire.
     let servers = Servers::start(context, &network, &["rust"], &["--auth-token-ttl=2"])?;
@@ -32,7 +34,7 @@ pub(crate) fn run(context: &RunContext) -> Result<()> {
     }
     let test = |arguments: &[&str]| {
         let mut command = network.command(cargo::command(&sources).get_program());
-        command.current_dir(&sources).arg("test").args(arguments);
+        command.current_dir(&sources).args(["test", "--offline"]).args(arguments);
         command.env("CARGO_TARGET_DIR", context.work_directory.join("target"));
         run_checked(&mut command)
     };
