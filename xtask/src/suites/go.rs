@@ -1,7 +1,7 @@
 //! Kubernetes' storage tests and etcd's robustness suite.
 //!
-//! Each is copied out of Go's module cache. In the copy, an adapter replaces the one function that
-//! works only with etcd's own code. No test and no validation changes.
+//! Each is copied out of Go's module cache. In the copy, adapters replace the functions that
+//! work only with etcd's own code, and shorten one search. No test and no model changes.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -29,8 +29,8 @@ struct GoSuite {
     packages: &'static [&'static str],
     /// Where the files of `_adapters` with the same names go.
     adapters: &'static [&'static str],
-    /// A file, and its function that an adapter replaces.
-    replaced: (&'static str, &'static str),
+    /// Files, each with its function that an adapter replaces.
+    replaced: &'static [(&'static str, &'static str)],
     /// Each package must log this, which shows that it has really tested the server.
     evidence: &'static str,
 }
@@ -40,7 +40,7 @@ const KUBERNETES: GoSuite = GoSuite {
     module: "k8s.io/apiserver",
     packages: &["pkg/storage/etcd3", "pkg/storage/cacher", "pkg/storage/storagebackend/factory"],
     adapters: &["pkg/storage/etcd3/testserver/external_server.go"],
-    replaced: ("pkg/storage/etcd3/testserver/test_server.go", "RunEtcd"),
+    replaced: &[("pkg/storage/etcd3/testserver/test_server.go", "RunEtcd")],
     evidence: "started the server under test",
 };
 
@@ -48,8 +48,15 @@ const ROBUSTNESS: GoSuite = GoSuite {
     name: "robustness",
     module: "go.etcd.io/etcd/tests/v3",
     packages: &["robustness"],
-    adapters: &["robustness/report/raft_log.go", "robustness/without_gofail_test.go"],
-    replaced: ("robustness/report/wal.go", "PersistedRequests"),
+    adapters: &[
+        "robustness/report/raft_log.go",
+        "robustness/validate/lost_txns.go",
+        "robustness/without_gofail_test.go",
+    ],
+    replaced: &[
+        ("robustness/report/wal.go", "PersistedRequests"),
+        ("robustness/validate/patch_history.go", "patchLinearizableOperations"),
+    ],
     evidence: "Serializable validation success",
 };
 
@@ -115,12 +122,13 @@ impl GoSuite {
         for adapter in self.adapters {
             fs::copy(pins.join("_adapters").join(file_name(adapter)), sources.join(adapter))?;
         }
-        let (file, function) = self.replaced;
-        let text = fs::read_to_string(sources.join(file)).context(file)?;
-        let declaration = format!("func {function}(");
-        ensure!(text.contains(&declaration), "{file} has no function {function}");
-        let renamed = text.replace(&declaration, &format!("func original{function}("));
-        fs::write(sources.join(file), renamed)?;
+        for &(file, function) in self.replaced {
+            let text = fs::read_to_string(sources.join(file)).context(file)?;
+            let declaration = format!("func {function}(");
+            ensure!(text.contains(&declaration), "{file} has no function {function}");
+            let renamed = text.replace(&declaration, &format!("func original{function}("));
+            fs::write(sources.join(file), renamed)?;
+        }
         Ok(sources)
     }
 
