@@ -54,6 +54,11 @@ const SUITES: &[Prerequisite] = &[
     PYTHON,
     program("etcdctl", "etcd-client", "to prepare servers, and for a suite's own use"),
     program("protoc", "protobuf-compiler", "to build the crate etcd-client"),
+    Prerequisite {
+        kind: Kind::File("/usr/include/google/protobuf/descriptor.proto"),
+        package: "libprotobuf-dev",
+        purpose: "for the types that etcd-client's protocol imports",
+    },
 ];
 const DIST: &[Prerequisite] = &[program("dpkg-deb", "dpkg", "to make a package"), AUTHORITIES];
 const DEBOOTSTRAP: Prerequisite = program("debootstrap", "debootstrap", "for a fresh Debian");

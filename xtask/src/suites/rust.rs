@@ -24,7 +24,7 @@ const SMALL_CHUNK_TESTS: [&str; 4] = ["--test", "client", "test_get_stream", "--
 
 pub(crate) fn run(context: &RunContext) -> Result<()> {
     let sources = fetch(&context.work_directory)?;
-    // The namespace has no way to the registry.
+    // Inside the network namespace, cargo cannot reach the registry.
     run_checked(cargo::command(&sources).arg("fetch"))?;
     let network = Network::new()?;
     // The TTL is short because the tests wait for tokens to expire.
