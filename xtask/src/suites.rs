@@ -51,7 +51,7 @@ pub(crate) struct RunContext {
     pub(crate) work_directory: PathBuf,
 }
 
-/// Fetches and runs the suites. Tests that also fail with a real etcd are skipped.
+/// Fetches and runs the suites. It skips tests that also fail with a real etcd, or on a documented difference.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     ensure!(rustix::process::geteuid().is_root(), "the suites need root, for network namespaces");
     let server = match &options.server {

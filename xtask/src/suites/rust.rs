@@ -21,6 +21,8 @@ const SETUP_COMMANDS: [&[&str]; 2] = [
 ];
 /// Selects the two tests that need a server that streams ranges in small chunks.
 const SMALL_CHUNK_TESTS: [&str; 4] = ["--test", "client", "test_get_stream", "--"];
+/// These tests demand responses without a header, as with `ExtendedResponseHeaders=false`.
+const SKIPPED_TESTS: [&str; 2] = ["--skip=test_defragment", "--skip=test_move_leader"];
 
 pub(crate) fn run(context: &RunContext) -> Result<()> {
     let sources = fetch(&context.work_directory)?;
@@ -38,7 +40,7 @@ pub(crate) fn run(context: &RunContext) -> Result<()> {
         command.env("CARGO_TARGET_DIR", context.work_directory.join("target"));
         run_checked(&mut command)
     };
-    let all = test(&["--no-fail-fast", "--tests"]);
+    let all = test(&[&["--no-fail-fast", "--tests", "--"][..], &SKIPPED_TESTS].concat());
     drop(servers);
     let flags = ["--max-request-bytes=10240"];
     let _servers = Servers::start(context, &network, &["rust"], &flags)?;
