@@ -5,7 +5,7 @@ use super::recovery::{self, Writes};
 use etcd_tests::peer_latency::PeerLatency;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::eventually;
-use etcd_tests::{Cluster, History, growth};
+use etcd_tests::{Cluster, History, Scrape, growth};
 use std::time::Duration;
 
 const ROUND_TRIP: Duration = Duration::from_millis(200);
@@ -52,11 +52,12 @@ fn a_learner_that_is_down_is_not_promoted() {
     let id = start_with_learner(&mut cluster);
     Writes::through(&cluster.members[0], "key/", 50);
     cluster.wait_for_same_revision();
-    let logged = cluster.members[0].process().lines().len();
+    let (leader, url) = (cluster.members[0].id(), cluster.members[0].client_url.clone());
+    let active = format!(r#"etcd_network_active_peers{{Local="{leader:x}",Remote="{id:x}"}}"#);
+    eventually("a connection", || (Scrape::of(&url).value(&active) == 1.0).then_some(()));
     cluster.members[2].kill();
-    eventually("a closed connection", || {
-        let lines = cluster.members[0].process().lines_after(logged);
-        lines.into_iter().find(|line| line.contains("peer became inactive"))
+    eventually("closed connections in both directions", || {
+        (Scrape::of(&url).value(&active) == 0.0).then_some(())
     });
     let client = cluster.members[0].client();
     let failure = client.promote_member(id).expect_err("it is down");
