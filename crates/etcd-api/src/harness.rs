@@ -193,17 +193,20 @@ fn alone() -> Membership {
 
 /// The options of a member that does not serve while it defragments.
 pub(crate) fn api_options(registry: &prometheus::Registry) -> ApiOptions {
-    let connect_timeout = Duration::from_secs(60);
-    let dialer = Dialer::new(DialOptions { connect_timeout, ..DialOptions::default() });
     let mut options = ApiOptions::new(
         "3.7.5",
         Authentication::new(authentication()),
         Leases::new(MEMBER, leases()),
-        Reconfiguration { dialer, strictness: Strictness::Strict },
+        Reconfiguration { dialer: dialer(), strictness: Strictness::Strict },
         Metrics::new(registry, Detail::Basic),
     );
     options.health = Health::new(Defragmenting::NotServing);
     options
+}
+
+/// A dialer whose timeout outlasts the stalls of a busy machine.
+pub(crate) fn dialer() -> Dialer {
+    Dialer::new(DialOptions { connect_timeout: Duration::from_secs(60), ..DialOptions::default() })
 }
 
 /// Simple tokens, and the lowest cost for hashes.

@@ -10,13 +10,13 @@ use axum::routing::post;
 use etcd_membership::{ClusterId, Member, MemberId};
 use etcd_proto::etcdserverpb::{AuthenticateRequest, MemberAddRequest};
 use etcd_raft::Identity;
-use etcd_transport::{DialOptions, Dialer, ListenOptions, PeerListener, SanCheck};
+use etcd_transport::{ListenOptions, PeerListener, SanCheck};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use crate::call::caller::Caller;
-use crate::harness::{CLUSTER, Harness, MEMBER, api_options, leases};
+use crate::harness::{CLUSTER, Harness, MEMBER, api_options, dialer, leases};
 use crate::{Error, LeaseOptions, Leases, MemberServices};
 
 /// A leader whose peer listener has these services.
@@ -31,8 +31,7 @@ fn leader(grpc: Routes, http: Router) -> Member {
 
 /// A member of `cluster`, with just enough state to forward requests.
 fn follower(harness: &Harness, cluster: ClusterId) -> MemberServices {
-    let connect_timeout = Duration::from_secs(60);
-    let dialer = Dialer::new(DialOptions { connect_timeout, ..DialOptions::default() });
+    let dialer = dialer();
     let connect = move |urls: &[String]| dialer.channel(urls).map_err(|error| error.to_string());
     let identity = Identity { cluster, member: MemberId(9) };
     let mut options = api_options(&prometheus::Registry::new());
