@@ -126,7 +126,7 @@ impl GoSuite {
             let text = fs::read_to_string(sources.join(file)).context(file)?;
             let declaration = format!("func {function}(");
             ensure!(text.contains(&declaration), "{file} has no function {function}");
-            let renamed = text.replace(&declaration, &format!("func original{function}("));
+            let renamed = text.replace(&declaration, &format!("func {function}Original("));
             fs::write(sources.join(file), renamed)?;
         }
         Ok(sources)

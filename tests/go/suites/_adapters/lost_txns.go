@@ -21,7 +21,7 @@ func patchLinearizableOperations(history []porcupine.Operation, reports []report
 		put := model.PutOptions{Key: operation.Put.Key, Value: operation.Put.Value}
 		return operation.Type == model.PutOperation && loggedPuts[put] == 0
 	}
-	return slices.DeleteFunc(originalpatchLinearizableOperations(history, reports, log), func(call porcupine.Operation) bool {
+	return slices.DeleteFunc(patchLinearizableOperationsOriginal(history, reports, log), func(call porcupine.Operation) bool {
 		request, response := call.Input.(model.EtcdRequest), call.Output.(model.MaybeEtcdResponse)
 		isUnobserved := call.Return == math.MaxInt64 && response.PersistedRevision == 0
 		return isUnobserved && request.Type == model.Txn && slices.ContainsFunc(request.Txn.AllOperations(), isLostPut)

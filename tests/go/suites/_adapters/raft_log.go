@@ -40,7 +40,7 @@ const batchProposals, proposalCommand = 1, 2
 // PersistedRequests returns the clients' requests in the order of the log.
 func PersistedRequests(logger *zap.Logger, directories []string) ([]model.EtcdRequest, error) {
 	if etcdFiles, _ := filepath.Glob(filepath.Join(directories[0], "member/wal/*.wal")); etcdFiles != nil {
-		return originalPersistedRequests(logger, directories)
+		return PersistedRequestsOriginal(logger, directories)
 	}
 	var logs [][]*raftpb.Entry
 	for _, directory := range directories {
