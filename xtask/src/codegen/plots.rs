@@ -37,7 +37,7 @@ pub(super) fn draw(page: &str, heading: &str, hint: &str) -> Result<String> {
             "<g transform='translate({BARS_LEFT} {y})'>\
              <text x='-8' y='12' text-anchor='end'>{label}</text>\
              <rect width='{width:.0}' height='16' fill='{colour}'/>\
-             <text x='{:.0}' y='12'>{ratio:.2}×</text></g>",
+             <text x='{:.0}' y='12'>{ratio:.1}×</text></g>",
             width.max(scale) + 6.0
         )?;
     }
@@ -73,7 +73,7 @@ mod tests {
     fn a_bar_has_its_client_and_the_ratio_of_its_row() {
         let page = "## A\n\n| head |\n|---|\n| puts | Go | 3,000 | 1,200 |\n\n| another table |";
         let svg = draw(page, "A", "").unwrap();
-        assert!(svg.contains(">puts (Go client)<") && svg.contains(">2.50×<"), "{svg}");
+        assert!(svg.contains(">puts (Go client)<") && svg.contains(">2.5×<"), "{svg}");
         assert!(draw(&page.replace("1,200", "0"), "A", "").is_err());
     }
 }
