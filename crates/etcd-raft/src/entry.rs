@@ -47,3 +47,11 @@ impl std::fmt::Debug for Proposal {
             .finish()
     }
 }
+
+/// The commands of these entries, in order.
+pub(crate) fn proposals(entries: &[Entry]) -> impl Iterator<Item = &Proposal> {
+    entries.iter().flat_map(|entry| match &entry.payload {
+        Payload::Commands(proposals) => proposals.as_slice(),
+        Payload::Blank | Payload::Membership(_) => &[],
+    })
+}

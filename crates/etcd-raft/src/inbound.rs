@@ -41,7 +41,7 @@ use crate::peer_stream::reverse_calls::ReverseCalls;
 use crate::peer_stream::route::{MAX_MESSAGE_BYTES, header};
 use crate::snapshot::transfer::{self, Duplex, SnapshotReceiver};
 use crate::snapshot::{self, SnapshotFiles};
-use crate::{Applied, DiskSpace, Metrics, Position, StateMachine};
+use crate::{Applied, DiskSpace, Metrics, Position};
 
 /// The limit of a message of a snapshot transfer. The largest lists the files, with about 100 bytes for each.
 const MAX_OFFER_BYTES: usize = 16 << 20;
@@ -49,15 +49,16 @@ const MAX_OFFER_BYTES: usize = 16 << 20;
 pub(crate) const MAX_INCOMING_SNAPSHOTS: usize = 4;
 
 /// The service. Cheap to clone.
-pub(crate) struct PeerService<M: StateMachine> {
+#[derive(Clone)]
+pub(crate) struct PeerService {
     /// `None` when the member has stopped. Connections may outlive it.
-    shared: Arc<RwLock<Option<Arc<Shared<M>>>>>,
+    shared: Arc<RwLock<Option<Arc<Shared>>>>,
 }
 
 /// The state that all streams share.
-pub(crate) struct Shared<M: StateMachine> {
+pub(crate) struct Shared {
     pub(crate) cluster: ClusterId,
-    pub(crate) handler: Arc<MessageHandler<M>>,
+    pub(crate) handler: Arc<MessageHandler>,
     pub(crate) verifier: Verifier,
     pub(crate) storage: Storage,
     pub(crate) snapshots: SnapshotReceiver,
@@ -68,8 +69,8 @@ pub(crate) struct Shared<M: StateMachine> {
     pub(crate) metrics: Arc<Metrics>,
 }
 
-impl<M: StateMachine> PeerService<M> {
-    pub(crate) fn new(shared: Shared<M>) -> PeerService<M> {
+impl PeerService {
+    pub(crate) fn new(shared: Shared) -> PeerService {
         PeerService { shared: Arc::new(RwLock::new(Some(Arc::new(shared)))) }
     }
 
@@ -137,26 +138,20 @@ impl<M: StateMachine> PeerService<M> {
         self.shared.write().take();
     }
 
-    fn shared(&self) -> Result<Arc<Shared<M>>, Status> {
+    fn shared(&self) -> Result<Arc<Shared>, Status> {
         let shared = self.shared.read().clone();
         shared.ok_or_else(|| Status::unavailable("the member is stopping"))
     }
 }
 
-impl<M: StateMachine> Clone for PeerService<M> {
-    fn clone(&self) -> PeerService<M> {
-        PeerService { shared: self.shared.clone() }
-    }
-}
-
-impl<M: StateMachine> Shared<M> {
+impl Shared {
     /// Handles the messages of a stream until it ends.
     fn serve(
         &self,
         from: Remote,
         accepts_requests: bool,
         stream: MessageStream,
-    ) -> impl Future<Output = ()> + Send + use<M> {
+    ) -> impl Future<Output = ()> + Send + use<> {
         let reverse = accepts_requests.then(|| self.reverse.register(from.id.0));
         IncomingStream::new(self.handler.clone(), from, self.metrics.peer(from.id), stream, reverse)
             .run(self.keep_alive_interval)
@@ -327,7 +322,7 @@ fn is_confirmed<T>(request: &Request<T>) -> bool {
 }
 
 #[tonic::async_trait]
-impl<M: StateMachine> Peer for PeerService<M> {
+impl Peer for PeerService {
     type MessagesStream = Pin<Box<dyn Stream<Item = Result<MessageBatch, Status>> + Send>>;
 
     async fn messages(
@@ -364,7 +359,7 @@ impl<M: StateMachine> Peer for PeerService<M> {
 }
 
 #[tonic::async_trait]
-impl<M: StateMachine> Snapshots for PeerService<M> {
+impl Snapshots for PeerService {
     type TransferStream = Pin<Box<dyn Stream<Item = Result<TransferMessage, Status>> + Send>>;
 
     async fn transfer(

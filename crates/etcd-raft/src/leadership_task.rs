@@ -9,6 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
+use crate::Position;
 use crate::leader_watch::{Leader, LeaderChannels, LeaderWatch, Request};
 use crate::leadership::{Action, Event};
 use crate::openraft_metrics::{Ended, OpenRaftMetrics, ServerMetrics};
@@ -16,12 +17,11 @@ use crate::outbound::Peers;
 use crate::peer_stream::connection::PeerConnection;
 use crate::state_machine::adapter::OpenRaft;
 use crate::tasks::Tasks;
-use crate::{Position, StateMachine};
 use adapter::Adapter;
 use election_log::ElectionLog;
 
-struct LeadershipTask<M: StateMachine> {
-    adapter: Adapter<M>,
+struct LeadershipTask {
+    adapter: Adapter,
     leader: LeaderWatch,
     channels: LeaderChannels,
     /// The callers of the transfer that is prepared.
@@ -35,8 +35,8 @@ struct LeadershipTask<M: StateMachine> {
 }
 
 /// Starts the task. It runs until raft stops.
-pub(crate) fn start<M: StateMachine>(
-    raft: OpenRaft<M>,
+pub(crate) fn start(
+    raft: OpenRaft,
     servers: ServerMetrics,
     peers: Peers,
     applied: watch::Receiver<Position>,
@@ -67,7 +67,7 @@ pub(crate) fn start<M: StateMachine>(
     leader
 }
 
-impl<M: StateMachine> LeadershipTask<M> {
+impl LeadershipTask {
     async fn next_event(&mut self) -> Result<Event, Ended> {
         let peers = &self.adapter.peers;
         let next_step = peers.leadership().next_step();

@@ -6,9 +6,9 @@ use openraft::{OptionalSend, RaftMetrics};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
+use crate::leadership;
 use crate::openraft_types::{MetricsReceiver, TypeConfig, Vote};
 use crate::state_machine::adapter::OpenRaft;
-use crate::{StateMachine, leadership};
 
 /// All metrics. They change several times with every entry, so a task that waits for changes is woken as often.
 pub(crate) type OpenRaftMetrics = Latest<RaftMetrics<TypeConfig>>;
@@ -39,7 +39,7 @@ impl From<Vote> for leadership::Vote {
 }
 
 impl OpenRaftMetrics {
-    pub(crate) fn of<M: StateMachine>(raft: &OpenRaft<M>) -> OpenRaftMetrics {
+    pub(crate) fn of(raft: &OpenRaft) -> OpenRaftMetrics {
         Latest { metrics: raft.metrics(), changes: None }
     }
 }
@@ -47,7 +47,7 @@ impl OpenRaftMetrics {
 impl ServerMetrics {
     /// Openraft's time of the last contact with the leader changes with every append. One task leaves that out, so
     /// that the others are not woken.
-    pub(crate) fn start<M: StateMachine>(raft: &OpenRaft<M>, thread: &Handle) -> ServerMetrics {
+    pub(crate) fn start(raft: &OpenRaft, thread: &Handle) -> ServerMetrics {
         let (changed, changes) = watch::channel(());
         let mut all = Latest { metrics: raft.server_metrics(), changes: None };
         let essence = |it: &RaftServerMetrics<TypeConfig>| {

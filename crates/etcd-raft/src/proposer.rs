@@ -38,10 +38,11 @@ use crate::proposer::pace::Waiting;
 use crate::proposer::queue::ProposalQueue;
 use crate::proposer::state_proposal::{StateProposal, WaitingProposal};
 use crate::state_machine::adapter::OpenRaft;
+use crate::state_machine::erased::MachineFunctions;
 use crate::state_machine::timed_batch::TimedBatch;
 use crate::state_machine::waiters::{Sent, Waiters};
 use crate::tasks::Tasks;
-use crate::{Position, ProposeError, StateMachine};
+use crate::{Position, ProposeError};
 
 /// A batch with this many commands is full.
 const BATCH_COMMANDS: usize = 512;
@@ -74,13 +75,13 @@ pub(crate) type Submissions = mpsc::Sender<Submission>;
 pub(crate) type Forwards = mpsc::Sender<ForwardedBatch>;
 
 /// Batches the commands that wait, and proposes them.
-pub(crate) struct ProposalBatcher<M: StateMachine> {
-    raft: OpenRaft<M>,
+pub(crate) struct ProposalBatcher {
+    raft: OpenRaft,
     peers: Peers,
-    waiters: Arc<Waiters<M::Reply>>,
+    waiters: Arc<Waiters>,
     leader: LeaderWatch,
     applied: watch::Receiver<Position>,
-    clock: fn() -> i64,
+    machine: MachineFunctions,
     /// The earliest term to which a batch with an unknown outcome is bound.
     unresolved_term: Option<u64>,
     disk_spaces: DiskSpaces,
@@ -136,14 +137,14 @@ struct Finished {
     result: Option<ForwardResult>,
 }
 
-impl<M: StateMachine> ProposalBatcher<M> {
+impl ProposalBatcher {
     pub(crate) fn start(
-        raft: OpenRaft<M>,
+        raft: OpenRaft,
         peers: Peers,
-        waiters: Arc<Waiters<M::Reply>>,
+        waiters: Arc<Waiters>,
         leader: LeaderWatch,
         applied: watch::Receiver<Position>,
-        clock: fn() -> i64,
+        machine: MachineFunctions,
         tasks: &Tasks,
     ) -> (Submissions, Forwards) {
         let (forward, forwards) = mpsc::channel(QUEUE);
@@ -156,7 +157,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
             waiters,
             leader,
             applied,
-            clock,
+            machine,
             unresolved_term: None,
             submissions,
             forwards,
@@ -313,7 +314,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
             waiting.collect(&batch.proposals);
         }
         self.window.send(self.sent_batch(batch.proposals.len()));
-        let commands = encode(batch.proposals, (self.clock)());
+        let commands = encode(batch.proposals, (self.machine.now_micros)());
         let commit = Commit::begin(&self.raft, commands, term).await;
         self.in_flight.push(Box::pin(async move {
             Finished {
@@ -351,7 +352,7 @@ impl<M: StateMachine> ProposalBatcher<M> {
             if let count @ 1.. = commands.len() {
                 let commands =
                     commands.into_iter().map(|command| Proposal { id: NO_CALLER, command });
-                let commands = encode(commands.collect(), (self.clock)());
+                let commands = encode(commands.collect(), (self.machine.now_micros)());
                 entry = Some((count, Commit::begin(&self.raft, commands, term).await));
             }
             // The caller may be gone by now.
@@ -361,7 +362,8 @@ impl<M: StateMachine> ProposalBatcher<M> {
 
     /// Rejects the commands that need disk space.
     fn reject_for_disk_space(&mut self) {
-        let needs_disk_space = |proposal: &Proposal| M::needs_disk_space(&proposal.command);
+        let needs_disk_space =
+            |proposal: &Proposal| (self.machine.needs_disk_space)(&proposal.command);
         for batch in std::mem::take(&mut self.forwarded) {
             match batch.proposals.iter().any(needs_disk_space) {
                 true => batch.respond(ForwardResult::NoDiskSpace),
@@ -429,7 +431,8 @@ impl<M: StateMachine> ProposalBatcher<M> {
             return Vec::new();
         }
         let mut local = self.local.take(BATCH_COMMANDS, BATCH_BYTES);
-        local.extend(self.local.take_small(BATCH_COMMANDS - local.len(), M::may_overtake));
+        local
+            .extend(self.local.take_small(BATCH_COMMANDS - local.len(), self.machine.may_overtake));
         self.waiters.dispatch(&mut local, sent);
         local
     }
@@ -475,7 +478,8 @@ impl<M: StateMachine> ProposalBatcher<M> {
             }
             ForwardResult::Refused => self.retry(local),
             ForwardResult::NoDiskSpace => {
-                let needs_disk_space = |proposal: &Proposal| M::needs_disk_space(&proposal.command);
+                let needs_disk_space =
+                    |proposal: &Proposal| (self.machine.needs_disk_space)(&proposal.command);
                 let (rejected, others): (Vec<_>, _) = local.into_iter().partition(needs_disk_space);
                 self.fail_for_disk_space(&rejected);
                 self.retry(others);

@@ -9,10 +9,10 @@ mod reading;
 mod state_proposals;
 mod comparing;
 
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
 use bytes::Bytes;
 use etcd_membership::{ClusterId, MemberId, Members};
 use etcd_proto::raftpb::Proposal;
@@ -42,6 +42,7 @@ use crate::proposer::Submission;
 use crate::read_index::leader_confirmation::confirm_leader;
 use crate::retention::purge_log;
 use crate::state_machine::adapter::{MachineRunner, OpenRaft, PublishedState, StateMachineAdapter};
+use crate::state_machine::erased::{AnyMachine, MachineFunctions, erase};
 use crate::state_machine::waiters::Waiters;
 use crate::tasks::{BlockingExecutor, Failure, Tasks, Thread};
 use crate::{
@@ -86,20 +87,21 @@ pub struct Options {
 
 /// The handle of a member's consensus. Cheap to clone.
 pub struct Raft<R> {
-    shared: Arc<Inner<R>>,
+    shared: Arc<Inner>,
+    reply: PhantomData<fn() -> R>,
 }
 
 impl<R> Clone for Raft<R> {
     fn clone(&self) -> Raft<R> {
-        Raft { shared: self.shared.clone() }
+        Raft { shared: self.shared.clone(), reply: PhantomData }
     }
 }
 
-struct Inner<R> {
+struct Inner {
     member: MemberId,
     election_timeout: Duration,
     channels: Channels,
-    waiters: Arc<Waiters<R>>,
+    waiters: Arc<Waiters>,
     peers: Peers,
     leader: LeaderWatch,
     comparisons: Comparisons,
@@ -110,45 +112,94 @@ struct Inner<R> {
     metrics: Arc<Metrics>,
     log: LogView,
     tasks: Tasks,
-    core: Box<dyn Core>,
+    raft: OpenRaft,
+    service: PeerService,
     routes: Routes,
     /// `None` in a simulation.
     _thread: Option<Thread>,
 }
 
 /// What a start makes before openraft runs.
-struct Parts<R> {
+struct Parts {
     storage: Storage,
     log: LogView,
-    waiters: Arc<Waiters<R>>,
+    waiters: Arc<Waiters>,
     first_error: FirstError,
     metrics: Arc<Metrics>,
     tasks: Tasks,
     thread: Option<Thread>,
 }
 
-/// Calls of openraft, for any state machine.
-trait Core: Send + Sync {
-    fn confirm_leader<'c>(&'c self, peers: &'c Peers) -> BoxFuture<'c, Option<Position>>;
-    fn upgrade_route(&self) -> Router;
-    fn shutdown(&self) -> BoxFuture<'_, ()>;
-}
-
-struct CoreOf<M: StateMachine> {
-    raft: OpenRaft<M>,
-    service: PeerService<M>,
-}
-
-impl<M: StateMachine> Core for CoreOf<M> {
-    fn confirm_leader<'c>(&'c self, peers: &'c Peers) -> BoxFuture<'c, Option<Position>> {
-        Box::pin(confirm_leader(&self.raft, peers))
+/// These return boxed futures, since an `async fn` is compiled in the crate that polls it.
+impl Inner {
+    fn start(
+        options: Options,
+        (machine, functions): (AnyMachine, MachineFunctions),
+        framed: Option<ConnectFramed>,
+        executor: Option<BlockingExecutor>,
+        hooks: Hooks,
+    ) -> BoxFuture<'static, Result<Arc<Inner>, Error>> {
+        Box::pin(async move {
+            let (tasks, thread) = runtime(executor)?;
+            let (config, timing) = (config(&options)?.into(), timing(&options));
+            let (first_error, metrics) = (FirstError::default(), Arc::<Metrics>::default());
+            let applied = Applied::load(machine.storage())?;
+            prepare_log(&options, applied.position).await?;
+            let stored = (StatusRecord::load(&options.log)?, load_addresses(&options.log)?);
+            let log = open_log(options.log, &applied, first_error.clone(), &tasks)?;
+            let waiters = Arc::new(Waiters::new(first_proposal_id(options.member)));
+            let (published, applied_position, members) =
+                PublishedState::new(&applied, machine.members());
+            let gate =
+                Gate::new(options.member, stored, members.clone(), log.view(), tasks.clone());
+            let (own, connector) = (
+                (options.cluster, options.member, gate),
+                Connector { grpc: options.connect, framed },
+            );
+            let (version, budget) = (options.version, machine.budget());
+            let peers =
+                Peers::new(own, version, connector, timing, metrics.clone(), tasks.clone(), budget);
+            let (storage, checksum) = (machine.storage().clone(), machine.checksum());
+            checksum.iter().for_each(|it| it.set_member(options.member, peers.gate().copied_at()));
+            let network = NetworkFactory { peers: peers.clone(), storage: storage.clone() };
+            let runner = MachineRunner {
+                machine,
+                applied,
+                waiters: waiters.clone(),
+                published,
+                first_error: first_error.clone(),
+                metrics: metrics.clone(),
+                on_applied: hooks.on_applied,
+                guard: tasks.guard(),
+            };
+            let machine = StateMachineAdapter::new(runner, log.clone(), tasks.clone());
+            let starting =
+                openraft::Raft::new(options.member.0, config, network, log.clone(), machine);
+            let raft: OpenRaft = start_on(tasks.consensus(), starting).await?;
+            let context = Context {
+                member: options.member,
+                raft: raft.clone(),
+                servers: ServerMetrics::start(&raft, tasks.consensus()),
+                peers: peers.clone(),
+                applied: applied_position,
+                members,
+                checksum,
+                max_learners: options.max_learners,
+                machine: functions,
+                timing,
+            };
+            tasks.spawn(purge_log(raft, log.clone(), peers, options.catch_up_entries));
+            let parts =
+                Parts { storage, log: log.view(), waiters, first_error, metrics, tasks, thread };
+            Ok(assemble(context, parts))
+        })
     }
 
-    fn upgrade_route(&self) -> Router {
-        self.service.upgrade_route()
+    fn confirm_leader(&self) -> BoxFuture<'_, Option<Position>> {
+        Box::pin(confirm_leader(&self.raft, &self.peers))
     }
 
-    fn shutdown(&self) -> BoxFuture<'_, ()> {
+    fn stop_openraft(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.service.close();
             if let Err(error) = self.raft.shutdown().await {
@@ -156,6 +207,36 @@ impl<M: StateMachine> Core for CoreOf<M> {
             }
         })
     }
+}
+
+/// Starts the tasks beside openraft and the service for other members.
+fn assemble(context: Context, parts: Parts) -> Arc<Inner> {
+    let Parts { storage, log, waiters, first_error, metrics, tasks, thread } = parts;
+    let Context { member, raft, peers, applied, members, checksum, timing, .. } = context.clone();
+    let started = start_tasks(context.clone(), &waiters, log.clone(), &tasks);
+    let files = (storage, metrics.clone());
+    let service = peer_service(peers.cluster(), files, log.clone(), context, &started, &tasks);
+    let StartedTasks { leader, comparisons, channels } = started;
+    Arc::new(Inner {
+        member,
+        election_timeout: timing.election_timeout,
+        channels,
+        waiters,
+        peers,
+        leader,
+        comparisons,
+        checksum,
+        applied,
+        members,
+        first_error,
+        metrics,
+        log,
+        tasks,
+        routes: service.routes(),
+        raft,
+        service,
+        _thread: thread,
+    })
 }
 
 impl<R: Send + 'static> Raft<R> {
@@ -217,85 +298,10 @@ impl<R: Send + 'static> Raft<R> {
         executor: Option<BlockingExecutor>,
         hooks: Hooks,
     ) -> Result<Raft<R>, Error> {
-        let (tasks, thread) = runtime(executor)?;
-        let (config, timing) = (config(&options)?.into(), timing(&options));
-        let (first_error, metrics) = (FirstError::default(), Arc::<Metrics>::default());
-        let applied = Applied::load(machine.storage())?;
-        prepare_log(&options, applied.position).await?;
-        let stored = (StatusRecord::load(&options.log)?, load_addresses(&options.log)?);
-        let log = open_log(options.log, &applied, first_error.clone(), &tasks)?;
-        let waiters = Arc::new(Waiters::new(first_proposal_id(options.member)));
-        let (published, applied_position, members) =
-            PublishedState::new(&applied, machine.members());
-        let gate = Gate::new(options.member, stored, members.clone(), log.view(), tasks.clone());
-        let (own, connector) =
-            ((options.cluster, options.member, gate), Connector { grpc: options.connect, framed });
-        let (version, budget) = (options.version, machine.budget());
-        let peers =
-            Peers::new(own, version, connector, timing, metrics.clone(), tasks.clone(), budget);
-        let (storage, checksum) = (machine.storage().clone(), machine.checksum());
-        checksum.iter().for_each(|it| it.set_member(options.member, peers.gate().copied_at()));
-        let network = NetworkFactory { peers: peers.clone(), storage: storage.clone() };
-        let runner = MachineRunner {
-            machine,
-            applied,
-            waiters: waiters.clone(),
-            published,
-            first_error: first_error.clone(),
-            metrics: metrics.clone(),
-            on_applied: hooks.on_applied,
-            guard: tasks.guard(),
-        };
-        let machine = StateMachineAdapter::new(runner, log.clone(), tasks.clone());
-        let starting = openraft::Raft::new(options.member.0, config, network, log.clone(), machine);
-        let raft: OpenRaft<M> = start_on(tasks.consensus(), starting).await?;
-        let context = Context {
-            member: options.member,
-            raft: raft.clone(),
-            servers: ServerMetrics::start(&raft, tasks.consensus()),
-            peers: peers.clone(),
-            applied: applied_position,
-            members,
-            checksum,
-            max_learners: options.max_learners,
-            clock: hooks.clock.unwrap_or(M::now_micros),
-            timing,
-        };
-        tasks.spawn(purge_log(raft, log.clone(), peers, options.catch_up_entries));
-        let parts =
-            Parts { storage, log: log.view(), waiters, first_error, metrics, tasks, thread };
-        Ok(Raft::assemble(context, parts))
-    }
-
-    /// Starts the tasks beside openraft and the service for other members.
-    fn assemble<M: StateMachine<Reply = R>>(context: Context<M>, parts: Parts<R>) -> Raft<R> {
-        let Parts { storage, log, waiters, first_error, metrics, tasks, thread } = parts;
-        let Context { member, raft, peers, applied, members, checksum, timing, .. } =
-            context.clone();
-        let started = start_tasks(context.clone(), &waiters, log.clone(), &tasks);
-        let files = (storage, metrics.clone());
-        let service = peer_service(peers.cluster(), files, log.clone(), context, &started, &tasks);
-        let StartedTasks { leader, comparisons, channels } = started;
-        let handle = Inner {
-            member,
-            election_timeout: timing.election_timeout,
-            channels,
-            waiters,
-            peers,
-            leader,
-            comparisons,
-            checksum,
-            applied,
-            members,
-            first_error,
-            metrics,
-            log,
-            tasks,
-            routes: service.routes(),
-            core: Box::new(CoreOf { raft, service }),
-            _thread: thread,
-        };
-        Raft { shared: Arc::new(handle) }
+        let (machine, mut functions) = erase(machine);
+        functions.now_micros = hooks.clock.unwrap_or(functions.now_micros);
+        let shared = Inner::start(options, (machine, functions), framed, executor, hooks).await?;
+        Ok(Raft { shared, reply: PhantomData })
     }
 
     /// Proposes a command, and waits until this member has applied it.
@@ -343,7 +349,9 @@ impl<R: Send + 'static> Raft<R> {
         if reply.is_err() {
             shared.metrics.proposals_failed.increment();
         }
-        reply
+        reply.map(|reply| {
+            *reply.0.downcast().expect("the member was started with replies of this type")
+        })
     }
 
     /// Metrics since the start.
@@ -506,7 +514,7 @@ impl<R: Send + 'static> Raft<R> {
     pub async fn shutdown(&self) {
         self.shared.tasks.stop();
         self.shared.waiters.clear();
-        self.shared.core.shutdown().await;
+        self.shared.stop_openraft().await;
         self.shared.tasks.stopped().await;
         // Some callers may have come after the first time.
         self.shared.waiters.clear();
@@ -537,13 +545,13 @@ fn committed(metrics: &RaftMetrics<TypeConfig>) -> u64 {
 }
 
 /// Removes a proposal from the waiters if its caller goes away.
-struct WaiterGuard<'w, R> {
-    waiters: &'w Waiters<R>,
+struct WaiterGuard<'w> {
+    waiters: &'w Waiters,
     id: u64,
     has_reply: bool,
 }
 
-impl<R> Drop for WaiterGuard<'_, R> {
+impl Drop for WaiterGuard<'_> {
     fn drop(&mut self) {
         if !self.has_reply {
             self.waiters.remove(self.id);

@@ -17,7 +17,7 @@ use crate::state_machine::adapter::OpenRaft;
 use crate::state_machine::pending_reads::{ReadRequest, respond};
 use crate::state_machine::waiters::Waiters;
 use crate::tasks::Tasks;
-use crate::{Position, ReadError, StateMachine};
+use crate::{Position, ReadError};
 
 /// The leader is asked again if it has not answered for this long (etcd: 500 ms). The first response counts,
 /// whichever attempt it belongs to.
@@ -35,12 +35,12 @@ const MAX_INLINE_REPLIES: usize = 16;
 pub(crate) type ReadRequests = mpsc::Sender<ReadRequest>;
 
 /// Gets a read index from the leader, round after round, for all reads that wait.
-pub(crate) struct ReadIndexLoop<M: StateMachine> {
-    raft: OpenRaft<M>,
+pub(crate) struct ReadIndexLoop {
+    raft: OpenRaft,
     peers: Peers,
     leader: LeaderWatch,
     applied: watch::Receiver<Position>,
-    waiters: Arc<Waiters<M::Reply>>,
+    waiters: Arc<Waiters>,
     requests: mpsc::Receiver<ReadRequest>,
     tasks: Tasks,
 }
@@ -55,13 +55,13 @@ enum Round {
     Abandoned,
 }
 
-impl<M: StateMachine> ReadIndexLoop<M> {
+impl ReadIndexLoop {
     pub(crate) fn start(
-        raft: OpenRaft<M>,
+        raft: OpenRaft,
         peers: Peers,
         leader: LeaderWatch,
         applied: watch::Receiver<Position>,
-        waiters: Arc<Waiters<M::Reply>>,
+        waiters: Arc<Waiters>,
         tasks: Tasks,
     ) -> ReadRequests {
         let (sender, requests) = mpsc::channel(QUEUE);

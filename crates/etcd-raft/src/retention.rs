@@ -5,7 +5,6 @@ mod lagging_followers;
 
 use std::time::Duration;
 
-use crate::StateMachine;
 use crate::log::store::LogStore;
 use crate::openraft_metrics::OpenRaftMetrics;
 use crate::outbound::Peers;
@@ -26,12 +25,7 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Purges entries that are in the last snapshot, and that no slow member needs, now or after the snapshot that it is
 /// receiving.
-pub(crate) async fn purge_log<M: StateMachine>(
-    raft: OpenRaft<M>,
-    log: LogStore,
-    peers: Peers,
-    catch_up_entries: u64,
-) {
+pub(crate) async fn purge_log(raft: OpenRaft, log: LogStore, peers: Peers, catch_up_entries: u64) {
     let mut snapshots = raft.watch_snapshot_progress();
     let metrics = OpenRaftMetrics::of(&raft);
     let mut followers = LaggingFollowers::new(peers.timing().disk_timeout());

@@ -2,6 +2,7 @@
 
 pub(crate) mod hooks;
 pub(crate) mod checksum;
+pub(crate) mod erased;
 pub(crate) mod state_hash;
 pub(crate) mod pending_reads;
 pub(crate) mod waiters;

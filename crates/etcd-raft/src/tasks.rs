@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryFutureExt};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{SetOnce, oneshot};
@@ -121,7 +122,7 @@ impl Tasks {
 
     /// Spawns a task on the thread of the consensus. The member fails if it panics.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tracker.spawn_on(self.until_stop(task), &self.consensus);
+        self.tracker.spawn_on(self.until_stop(task.boxed()), &self.consensus);
     }
 
     /// As [`Tasks::spawn`] for one connection. If it panics, the other member connects again.
@@ -130,12 +131,12 @@ impl Tasks {
         let until_stop = async move {
             let _ = stop.run_until_cancelled(task).await;
         };
-        self.tracker.spawn_on(until_stop, &self.consensus);
+        self.tracker.spawn_on(until_stop.boxed(), &self.consensus);
     }
 
     /// Spawns a task on the callers' runtime.
     pub(crate) fn spawn_on_callers(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tracker.spawn_on(self.until_stop(task), &self.callers);
+        self.tracker.spawn_on(self.until_stop(task.boxed()), &self.callers);
     }
 
     /// Runs work on the callers' runtime. It is not cancelled when the member stops.
@@ -182,10 +183,8 @@ impl Tasks {
         running.await?
     }
 
-    fn until_stop(
-        &self,
-        task: impl Future<Output = ()> + Send + 'static,
-    ) -> impl Future<Output = ()> + Send + 'static {
+    /// Takes a boxed task, so that tokio's code for tasks is compiled once for all of them.
+    fn until_stop(&self, task: BoxFuture<'static, ()>) -> impl Future<Output = ()> + Send + use<> {
         let (stop, failure) = (self.stop.clone(), self.failure.clone());
         async move {
             let task = AssertUnwindSafe(task).catch_unwind();

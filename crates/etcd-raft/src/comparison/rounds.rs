@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::message::{ChecksumRequest, ChecksumResponse};
 use super::snapshots::{MAX_QUESTIONS, SnapshotGuard};
 use super::tally::{Report, is_confirmed, tally};
+use crate::RunningChecksum;
 use crate::gate::comparisons::{Agreement, Comparison, Comparisons};
 use crate::leader_watch::{Leader, LeaderWatch};
 use crate::member_change::reconfiguration::Context;
@@ -20,14 +21,9 @@ use crate::proposer::commit::Commit;
 use crate::proposer::forwarding::ForwardResult;
 use crate::state_machine::checksum::{Checksum, RESTART_ENTRY};
 use crate::tasks::Tasks;
-use crate::{RunningChecksum, StateMachine};
 
 /// Starts the tasks, if the state machine keeps a checksum.
-pub(crate) fn start<M: StateMachine>(
-    context: Context<M>,
-    leader: LeaderWatch,
-    tasks: &Tasks,
-) -> Comparisons {
+pub(crate) fn start(context: Context, leader: LeaderWatch, tasks: &Tasks) -> Comparisons {
     let has_difference = context.checksum.is_some() && context.peers.gate().has_difference();
     let agreement = if has_difference { Agreement::Undecided } else { Agreement::Unknown };
     let (results, latest) = watch::channel(Comparison { agreement, ..Comparison::NONE });
@@ -43,8 +39,8 @@ pub(crate) fn start<M: StateMachine>(
     comparisons
 }
 
-struct Rounds<M: StateMachine> {
-    context: Context<M>,
+struct Rounds {
+    context: Context,
     leader: LeaderWatch,
     checksum: RunningChecksum,
     comparisons: Comparisons,
@@ -60,7 +56,7 @@ struct Responses {
     has_heard_difference: bool,
 }
 
-impl<M: StateMachine> Rounds<M> {
+impl Rounds {
     async fn run(self, results: watch::Sender<Comparison>) {
         let Context { peers, timing, .. } = &self.context;
         let (mut applied, mut restarted) = (self.context.applied.clone(), None);

@@ -12,6 +12,7 @@ use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
+use crate::PeerMetrics;
 use crate::gate::Remote;
 use crate::inbound::message_handler::MessageHandler;
 use crate::peer_stream::call::{DEFERRABLE, PeerCall};
@@ -19,7 +20,6 @@ use crate::peer_stream::message_counts::MessageCounts;
 use crate::peer_stream::message_stream::MessageStream;
 use crate::peer_stream::pending_calls::PendingCalls;
 use crate::peer_stream::reverse_calls::{REVERSE, ReverseReceiver, is_reverse};
-use crate::{PeerMetrics, StateMachine};
 
 /// Requests of one stream that are handled concurrently.
 const REQUESTS_IN_FLIGHT: usize = 256;
@@ -36,8 +36,8 @@ enum Handled {
 }
 
 /// The stream, with the requests that are handled.
-pub(crate) struct IncomingStream<M: StateMachine> {
-    handler: Arc<MessageHandler<M>>,
+pub(crate) struct IncomingStream {
+    handler: Arc<MessageHandler>,
     from: Remote,
     metrics: Arc<PeerMetrics>,
     stream: MessageStream,
@@ -58,14 +58,14 @@ pub(crate) struct IncomingStream<M: StateMachine> {
 /// The other member has closed the stream, or must be refused.
 struct Closed;
 
-impl<M: StateMachine> IncomingStream<M> {
+impl IncomingStream {
     pub(crate) fn new(
-        handler: Arc<MessageHandler<M>>,
+        handler: Arc<MessageHandler>,
         from: Remote,
         metrics: Arc<PeerMetrics>,
         stream: MessageStream,
         reverse: Option<ReverseReceiver>,
-    ) -> IncomingStream<M> {
+    ) -> IncomingStream {
         let (pending, held) = (FuturesUnordered::new(), None);
         let reverse_pending = PendingCalls::new(REVERSE);
         IncomingStream {
@@ -217,10 +217,7 @@ impl<M: StateMachine> IncomingStream<M> {
     }
 }
 
-async fn handle_request<M: StateMachine>(
-    handler: Arc<MessageHandler<M>>,
-    request: Message,
-) -> Result<Handled, Status> {
+async fn handle_request(handler: Arc<MessageHandler>, request: Message) -> Result<Handled, Status> {
     let is_one_way = request.r#type == MessageType::MsgApp as i32 && request.sequence == 0;
     let is_deferrable = request.context == DEFERRABLE;
     let response = handler.respond(request).await?;

@@ -4,7 +4,7 @@ use etcd_storage::{KeepReason, Storage};
 use tonic::Status;
 
 use super::message_handler::MessageHandler;
-use crate::{Position, StateMachine};
+use crate::Position;
 
 /// The most states that are kept without a known difference. A healthy member keeps one if it gets a snapshot during
 /// an upgrade, and that must leave room for another.
@@ -15,8 +15,8 @@ const MAX_UNCOMPARED: usize = 2;
 ///
 /// # Errors
 /// This member knows of a difference, and cannot keep its state.
-pub(super) async fn keep_if_in_doubt<M: StateMachine>(
-    handler: &MessageHandler<M>,
+pub(super) async fn keep_if_in_doubt(
+    handler: &MessageHandler,
     storage: &Storage,
     snapshot: Position,
     is_confirmed: bool,

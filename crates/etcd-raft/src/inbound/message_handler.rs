@@ -31,12 +31,12 @@ use crate::snapshot::Snapshot;
 use crate::state_machine::adapter::OpenRaft;
 use crate::tasks::Tasks;
 use crate::timing::Timing;
-use crate::{Position, RunningChecksum, StateMachine};
+use crate::{Position, RunningChecksum};
 
 /// Handles the messages of other members.
-pub(crate) struct MessageHandler<M: StateMachine> {
+pub(crate) struct MessageHandler {
     pub(crate) member: MemberId,
-    pub(crate) raft: OpenRaft<M>,
+    pub(crate) raft: OpenRaft,
     pub(crate) channels: Channels,
     pub(crate) applied: watch::Receiver<Position>,
     pub(crate) checksum: Option<RunningChecksum>,
@@ -47,7 +47,7 @@ pub(crate) struct MessageHandler<M: StateMachine> {
     pub(crate) tasks: Tasks,
 }
 
-impl<M: StateMachine> MessageHandler<M> {
+impl MessageHandler {
     /// Whether the disk is too full for the entries of these requests. Otherwise they count as taken.
     pub(crate) fn lacks_space_for(&self, requests: &[Message]) -> bool {
         !self.peers.disk_spaces().admit(|| self.new_bytes(requests))

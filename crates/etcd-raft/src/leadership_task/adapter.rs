@@ -20,6 +20,7 @@ use openraft::storage::RaftStateMachine;
 use openraft::{Config, Raft};
 use tokio::time::{Instant, timeout};
 
+use crate::Position;
 use crate::leadership::{self, Action, Event, Ping, Reason};
 use crate::log::status_record::StatusRecord;
 use crate::openraft_metrics::{Ended, ServerMetrics};
@@ -32,7 +33,6 @@ use crate::recovery::history::Origin;
 use crate::recovery::member_status::MemberStatus;
 use crate::state_machine::adapter::OpenRaft;
 use crate::timing::Timing;
-use crate::{Position, StateMachine};
 
 const LEASE_MS: u64 = 365 * 24 * 60 * 60 * 1000;
 /// No member has this id.
@@ -60,26 +60,16 @@ pub(crate) fn config(timing: Timing) -> Config {
     }
 }
 
-pub(super) struct Adapter<M: StateMachine> {
-    pub(super) raft: OpenRaft<M>,
+#[derive(Clone)]
+pub(super) struct Adapter {
+    pub(super) raft: OpenRaft,
     pub(super) servers: ServerMetrics,
     pub(super) peers: Peers,
     /// The [`first_term`](crate::first_term) of this member's start.
     pub(super) first_term: u64,
 }
 
-impl<M: StateMachine> Clone for Adapter<M> {
-    fn clone(&self) -> Adapter<M> {
-        Adapter {
-            raft: self.raft.clone(),
-            servers: self.servers.clone(),
-            peers: self.peers.clone(),
-            first_term: self.first_term,
-        }
-    }
-}
-
-impl<M: StateMachine> Adapter<M> {
+impl Adapter {
     /// Completes when openraft's metrics show its state. At first they have no members, so a member would take itself
     /// for one without peers to listen to.
     pub(super) async fn started(&self) -> Result<(), Ended> {

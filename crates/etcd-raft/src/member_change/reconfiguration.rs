@@ -12,6 +12,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tonic::Status;
 
+use crate::Position;
 use crate::gate::Gate;
 use crate::leader_watch::{Leader, LeaderWatch};
 use crate::leadership::Fallback;
@@ -23,9 +24,9 @@ use crate::openraft_types::{LogId, Membership, Node, StoredMembership, TypeConfi
 use crate::outbound::Peers;
 use crate::state_machine::adapter::OpenRaft;
 use crate::state_machine::checksum::RunningChecksum;
+use crate::state_machine::erased::MachineFunctions;
 use crate::tasks::Tasks;
 use crate::timing::Timing;
-use crate::{Position, StateMachine};
 
 /// Changes that wait for the ones before them. More callers wait for room in the queue.
 const QUEUE: usize = 64;
@@ -63,39 +64,23 @@ enum Promotion {
 }
 
 /// What the tasks beside openraft share. Cheap to clone.
-pub(crate) struct Context<M: StateMachine> {
+#[derive(Clone)]
+pub(crate) struct Context {
     pub(crate) member: MemberId,
-    pub(crate) raft: OpenRaft<M>,
+    pub(crate) raft: OpenRaft,
     pub(crate) servers: ServerMetrics,
     pub(crate) peers: Peers,
     pub(crate) applied: watch::Receiver<Position>,
     pub(crate) members: watch::Receiver<Arc<Members>>,
     pub(crate) checksum: Option<RunningChecksum>,
     pub(crate) max_learners: usize,
-    pub(crate) clock: fn() -> i64,
+    pub(crate) machine: MachineFunctions,
     pub(crate) timing: Timing,
 }
 
-impl<M: StateMachine> Clone for Context<M> {
-    fn clone(&self) -> Context<M> {
-        Context {
-            member: self.member,
-            checksum: self.checksum.clone(),
-            raft: self.raft.clone(),
-            servers: self.servers.clone(),
-            peers: self.peers.clone(),
-            applied: self.applied.clone(),
-            members: self.members.clone(),
-            max_learners: self.max_learners,
-            clock: self.clock,
-            timing: self.timing,
-        }
-    }
-}
-
 /// Makes changes while this member leads, and gives new members their vote when they have caught up.
-pub(crate) struct Reconfiguration<M: StateMachine> {
-    context: Context<M>,
+pub(crate) struct Reconfiguration {
+    context: Context,
     leader: LeaderWatch,
     changes: mpsc::Receiver<PendingChange>,
     catch_up_round: Option<CatchUpRound>,
@@ -110,8 +95,8 @@ struct CatchUpRound {
     failures: u32,
 }
 
-impl<M: StateMachine> Reconfiguration<M> {
-    pub(crate) fn start(context: Context<M>, leader: LeaderWatch, tasks: &Tasks) -> MemberChanges {
+impl Reconfiguration {
+    pub(crate) fn start(context: Context, leader: LeaderWatch, tasks: &Tasks) -> MemberChanges {
         let (sender, changes) = mpsc::channel(QUEUE);
         tasks.spawn(update_peers(leader.clone(), context.peers.clone()));
         tasks.spawn(Reconfiguration { context, leader, changes, catch_up_round: None }.run());

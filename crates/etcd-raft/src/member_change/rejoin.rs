@@ -9,7 +9,6 @@ use etcd_proto::raftpb::{Message, MessageType};
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::StateMachine;
 use crate::leadership_task::adapter::abstain;
 use crate::log::store::LogView;
 use crate::member_change::encoding::{
@@ -34,12 +33,12 @@ type Connections = BTreeMap<(u64, Vec<String>), PeerConnection>;
 type Responses = BTreeMap<u64, (PeerConnection, ReportResponse)>;
 
 /// The task.
-pub(crate) struct Rejoin<M: StateMachine> {
-    pub(crate) context: Context<M>,
+pub(crate) struct Rejoin {
+    pub(crate) context: Context,
     pub(crate) log: LogView,
 }
 
-impl<M: StateMachine> Rejoin<M> {
+impl Rejoin {
     /// Rejoins whenever the member has lost data, until it is removed or raft stops.
     pub(crate) async fn run(self) {
         let gate = self.context.peers.gate();

@@ -7,6 +7,7 @@ use etcd_proto::raftpb::{Message, MessageType};
 use openraft::raft::VoteResponse;
 use serde::{Deserialize, Serialize};
 
+use crate::Position;
 use crate::gate::Gate;
 use crate::log::status_record::{Addresses, StatusRecord, encode};
 use crate::openraft_types::{RaftState, Vote, addresses};
@@ -14,7 +15,6 @@ use crate::peer_stream::codec;
 use crate::recovery::history::History;
 use crate::recovery::survey::Report;
 use crate::state_machine::adapter::OpenRaft;
-use crate::{Position, StateMachine};
 
 /// The context of the request.
 const REPORT: &[u8] = b"Report";
@@ -45,10 +45,7 @@ pub(crate) fn is_request(pre_vote: &Message) -> bool {
 
 impl ReportResponse {
     /// The response of this member; `None` if raft has stopped.
-    pub(crate) async fn own<M: StateMachine>(
-        raft: &OpenRaft<M>,
-        gate: &Gate,
-    ) -> Option<ReportResponse> {
+    pub(crate) async fn own(raft: &OpenRaft, gate: &Gate) -> Option<ReportResponse> {
         let StatusRecord { status, history } = gate.record();
         let (survived_term, own) = (gate.survived_term(), *raft.node_id());
         let respond = move |state: &RaftState| {

@@ -2,12 +2,11 @@
 
 use openraft::ServerState;
 
-use crate::StateMachine;
 use crate::member_change::reconfiguration::Context;
 use crate::recovery::member_status::MemberStatus;
 use crate::tasks::Tasks;
 
-pub(crate) fn start<M: StateMachine>(context: &Context<M>, tasks: &Tasks) {
+pub(crate) fn start(context: &Context, tasks: &Tasks) {
     if context.peers.gate().status() == MemberStatus::Joining {
         tasks.spawn(draw_history_id(context.clone()));
     }
@@ -21,7 +20,7 @@ pub(crate) fn start<M: StateMachine>(context: &Context<M>, tasks: &Tasks) {
 
 /// Draws the id of a new history if this member commits its first entry. At most one member does: it has followed no
 /// leader, so that entry is its own.
-async fn draw_history_id<M: StateMachine>(mut context: Context<M>) {
+async fn draw_history_id(mut context: Context) {
     let (gate, mut servers) = (context.peers.gate(), context.servers.clone());
     let first_leader = servers.wait_for(|metrics| {
         let leads = metrics.state == ServerState::Leader;

@@ -5,21 +5,17 @@ use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use tokio::sync::oneshot;
 
+use crate::Position;
 use crate::openraft_types::{Commands, CommitResponder, LogId, Term, TypeConfig};
 use crate::proposer::forwarding::ForwardResult;
 use crate::state_machine::adapter::OpenRaft;
-use crate::{Position, StateMachine};
 
 /// The coming commit of an entry.
 pub(crate) struct Commit(oneshot::Receiver<Result<LogId, ClientWriteResult<TypeConfig>>>);
 
 impl Commit {
     /// Appends commands if this member leads in `term`. Entries have the order in which these calls return.
-    pub(crate) async fn begin<M: StateMachine>(
-        raft: &OpenRaft<M>,
-        commands: Bytes,
-        term: u64,
-    ) -> Commit {
+    pub(crate) async fn begin(raft: &OpenRaft, commands: Bytes, term: u64) -> Commit {
         let (sender, committed) = oneshot::channel();
         let request = raft.write(Commands(commands)).with_leader(Term::new(term));
         // An error drops the responder.

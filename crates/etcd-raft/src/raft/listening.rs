@@ -14,7 +14,7 @@ impl<R: Send + 'static> Raft<R> {
 
     /// The HTTP route on which other members switch to the framed protocol. Without it they use gRPC.
     pub fn peer_upgrade_route(&self) -> Router {
-        self.shared.core.upgrade_route()
+        self.shared.service.upgrade_route()
     }
 
     /// The thread of the consensus. The peer listeners should run there: then messages pass no other thread between

@@ -37,7 +37,7 @@ impl<R: Send + 'static> Raft<R> {
     ///
     /// Each call sends messages. Concurrent callers should share one.
     pub async fn confirm_leader(&self) -> Option<Position> {
-        self.shared.core.confirm_leader(&self.shared.peers).await
+        self.shared.confirm_leader().await
     }
 
     /// When this member sent the latest message by which a quorum confirmed it as the leader; now if it is the only

@@ -35,7 +35,7 @@ use crate::state_machine::adapter::OpenRaft;
 use crate::state_machine::waiters::Waiters;
 use crate::tasks::{BlockingExecutor, Tasks, Thread};
 use crate::timing::Timing;
-use crate::{Applied, Error, Metrics, Options, Position, StateMachine};
+use crate::{Applied, Error, Metrics, Options, Position};
 
 /// How long a follower may take to install a snapshot.
 const INSTALL_SNAPSHOT_MS: u64 = 10 * 60 * 1000;
@@ -62,14 +62,14 @@ pub(super) fn runtime(
 }
 
 /// Starts the tasks beside openraft.
-pub(super) fn start_tasks<M: StateMachine>(
-    context: Context<M>,
-    waiters: &Arc<Waiters<M::Reply>>,
+pub(super) fn start_tasks(
+    context: Context,
+    waiters: &Arc<Waiters>,
     log: LogView,
     tasks: &Tasks,
 ) -> StartedTasks {
     let Context { member, raft, servers, peers, applied, .. } = context.clone();
-    let first_term = first_term((context.clock)());
+    let first_term = first_term((context.machine.now_micros)());
     let leader = leadership_task::start(raft, servers, peers.clone(), applied, first_term, tasks);
     status_monitor::start(&context, tasks);
     tasks.spawn(Rejoin { context: context.clone(), log }.run());
@@ -80,7 +80,7 @@ pub(super) fn start_tasks<M: StateMachine>(
         waiters.clone(),
         leader.clone(),
         context.applied.clone(),
-        context.clock,
+        context.machine,
         tasks,
     );
     let expiring = waiters.clone();
@@ -104,14 +104,14 @@ pub(super) fn start_tasks<M: StateMachine>(
 }
 
 /// Makes the service for the messages of other members.
-pub(super) fn peer_service<M: StateMachine>(
+pub(super) fn peer_service(
     cluster: ClusterId,
     (storage, metrics): (Storage, Arc<Metrics>),
     log: LogView,
-    context: Context<M>,
+    context: Context,
     started: &StartedTasks,
     tasks: &Tasks,
-) -> PeerService<M> {
+) -> PeerService {
     let Context { member, raft, peers, applied, checksum, timing, .. } = context;
     let handler = MessageHandler {
         member,
@@ -142,12 +142,12 @@ pub(super) fn peer_service<M: StateMachine>(
 }
 
 /// Starts openraft on the thread of the consensus. All its tasks run where the first one is spawned.
-pub(super) async fn start_on<M: StateMachine>(
+pub(super) async fn start_on(
     thread: &Handle,
-    starting: impl Future<Output = Result<OpenRaft<M>, RaftError<TypeConfig, ConfigError>>>
+    starting: impl Future<Output = Result<OpenRaft, RaftError<TypeConfig, ConfigError>>>
     + Send
     + 'static,
-) -> Result<OpenRaft<M>, Error> {
+) -> Result<OpenRaft, Error> {
     let started = thread.spawn(starting).await;
     let started = started.map_err(|error| Error::Stopped(error.to_string()))?;
     started.map_err(|error| Error::Stopped(error.to_string()))

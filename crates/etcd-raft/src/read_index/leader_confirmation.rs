@@ -9,21 +9,18 @@ use futures_util::stream::FuturesUnordered;
 use openraft::ReadPolicy;
 use openraft::raft::linearizable_read::LinearizerOption;
 
+use crate::Position;
 use crate::openraft_types::{AppendEntriesRequest, RaftState};
 use crate::outbound::{Peers, Purpose};
 use crate::peer_stream::codec;
 use crate::state_machine::adapter::OpenRaft;
-use crate::{Position, StateMachine};
 
 /// Openraft has one heartbeat in flight to each member, so a confirmation first waits for the
 /// previous one. From this round trip on, that wait costs more than additional heartbeats do.
 const LONG_ROUND_TRIP: Duration = Duration::from_millis(20);
 
 /// The read index and the term of this member, if a quorum confirms after this call that it leads.
-pub(crate) async fn confirm_leader<M: StateMachine>(
-    raft: &OpenRaft<M>,
-    peers: &Peers,
-) -> Option<Position> {
+pub(crate) async fn confirm_leader(raft: &OpenRaft, peers: &Peers) -> Option<Position> {
     let has_distant_members = peers.round_trip() >= LONG_ROUND_TRIP;
     // This wait ends earlier if the leader steps down for lack of a quorum.
     let after_heartbeats =
@@ -36,27 +33,20 @@ pub(crate) async fn confirm_leader<M: StateMachine>(
 }
 
 /// The last committed entry, or the first one of this leader's term if that is later.
-async fn read_index<M: StateMachine>(
-    raft: &OpenRaft<M>,
-    option: LinearizerOption,
-) -> Option<Position> {
+async fn read_index(raft: &OpenRaft, option: LinearizerOption) -> Option<Position> {
     let linearizer = raft.get_read_linearizer(option).await.ok()?;
     Some(Position::of(Some(*linearizer.read_log_id().log_id())))
 }
 
 /// Takes the read index, and then sends heartbeats of its own. The result does not depend on the
 /// leader's lease: that policy only makes openraft return the index at once.
-async fn confirm_directly<M: StateMachine>(raft: &OpenRaft<M>, peers: &Peers) -> Option<Position> {
+async fn confirm_directly(raft: &OpenRaft, peers: &Peers) -> Option<Position> {
     let at_once = LinearizerOption::from(ReadPolicy::LeaseRead).with_wait_timeout(Duration::ZERO);
     send_heartbeats(raft, peers, read_index(raft, at_once).await?).await
 }
 
 /// Returns `position` once a quorum has accepted a new heartbeat of its term.
-async fn send_heartbeats<M: StateMachine>(
-    raft: &OpenRaft<M>,
-    peers: &Peers,
-    position: Position,
-) -> Option<Position> {
+async fn send_heartbeats(raft: &OpenRaft, peers: &Peers, position: Position) -> Option<Position> {
     let state = |state: &RaftState| (*state.vote_ref(), state.membership_state.effective().clone());
     let (vote, membership) = raft.with_raft_state(state).await.ok()?;
     if vote.leader_id.term != position.term {

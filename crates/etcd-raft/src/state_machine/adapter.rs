@@ -1,4 +1,4 @@
-//! Adapts a [`StateMachine`] to openraft.
+//! Adapts a state machine to openraft.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -10,6 +10,7 @@ use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, Raf
 use prost::Message as _;
 use tokio::sync::watch;
 
+use crate::entry::proposals;
 use crate::first_error::FirstError;
 use crate::log::retention_pins::RetentionPins;
 use crate::log::store::LogStore;
@@ -18,13 +19,12 @@ use crate::openraft_types::{
 };
 use crate::snapshot::{ScratchDirectory, Snapshot, SnapshotFiles};
 use crate::state_machine::checksum::is_restart;
+use crate::state_machine::erased::AnyMachine;
 use crate::state_machine::state_hash;
 use crate::state_machine::timed_batch::TimedBatch;
 use crate::state_machine::waiters::{ReplySender, Waiters};
 use crate::tasks::{TaskGuard, Tasks};
-use crate::{
-    Applied, Entry, Membership, Metrics, OnApplied, Payload, Position, Proposal, StateMachine,
-};
+use crate::{Applied, Entry, Membership, Metrics, OnApplied, Payload, Position, Proposal};
 
 /// The most entries of a batch.
 const APPLY_ENTRIES: usize = 64;
@@ -34,13 +34,13 @@ const INLINE_APPLY_COMMANDS: usize = 16;
 const INLINE_APPLY_BYTES: usize = 64 << 10;
 
 /// Openraft with this adapter.
-pub(crate) type OpenRaft<M> = openraft::Raft<TypeConfig, StateMachineAdapter<M>>;
+pub(crate) type OpenRaft = openraft::Raft<TypeConfig, StateMachineAdapter>;
 
-/// Applies openraft's entries to a [`StateMachine`], and sends the replies to their callers.
-pub(crate) struct StateMachineAdapter<M: StateMachine> {
+/// Applies openraft's entries to a state machine, and sends the replies to their callers.
+pub(crate) struct StateMachineAdapter {
     /// Invariant: `None` only while a batch is applied or a snapshot installed on another thread, or if that
     /// panicked.
-    runner: Option<Box<MachineRunner<M>>>,
+    runner: Option<Box<MachineRunner>>,
     log: LogStore,
     tasks: Tasks,
     /// Whether openraft has asked for the current snapshot before.
@@ -48,10 +48,10 @@ pub(crate) struct StateMachineAdapter<M: StateMachine> {
 }
 
 /// The state machine with what it takes to apply entries. It moves to other threads as a whole.
-pub(crate) struct MachineRunner<M: StateMachine> {
-    pub(crate) machine: M,
+pub(crate) struct MachineRunner {
+    pub(crate) machine: AnyMachine,
     pub(crate) applied: Applied,
-    pub(crate) waiters: Arc<Waiters<M::Reply>>,
+    pub(crate) waiters: Arc<Waiters>,
     pub(crate) published: PublishedState,
     pub(crate) first_error: FirstError,
     pub(crate) metrics: Arc<Metrics>,
@@ -78,12 +78,8 @@ impl PublishedState {
     }
 }
 
-impl<M: StateMachine> StateMachineAdapter<M> {
-    pub(crate) fn new(
-        runner: MachineRunner<M>,
-        log: LogStore,
-        tasks: Tasks,
-    ) -> StateMachineAdapter<M> {
+impl StateMachineAdapter {
+    pub(crate) fn new(runner: MachineRunner, log: LogStore, tasks: Tasks) -> StateMachineAdapter {
         StateMachineAdapter {
             runner: Some(Box::new(runner)),
             log,
@@ -92,7 +88,7 @@ impl<M: StateMachine> StateMachineAdapter<M> {
         }
     }
 
-    fn runner(&mut self) -> &mut MachineRunner<M> {
+    fn runner(&mut self) -> &mut MachineRunner {
         self.runner
             .as_mut()
             .expect("openraft makes one call after the other, and none after an error")
@@ -133,14 +129,14 @@ impl<M: StateMachine> StateMachineAdapter<M> {
         self.put_runner_back(runner, Ok(()))
     }
 
-    fn take_runner(&mut self) -> Box<MachineRunner<M>> {
+    fn take_runner(&mut self) -> Box<MachineRunner> {
         self.runner.take().expect("openraft makes one call after the other")
     }
 
     /// Takes the runner back from another thread, with the result of its work there.
     fn put_runner_back(
         &mut self,
-        runner: Box<MachineRunner<M>>,
+        runner: Box<MachineRunner>,
         result: io::Result<()>,
     ) -> io::Result<()> {
         let runner = self.runner.insert(runner);
@@ -148,7 +144,7 @@ impl<M: StateMachine> StateMachineAdapter<M> {
     }
 }
 
-impl<M: StateMachine> MachineRunner<M> {
+impl MachineRunner {
     fn meta(&self) -> SnapshotMeta {
         SnapshotMeta {
             last_log_id: self.applied.position.log_id(),
@@ -265,7 +261,7 @@ impl ApplyBatch {
     }
 
     /// Whether it has only commands that are applied within microseconds.
-    fn is_brief<M: StateMachine>(&self, machine: &M) -> bool {
+    fn is_brief(&self, machine: &AnyMachine) -> bool {
         let is_commands = |entry: &Entry| matches!(entry.payload, Payload::Commands(_));
         self.entries.iter().all(is_commands)
             && proposals(&self.entries).all(|proposal| machine.is_brief(&proposal.command))
@@ -277,13 +273,6 @@ impl ApplyBatch {
         proposals(&self.entries).nth(INLINE_APPLY_COMMANDS).is_none()
             && bytes.sum::<usize>() <= INLINE_APPLY_BYTES
     }
-}
-
-fn proposals(entries: &[Entry]) -> impl Iterator<Item = &Proposal> {
-    entries.iter().flat_map(|entry| match &entry.payload {
-        Payload::Commands(proposals) => proposals.as_slice(),
-        Payload::Blank | Payload::Membership(_) => &[],
-    })
 }
 
 fn mark_awaited<R>(entries: &mut [Entry], callers: &[Option<ReplySender<R>>]) {
@@ -320,7 +309,7 @@ pub(crate) fn entry_from_openraft(entry: RaftEntry) -> io::Result<(Entry, i64)> 
     Ok((Entry { position, payload }, time_micros))
 }
 
-impl<M: StateMachine> RaftStateMachine<TypeConfig> for StateMachineAdapter<M> {
+impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
     type SnapshotData = SnapshotFiles;
     type SnapshotBuilder = Builder;
 

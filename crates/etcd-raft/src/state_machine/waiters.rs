@@ -10,10 +10,11 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use crate::ProposeError;
+use crate::state_machine::erased::AnyReply;
 use crate::state_machine::pending_reads::PendingReads;
 
 /// The callers that wait for the reply to their proposal, and those that wait to read.
-pub(crate) struct Waiters<R> {
+pub(crate) struct Waiters<R = AnyReply> {
     pub(crate) reads: PendingReads,
     next_id: AtomicU64,
     waiting: Mutex<Waiting<R>>,

@@ -7,12 +7,12 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::{MessageHandler, stopped};
+use crate::Position;
 use crate::leadership::Candidacy;
 use crate::openraft_types::vote_and_last_log_id;
 use crate::peer_stream::codec;
-use crate::{Position, StateMachine};
 
-impl<M: StateMachine> MessageHandler<M> {
+impl MessageHandler {
     pub(super) async fn vote(&self, message: &Message) -> Result<Message, Status> {
         let mut request = codec::vote_request_from_wire(message);
         let candidacy =
