@@ -145,6 +145,12 @@
     - "takeover::"
 
 - tier: extended
+  needs: etcd, nftables and an overlay on /etc
+  probe: test -w /etc && nft list ruleset
+  tests:
+    - "routines::"
+
+- tier: extended
   needs: Go 1.26, whose rules for certificates are those of etcd 3.7
   probe: go version | grep -q ' go1\.26'
   tests:

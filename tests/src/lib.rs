@@ -25,7 +25,7 @@
 //! - [`script`], [`http_script`] and [`behaviour`] run text files of commands, HTTP requests and
 //!   gRPC requests, and compare the output with the recorded one.
 //! - [`parity`] sends random operations to etcd and to this server, and shrinks any difference.
-//! - [`sweep`] runs both servers on slow disks, links and processors.
+//! - [`sweep`] runs both servers on slow disks, links and processors; [`routines`] takes an operator's steps on both.
 //!
 //! The server under test is the program that `ETCD_SERVER` names, by default this project's server
 //! beside the test binary. The same tests pass against a real etcd, which proves that they test
@@ -40,6 +40,7 @@ pub mod ports;
 pub mod process;
 pub mod certificates;
 pub mod namespace;
+mod etc_override;
 pub mod client;
 pub mod member;
 pub mod cluster;
@@ -56,6 +57,7 @@ mod measurement;
 mod network_faults;
 pub mod torture;
 pub mod sweep;
+pub mod routines;
 mod workloads;
 mod scripts;
 
@@ -76,6 +78,7 @@ pub use disks::stalled_disk;
 pub use disks::stalled_disk::StalledDisk;
 pub use disks::volatile_disk;
 pub use disks::volatile_disk::VolatileDisk;
+pub use etc_override::EtcOverride;
 pub use fixture::Fixture;
 pub use measurement::latency;
 pub use measurement::latency::Latencies;

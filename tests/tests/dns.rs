@@ -10,13 +10,12 @@ use std::net::Ipv4Addr;
 use std::process::Command;
 
 mod server;
-mod etc_override;
 
 mod peers;
 mod names;
 mod clients;
 
-use etc_override::EtcOverride;
+use etcd_tests::EtcOverride;
 use server::Server;
 
 /// The port on which members listen for each other.

@@ -49,6 +49,7 @@ mod reconfiguration;
 mod restarts;
 mod restore;
 mod reverse_proxies;
+mod routines;
 mod slowness;
 mod snapshot;
 mod spans;

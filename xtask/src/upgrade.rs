@@ -29,12 +29,13 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
 }
 
 /// Checks that each release installs a snapshot of the other, and that the earlier one opens decompressed files.
-/// Then upgrades a cluster and rolls it back, twice.
+/// Then upgrades a cluster and rolls it back, twice, and upgrades one in each faulty network of the sweep.
 fn check(checkout: &Checkout, earlier: &Path) -> Result<()> {
     let earlier = format!("--upgrade-from={}", earlier.display());
     rocksdb::provide(checkout)?;
     cargo::build_program(&checkout.root, "etcdutl")?;
     test_program::run(checkout, "upgrade_snapshots", std::slice::from_ref(&earlier))?;
     let arguments = ["--faults=rolling-restart", "--rounds=4", &earlier].map(str::to_owned);
-    test_program::run(checkout, "torture", &arguments)
+    test_program::run(checkout, "torture", &arguments)?;
+    test_program::run(checkout, "sweep", &["--only=routine upgrade".to_owned(), earlier])
 }

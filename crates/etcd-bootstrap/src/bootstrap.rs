@@ -188,7 +188,7 @@ async fn enter(
     let has_run = |member: &Member| member.id == id && has_served(member);
     let first_start = match response.members.iter().any(has_run) {
         true => FirstStart::Rejoin(response.members),
-        false => FirstStart::Join,
+        false => FirstStart::Join(response.members),
     };
     let identity = Identity { member: id, cluster: response.cluster };
     Ok(Bootstrapped { identity, first_start })

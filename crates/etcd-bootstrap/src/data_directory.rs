@@ -30,8 +30,8 @@ pub(crate) struct Bootstrapped {
 pub(crate) enum FirstStart {
     /// The member is one of these initial members.
     Found(Membership),
-    /// The member was added to a running cluster.
-    Join,
+    /// The member was added to a running cluster of these members.
+    Join(Vec<Member>),
     /// The member is one of these members of a running cluster, and has lost its data.
     Rejoin(Vec<Member>),
 }
@@ -40,7 +40,7 @@ impl FirstStart {
     pub(crate) fn into_initial_members(self) -> Option<Membership> {
         match self {
             FirstStart::Found(members) => Some(members),
-            FirstStart::Join | FirstStart::Rejoin(_) => None,
+            FirstStart::Join(_) | FirstStart::Rejoin(_) => None,
         }
     }
 }
@@ -125,7 +125,7 @@ impl DataDirectory {
                 let value = encode_initial_members(members);
                 marks.push(LogOperation::Mark { name: INITIAL_MEMBERS_MARK, value });
             }
-            FirstStart::Join => {}
+            FirstStart::Join(members) => marks.push(etcd_raft::mark_joining(members)),
             FirstStart::Rejoin(members) => marks.extend(etcd_raft::mark_rejoining(members)),
         }
         let (done, written) = oneshot::channel();
@@ -346,7 +346,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let mut data = open(directory.path());
         let identity = Identity { member: MemberId(7), cluster: ClusterId(8) };
-        data.set_identity(&Bootstrapped { identity, first_start: FirstStart::Join })
+        data.set_identity(&Bootstrapped { identity, first_start: FirstStart::Join(Vec::new()) })
             .await
             .expect("written");
         drop(data);

@@ -200,8 +200,10 @@ impl<'c> DataLoader<'c> {
         if let Some(identity) = data.identity {
             // Raft uses the initial members only if the log is empty, because the first start was
             // interrupted.
-            let first_start =
-                data.initial_members.clone().map_or(FirstStart::Join, FirstStart::Found);
+            let first_start = data
+                .initial_members
+                .clone()
+                .map_or(FirstStart::Join(Vec::new()), FirstStart::Found);
             return Ok(Bootstrapped { identity, first_start });
         }
         let paths = self.location.paths.clone();

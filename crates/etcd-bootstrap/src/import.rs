@@ -1,18 +1,21 @@
 //! Imports the data of an etcd at the first start.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use axum::Router;
-use axum::http::StatusCode;
+use axum::extract::RawQuery;
+use axum::http::{HeaderMap, StatusCode};
 use axum::routing::get;
 use etcd_apply::Version;
 use etcd_config::Clustering;
 use etcd_membership::{Member, MemberId, Members};
 use etcd_migration::{DataPaths, EtcdDirectory, StagedImport};
+use etcd_raft::{Identity, calling_member};
 use etcd_transport::Dialer;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use tokio::sync::watch;
 use tokio::time::{Instant, interval_at, sleep};
 
 use crate::blocking::blocking;
@@ -29,15 +32,16 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// dropping this removes the copy.
 ///
 /// A peer that rejects this member or is silent may run etcd, so only a response proves that it does not. The copy
-/// replaces etcd's files once a quorum has responded as this server. No member could serve before that anyway.
+/// replaces etcd's files once a quorum has responded as this server, or has dialed this member as such.
+/// No member could serve before that anyway.
 pub struct Import {
     staged: StagedImport,
-    own: MemberId,
+    own: Identity,
     /// The members at the end of the log.
     members: Members,
     needs_quorum: bool,
-    /// Whether this member's stored peer URLs may lead nowhere, so that it must probe them like a peer's.
-    probes_itself: bool,
+    /// The members that have opened a stream of Raft, and so have imported their data.
+    callers: watch::Sender<BTreeSet<MemberId>>,
     dialer: Dialer,
 }
 
@@ -61,8 +65,8 @@ impl Import {
         let found = blocking(move || EtcdDirectory::find(&paths, max_learners)).await?;
         let Some(directory) = found else { return Ok(None) };
         check_cluster_version(directory.cluster_version().and_then(Version::parse))?;
-        let own = directory.identity().member;
-        peer_client::ensure_no_etcd(dialer, &others(directory.members(), own)).await?;
+        let own = directory.identity();
+        peer_client::ensure_no_etcd(dialer, &others(directory.members(), own.member)).await?;
         let staged = blocking(move || {
             let staged = directory.stage()?;
             staged.check_quota(quota_bytes).map(|()| staged)
@@ -70,13 +74,12 @@ impl Import {
         let staged = staged.await?;
         let members = staged.members().clone();
         // As in etcd, the flag has no effect once there are data, so it may be out of date.
-        let differing = members.get(own).filter(|it| !rejoin::is_own(it, clustering));
-        let probes_itself = differing.is_some() && members.voters().count() > 1;
+        let differing = members.get(own.member).filter(|it| !rejoin::is_own(it, clustering));
         if let Some(stored) = differing {
             tracing::warn!(
                 stored_peer_urls = stored.peer_urls.join(","),
                 "the stored peer URLs of this member differ from --initial-advertise-peer-urls; \
-                 members dial the stored ones, so keep those reachable, or start etcd again and \
+                 members dial the stored ones, so keep those reachable, or \
                  change them with `etcdctl member update`"
             );
         }
@@ -86,13 +89,33 @@ impl Import {
             own,
             members,
             needs_quorum,
-            probes_itself,
+            callers: watch::Sender::default(),
             dialer: dialer.clone(),
         }))
     }
 
     /// The routes that the peer listener must serve during [`Import::finish`]. They respond to the probe as a running
     /// member does, and refuse all else.
+    pub fn routes(&self) -> Router {
+        let (own, members, callers) = (self.own, self.members.clone(), self.callers.clone());
+        let probed = move |RawQuery(wanted)| async move {
+            // The stored URL of a peer may lead here, as one on `localhost` does.
+            match wanted.is_none_or(|wanted| wanted == own.member.to_string()) {
+                true => StatusCode::NOT_FOUND,
+                false => StatusCode::MISDIRECTED_REQUEST,
+            }
+        };
+        let dialed = move |headers: HeaderMap| async move {
+            if let Some(caller) = calling_member(&headers, own).and_then(|id| members.get(id)) {
+                callers.send_if_modified(|callers| callers.insert(caller.id));
+            }
+            StatusCode::SERVICE_UNAVAILABLE
+        };
+        Router::new().route(ETCD_PROBE_PATH, get(probed)).fallback(dialed)
+    }
+
+    /// Like [`Import::routes`], but members that dial this one do not count.
+    #[deprecated(note = "use `Import::routes`")]
     pub fn peer_routes() -> Router {
         Router::new()
             .route(ETCD_PROBE_PATH, get(|| async { StatusCode::NOT_FOUND }))
@@ -112,7 +135,7 @@ impl Import {
 
     /// Replaces etcd's files, unless a peer responds as etcd.
     pub(crate) async fn commit(self) -> Result<(), Error> {
-        peer_client::ensure_no_etcd(&self.dialer, &others(&self.members, self.own)).await?;
+        peer_client::ensure_no_etcd(&self.dialer, &others(&self.members, self.own.member)).await?;
         let staged = self.staged;
         Ok(blocking(move || staged.commit()).await?)
     }
@@ -121,42 +144,50 @@ impl Import {
         let mut probes = FuturesUnordered::new();
         // The URLs whose latest probe has not found this server, with the reason.
         let mut missing: BTreeMap<&str, String> = BTreeMap::new();
-        let probed = self.members.iter().filter(|it| it.id != self.own || self.probes_itself);
-        for url in probed.flat_map(|it| &it.peer_urls) {
-            missing.insert(url, format!("{url}: no answer yet"));
-            probes.push(self.probe(url, Duration::ZERO));
+        for peer in others(&self.members, self.own.member) {
+            for url in &peer.peer_urls {
+                missing.insert(url, format!("{url}: no answer yet"));
+                probes.push(self.probe(peer.id, url, Duration::ZERO));
+            }
         }
+        let mut callers = self.callers.subscribe();
         let mut log = interval_at(Instant::now() + FIRST_LOG_DELAY, LOG_INTERVAL);
         while !self.has_quorum(&missing) {
             tokio::select! {
-                Some((url, program)) = probes.next() => {
+                Some((id, url, program)) = probes.next() => {
                     match program {
                         Program::Etcd => return Err(peer_client::running_etcd(url)),
                         Program::ThisServer => missing.remove(url),
                         Program::Unknown(reason) => missing.insert(url, reason),
                     };
-                    probes.push(self.probe(url, PROBE_INTERVAL));
+                    probes.push(self.probe(id, url, PROBE_INTERVAL));
                 }
+                _ = callers.changed() => {}
                 _ = log.tick() => tracing::warn!(
                     peers = missing.values().cloned().collect::<Vec<_>>().join("; "),
-                    "the import waits until a quorum of the members runs this server at their stored \
-                     peer URLs; until then etcd can still start on these data"
+                    "the import waits until a quorum of the members runs this server, and answers or \
+                     dials this one; until then etcd can still start on these data"
                 ),
             }
         }
         Ok(())
     }
 
-    async fn probe<'u>(&self, url: &'u str, delay: Duration) -> (&'u str, Program) {
+    async fn probe<'u>(
+        &self,
+        id: MemberId,
+        url: &'u str,
+        delay: Duration,
+    ) -> (MemberId, &'u str, Program) {
         sleep(delay).await;
-        (url, peer_client::probe(&self.dialer, url, VERSION_TIMEOUT).await)
+        (id, url, peer_client::probe(&self.dialer, id, url, VERSION_TIMEOUT).await)
     }
 
     /// A voter that has never served counts as present: it may have to join through this member first.
     fn has_quorum(&self, missing: &BTreeMap<&str, String>) -> bool {
         let absent = self.members.voters().filter(|voter| {
             let has_responded = voter.peer_urls.iter().any(|it| !missing.contains_key(it.as_str()));
-            has_served(voter) && !has_responded
+            has_served(voter) && !has_responded && !self.callers.borrow().contains(&voter.id)
         });
         absent.count() <= self.members.voters().count().saturating_sub(1) / 2
     }

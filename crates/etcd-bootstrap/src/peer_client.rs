@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::http::{Response, StatusCode};
 use bytes::Bytes;
-use etcd_membership::{ClusterId, Member};
+use etcd_membership::{ClusterId, Member, MemberId};
 use etcd_transport::Dialer;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -94,9 +94,9 @@ pub(crate) async fn cluster_version(
 /// `Configuration` with the URL of the first etcd that is found. Members that do not respond are ignored.
 pub async fn ensure_no_etcd(dialer: &Dialer, peers: &[&Member]) -> Result<(), Error> {
     let mut probes = JoinSet::new();
-    for url in peers.iter().flat_map(|peer| &peer.peer_urls) {
+    for (id, url) in peers.iter().flat_map(|peer| peer.peer_urls.iter().map(|url| (peer.id, url))) {
         let (dialer, url) = (dialer.clone(), url.clone());
-        probes.spawn(async move { (probe(&dialer, &url, ETCD_PROBE_TIMEOUT).await, url) });
+        probes.spawn(async move { (probe(&dialer, id, &url, ETCD_PROBE_TIMEOUT).await, url) });
     }
     while let Some(found) = probes.join_next().await {
         if let Ok((Program::Etcd, url)) = found {
@@ -106,9 +106,10 @@ pub async fn ensure_no_etcd(dialer: &Dialer, peers: &[&Member]) -> Result<(), Er
     Ok(())
 }
 
-/// Finds out what runs at a peer URL.
-pub(crate) async fn probe(dialer: &Dialer, url: &str, timeout: Duration) -> Program {
-    match dialer.get(url, ETCD_PROBE_PATH, timeout).await.map(|response| response.status()) {
+/// Finds out what runs at a peer URL of the member `id`.
+pub(crate) async fn probe(dialer: &Dialer, id: MemberId, url: &str, timeout: Duration) -> Program {
+    let path = format!("{ETCD_PROBE_PATH}?{id}");
+    match dialer.get(url, &path, timeout).await.map(|response| response.status()) {
         Ok(status) if status.is_success() => Program::Etcd,
         Ok(StatusCode::NOT_FOUND) => Program::ThisServer,
         Ok(status) => Program::Unknown(format!("{url} answered {status}")),

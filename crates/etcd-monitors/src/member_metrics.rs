@@ -52,14 +52,14 @@ pub fn register(state: &AppState, role: Role, clustering: &Clustering) {
         );
         families.gauges(
             "etcd_member_copy_refused",
-            "Whether this member refuses a process that has that one's id, but does not answer at its peer URLs.",
+            "Whether this member refuses a process that has that one's id, since another process has answered as that member.",
             members.iter().map(|(name, id)| {
                 (vec![("Remote", name.as_str())], raft.refuses_copy_of(*id).into())
             }),
         );
         families.gauges(
             "etcd_member_peer_urls_unconfirmed",
-            "Whether that member is connected, but has not answered this one at its current peer URLs.",
+            "Whether that member is connected, but this one cannot dial it, or has not done so at its current peer URLs.",
             members.iter().map(|(name, id)| {
                 (vec![("Remote", name.as_str())], raft.doubts_peer_urls_of(*id).into())
             }),

@@ -28,7 +28,7 @@ use crate::tasks::Tasks;
 
 /// The message for removed members, as in etcd.
 const REMOVED: &str = "cannot process message from removed member";
-/// The start of the message for a process that is not the one at the peer URLs of its member.
+/// The start of the message for a process that does not count as its member.
 pub(crate) const ANOTHER_PROCESS: &str = "another process is member";
 /// The most members that the gate remembers beside those of the log.
 const MAX_CONTACTS: usize = 64;
@@ -97,8 +97,10 @@ struct State {
     is_behind: bool,
     /// The last term in which this member led until the processes of a quorum of its followers ended.
     survived_term: Option<u64>,
-    /// The members of the log. While it is empty, those that were stored for a rejoin.
+    /// The members of the log. While it is empty, `stored`.
     addresses: Addresses,
+    /// The members at the time when this one joined or rejoined without data.
+    stored: Addresses,
     /// Further members that this one has heard of while it rejoins.
     contacts: Addresses,
     /// The members whose vote this one has taken because they lost their data.
@@ -120,12 +122,12 @@ impl Gate {
         tasks: Tasks,
     ) -> Gate {
         log.submit(record.save());
-        let encoded_history = encode(&record.history);
-        let state = Mutex::new(State { encoded_history, addresses, ..State::default() });
+        let (encoded_history, stored) = (encode(&record.history), addresses.clone());
+        let state = Mutex::new(State { encoded_history, addresses, stored, ..State::default() });
         let is_closed = AtomicBool::new(record.status == MemberStatus::Removed);
         Gate {
             member,
-            incarnations: Incarnations::load(log.clone()),
+            incarnations: Incarnations::new(),
             record: watch::Sender::new(record),
             is_closed,
             is_disputed: AtomicBool::default(),
@@ -224,15 +226,20 @@ impl Gate {
             let before = *record;
             change(record);
             if *record != before {
-                // A reported removal may be a mistake: of a forced member, or about an earlier member with this id.
-                if record.status != MemberStatus::Removed {
-                    self.log.submit(record.save());
-                }
+                self.save(*record);
                 self.state.lock().encoded_history = encode(&record.history);
                 self.is_closed.fetch_or(record.status == MemberStatus::Removed, Relaxed);
             }
             *record != before
         });
+    }
+
+    /// Stores a status that is certain. A reported removal may be a mistake: of a forced member, or about an earlier
+    /// member with this id.
+    pub(crate) fn save(&self, record: StatusRecord) {
+        if record.status != MemberStatus::Removed && !self.may_be_old_copy(record.status) {
+            self.log.submit(record.save());
+        }
     }
 
     /// Notes, and stores, that this member has applied its removal.
@@ -255,30 +262,24 @@ impl Gate {
             binds_terms: true,
             knows_roles: true,
             incarnation: self.incarnations.own,
+            is_copy: self.incarnations.is_refused.load(Relaxed),
         }
     }
 
-    /// Where the sender of a handshake must answer. This member's log may lack the entry that has added or moved it. So
-    /// the URLs in the sender's log count too if that is ahead in the same history; those of a copy lead to its original.
-    pub(crate) fn urls_of(&self, id: MemberId, handshake: Option<&Handshake>) -> Vec<String> {
-        let known = self.state.lock().addresses.get(&id.0).cloned();
-        let own = self.record().history;
-        let is_ahead = |it: &Handshake| own.matches(it.record.history) && it.last > self.log.last();
-        let newer = handshake.filter(|it| known.is_none() || is_ahead(it));
-        let urls = known.iter().chain(newer.map(|it| &it.urls)).flatten();
-        Vec::from_iter(BTreeSet::from_iter(urls.cloned()))
+    /// The peer URLs of a member in this one's own data.
+    pub(crate) fn urls_of(&self, id: MemberId) -> Vec<String> {
+        let in_log = self.state.lock().addresses.get(&id.0).cloned();
+        in_log
+            .or_else(|| Some(self.members.borrow().get(id)?.peer_urls.clone()))
+            .unwrap_or_default()
     }
 
-    /// A new member that lists only itself founds a cluster within moments, which may be too soon for a probe. It has
-    /// nothing to lose, so it takes a stranger's word that it has run before.
-    pub(crate) fn heed_unverified(&self, id: MemberId, handshake: Option<&Handshake>) {
-        let StatusRecord { status, history } = self.record();
-        if (status, history.origin) == (MemberStatus::Joining, Origin::None)
-            && handshake.is_some_and(|it| it.receiver_ran)
-            && !self.known_members().contains(&id.0)
-        {
-            self.observe(Event::RanBefore);
-        }
+    /// Whether this process has intact data that lack acknowledged entries, and no member has dialed it. It may be a
+    /// copy, so it does not rejoin, and leaves its data as they are.
+    pub(crate) fn may_be_old_copy(&self, status: MemberStatus) -> bool {
+        matches!(status, MemberStatus::Rejoining { witness: Some(_) })
+            && !self.incarnations.dialed.initialized()
+            && self.log.last().term > 0
     }
 
     /// Whether a member is known to have run.
@@ -378,14 +379,14 @@ impl Gate {
         is_bootstrapped && members.len() == 1 && members.removed().len() == 0
     }
 
-    /// Refuses members of other histories, processes that another one has replaced at their peer URLs, and all members
+    /// Refuses members of other histories, processes that another one has replaced, and all members
     /// once this one is removed.
     pub(crate) fn check(&self, remote: &Remote) -> Result<(), Status> {
         let own = self.record().history;
         match remote.record {
             _ if self.is_closed() => Err(Status::unavailable("the member is stopping")),
             Some(theirs) if !own.matches(theirs.history) => Err(mismatch(own, theirs.history)),
-            _ if remote.claim().is_some_and(|it| !self.incarnations.is_verified(it)) => {
+            _ if remote.claim().is_some_and(|it| !self.incarnations.is_admitted(it)) => {
                 Err(Status::unavailable(format!("{ANOTHER_PROCESS} {} now", remote.id)))
             }
             _ => Ok(()),
@@ -424,10 +425,21 @@ impl Gate {
         Err(Status::unavailable(format!("member {} {predicate}", self.member)))
     }
 
-    /// Notes that this member was removed, if that is why a call has failed. That holds until it stops.
+    /// Notes that this member was removed, or that this process is a copy, if that is why a call has failed.
     pub(crate) fn record_refusal(&self, status: &Status) {
         if status.code() == Code::PermissionDenied && status.message() == REMOVED {
             self.observe(Event::Removed);
+        }
+        if status.code() == Code::Unauthenticated && status.message().starts_with(ANOTHER_PROCESS) {
+            self.incarnations.is_refused.store(true, Relaxed);
+        }
+    }
+
+    /// Notes a stream to this process. Its own do not count: a copy may reach itself at a URL on `localhost`.
+    pub(crate) fn record_dialed(&self, by: MemberId) {
+        if by != self.member {
+            self.incarnations.is_refused.store(false, Relaxed);
+            let _ = self.incarnations.dialed.set(());
         }
     }
 
@@ -473,6 +485,15 @@ impl Gate {
         if !members.is_empty() {
             state.addresses.clone_from(members);
         }
+    }
+
+    /// Completes the members of a log that is still being received, since its leader may be unable to dial this member.
+    pub(crate) fn members_to_dial(&self, mut in_log: Addresses) -> Addresses {
+        if !in_log.contains_key(&self.member.0) || !self.status().may_campaign() {
+            let state = self.state.lock();
+            in_log.extend(state.stored.clone().into_iter().chain(state.contacts.clone()));
+        }
+        in_log
     }
 
     pub(crate) fn survived_term(&self) -> Option<u64> {

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::http::StatusCode;
+use axum::http::request::Parts;
 use axum::middleware::{Next, from_fn};
 use etcd_membership::{ClusterId, MemberId};
 use etcd_proto::raftpb::peer_server::{Peer, PeerServer};
@@ -38,10 +39,10 @@ use crate::peer_stream::connection_driver::RequestHandler;
 use crate::peer_stream::framing::UPGRADE;
 use crate::peer_stream::message_stream::MessageStream;
 use crate::peer_stream::reverse_calls::ReverseCalls;
-use crate::peer_stream::route::{MAX_MESSAGE_BYTES, header};
+use crate::peer_stream::route::{MAX_MESSAGE_BYTES, calling_member, header};
 use crate::snapshot::transfer::{self, Duplex, SnapshotReceiver};
 use crate::snapshot::{self, SnapshotFiles};
-use crate::{Applied, DiskSpace, Metrics, Position};
+use crate::{Applied, DiskSpace, Identity, Metrics, Position};
 
 /// The limit of a message of a snapshot transfer. The largest lists the files, with about 100 bytes for each.
 const MAX_OFFER_BYTES: usize = 16 << 20;
@@ -102,11 +103,12 @@ impl PeerService {
         });
         let service = self.clone();
         route.route_layer(from_fn(move |request: axum::extract::Request, next: Next| {
-            let (shared, headers) = (service.shared(), request.headers().clone());
+            let shared = service.shared();
             async move {
+                let (parts, body) = request.into_parts();
                 match shared {
-                    Ok(shared) if shared.may_upgrade(&MetadataMap::from_headers(headers)).await => {
-                        Ok(next.run(request).await)
+                    Ok(shared) if shared.may_upgrade(&parts).await => {
+                        Ok(next.run(axum::extract::Request::from_parts(parts, body)).await)
                     }
                     _ => Err(StatusCode::PRECONDITION_FAILED),
                 }
@@ -165,16 +167,13 @@ impl Shared {
         metadata
     }
 
-    /// As [`Shared::admit`] up to the gate, without a reason or a log line.
-    async fn may_upgrade(&self, metadata: &MetadataMap) -> bool {
-        let has = |name, value: String| metadata.get(name).is_some_and(|it| *it == value);
-        let is_addressed = has(header::CLUSTER, self.cluster.to_string())
-            && has(header::TO, self.handler.member.to_string());
-        if !is_addressed {
-            return false;
-        }
-        self.handler.peers.gate().incarnations().record_reached();
-        is_probe(metadata) || self.verify(metadata).await.is_ok()
+    /// As [`Shared::admit`] up to the gate, without a reason.
+    async fn may_upgrade(&self, request: &Parts) -> bool {
+        let own = Identity { member: self.handler.member, cluster: self.cluster };
+        let Some(from) = calling_member(&request.headers, own) else { return false };
+        self.handler.peers.gate().record_dialed(from);
+        let metadata = MetadataMap::from_headers(request.headers.clone());
+        is_probe(&metadata) || self.verify(&metadata, request.extensions.get()).await.is_ok()
     }
 
     /// Checks a stream whose address is right. `connection` is for the log.
@@ -183,8 +182,9 @@ impl Shared {
         metadata: &MetadataMap,
         connection: Option<&Connection>,
     ) -> Result<Remote, Status> {
-        let (peers, from) = (&self.handler.peers, sender(metadata));
-        let admitted = self.verify(metadata).await.and_then(|()| self.pass_gate(metadata));
+        let from = sender(metadata);
+        let admitted =
+            self.verify(metadata, connection).await.and_then(|()| self.pass_gate(metadata));
         admitted.inspect_err(|status| match status.code() {
             Code::FailedPrecondition => {
                 tracing::warn!(remote_peer_id = %from, "{}", status.message())
@@ -193,26 +193,18 @@ impl Shared {
                 local_member_id = %self.handler.member, removed_member_id = %from,
                 "rejected Raft message from removed member"
             ),
-            Code::Unauthenticated => {
-                let claim = (from, Handshake::incarnation(Handshake::read(metadata).as_ref()));
-                if peers.gate().incarnations().record_refused(claim, peers.timing().max_wait()) {
-                    tracing::warn!(
-                        remote_peer_id = %from, remote_addr = connection.map(Connection::address),
-                        reason = status.message(), "refused a process that is not at its member's peer URLs"
-                    );
-                }
-            }
             _ => {}
         })
     }
 
-    /// Refuses removed members, and processes that do not answer at the peer URLs of their members.
-    async fn verify(&self, metadata: &MetadataMap) -> Result<(), Status> {
-        let (gate, handshake) = (self.handler.peers.gate(), Handshake::read(metadata));
+    /// Refuses removed members, and copies.
+    async fn verify(&self, metadata: &MetadataMap, via: Option<&Connection>) -> Result<(), Status> {
+        let handshake = Handshake::read(metadata);
         let remote = Remote::new(sender(metadata), handshake.as_ref());
-        gate.check_removed(&remote)?;
-        gate.heed_unverified(remote.id, handshake.as_ref());
-        self.verifier.verify(remote, handshake.as_ref()).await.map_err(Status::unauthenticated)
+        self.handler.peers.gate().check_removed(&remote)?;
+        let Some(claim) = remote.claim() else { return Ok(()) };
+        let was_refused = handshake.is_some_and(|it| it.is_copy);
+        self.verifier.verify(claim, was_refused, via.map_or("", Connection::address)).await
     }
 
     fn pass_gate(&self, metadata: &MetadataMap) -> Result<Remote, Status> {
@@ -248,7 +240,7 @@ impl Shared {
             let message = format!("member ID mismatch: this is {}, not {to}", self.handler.member);
             return Err(Status::failed_precondition(message));
         }
-        self.handler.peers.gate().incarnations().record_reached();
+        self.handler.peers.gate().record_dialed(sender(metadata));
         Ok(())
     }
 
@@ -308,7 +300,7 @@ fn sender(metadata: &MetadataMap) -> MemberId {
 
 /// Whether the member that opened a stream accepts requests on it.
 fn accepts_requests(metadata: &MetadataMap) -> bool {
-    metadata.contains_key(header::REVERSE)
+    header::REVERSE.iter().any(|name| metadata.contains_key(*name))
 }
 
 /// Whether a stream was opened only for the handshake of its response.

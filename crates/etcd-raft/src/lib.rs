@@ -8,7 +8,7 @@
 //!
 //! For data of a member that does not run: [`force_new_cluster`] removes all other members, [`LogImport`] fills a new
 //! log with the entries of another server, and [`replay`] applies the rest of a log to a copy of the state.
-//! [`mark_rejoining`] and [`mark_restored`] prepare the log of a member that has lost its data, or was restored.
+//! [`mark_joining`], [`mark_rejoining`] and [`mark_restored`] prepare the log of a new, an emptied and a restored member.
 //!
 //! Never in this crate: the meaning of a command. Never in its interface: openraft's types.
 //!
@@ -61,11 +61,13 @@ pub use log::hard_state::HardState;
 pub use log::identity::Identity;
 pub use log::import::LogImport;
 pub use log::stats::LogStats;
-pub use log::status_record::{history_id, is_recovering, mark_rejoining, mark_restored};
+pub use log::status_record::{
+    history_id, is_recovering, mark_joining, mark_rejoining, mark_restored,
+};
 pub use membership::{Membership, RaftMember};
 pub use metrics::{Metrics, PeerMetrics, Transfers};
 pub use peer_stream::message_stream::ConnectFramed;
-pub use peer_stream::route::Connect;
+pub use peer_stream::route::{Connect, calling_member};
 pub use position::Position;
 pub use raft::{Options, Progress, Raft, check_state};
 pub use recovery::history::first_term;

@@ -27,6 +27,7 @@ use crate::gate::incarnations::Incarnation;
 use crate::leadership::{Leadership, Peer, Response};
 use crate::outbound::acknowledged_log::AcknowledgedLog;
 use crate::outbound::priorities::Priorities;
+use crate::peer_stream::call::ping_request;
 use crate::peer_stream::connection::PeerConnection;
 use crate::peer_stream::connection_driver::{ConnectionOptions, RequestHandler};
 use crate::peer_stream::message_stream::Connector;
@@ -163,27 +164,40 @@ impl Peers {
         if let Some(connection) = known.connections.get(&(member, purpose)) {
             return connection.clone();
         }
-        let connection = self.open(member, known.urls(member, urls), purpose);
+        let down_for = known.control(member).map(PeerConnection::disconnected_for);
+        let since = Instant::now() - down_for.unwrap_or_default();
+        let connection = self.open(member, known.urls(member, urls), purpose, since);
         known.connections.insert((member, purpose), connection.clone());
         connection
     }
 
     /// A connection to a member that this one's log may not name. It is closed when it is dropped.
     pub(crate) fn temporary_connection(&self, member: u64, urls: &[String]) -> PeerConnection {
-        self.open(member, PeerUrls::new(urls), Purpose::Change)
+        self.open(member, PeerUrls::new(urls), Purpose::Change, Instant::now())
     }
 
-    /// Finds out which process answers as this member at these URLs.
-    pub(crate) fn probe(
+    /// Finds out which process answers as a member, at the peer URLs in this one's own data.
+    pub(crate) async fn probe(&self, member: MemberId) -> Option<Incarnation> {
+        let route = self.route(member.0, PeerUrls::new(&self.gate().urls_of(member)));
+        probe(route, self.shared.connector.clone(), self.shared.timing.max_wait()).await
+    }
+
+    /// Whether the admitted process of a member answers a ping on a stream that is open already.
+    pub(crate) async fn answers_on_open_stream(&self, member: MemberId) -> bool {
+        let connection = self.shared.known.lock().control(member.0).cloned();
+        let Some(open) = connection.filter(|it| it.connected_since().is_some()) else {
+            return false;
+        };
+        open.call(ping_request()).await.is_ok()
+    }
+
+    fn open(
         &self,
-        member: MemberId,
-        urls: &[String],
-    ) -> impl Future<Output = Result<Incarnation, String>> + Send + use<> {
-        let route = self.route(member.0, PeerUrls::new(urls));
-        probe(route, self.shared.connector.clone(), self.shared.timing.max_wait())
-    }
-
-    fn open(&self, member: u64, urls: PeerUrls, purpose: Purpose) -> PeerConnection {
+        member: u64,
+        urls: PeerUrls,
+        purpose: Purpose,
+        since: Instant,
+    ) -> PeerConnection {
         let shared = &self.shared;
         let response_timeout = match purpose {
             Purpose::Append | Purpose::Control | Purpose::Propose => shared.timing.disk_timeout(),
@@ -211,7 +225,7 @@ impl Peers {
             handler: (purpose == Purpose::Control).then(|| self.request_handler()),
             metrics: shared.metrics.peer(MemberId(member)),
         };
-        PeerConnection::new(options, &shared.tasks)
+        PeerConnection::new(options, since, &shared.tasks)
     }
 
     /// Sets the members and their peer URLs. Connections use them from the next attempt to connect on; those to
@@ -229,14 +243,12 @@ impl Peers {
         }
     }
 
-    /// Sends a message to each of these members that is not connected. Only then does this member find out whether it
+    /// Sends a message to each of these members to which this one has no stream. Only then does this member find out whether it
     /// can be reached. The result completes when all have answered or failed, and may be dropped.
     pub(crate) fn ping(&self, members: &BTreeMap<u64, Vec<String>>) -> impl Future + Send + use<> {
-        let (own, now) = (self.shared.member.0, Instant::now());
-        let others =
-            members.iter().filter(|(id, _)| **id != own && !self.is_connected_since(**id, now));
-        let pings: Vec<_> =
-            others.map(|(id, urls)| self.connection(*id, urls, Purpose::Control).ping()).collect();
+        let others = members.iter().filter(|(id, _)| **id != self.shared.member.0);
+        let connections = others.map(|(id, urls)| self.connection(*id, urls, Purpose::Control));
+        let pings = Vec::from_iter(connections.filter(|it| !it.is_connected()).map(|it| it.ping()));
         join_all(pings)
     }
 
@@ -296,7 +308,7 @@ impl Peers {
     /// What the connections show of a member.
     pub(crate) fn peer(&self, member: u64) -> Peer {
         let known = self.shared.known.lock();
-        let connection = known.connections.get(&(member, Purpose::Control));
+        let connection = known.control(member);
         Peer {
             matched: 0,
             priority: self.priorities().of(member),
@@ -357,8 +369,10 @@ impl Peers {
     /// Whether the connection for heartbeats and votes to this member has been up all the time since then.
     pub(crate) fn is_connected_since(&self, member: u64, moment: Instant) -> bool {
         let known = self.shared.known.lock();
-        let connection = known.connections.get(&(member, Purpose::Control));
-        connection.and_then(PeerConnection::connected_since).is_some_and(|since| since < moment)
+        known
+            .control(member)
+            .and_then(PeerConnection::connected_since)
+            .is_some_and(|since| since < moment)
     }
 
     /// Whether a member has answered this one at its current peer URLs.
@@ -369,8 +383,7 @@ impl Peers {
     /// How long the connection for heartbeats to this member has been down.
     pub(crate) fn disconnected_for(&self, member: u64) -> Duration {
         let known = self.shared.known.lock();
-        let connection = known.connections.get(&(member, Purpose::Control));
-        connection.map_or(Duration::ZERO, PeerConnection::disconnected_for)
+        known.control(member).map_or(Duration::ZERO, PeerConnection::disconnected_for)
     }
 
     fn route(&self, member: u64, urls: PeerUrls) -> Route {
@@ -386,6 +399,10 @@ impl Peers {
 }
 
 impl KnownPeers {
+    fn control(&self, member: u64) -> Option<&PeerConnection> {
+        self.connections.get(&(member, Purpose::Control))
+    }
+
     /// The peer URLs of a member; `urls` if it is not known yet.
     fn urls(&mut self, member: u64, urls: &[String]) -> PeerUrls {
         self.urls.entry(member).or_insert_with(|| PeerUrls::new(urls)).clone()

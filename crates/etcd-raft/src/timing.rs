@@ -141,6 +141,12 @@ impl Timing {
         self.election_timeout
     }
 
+    /// How long the stream of a new process waits for an answer at its member's peer URLs. It is shorter than
+    /// [`Timing::redial_after`], so that no call of that process fails.
+    pub(crate) fn probe_wait(self) -> Duration {
+        self.election_timeout / 2
+    }
+
     /// How long a follower fails to connect to its leader before it reports that, given their last round trip.
     pub(crate) fn unreachable_after(self, round_trip: Duration) -> Duration {
         self.election_timeout + (round_trip * CONNECT_ROUND_TRIPS).min(self.max_wait())

@@ -111,9 +111,9 @@ impl Operator<'_> {
         copy.start();
         let has_logged = |part: &str| copy.process().lines().iter().any(|line| line.contains(part));
         let has_served = || has_logged("ready to serve client requests");
-        self.kill(&[self.target]);
-        let is_decided = || (has_logged("only if it answers at") || has_served()).then_some(());
+        let is_decided = || (has_logged("counts as a copy") || has_served()).then_some(());
         self.nemesis.wait(Property::Recovery, "the refusal of the copy", is_decided)?;
+        self.kill(&[self.target]);
         sleep(self.duration);
         self.nemesis.wait_for_writes(&self.others())?;
         self.nemesis.recover()?;

@@ -12,7 +12,7 @@ use etcd_tests::process::{
 use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, History, Signal, ports};
 
-use super::volumes::start_copy;
+use super::volumes::{ORIGINAL_RUNS, start_copy};
 
 const PAGE: &str = include_str!("../../../deploy/manual/rehearse.md");
 const CLEAN_START: &str = r#"env -i PATH="$PATH" etcd "#;
@@ -86,6 +86,7 @@ fn a_rehearsal_leaves_the_members_the_data_and_the_archive_alone() {
 
     // The operator starts the volumes' snapshots as they are, and leaves them running.
     let copies = Vec::from_iter((0..3).map(|index| start_copy(&cluster, index)));
+    copies.iter().for_each(|copy| drop(copy.process().wait_for_line(ORIGINAL_RUNS)));
     for member in &mut cluster.members {
         member.stop(Signal::TERM);
         load.wait_for_more(3);

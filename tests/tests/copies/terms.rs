@@ -30,6 +30,14 @@ fn assert_later(member: &Member, (cluster, term): (u64, u64)) {
 }
 
 #[test]
+fn a_new_cluster_begins_at_term_2() {
+    let home = tempfile::tempdir().expect("a directory");
+    let mut member = Member::standalone(home.path());
+    member.start_serving();
+    assert_eq!(seen(&member).1, 2);
+}
+
+#[test]
 fn each_restore_with_the_same_token_has_a_later_term() {
     if !server_is_ours() {
         return;

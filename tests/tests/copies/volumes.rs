@@ -1,4 +1,4 @@
-//! A member is the process at its peer URL. One on a copy of its volume, elsewhere, is not.
+//! A process on a copy of a member's volume stays out once its original has answered.
 
 use std::time::Duration;
 
@@ -9,9 +9,8 @@ use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Member, NetworkNamespace, Signal, ports};
 
-const REFUSED: &str = "refused a process that is not at its member's peer URLs";
-const ORIGINAL_RUNS: &str = "another process is member";
-const ORIGINAL_IS_DOWN: &str = "only if it answers at";
+const REFUSED: &str = "refused a process";
+pub(super) const ORIGINAL_RUNS: &str = "counts as a copy";
 /// How long a test watches for what must not happen. A slow machine can only hide it.
 const WATCHED: Duration = Duration::from_secs(3);
 
@@ -51,17 +50,16 @@ fn a_copy_is_reported_and_takes_nothing_over_while_its_original_restarts() {
     if !server_is_ours() {
         return;
     }
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     put(&cluster.members[0], "old");
     let copy = start_copy(&cluster, 2);
+    copy.process().wait_for_line(ORIGINAL_RUNS);
     cluster.members[2].stop(Signal::TERM);
     put(&cluster.members[0], "new");
     assert!(copy.stays_unready(WATCHED), "the copy serves");
-    copy.process().wait_for_line(ORIGINAL_IS_DOWN);
 
     let client = cluster.members[2].start_serving();
     eventually("the new key", || client.get("new", Consistency::Serializable).ok()?);
-    copy.process().wait_for_line(ORIGINAL_RUNS);
     for member in &cluster.members[..2] {
         member.process().wait_for_line(REFUSED);
     }
@@ -69,15 +67,16 @@ fn a_copy_is_reported_and_takes_nothing_over_while_its_original_restarts() {
     assert!(!copy.is_ready());
 }
 
-/// The copy has the whole log, so only its address speaks against it.
+/// The copy has the whole log, so only its earlier refusal speaks against it.
 #[test]
-fn a_copy_completes_no_quorum() {
+fn a_refused_copy_completes_no_quorum() {
     if !server_is_ours() {
         return;
     }
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(2).default_timeouts());
-    cluster.members[1].kill();
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(2));
     let copy = start_copy(&cluster, 1);
+    copy.process().wait_for_line(ORIGINAL_RUNS);
+    cluster.members[1].kill();
     // It has never met the original since its start.
     cluster.members[0].kill();
     cluster.members[0].start();
@@ -86,6 +85,43 @@ fn a_copy_completes_no_quorum() {
     cluster.members[1].start_serving();
     put(&cluster.members[0], "key");
     assert!(!copy.is_ready());
+}
+
+#[test]
+fn a_copy_of_a_lone_voter_that_stores_its_own_url_does_not_take_the_learner() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(2));
+    let [voter, learner] = &mut cluster.members[..] else { unreachable!("two members") };
+    voter.set_flag("--initial-cluster", &format!("m1={}", voter.peer_url));
+    voter.start_serving().add_learner(&learner.peer_url).expect("a learner");
+    learner.set_flag("--initial-cluster-state", "existing");
+    learner.start_serving();
+    let mut copy = start_copy(&cluster, 0);
+    put(&copy, "drill");
+    copy.client().update_member(copy.id(), copy.flag("--listen-peer-urls")).expect("a change");
+    // A new process, which nobody has refused yet.
+    copy.kill();
+    copy.start();
+    copy.process().wait_for_line(ORIGINAL_RUNS);
+    put(&cluster.members[0], "real");
+    let learner = cluster.members[1].client();
+    eventually("the real key", || learner.get("real", Consistency::Serializable).ok()?);
+    assert_eq!(learner.get("drill", Consistency::Serializable), Ok(None));
+}
+
+#[test]
+fn doctor_reports_a_link_that_has_lost_one_direction() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(2).default_timeouts());
+    let moved = &mut cluster.members[1];
+    moved.kill();
+    moved.set_flag("--listen-peer-urls", &format!("http://127.0.0.1:{}", ports::free()));
+    moved.start_serving();
+    report_with(&cluster.members[0], "peer-urls: m2 ");
 }
 
 #[test]
@@ -151,22 +187,13 @@ fn a_second_update_mends_a_mistyped_peer_url_that_the_quorum_depends_on() {
     let id = cluster.members[1].id();
     let [mistyped, url] = [(); 2].map(|()| format!("http://127.0.0.1:{}", ports::free()));
     eventually("the change", || cluster.members[0].client().update_member(id, &mistyped).ok());
-    // The other member may restart, since it remembers the process.
-    for _ in 0..2 {
+    for restarted in [0, 1] {
         if server_is_ours() {
             report_with(&cluster.members[0], "peer-urls: m2 ");
         }
-        cluster.members[0].kill();
-        cluster.members[0].start_serving();
-    }
-    cluster.members[1].kill();
-    cluster.members[1].set_flag("--listen-peer-urls", &url);
-    cluster.members[1].start();
-    if server_is_ours() {
-        let report = report_with(&cluster.members[0], "copy: m2 ");
-        let first_advice = report.split("no-quorum: ").next().expect("a first part");
-        assert!(first_advice.contains(&mistyped), "{report}");
-        assert!(first_advice.contains(&format!("member update {id:x}")), "{report}");
+        cluster.members[restarted].kill();
+        cluster.members[1].set_flag("--listen-peer-urls", &url);
+        cluster.members[restarted].start_serving();
     }
     eventually("the correction", || cluster.members[0].client().update_member(id, &url).ok());
     put(&cluster.members[1], "key");

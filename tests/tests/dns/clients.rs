@@ -1,7 +1,7 @@
 //! The proxies and etcdctl find members by SRV records.
 
-use super::EtcOverride;
 use super::server::{self, Server};
+use etcd_tests::EtcOverride;
 use etcd_tests::cluster::ADDRESSES;
 use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Member, NetworkNamespace, Signal, http_client};

@@ -1,9 +1,9 @@
 //! Members resolve the names of their peers as Go does.
 
-use super::etc_override::EtcOverride;
 use super::peers::{namespaces, start_at};
 use super::server::{self, DOMAIN, Server};
 use etcd_test_certificates::Authority;
+use etcd_tests::EtcOverride;
 use etcd_tests::cluster::ADDRESSES;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl};

@@ -1,7 +1,7 @@
 //! Members reach each other over IPv6 zones, past addresses that drop packets, and through proxies.
 
-use super::etc_override::EtcOverride;
 use super::{PEER_PORT, server};
+use etcd_tests::EtcOverride;
 use etcd_tests::cluster::ADDRESSES;
 use etcd_tests::{Cluster, ClusterConfig};
 use std::io::{self, BufRead, BufReader, Write};

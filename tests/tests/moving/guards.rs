@@ -115,9 +115,8 @@ fn members_at_other_peer_urls_leave_the_data_to_etcd() {
     assert_serve_the_key(&cluster.members);
 }
 
-/// The moved member reaches the other one, which would then be left alone with etcd's data.
 #[test]
-fn a_member_that_has_left_its_stored_url_is_no_part_of_the_quorum() {
+fn a_member_that_can_only_dial_out_completes_the_quorum() {
     if !server_is_ours() {
         return;
     }
@@ -129,12 +128,21 @@ fn a_member_that_has_left_its_stored_url_is_no_part_of_the_quorum() {
     moved.set_flag("--listen-peer-urls", &url);
     moved.set_flag("--initial-advertise-peer-urls", &url);
     moved.start();
-    let other_address = other.peer_url.trim_start_matches("http://");
-    eventually("a member that waits only for itself", || {
-        assert_not_imported(moved);
-        let mut lines = moved.process().lines().into_iter();
-        lines.find(|line| line.contains(WAITING) && !line.contains(other_address))
-    });
+    assert_serve_the_key(&cluster.members);
+}
+
+/// As if the peer's stored URL were on `localhost`.
+#[test]
+fn a_member_does_not_take_its_own_answer_for_that_of_a_peer() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = stopped_etcd(2, |_| ());
+    let [member, peer] = &mut cluster.members[..] else { panic!("there are two members") };
+    member.set_flag("--listen-peer-urls", &format!("{},{}", member.peer_url, peer.peer_url));
+    member.start();
+    assert!(member.process().wait_for_line("Misdirected").contains(WAITING));
+    assert_not_imported(member);
 }
 
 #[test]

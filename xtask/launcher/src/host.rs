@@ -44,11 +44,9 @@ const MANUAL: &[Prerequisite] = &[
     DEBIAN_KEYRING,
     program("systemd-nspawn", "systemd-container", "to boot hosts"),
 ];
-const NODE: &[Prerequisite] = &[
-    AUTHORITIES,
-    DEBIAN_KEYRING,
-    program("nft", "nftables", "for the Services of a Kubernetes node"),
-];
+const NFT: Prerequisite =
+    program("nft", "nftables", "for firewalls, and the Services of a Kubernetes node");
+const NODE: &[Prerequisite] = &[AUTHORITIES, DEBIAN_KEYRING, NFT];
 const SYSUSERS: Prerequisite = program("systemd-sysusers", "systemd", "to create the unit's user");
 const SUITES: &[Prerequisite] = &[
     PYTHON,
@@ -81,6 +79,7 @@ const GO_COMMANDS: &[&str] = &[
     "test --full",
     "parity",
     "sweep",
+    "upgrade",
     "figures",
     "suites",
     "manual-check",
@@ -93,10 +92,10 @@ const PACKAGES: &[(&str, &[&[Prerequisite]])] = &[
     ("test --full", &[CLUSTER_TESTS, MANUAL, NODE, SUITES]),
     ("test --full --release", &[DIST, DIST_CHECK]),
     ("parity", &[CLUSTER_TESTS]),
-    ("sweep", &[CLUSTER_TESTS]),
+    ("sweep", &[CLUSTER_TESTS, &[NFT]]),
     ("figures", &[CLUSTER_TESTS]),
     ("torture", &[CLUSTER_TESTS]),
-    ("upgrade", &[CLUSTER_TESTS]),
+    ("upgrade", &[CLUSTER_TESTS, &[NFT]]),
     ("codegen", &[&[CURL]]),
     ("suites", &[SUITES]),
     ("manual-check", &[MANUAL]),

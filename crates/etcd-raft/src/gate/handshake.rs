@@ -7,7 +7,7 @@ use crate::Position;
 use crate::gate::incarnations::Incarnation;
 use crate::log::status_record::{StatusRecord, encode};
 
-const HEADER: &str = "x-raft-handshake-bin";
+pub(crate) const HEADER: &str = "x-raft-handshake-bin";
 
 /// Sent with the request and with the response. Releases up to 0.1.1 send none.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -29,6 +29,9 @@ pub(crate) struct Handshake {
     /// The sender's process.
     #[serde(default)]
     pub(crate) incarnation: Incarnation,
+    /// Whether a member has refused the sender as a copy. The receiver may have restarted since, or be another one.
+    #[serde(default)]
+    pub(crate) is_copy: bool,
 }
 
 impl Handshake {

@@ -1,28 +1,27 @@
-//! Finds out whether the process that opens a stream is the one at the peer URLs of its member.
+//! Admits the process that opens a stream, unless another one answers as its member (`SAFETY.md#copies`).
 
 use std::collections::BTreeMap;
 
+use futures_util::future::join;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
 
-use crate::gate::handshake::Handshake;
-use crate::gate::incarnations::{Claim, Incarnation};
-use crate::gate::{ANOTHER_PROCESS, Remote};
+use crate::gate::ANOTHER_PROCESS;
+use crate::gate::incarnations::Claim;
 use crate::outbound::Peers;
 use crate::tasks::Tasks;
 
 /// The most probes in flight.
 const MAX_PROBES: usize = 64;
 
-/// The process that a probe has found, or why it has found none. `None` until it ends.
-type Probe = watch::Receiver<Option<Result<Incarnation, String>>>;
-
-/// Dials back the senders that are not known yet.
+/// Looks for the original of each sender that is not admitted yet.
 pub(crate) struct Verifier {
     peers: Peers,
     tasks: Tasks,
-    /// All streams of a process share one.
-    probes: Mutex<BTreeMap<Claim, Probe>>,
+    /// All streams of a process share one probe. It cancels its token when it ends.
+    probes: Mutex<BTreeMap<Claim, CancellationToken>>,
 }
 
 impl Verifier {
@@ -30,51 +29,63 @@ impl Verifier {
         Verifier { peers, tasks, probes: Mutex::default() }
     }
 
-    /// The error says why the sender does not count as its member. Both ends of the stream log it.
+    /// A sender that `was_refused` before is admitted only if it answers at the peer URLs. Its `address` is for the log.
     pub(crate) async fn verify(
         &self,
-        sender: Remote,
-        handshake: Option<&Handshake>,
-    ) -> Result<(), String> {
-        let gate = self.peers.gate();
-        let Some(claim) = sender.claim().filter(|it| !gate.incarnations().is_verified(*it)) else {
+        claim: Claim,
+        was_refused: bool,
+        address: &str,
+    ) -> Result<(), Status> {
+        let (incarnations, timing) = (self.peers.gate().incarnations(), self.peers.timing());
+        if incarnations.is_admitted(claim) {
             return Ok(());
-        };
-        let urls = gate.urls_of(sender.id, handshake);
-        let mut probe = self.probe(claim, &urls).ok_or("too many members are being verified")?;
-        let found = tokio::select! {
-            biased;
-            () = gate.incarnations().verified(claim) => return Ok(()),
-            found = probe.wait_for(Option::is_some) => found.ok().and_then(|found| found.clone()),
-        };
-        let (id, urls) = (sender.id, urls.join(","));
-        match found.ok_or("the member is stopping")? {
-            Ok(found) if found == claim.1 => Ok(()),
-            Ok(_) => Err(format!(
-                "{ANOTHER_PROCESS} {id} at {urls}, so the one that has dialed runs on a copy of that \
-                 member's data: stop it, or restore its data as a cluster of their own"
-            )),
-            Err(error) => Err(format!(
-                "a process counts as member {id} only if it answers at {urls}: if it runs on a copy of that \
-                 member's data, stop it; if the member has moved, run `etcdctl member update`; otherwise, \
-                 or without a quorum, make it reachable there ({error})"
-            )),
         }
+        let probe = self.probe(claim, address.to_owned());
+        let probe =
+            probe.ok_or_else(|| Status::unavailable("too many members are being probed"))?;
+        let answers = join(
+            timeout(timing.probe_wait(), probe.cancelled()),
+            timeout(timing.leader_timeout(), self.peers.answers_on_open_stream(claim.0)),
+        );
+        let has_original = tokio::select! {
+            biased;
+            () = incarnations.admitted(claim) => return Ok(()),
+            (_, on_stream) = answers => on_stream == Ok(true),
+        };
+        if !has_original && !was_refused && !incarnations.is_copy(claim, timing.max_wait()) {
+            incarnations.admit(claim);
+            return Ok(());
+        }
+        record_copy(&self.peers, claim, address);
+        Err(Status::unauthenticated(format!(
+            "{ANOTHER_PROCESS} {}, so this one counts as a copy of its data: stop it; if this one is \
+             to be the member, stop the other, and then restart this one",
+            claim.0
+        )))
     }
 
-    /// Starts a probe, unless one is in flight. It outlasts the stream that waits for it, since a slow network may
-    /// need longer for two connections in a row than the sender waits.
-    fn probe(&self, claim: Claim, urls: &[String]) -> Option<Probe> {
+    /// Starts a probe, unless one is in flight. It outlasts the wait for it, since a late answer still counts.
+    fn probe(&self, claim: Claim, address: String) -> Option<CancellationToken> {
         let mut probes = self.probes.lock();
-        probes.retain(|_, probe| probe.borrow().is_none() && probe.has_changed().is_ok());
+        probes.retain(|_, probe| !probe.is_cancelled());
         if !probes.contains_key(&claim) && probes.len() < MAX_PROBES {
-            let (result, probe) = watch::channel(None);
-            let probing = self.peers.probe(claim.0, urls);
+            let (peers, ended) = (self.peers.clone(), probes.entry(claim).or_default().clone());
             self.tasks.spawn_connection(async move {
-                result.send_replace(Some(probing.await));
+                if let Some(found) = peers.probe(claim.0).await {
+                    peers.gate().incarnations().admit((claim.0, found));
+                    record_copy(&peers, claim, &address);
+                }
+                ended.cancel();
             });
-            probes.insert(claim, probe);
         }
         probes.get(&claim).cloned()
+    }
+}
+
+fn record_copy(peers: &Peers, claim: Claim, remote_addr: &str) {
+    if peers.gate().incarnations().record_copy(claim) {
+        tracing::warn!(
+            remote_peer_id = %claim.0, remote_addr, "refused a process, since another one answers as its member"
+        );
     }
 }

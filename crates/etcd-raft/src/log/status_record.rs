@@ -1,4 +1,4 @@
-//! The marks of the raft log that hold a member's status, its history, and the peers that it rejoins.
+//! The marks of the raft log that hold a member's status, its history, and the peers that it joins.
 
 use std::collections::BTreeMap;
 
@@ -64,9 +64,14 @@ impl StatusRecord {
 /// it may have forgotten, and neither votes nor acknowledges before it knows.
 pub fn mark_rejoining(members: &[Member]) -> Vec<LogOperation> {
     let record = StatusRecord::new(MemberStatus::Rejoining { witness: None }, Origin::None);
+    vec![record.save(), mark_joining(members)]
+}
+
+/// The operation that prepares the new log of a member that was added to a cluster. The member then dials `members`,
+/// and so gets the log even if they cannot dial it.
+pub fn mark_joining(members: &[Member]) -> LogOperation {
     let addresses = members.iter().map(|member| (member.id.0, member.peer_urls.clone()));
-    let value = encode(&addresses.collect::<Addresses>());
-    vec![record.save(), LogOperation::Mark { name: PEERS, value }]
+    LogOperation::Mark { name: PEERS, value: encode(&addresses.collect::<Addresses>()) }
 }
 
 /// The operations that begin a new history in the log of a member that was restored from a snapshot; none if the

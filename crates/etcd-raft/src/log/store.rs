@@ -58,13 +58,6 @@ impl LogView {
         }
     }
 
-    /// As [`LogView::submit`], but the operation causes no sync of its own.
-    pub(crate) fn submit_unsynced(&self, operation: LogOperation) {
-        if let Some(shared) = self.shared.upgrade() {
-            shared.log.submit(vec![operation], None);
-        }
-    }
-
     /// As [`LogView::submit`], and completes when the operation is synced or has failed.
     pub(crate) async fn write(&self, operation: LogOperation) {
         let submit = |shared| LogStore { shared }.submit_synced(vec![operation]);

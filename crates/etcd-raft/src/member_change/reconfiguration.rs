@@ -426,6 +426,7 @@ async fn update_peers(leader: LeaderWatch, peers: Peers) {
             (metrics.current_leader == Some(metrics.id), addresses(&metrics.membership_config))
         });
         peers.gate().set_role(is_leader, &members);
+        let members = peers.gate().members_to_dial(members);
         peers.set_members(&members);
         // Only the connections matter, not the responses.
         drop(peers.ping(&members));

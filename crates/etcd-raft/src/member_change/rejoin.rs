@@ -58,6 +58,16 @@ impl Rejoin {
     /// Asks the other members until they bound what this one has forgotten.
     async fn rejoin_point(&self) -> Option<()> {
         let Context { member, raft, peers, timing, .. } = &self.context;
+        let gate = peers.gate();
+        if gate.may_be_old_copy(gate.status()) {
+            tracing::error!(
+                local_member_id = %member,
+                "these data lack acknowledged entries, and no member has dialed this process, so it waits: if it \
+                 runs on a copy, stop it; if it is the member, let the others reach its peer URLs, and it rejoins"
+            );
+            gate.incarnations().dialed.wait().await;
+        }
+        gate.save(gate.record());
         tracing::warn!(
             local_member_id = %member,
             "this member has lost data; it neither votes nor serves until it has rejoined"
@@ -67,7 +77,7 @@ impl Rejoin {
         let (RejoinPoint { term, floor }, history) = loop {
             match self.attempt(&mut connections, timing.report_timeout(failures)).await {
                 Ok(found) => break found,
-                Err(_) if peers.gate().is_closed() => return None,
+                Err(_) if gate.is_closed() => return None,
                 Err(reason) if Instant::now() >= log_at => {
                     tracing::error!(local_member_id = %member, "cannot rejoin: {reason}");
                     log_at = Instant::now() + REMINDER_INTERVAL;
@@ -78,7 +88,7 @@ impl Rejoin {
             sleep(timing.election_timeout / 2).await;
         };
         abstain(raft, term).await.ok()?;
-        peers.gate().update(|own| {
+        gate.update(|own| {
             own.history = own.history.following(history);
             own.status = own.status.after(Event::GotRejoinPoint { floor });
         });

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use etcd_proto::raftpb::Message;
 use tokio::sync::{Notify, mpsc, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::peer_stream::call::{CallError, CallResult, PeerCall, ping_request};
 use crate::peer_stream::connection_driver::{ConnectionDriver, ConnectionOptions, ConnectionState};
@@ -28,9 +28,23 @@ pub(crate) struct PeerConnection {
 }
 
 impl PeerConnection {
-    pub(crate) fn new(options: ConnectionOptions, tasks: &Tasks) -> PeerConnection {
+    /// `since` is when the other member could last be dialed.
+    pub(crate) fn new(options: ConnectionOptions, since: Instant, tasks: &Tasks) -> PeerConnection {
         let (calls, queue) = mpsc::unbounded_channel();
-        let (state_sender, state) = watch::channel(ConnectionState::now(false));
+        let (state_sender, state) = watch::channel(ConnectionState { is_connected: false, since });
+        if options.is_for_heartbeats() {
+            let (mut state, reverse) = (state.clone(), options.reverse.clone());
+            let (member, interval) = (options.route.to.0, options.timing.heartbeat_interval);
+            // Only a stream that is known to be alive takes calls, and that of a follower is idle.
+            tasks.spawn(async move {
+                while state.wait_for(|it| !it.is_connected).await.is_ok()
+                    && state.has_changed().is_ok()
+                {
+                    reverse.ping(member);
+                    sleep(interval).await;
+                }
+            });
+        }
         let open = Arc::<Notify>::default();
         let connection = PeerConnection {
             member: options.route.to.0,

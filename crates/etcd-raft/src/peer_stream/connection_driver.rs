@@ -18,7 +18,6 @@ use tonic::{Request, Status};
 use crate::PeerMetrics;
 use crate::gate::Remote;
 use crate::gate::handshake::Handshake;
-use crate::gate::incarnations::Incarnation;
 use crate::peer_stream::attempts::{Attempts, Opened};
 use crate::peer_stream::backoff::pause_after;
 use crate::peer_stream::call::{CallError, PeerCall, ping_request};
@@ -29,7 +28,6 @@ use crate::peer_stream::message_stream::{Connector, MessageSink, MessageStream};
 use crate::peer_stream::pending_calls::{BATCH_BYTES, PendingCalls};
 use crate::peer_stream::reverse_calls::{ReverseCalls, is_reverse};
 use crate::peer_stream::route::{Route, header, with_metadata};
-use crate::recovery::member_status::MemberStatus;
 use crate::timing::{MIN_PAUSE, Timing};
 
 /// Waiting requests that one batch carries.
@@ -54,6 +52,13 @@ pub(crate) struct ConnectionOptions {
     /// Handles requests that the other member sends on this stream; `None` if it may not send any.
     pub(crate) handler: Option<RequestHandler>,
     pub(crate) metrics: Arc<PeerMetrics>,
+}
+
+impl ConnectionOptions {
+    /// Of the connections to a member, only the one for heartbeats and votes takes its requests.
+    pub(crate) fn is_for_heartbeats(&self) -> bool {
+        self.handler.is_some()
+    }
 }
 
 /// Whether the stream is open.
@@ -132,7 +137,7 @@ impl ConnectionDriver {
         state: watch::Sender<ConnectionState>,
     ) -> ConnectionDriver {
         ConnectionDriver {
-            log: options.handler.is_some().then(PeerLog::default),
+            log: options.is_for_heartbeats().then(PeerLog::default),
             attempts: Attempts::new(options.timing),
             options,
             calls,
@@ -190,7 +195,7 @@ impl ConnectionDriver {
         }
         let pause = match failed.error {
             // The member's host is up. If the member starts without its data, it must hear from this one at once.
-            CallError::Refused(_) if self.options.handler.is_some() => MIN_PAUSE,
+            CallError::Refused(_) if self.options.is_for_heartbeats() => MIN_PAUSE,
             _ => pause_after(failed.last.saturating_duration_since(failed.first)),
         };
         (failed.last.elapsed() < pause).then(|| failed.error.clone())
@@ -226,9 +231,11 @@ impl ConnectionDriver {
     async fn connect(&mut self) -> Opened<(MessageStream, MetadataMap)> {
         let ConnectionOptions { route, connector, .. } = &self.options;
         let (mut metadata, ..) = with_metadata(Request::new(()), route).into_parts();
-        if self.options.handler.is_some() {
+        if self.options.is_for_heartbeats() {
             route.gate.check_may_follow()?;
-            metadata.insert(header::REVERSE, "1".parse().expect("ASCII"));
+            for name in header::REVERSE {
+                metadata.insert(name, 1_u64.into());
+            }
         }
         let (mut urls, connector) = (route.urls.current().to_vec(), connector.clone());
         let first_url = self.failures.checked_rem(urls.len()).unwrap_or(0);
@@ -243,24 +250,11 @@ impl ConnectionDriver {
         took: Duration,
     ) -> Result<OpenStream, Status> {
         let ConnectionOptions { route, timing, response_timeout, .. } = &self.options;
-        let (handshake, incarnations) = (Handshake::read(&metadata), route.gate.incarnations());
-        let found = Handshake::incarnation(handshake.as_ref());
-        incarnations.record_found((route.to, found));
+        let handshake = Handshake::read(&metadata);
+        route.gate.incarnations().admit((route.to, Handshake::incarnation(handshake.as_ref())));
         route.urls.record_answer();
         let remote = route.gate.accept_handshake(route.to, handshake)?;
         self.check(&remote)?;
-        // A new member dials nobody before it has the log, so a lone leader would wait for that for ever.
-        let is_new = remote.record.is_none_or(|it| it.status == MemberStatus::Joining);
-        if found == Incarnation::EARLIER_RELEASE && is_new {
-            incarnations.record_reached();
-        }
-        // An earlier release verifies nobody, and would vote for a copy.
-        if found == Incarnation::EARLIER_RELEASE && !incarnations.was_reached() {
-            return Err(Status::unavailable(
-                "no member has dialed this process yet; if that lasts, it runs on a copy of a member's \
-                 data, or does not answer at that member's peer URLs",
-            ));
-        }
         if let Some(log) = &mut self.log {
             log.connected(route, stream.is_framed);
         }
@@ -281,7 +275,7 @@ impl ConnectionDriver {
     fn check(&self, remote: &Remote) -> Result<(), Status> {
         let gate = &self.options.route.gate;
         gate.check(remote)?;
-        if self.options.handler.is_some() { gate.check_may_follow() } else { Ok(()) }
+        if self.options.is_for_heartbeats() { gate.check_may_follow() } else { Ok(()) }
     }
 
     /// Sends requests and receives responses until the stream ends. Returns the error that ended it.

@@ -9,7 +9,8 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use crate::peer_stream::call::PeerCall;
+use crate::peer_stream::call::{PeerCall, ping_request};
+use crate::peer_stream::framing::IDLE_PING_INTERVAL;
 
 /// The bit of a sequence number that marks messages in the reverse direction of a stream.
 pub(crate) const REVERSE: u64 = 1 << 63;
@@ -71,6 +72,17 @@ impl ReverseCalls {
                 stream.calls.send(call).err().map(|unsent| unsent.0)
             }
             _ => Some(call),
+        }
+    }
+
+    /// Asks the member for a sign of life on its stream, unless that has been silent for longer than an idle one is.
+    pub(crate) fn ping(&self, member: u64) {
+        if let Some(stream) = self.shared.streams.lock().get(&member).and_then(|all| all.last())
+            && stream.last_received.lock().elapsed() < IDLE_PING_INTERVAL * 2
+        {
+            // No call has this number, so the response is dropped.
+            let request = Message { sequence: u64::MAX, ..ping_request() };
+            drop(stream.calls.send(PeerCall { request, result: None }));
         }
     }
 

@@ -46,29 +46,24 @@ impl<R: Send + 'static> Raft<R> {
         peers.gate().has_other_history(member, peers.timing().max_wait())
     }
 
-    /// Whether this member keeps refusing a process that has the id of `member`, but does not answer at its peer URLs.
+    /// Whether this member keeps refusing a process that has the id of `member`, since another one has answered as it.
     pub fn refuses_copy_of(&self, member: MemberId) -> bool {
         let (peers, timing) = (&self.shared.peers, self.shared.peers.timing());
         peers.gate().incarnations().refuses(member, timing.election_timeout, timing.max_wait())
     }
 
-    /// Whether `member` is connected, but has not answered this one at its current peer URLs. If those are wrong, it is
-    /// refused after its next start. Two followers need not dial each other, so between them this is `false`.
+    /// Whether `member` is connected, but this one cannot dial it, or has not done so since its peer URLs have changed.
     pub fn doubts_peer_urls_of(&self, member: MemberId) -> bool {
-        let peers = &self.shared.peers;
-        let has_lasted =
-            |since: tokio::time::Instant| since.elapsed() > peers.timing().leader_timeout();
-        self.leader().is_some_and(|leader| [member, self.shared.member].contains(&leader))
-            && peers.peer(member.0).connected_since.is_some_and(has_lasted)
-            && !peers.has_answered(member.0)
+        let (peers, limit) = (&self.shared.peers, self.shared.peers.timing().leader_timeout());
+        peers.peer(member.0).connected_since.is_some_and(|since| since.elapsed() > limit)
+            && (peers.disconnected_for(member.0) > limit || !peers.has_answered(member.0))
     }
 
     /// Whether another process answers as this member at its peer URLs. Nobody refuses the copy of a lone member, so it
     /// must ask by itself.
     pub async fn finds_original(&self) -> bool {
         let (peers, member) = (&self.shared.peers, self.shared.member);
-        let urls = self.members().get(member).map(|it| it.peer_urls.clone()).unwrap_or_default();
-        peers.probe(member, &urls).await.is_ok_and(|found| found != peers.gate().incarnations().own)
+        peers.probe(member).await.is_some_and(|found| found != peers.gate().incarnations().own)
     }
 
     /// Whether this member must not serve its state, since no majority can have it. Takes no lock.

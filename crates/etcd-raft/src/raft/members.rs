@@ -41,7 +41,7 @@ fn awaits_vote(metrics: &RaftServerMetrics<TypeConfig>, member: MemberId) -> boo
 
 impl<R: Send + 'static> Raft<R> {
     /// Makes the leader change the members, and waits until this member has applied the change, unless it is removed.
-    /// The leader makes one change after the other. New peer URLs also bring back a quorum that wrong ones have cost.
+    /// The leader makes one change after the other.
     ///
     /// # Errors
     /// See [`ChangeError`].
@@ -152,16 +152,6 @@ impl<R: Send + 'static> Raft<R> {
         let mut may_be_applied = false;
         loop {
             let leader = watch.current();
-            if let (Leader::Unknown, Change::UpdatePeerUrls(id, urls)) = (&leader, change)
-                && self.refuses_copy_of(*id)
-                && !self.is_active_since(*id, Instant::now())
-            {
-                // The quorum may need that member. The process that answers there counts as the member from now on.
-                tokio::select! {
-                    _ = self.shared.peers.probe(*id, urls) => {}
-                    _ = watch.changed_from(&leader) => {}
-                }
-            }
             match self.send_to_leader(&leader, &request).await {
                 Some(ChangeResult::Applied(index)) => {
                     if *change == Change::Remove(self.shared.member) {

@@ -19,14 +19,14 @@ use crate::inbound::{MAX_INCOMING_SNAPSHOTS, PeerService, Shared};
 use crate::leader_watch::LeaderWatch;
 use crate::leadership_task::{self, adapter};
 use crate::log::divergence::purge_if_diverged;
-use crate::log::records::{VOTE, last_of, membership_operation, purged_of, write};
+use crate::log::records::{VOTE, last_of, membership_operation, purged_of, vote_operations, write};
 use crate::log::store::{LogStore, LogView};
 use crate::member_change::auto_promotion;
 use crate::member_change::member_log;
 use crate::member_change::reconfiguration::{Context, Reconfiguration};
 use crate::member_change::rejoin::Rejoin;
 use crate::member_change::status_monitor;
-use crate::openraft_types::TypeConfig;
+use crate::openraft_types::{TypeConfig, Vote};
 use crate::proposer::ProposalBatcher;
 use crate::read_index::ReadIndexLoop;
 use crate::recovery::history::first_term;
@@ -167,7 +167,10 @@ pub(super) async fn prepare_log(options: &Options, applied: Position) -> Result<
     for member in membership.members.values_mut() {
         (member.is_learner, member.awaits_vote) = (false, false);
     }
-    write(log, vec![membership_operation(&membership)]).await
+    // As in etcd, the first leader has term 2. Clients such as Patroni refuse a lower term under a known cluster id.
+    let mut operations = vec![membership_operation(&membership)];
+    operations.extend(vote_operations(&Vote::new(1, 0)));
+    write(log, operations).await
 }
 
 /// Ids of proposals in the log must differ between members, and between starts of one member.

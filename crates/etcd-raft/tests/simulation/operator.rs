@@ -117,16 +117,19 @@ impl Cluster {
         self.wipe_and_start(host, Flags::Existing).await;
     }
 
-    /// Runs a copy of a member's directory on a further host, while the members of `down` are down for a while.
+    /// Runs a copy of a member's directory on a further host. Once it is refused, the members of `down` go down for a while.
     pub(crate) async fn run_copy_beside(&self, original: u64, down: &BTreeSet<u64>) {
         let host = self.new_id();
         self.crash([original], Crash::Kill).await;
         copy(&original.to_string(), &host.to_string());
         self.start(original).await;
+        self.assert_serves(original).await;
         self.start_with(host, Flags::DirectoryOf(original)).await;
         let process = self.member(host).expect("it runs");
         let committed = process.raft.status().committed;
-        self.load(MEETING / 4).await;
+        let refuses =
+            |id| self.member(id).is_some_and(|it| it.raft.refuses_copy_of(MemberId(original)));
+        eventually("a refusal", || self.ids().into_iter().any(refuses)).await;
         self.crash(down.clone(), Crash::Kill).await;
         self.load(MEETING * 2).await;
         for id in down {
@@ -217,7 +220,7 @@ impl Cluster {
     }
 }
 
-fn copy(from: &str, to: &str) {
+pub(crate) fn copy(from: &str, to: &str) {
     // It may not exist.
     let _ = fs::remove_dir_all(to);
     let mut command = Command::new("cp");

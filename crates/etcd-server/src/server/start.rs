@@ -10,7 +10,7 @@ use std::time::SystemTime;
 
 use etcd_api::{Authentication, MemberServices, Metrics};
 use etcd_audit::AuditLog;
-use etcd_bootstrap::{DataLoader, ETCD_VERSION, Import, LoadedData, check_cluster_version};
+use etcd_bootstrap::{DataLoader, ETCD_VERSION, LoadedData, check_cluster_version};
 use etcd_budget::Budget;
 use etcd_config::ServerConfig;
 use etcd_gateway::{Access, AppState, Gateway, Profiling};
@@ -121,7 +121,7 @@ async fn load(
     budget.configure(options);
     let loader = DataLoader::for_member(config, storage, budget, &dialers.known, &dialers.initial);
     if let Some(import) = loader.prepare_import().await? {
-        peers.serve_during(Import::peer_routes(), import.finish()).await?;
+        peers.serve_during(import.routes(), import.finish()).await?;
     }
     let data = loader.load().await?;
     settings::configure_state(config, &data.views);

@@ -46,16 +46,11 @@ fn copy(survey: &Survey, member: &Member) -> Option<Finding> {
     let id = member.record.id;
     let refusal = |it: &Member| it.last.metrics.of_peer("etcd_member_copy_refused", "Remote", id);
     let witness = survey.members.iter().find(|it| refusal(it) > Some(0.0))?.name();
-    let urls = member.record.peer_urls.join(",");
-    let predicate = format!(
-        "has its id used by a process that does not answer at its peer URLs ({urls}), and is refused"
-    );
     Some(
-        Finding::about(member, "copy", &predicate)
+        Finding::about(member, "copy", "has its id used by a second process, which is refused")
             .note(&format!("The log of {witness} has the address of that process after `refused a process`."))
-            .note("If it runs on a copy of the member's data, stop it. If it is the member, let the others connect to it.")
-            .note("If it is the member, and has moved or those URLs are wrong, correct them. Without a quorum, do so at each member that answers; a password does not work then, but root's certificate does:")
-            .run(format!("etcdctl member update {id:x} --peer-urls NEW_URL")),
+            .note("If it runs on a copy of the member's data, stop it for good. It could get in by restarting while the member is down.")
+            .note("If it is to be the member, stop the other process, and then restart this one."),
     )
 }
 
@@ -68,8 +63,9 @@ fn peer_urls(survey: &Survey, member: &Member) -> Option<Finding> {
     let predicate = format!("has not answered {witness} at its peer URLs ({urls})");
     Some(
         Finding::about(member, "peer-urls", &predicate)
-            .note("After its next start, the others refuse it unless it answers there. If it is about to move there, go on.")
-            .note("If the URLs are wrong, correct them before you restart any member:")
+            .note("If it is about to move there, go on. Otherwise their link works in one direction only, and cannot carry a snapshot to it.")
+            .note(&format!("The log of {witness} has the reason after `prober detected unhealthy status`: a firewall, a name, a proxy or a certificate."))
+.note("If the URLs are wrong, correct them:")
             .run(format!("etcdctl member update {id:x} --peer-urls NEW_URL")),
     )
 }

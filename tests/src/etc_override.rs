@@ -5,11 +5,11 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 /// A directory whose files override those of `/etc` in a network namespace.
-pub(crate) struct EtcOverride(pub(crate) PathBuf);
+pub struct EtcOverride(pub PathBuf);
 
 impl EtcOverride {
     /// Makes the processes of `namespace` resolve names through `server`.
-    pub(crate) fn resolving_at(namespace: &str, server: Ipv4Addr) -> EtcOverride {
+    pub fn resolving_at(namespace: &str, server: Ipv4Addr) -> EtcOverride {
         let directory = Path::new("/etc/netns").join(namespace);
         fs::create_dir_all(&directory).expect("root may write there");
         let lines =
