@@ -103,18 +103,18 @@ impl MemberServices {
     }
 
     /// Revokes expired leases while this member leads. Runs until it is dropped.
-    pub fn expire_leases(&self) -> impl Future<Output = ()> + use<> {
-        expiry::expire_leases(self.lease.expiry.clone())
+    pub fn expire_leases(&self) -> BoxFuture<'static, ()> {
+        Box::pin(expiry::expire_leases(self.lease.expiry.clone()))
     }
 
     /// Raises the alarm `NOSPACE` when a command exceeds this member's quota. Runs until it is dropped.
-    pub fn raise_alarms(&self) -> impl Future<Output = ()> + use<> {
-        quota::raise_alarms(self.components.quota.clone())
+    pub fn raise_alarms(&self) -> BoxFuture<'static, ()> {
+        Box::pin(quota::raise_alarms(self.components.quota.clone()))
     }
 
     /// Compacts the history while this member leads. Runs until it is dropped.
-    pub fn auto_compact(&self, retention: Retention) -> impl Future<Output = ()> + use<> {
-        auto_compaction::auto_compact(self.components.clone(), retention)
+    pub fn auto_compact(&self, retention: Retention) -> BoxFuture<'static, ()> {
+        Box::pin(auto_compaction::auto_compact(self.components.clone(), retention))
     }
 
     /// Registers all metrics of the member.

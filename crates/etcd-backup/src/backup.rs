@@ -10,6 +10,7 @@ use etcd_proto::historypb::{
     ArchivedRangeRequest, ArchivedRangeResponse, ChangesRequest, ChangesResponse,
 };
 use etcd_raft::Raft;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use prometheus::Registry;
 use tokio::sync::{Notify, Semaphore, watch};
@@ -123,98 +124,112 @@ impl Backup {
     }
 
     /// Runs until it is dropped. Every failure is logged, counted and tried again.
-    pub async fn run(self) {
-        let Context { source, status, .. } = &*self.context;
-        let uploading = async {
-            loop {
-                tokio::select! {
-                    _ = standby::run(&self.context) => {}
-                    () = until(|| source.consensus.is_leader()) => {}
+    pub fn run(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let Context { source, status, .. } = &*self.context;
+            let uploading = async {
+                loop {
+                    tokio::select! {
+                        _ = standby::run(&self.context) => {}
+                        () = until(|| source.consensus.is_leader()) => {}
+                    }
+                    status.set_uploader(true);
+                    tokio::select! {
+                        () = self.upload() => {}
+                        () = until(|| !source.consensus.is_leader()) => {}
+                    }
+                    status.set_uploader(false);
+                    if source
+                        .last_point()
+                        .await
+                        .is_ok_and(|it| it.revision <= status.revision.get())
+                    {
+                        status.clear_lag();
+                    }
                 }
-                status.set_uploader(true);
-                tokio::select! {
-                    () = self.upload() => {}
-                    () = until(|| !source.consensus.is_leader()) => {}
-                }
-                status.set_uploader(false);
-                if source.last_point().await.is_ok_and(|it| it.revision <= status.revision.get()) {
-                    status.clear_lag();
-                }
+            };
+            tokio::select! {
+                () = uploading => {}
+                () = self.monitor() => {}
             }
-        };
-        tokio::select! {
-            () = uploading => {}
-            () = self.monitor() => {}
-        }
+        })
     }
 
     /// Exports the archive's last revision as a metric while the member has no leader.
     /// `etcdctl doctor` compares it with the surviving members. Runs until it is dropped, and needs
     /// no quorum.
-    pub async fn report_newest(self) {
-        let Context { archive, source, status, .. } = &*self.context;
-        newest::watch(archive, source, status).await;
+    pub fn report_newest(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let Context { archive, source, status, .. } = &*self.context;
+            newest::watch(archive, source, status).await;
+        })
     }
 
     /// Waits a few seconds at most until all changes so far are restorable. Returns whether they are,
     /// or another member is the one to upload them.
-    pub async fn flush(&self) -> bool {
-        let Context { source, status, is_stopping, upload_now, .. } = &*self.context;
-        is_stopping.store(true, Ordering::Relaxed);
-        let now = Instant::now();
-        upload_now.notify_one();
-        let is_done = || match status.is_uploader() {
-            true => status.restorable_until() >= Some(now) && self.restorable_revision() > 0,
-            false => !source.consensus.is_leader(),
-        };
-        timeout(FLUSH_TIMEOUT, until(is_done)).await.is_ok()
+    pub fn flush(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let Context { source, status, is_stopping, upload_now, .. } = &*self.context;
+            is_stopping.store(true, Ordering::Relaxed);
+            let now = Instant::now();
+            upload_now.notify_one();
+            let is_done = || match status.is_uploader() {
+                true => status.restorable_until() >= Some(now) && self.restorable_revision() > 0,
+                false => !source.consensus.is_leader(),
+            };
+            timeout(FLUSH_TIMEOUT, until(is_done)).await.is_ok()
+        })
     }
 
     /// Reads about `max_bytes` of the archived changes of a range. The last revision must be set.
     ///
     /// # Errors
     /// The archive cannot be read, or the cluster has no quorum.
-    pub async fn history(
-        &self,
-        request: &ChangesRequest,
+    pub fn history<'a>(
+        &'a self,
+        request: &'a ChangesRequest,
         max_bytes: usize,
-    ) -> Result<ChangesResponse, Error> {
-        let (Context { archive, source, .. }, mut listings) = (&*self.context, 0);
-        let _permit = self.readers.acquire().await;
-        let mut earlier = self.listing.lock().clone();
-        loop {
-            let catalog = if let Some(catalog) = earlier.take() {
-                catalog
-            } else {
-                listings += 1;
-                Arc::new(source.find_timeline(archive).await?.catalog)
-            };
-            match history::page(archive, &catalog, request, max_bytes).await {
-                // Objects never change, so an old listing can only be wrong about what is absent.
-                Ok(ChangesResponse { gap: Some(_), .. }) | Err(_) if listings == 0 => {}
-                Err(Error::Missing(_)) if listings < LISTINGS => {}
-                page => {
-                    let has_next = page.as_ref().is_ok_and(|page| page.next_revision != 0);
-                    *self.listing.lock() = has_next.then_some(catalog);
-                    return page;
+    ) -> BoxFuture<'a, Result<ChangesResponse, Error>> {
+        Box::pin(async move {
+            let (Context { archive, source, .. }, mut listings) = (&*self.context, 0);
+            let _permit = self.readers.acquire().await;
+            let mut earlier = self.listing.lock().clone();
+            loop {
+                let catalog = if let Some(catalog) = earlier.take() {
+                    catalog
+                } else {
+                    listings += 1;
+                    Arc::new(source.find_timeline(archive).await?.catalog)
+                };
+                match history::page(archive, &catalog, request, max_bytes).await {
+                    // Objects never change, so an old listing can only be wrong about what is absent.
+                    Ok(ChangesResponse { gap: Some(_), .. }) | Err(_) if listings == 0 => {}
+                    Err(Error::Missing(_)) if listings < LISTINGS => {}
+                    page => {
+                        let has_next = page.as_ref().is_ok_and(|page| page.next_revision != 0);
+                        *self.listing.lock() = has_next.then_some(catalog);
+                        return page;
+                    }
                 }
             }
-        }
+        })
     }
 
     /// The revision at a Unix time; `None` if the archive does not know it.
     ///
     /// # Errors
     /// As [`Backup::history`].
-    pub async fn revision_at(&self, time_micros: i64) -> Result<Option<i64>, Error> {
-        let _permit = self.readers.acquire().await;
-        let mut listings = 1;
-        loop {
-            match self.find_revision(time_micros).await {
-                Err(Error::Missing(_)) if listings < LISTINGS => listings += 1,
-                revision => return revision,
+    pub fn revision_at(&self, time_micros: i64) -> BoxFuture<'_, Result<Option<i64>, Error>> {
+        Box::pin(async move {
+            let _permit = self.readers.acquire().await;
+            let mut listings = 1;
+            loop {
+                match self.find_revision(time_micros).await {
+                    Err(Error::Missing(_)) if listings < LISTINGS => listings += 1,
+                    revision => return revision,
+                }
             }
-        }
+        })
     }
 
     async fn find_revision(&self, time: i64) -> Result<Option<i64>, Error> {
@@ -234,19 +249,21 @@ impl Backup {
     ///
     /// # Errors
     /// As [`Backup::history`].
-    pub async fn range_at(
-        &self,
-        request: &ArchivedRangeRequest,
+    pub fn range_at<'a>(
+        &'a self,
+        request: &'a ArchivedRangeRequest,
         max_bytes: usize,
-    ) -> Result<Option<ArchivedRangeResponse>, Error> {
-        let (archive, mut listings) = (&self.context.archive, 1);
-        let _permit = self.readers.acquire().await;
-        loop {
-            match range::page(archive, &self.timeline().await?, request, max_bytes).await {
-                Err(Error::Missing(_)) if listings < LISTINGS => listings += 1,
-                page => return page,
+    ) -> BoxFuture<'a, Result<Option<ArchivedRangeResponse>, Error>> {
+        Box::pin(async move {
+            let (archive, mut listings) = (&self.context.archive, 1);
+            let _permit = self.readers.acquire().await;
+            loop {
+                match range::page(archive, &self.timeline().await?, request, max_bytes).await {
+                    Err(Error::Missing(_)) if listings < LISTINGS => listings += 1,
+                    page => return page,
+                }
             }
-        }
+        })
     }
 
     async fn timeline(&self) -> Result<Timeline, Error> {

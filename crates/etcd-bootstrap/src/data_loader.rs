@@ -11,6 +11,7 @@ use etcd_migration::DataPaths;
 use etcd_raft::{Identity, Membership};
 use etcd_storage::{Log, StorageOptions};
 use etcd_transport::Dialer;
+use futures_util::future::BoxFuture;
 
 use crate::blocking::blocking;
 use crate::data_directory::{
@@ -108,30 +109,34 @@ impl<'c> DataLoader<'c> {
     ///
     /// # Errors
     /// The data cannot be used or exceed the quota, or another member runs etcd. Nothing was changed.
-    pub async fn prepare_import(&self) -> Result<Option<Import>, Error> {
-        let options = ImportOptions {
-            paths: self.location.paths.clone(),
-            clustering: self.clustering,
-            max_learners: self.max_learners,
-            quota_bytes: self.member.quota_backend_bytes,
-            force_new_cluster: self.force_new_cluster,
-        };
-        Import::prepare(options, self.dialer).await
+    pub fn prepare_import(&self) -> BoxFuture<'_, Result<Option<Import>, Error>> {
+        Box::pin(async move {
+            let options = ImportOptions {
+                paths: self.location.paths.clone(),
+                clustering: self.clustering,
+                max_learners: self.max_learners,
+                quota_bytes: self.member.quota_backend_bytes,
+                force_new_cluster: self.force_new_cluster,
+            };
+            Import::prepare(options, self.dialer).await
+        })
     }
 
     /// Loads the data. If they are damaged, moves them away and rejoins the cluster with the same id, provided
     /// that the other members agree. Data of an etcd that are still there are imported without waiting for a quorum,
     /// which needs a listener: see [`DataLoader::prepare_import`].
-    pub async fn load(&self) -> Result<LoadedData, Error> {
-        if self.force_new_cluster {
-            unmark_damaged(&self.location.paths.member());
-        }
-        match self.load_own().await {
-            Err(damage) if damage.is_damage() && !self.force_new_cluster => {
-                self.replace_damaged(damage).await
+    pub fn load(&self) -> BoxFuture<'_, Result<LoadedData, Error>> {
+        Box::pin(async move {
+            if self.force_new_cluster {
+                unmark_damaged(&self.location.paths.member());
             }
-            loaded => loaded,
-        }
+            match self.load_own().await {
+                Err(damage) if damage.is_damage() && !self.force_new_cluster => {
+                    self.replace_damaged(damage).await
+                }
+                loaded => loaded,
+            }
+        })
     }
 
     async fn load_own(&self) -> Result<LoadedData, Error> {

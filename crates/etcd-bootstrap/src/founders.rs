@@ -9,7 +9,7 @@ use etcd_apply::Views;
 use etcd_membership::{Member, MemberId};
 use etcd_raft::{Identity, Membership};
 use etcd_transport::Dialer;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use tokio::time::{Instant, sleep};
 
 use crate::Error;
@@ -65,43 +65,47 @@ impl Founders {
     ///
     /// # Errors
     /// `Configuration` if one of them serves another cluster, and no key was ever written to this one.
-    pub async fn check(&self, views: &Views) -> Result<(), Error> {
-        if is_empty(views)
-            && let Some(other) = self.find_among(&self.absent(views), START_TIMEOUT).await
-            && is_empty(views)
-        {
-            return Err(self.refuse(&other).await);
-        }
-        OtherCluster::forget(self.note.clone()).await;
-        self.is_checked.store(true, Relaxed);
-        Ok(())
+    pub fn check<'a>(&'a self, views: &'a Views) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            if is_empty(views)
+                && let Some(other) = self.find_among(&self.absent(views), START_TIMEOUT).await
+                && is_empty(views)
+            {
+                return Err(self.refuse(&other).await);
+            }
+            OtherCluster::forget(self.note.clone()).await;
+            self.is_checked.store(true, Relaxed);
+            Ok(())
+        })
     }
 
     /// Repeats a passed [`Founders::check`] until all initial members have served, and completes with its error. A
     /// cluster that has keys only logs it, since that cluster may be the wanted one.
-    pub async fn watch(&self, views: &Views) -> Error {
-        loop {
-            sleep(ASK_INTERVAL).await;
-            if !self.is_checked.load(Relaxed) {
-                continue;
-            }
-            let absent = self.absent(views);
-            if absent.is_empty() {
+    pub fn watch<'a>(&'a self, views: &'a Views) -> BoxFuture<'a, Error> {
+        Box::pin(async move {
+            loop {
+                sleep(ASK_INTERVAL).await;
+                if !self.is_checked.load(Relaxed) {
+                    continue;
+                }
+                let absent = self.absent(views);
+                if absent.is_empty() {
+                    return pending().await;
+                }
+                let Some(other) = self.find_among(&absent, VERSION_TIMEOUT).await else { continue };
+                if is_empty(views) {
+                    return self.refuse(&other).await;
+                }
+                tracing::error!(
+                    peer_urls = other.peer_urls.join(","),
+                    remote_peer_cluster_id = other.id,
+                    local_member_cluster_id = %self.identity.cluster,
+                    "an initial member serves another cluster, so clients may see two stores; stop the \
+                     members of the cluster that you do not want, and add them to the other one"
+                );
                 return pending().await;
             }
-            let Some(other) = self.find_among(&absent, VERSION_TIMEOUT).await else { continue };
-            if is_empty(views) {
-                return self.refuse(&other).await;
-            }
-            tracing::error!(
-                peer_urls = other.peer_urls.join(","),
-                remote_peer_cluster_id = other.id,
-                local_member_cluster_id = %self.identity.cluster,
-                "an initial member serves another cluster, so clients may see two stores; stop the \
-                 members of the cluster that you do not want, and add them to the other one"
-            );
-            return pending().await;
-        }
+        })
     }
 
     /// Waits while a peer serves another cluster, and returns the clusters that the peers have reported last. It does

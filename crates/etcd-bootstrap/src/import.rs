@@ -14,6 +14,7 @@ use etcd_migration::{DataPaths, EtcdDirectory, StagedImport};
 use etcd_raft::{Identity, calling_member};
 use etcd_transport::Dialer;
 use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::watch;
 use tokio::time::{Instant, interval_at, sleep};
@@ -126,11 +127,13 @@ impl Import {
     ///
     /// # Errors
     /// `Configuration` if another member runs etcd; nothing was changed. `Data` if a rename fails.
-    pub async fn finish(self) -> Result<(), Error> {
-        if self.needs_quorum {
-            self.wait_for_quorum().await?;
-        }
-        self.commit().await
+    pub fn finish(self) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(async move {
+            if self.needs_quorum {
+                self.wait_for_quorum().await?;
+            }
+            self.commit().await
+        })
     }
 
     /// Replaces etcd's files, unless a peer responds as etcd.

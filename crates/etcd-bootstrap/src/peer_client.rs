@@ -6,6 +6,7 @@ use axum::http::{Response, StatusCode};
 use bytes::Bytes;
 use etcd_membership::{ClusterId, Member, MemberId};
 use etcd_transport::Dialer;
+use futures_util::future::BoxFuture;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use tokio::task::JoinSet;
@@ -92,18 +93,25 @@ pub(crate) async fn cluster_version(
 ///
 /// # Errors
 /// `Configuration` with the URL of the first etcd that is found. Members that do not respond are ignored.
-pub async fn ensure_no_etcd(dialer: &Dialer, peers: &[&Member]) -> Result<(), Error> {
-    let mut probes = JoinSet::new();
-    for (id, url) in peers.iter().flat_map(|peer| peer.peer_urls.iter().map(|url| (peer.id, url))) {
-        let (dialer, url) = (dialer.clone(), url.clone());
-        probes.spawn(async move { (probe(&dialer, id, &url, ETCD_PROBE_TIMEOUT).await, url) });
-    }
-    while let Some(found) = probes.join_next().await {
-        if let Ok((Program::Etcd, url)) = found {
-            return Err(running_etcd(&url));
+pub fn ensure_no_etcd<'a>(
+    dialer: &'a Dialer,
+    peers: &'a [&'a Member],
+) -> BoxFuture<'a, Result<(), Error>> {
+    Box::pin(async move {
+        let mut probes = JoinSet::new();
+        for (id, url) in
+            peers.iter().flat_map(|peer| peer.peer_urls.iter().map(|url| (peer.id, url)))
+        {
+            let (dialer, url) = (dialer.clone(), url.clone());
+            probes.spawn(async move { (probe(&dialer, id, &url, ETCD_PROBE_TIMEOUT).await, url) });
         }
-    }
-    Ok(())
+        while let Some(found) = probes.join_next().await {
+            if let Ok((Program::Etcd, url)) = found {
+                return Err(running_etcd(&url));
+            }
+        }
+        Ok(())
+    })
 }
 
 /// Finds out what runs at a peer URL of the member `id`.

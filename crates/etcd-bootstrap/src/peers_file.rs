@@ -8,28 +8,31 @@ use std::path::{Path, PathBuf};
 use etcd_apply::Reply;
 use etcd_membership::{Member, MemberId};
 use etcd_raft::Raft;
+use futures_util::future::BoxFuture;
 
 use crate::blocking::blocking;
 
 const NAME: &str = "peers";
 
 /// Keeps the file in the directory `member` up to date.
-pub async fn update(raft: Raft<Reply>, member: PathBuf) {
-    let path = member.join(NAME);
-    loop {
-        let members = raft.members();
-        let text: String = members.iter().map(|it| it.peer_urls.join(",") + "\n").collect();
-        let (path, has_others) = (path.clone(), members.len() > 1);
-        let write = move || match fs::read(&path) {
-            Ok(written) if written == text.as_bytes() => Ok(()),
-            Err(_) if !has_others => Ok(()),
-            _ => fs::write(&path, text),
-        };
-        if let Err(error) = blocking(write).await {
-            tracing::warn!(%error, "failed to write the list of peers");
+pub fn update(raft: Raft<Reply>, member: PathBuf) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let path = member.join(NAME);
+        loop {
+            let members = raft.members();
+            let text: String = members.iter().map(|it| it.peer_urls.join(",") + "\n").collect();
+            let (path, has_others) = (path.clone(), members.len() > 1);
+            let write = move || match fs::read(&path) {
+                Ok(written) if written == text.as_bytes() => Ok(()),
+                Err(_) if !has_others => Ok(()),
+                _ => fs::write(&path, text),
+            };
+            if let Err(error) = blocking(write).await {
+                tracing::warn!(%error, "failed to write the list of peers");
+            }
+            raft.members_changed(&members).await;
         }
-        raft.members_changed(&members).await;
-    }
+    })
 }
 
 /// The members that the file in the directory `member` lists, without ids.

@@ -9,7 +9,7 @@ use etcd_proto::etcdserverpb::MemberListResponse;
 use etcd_proxy_config::{Error, GrpcProxyFlags, resolve_listen_address};
 use etcd_transport::{ClientListener, ListenOptions, Tls};
 use futures_util::FutureExt as _;
-use futures_util::future::OptionFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use http::Request;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -40,54 +40,72 @@ impl GrpcProxy {
     ///
     /// # Errors
     /// The flags or the TLS files are wrong, discovery fails, or an address is not free.
-    pub async fn bind(flags: &GrpcProxyFlags, max_connections: usize) -> Result<GrpcProxy, Error> {
-        flags.check_resolver()?;
-        let options = listen_options(flags, max_connections)?;
-        let connector = Connector::new(flags).await?;
-        let endpoints = flags.addresses.endpoints(flags.addresses.discover().await?)?;
-        let urls = endpoints.iter().map(|endpoint| connector.url(&endpoint.url));
-        let urls: Vec<String> = urls.collect::<Result<_, _>>()?;
-        let address = flags.addresses.listen_addr.clone();
-        let listener = ClientListener::bind(options.clone())?;
-        tracing::info!(address, "listening for gRPC proxy client requests");
-        let metrics_listener = match flags.metrics_addr.as_str() {
-            "" => None,
-            url => Some(bind_metrics(url, options)?),
-        };
-        let upstream = Upstream::new(connector, flags);
-        upstream.set_urls(&urls);
-        let services = Arc::new(Services::new(upstream, flags));
-        let sync_interval = flags.endpoints_auto_sync_interval;
-        Ok(GrpcProxy { services, address, listener, metrics_listener, sync_interval })
+    pub fn bind(
+        flags: &GrpcProxyFlags,
+        max_connections: usize,
+    ) -> BoxFuture<'_, Result<GrpcProxy, Error>> {
+        Box::pin(async move {
+            flags.check_resolver()?;
+            let options = listen_options(flags, max_connections)?;
+            let connector = Connector::new(flags).await?;
+            let endpoints = flags.addresses.endpoints(flags.addresses.discover().await?)?;
+            let urls = endpoints.iter().map(|endpoint| connector.url(&endpoint.url));
+            let urls: Vec<String> = urls.collect::<Result<_, _>>()?;
+            let address = flags.addresses.listen_addr.clone();
+            let listener = ClientListener::bind(options.clone())?;
+            tracing::info!(address, "listening for gRPC proxy client requests");
+            let metrics_listener = match flags.metrics_addr.as_str() {
+                "" => None,
+                url => Some(bind_metrics(url, options)?),
+            };
+            let upstream = Upstream::new(connector, flags);
+            upstream.set_urls(&urls);
+            let services = Arc::new(Services::new(upstream, flags));
+            let sync_interval = flags.endpoints_auto_sync_interval;
+            Ok(GrpcProxy { services, address, listener, metrics_listener, sync_interval })
+        })
     }
 
     /// Serves until `stop` completes and open calls have had a second to end. The listener for
     /// clients also serves `debug_routes`.
     pub async fn serve(self, debug_routes: Router, stop: impl Future<Output = ()>) {
-        let GrpcProxy { services, address, listener, metrics_listener, sync_interval } = self;
         let shutdown = CancellationToken::new();
-        let routes = http_routes::routes(services.clone());
-        let called = services.clone();
-        let grpc = service_fn(move |request: Request<_>| {
-            called.clone().serve(request.map(Body::new)).map(Ok::<_, Infallible>)
-        });
-        let metrics = metrics_listener
-            .map(|listener| listener.serve(routes.clone(), routes.clone(), shutdown.clone()));
-        let Services { upstream, kv, renewals, member_list, .. } = &*services;
-        let registration =
-            member_list.as_ref().map(|list| list.stay_registered(upstream, renewals));
-        tracing::info!(address, "started gRPC proxy");
         tokio::join!(
-            listener.serve(grpc, routes.merge(debug_routes), shutdown.clone()),
-            OptionFuture::from(metrics),
-            shutdown.run_until_cancelled(OptionFuture::from(registration)),
-            shutdown.run_until_cancelled(sync_endpoints(upstream, sync_interval)),
-            shutdown.run_until_cancelled(OptionFuture::from(kv.owner.as_ref().map(KeyOwner::run))),
-            stop.map(|()| shutdown.cancel()),
+            self.serve_until(debug_routes, shutdown.clone()),
+            stop.map(|()| shutdown.cancel())
         );
-        if let Some(owner) = &kv.owner {
-            owner.release_all().await;
-        }
+    }
+
+    fn serve_until(
+        self,
+        debug_routes: Router,
+        shutdown: CancellationToken,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let GrpcProxy { services, address, listener, metrics_listener, sync_interval } = self;
+            let routes = http_routes::routes(services.clone());
+            let called = services.clone();
+            let grpc = service_fn(move |request: Request<_>| {
+                called.clone().serve(request.map(Body::new)).map(Ok::<_, Infallible>)
+            });
+            let metrics = metrics_listener
+                .map(|listener| listener.serve(routes.clone(), routes.clone(), shutdown.clone()));
+            let Services { upstream, kv, renewals, member_list, .. } = &*services;
+            let registration =
+                member_list.as_ref().map(|list| list.stay_registered(upstream, renewals));
+            tracing::info!(address, "started gRPC proxy");
+            tokio::join!(
+                listener.serve(grpc, routes.merge(debug_routes), shutdown.clone()),
+                OptionFuture::from(metrics),
+                shutdown.run_until_cancelled(OptionFuture::from(registration)),
+                shutdown.run_until_cancelled(sync_endpoints(upstream, sync_interval)),
+                shutdown
+                    .run_until_cancelled(OptionFuture::from(kv.owner.as_ref().map(KeyOwner::run))),
+            );
+            if let Some(owner) = &kv.owner {
+                owner.release_all().await;
+            }
+        })
     }
 }
 

@@ -10,6 +10,7 @@ use etcd_proto::etcdserverpb::InternalRaftRequest;
 use etcd_proto::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
 use etcd_raft::Raft;
 use etcd_transport::Dialer;
+use futures_util::future::BoxFuture;
 use prost::Message as _;
 use tokio::time::Instant;
 
@@ -38,48 +39,55 @@ impl VersionMonitor {
     }
 
     /// Keeps the cluster version up to date. Runs until it is dropped.
-    pub async fn update(self) {
-        let mut ticks = tokio::time::interval(POLL_INTERVAL);
-        loop {
-            ticks.tick().await;
-            if !self.raft.status().is_leader() {
-                ticks.reset_after(self.leader_poll());
-                continue;
+    pub fn update(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let mut ticks = tokio::time::interval(POLL_INTERVAL);
+            loop {
+                ticks.tick().await;
+                if !self.raft.status().is_leader() {
+                    ticks.reset_after(self.leader_poll());
+                    continue;
+                }
+                let Some(next_version) = self.next_version().await else { continue };
+                let from = self.views.cluster().version_number();
+                let from = from.map(Version::short);
+                let cluster_version_set =
+                    Some(ClusterVersionSetRequest { ver: next_version.to_string() });
+                let command = InternalRaftRequest { cluster_version_set, ..Default::default() };
+                let to = next_version.short();
+                match self.propose(&command).await {
+                    Ok(()) => {
+                        tracing::info!(from, cluster_version = to, "cluster version is updated")
+                    }
+                    Err(error) => tracing::warn!(error, to, "failed to update cluster version"),
+                }
             }
-            let Some(next_version) = self.next_version().await else { continue };
-            let from = self.views.cluster().version_number();
-            let from = from.map(Version::short);
-            let cluster_version_set =
-                Some(ClusterVersionSetRequest { ver: next_version.to_string() });
-            let command = InternalRaftRequest { cluster_version_set, ..Default::default() };
-            let to = next_version.short();
-            match self.propose(&command).await {
-                Ok(()) => tracing::info!(from, cluster_version = to, "cluster version is updated"),
-                Err(error) => tracing::warn!(error, to, "failed to update cluster version"),
-            }
-        }
+        })
     }
 
     /// Ends a downgrade once all members run its target version. Checks this every `period`; zero means never.
-    pub async fn end_downgrade(self, period: Duration) {
-        if period.is_zero() {
-            return;
-        }
-        loop {
-            tokio::time::sleep(period).await;
-            let Some(target) = self.views.cluster().downgrade.target else { continue };
-            if !self.raft.status().is_leader() || !is_reached(&self.member_versions().await, target)
-            {
-                continue;
+    pub fn end_downgrade(self, period: Duration) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            if period.is_zero() {
+                return;
             }
-            tracing::info!(cluster_version = %target, "the cluster has been downgraded");
-            let ended = DowngradeInfoSetRequest { enabled: false, ver: String::new() };
-            let command =
-                InternalRaftRequest { downgrade_info_set: Some(ended), ..Default::default() };
-            if let Err(error) = self.propose(&command).await {
-                tracing::warn!(error, "failed to cancel downgrade");
+            loop {
+                tokio::time::sleep(period).await;
+                let Some(target) = self.views.cluster().downgrade.target else { continue };
+                if !self.raft.status().is_leader()
+                    || !is_reached(&self.member_versions().await, target)
+                {
+                    continue;
+                }
+                tracing::info!(cluster_version = %target, "the cluster has been downgraded");
+                let ended = DowngradeInfoSetRequest { enabled: false, ver: String::new() };
+                let command =
+                    InternalRaftRequest { downgrade_info_set: Some(ended), ..Default::default() };
+                if let Err(error) = self.propose(&command).await {
+                    tracing::warn!(error, "failed to cancel downgrade");
+                }
             }
-        }
+        })
     }
 
     /// How often a follower checks whether it has become the leader. More often in a new cluster, which should

@@ -14,6 +14,7 @@ use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest};
 use etcd_raft::{Identity, Raft};
 use etcd_transport::Dialer;
+use futures_util::future::BoxFuture;
 use prost::Message as _;
 use serde::Deserialize;
 use tokio::time::Instant;
@@ -82,35 +83,37 @@ impl CorruptionChecker {
     ///
     /// # Errors
     /// Another member has different keys at the same revision.
-    pub async fn initial_check(&self) -> Result<(), Error> {
-        tracing::info!("starting initial corruption check");
-        for attempt in 1..=INITIAL_CHECK_ATTEMPTS {
-            let own = self.own_hash().await?;
-            let peers = self.fetch_hashes(own.hash_revision).await;
-            self.ensure_hashes_match(&own, &peers)?;
-            let uncompared = peers.iter().filter(|(_, result)| !is_comparable(&own, result));
-            if uncompared.clone().next().is_none() {
-                tracing::info!("initial corruption checking passed; no corruption");
-                return Ok(());
+    pub fn initial_check(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            tracing::info!("starting initial corruption check");
+            for attempt in 1..=INITIAL_CHECK_ATTEMPTS {
+                let own = self.own_hash().await?;
+                let peers = self.fetch_hashes(own.hash_revision).await;
+                self.ensure_hashes_match(&own, &peers)?;
+                let uncompared = peers.iter().filter(|(_, result)| !is_comparable(&own, result));
+                if uncompared.clone().next().is_none() {
+                    tracing::info!("initial corruption checking passed; no corruption");
+                    return Ok(());
+                }
+                let is_transient =
+                    |(_, result): &PeerResult| !matches!(result, Err(HashError::Unreachable(_)));
+                if attempt < INITIAL_CHECK_ATTEMPTS && uncompared.clone().any(is_transient) {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                    continue;
+                }
+                for (peer, result) in uncompared {
+                    let reason = match result {
+                        Ok(hash) => format!("it was compacted at {}", hash.compact_revision),
+                        Err(error) => error.to_string(),
+                    };
+                    tracing::warn!(
+                        remote_peer_id = %peer, revision = own.hash_revision, reason,
+                        "initial corruption check could not compare the keys with a remote peer's");
+                }
+                break;
             }
-            let is_transient =
-                |(_, result): &PeerResult| !matches!(result, Err(HashError::Unreachable(_)));
-            if attempt < INITIAL_CHECK_ATTEMPTS && uncompared.clone().any(is_transient) {
-                tokio::time::sleep(RETRY_PAUSE).await;
-                continue;
-            }
-            for (peer, result) in uncompared {
-                let reason = match result {
-                    Ok(hash) => format!("it was compacted at {}", hash.compact_revision),
-                    Err(error) => error.to_string(),
-                };
-                tracing::warn!(
-                    remote_peer_id = %peer, revision = own.hash_revision, reason,
-                    "initial corruption check could not compare the keys with a remote peer's");
-            }
-            break;
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     fn ensure_hashes_match(&self, own: &KeyValueHash, peers: &[PeerResult]) -> Result<(), Error> {
@@ -139,18 +142,25 @@ impl CorruptionChecker {
     }
 
     /// While this member is the leader, compares the keys of all members every `period`.
-    pub async fn check_periodically(self, raft: Raft<Reply>, period: Duration, timeout: Duration) {
-        loop {
-            tokio::time::sleep(period).await;
-            if !raft.status().is_leader() {
-                continue;
+    pub fn check_periodically(
+        self,
+        raft: Raft<Reply>,
+        period: Duration,
+        timeout: Duration,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            loop {
+                tokio::time::sleep(period).await;
+                if !raft.status().is_leader() {
+                    continue;
+                }
+                match self.find_corrupt(&raft, timeout).await {
+                    Ok(None) => {}
+                    Ok(Some(member)) => self.raise_alarm(&raft, member, timeout).await,
+                    Err(error) => tracing::warn!(error, "failed to check for corruption"),
+                }
             }
-            match self.find_corrupt(&raft, timeout).await {
-                Ok(None) => {}
-                Ok(Some(member)) => self.raise_alarm(&raft, member, timeout).await,
-                Err(error) => tracing::warn!(error, "failed to check for corruption"),
-            }
-        }
+        })
     }
 
     /// Returns the first member whose hash or revisions are inconsistent with the leader's.
@@ -182,36 +192,43 @@ impl CorruptionChecker {
     }
 
     /// While this member is the leader, compares the hashes that compactions have computed, every `period`.
-    pub async fn check_compactions(self, raft: Raft<Reply>, period: Duration, timeout: Duration) {
-        // The last revision at which the hashes of all members were equal.
-        let mut checked = 0;
-        loop {
-            tokio::time::sleep(period).await;
-            if !raft.status().is_leader() {
-                continue;
-            }
-            let hashes = self.views.mvcc.compaction_hashes();
-            let mut number = 0;
-            for own in hashes.iter().take_while(|hash| hash.hash_revision > checked) {
-                let fetch = || self.fetch_hashes(own.hash_revision);
-                let peers = fetch_until_majority(self.member, own, fetch).await;
-                number += 1;
-                match self.compare_compaction(&raft, own, &peers, timeout).await {
-                    Comparison::Equal => {
-                        checked = own.hash_revision;
-                        break;
-                    }
-                    // The next round compares this revision again, and repeats the alarm.
-                    Comparison::Unequal => break,
-                    Comparison::Incomplete => {}
+    pub fn check_compactions(
+        self,
+        raft: Raft<Reply>,
+        period: Duration,
+        timeout: Duration,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            // The last revision at which the hashes of all members were equal.
+            let mut checked = 0;
+            loop {
+                tokio::time::sleep(period).await;
+                if !raft.status().is_leader() {
+                    continue;
                 }
+                let hashes = self.views.mvcc.compaction_hashes();
+                let mut number = 0;
+                for own in hashes.iter().take_while(|hash| hash.hash_revision > checked) {
+                    let fetch = || self.fetch_hashes(own.hash_revision);
+                    let peers = fetch_until_majority(self.member, own, fetch).await;
+                    number += 1;
+                    match self.compare_compaction(&raft, own, &peers, timeout).await {
+                        Comparison::Equal => {
+                            checked = own.hash_revision;
+                            break;
+                        }
+                        // The next round compares this revision again, and repeats the alarm.
+                        Comparison::Unequal => break,
+                        Comparison::Incomplete => {}
+                    }
+                }
+                tracing::info!(
+                    number_of_hashes_checked = number,
+                    number_of_hashes = hashes.len(),
+                    "finished compaction hash check"
+                );
             }
-            tracing::info!(
-                number_of_hashes_checked = number,
-                number_of_hashes = hashes.len(),
-                "finished compaction hash check"
-            );
-        }
+        })
     }
 
     /// Raises an alarm for each member whose hash differs from that of the majority.

@@ -6,6 +6,7 @@ use etcd_apply::{Reply, Views};
 use etcd_bootstrap::{Error, blocking, mark_damaged};
 use etcd_migration::DataPaths;
 use etcd_raft::Raft;
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 /// How often the member checks whether a read has found damage.
@@ -18,32 +19,38 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Completes if this member has damaged data and the others have a quorum without it. The data are marked as
 /// damaged, so the next start gets them from the other members. As long as the others have no quorum, the member
 /// keeps running: all data that it can read are correct.
-pub async fn wait_for_damage(raft: &Raft<Reply>, views: &Views, paths: &DataPaths) -> Error {
-    let mut recheck_at = Instant::now();
-    loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        views.storage.set_only_copy(is_alone(views));
-        if views.storage.damage().is_none() {
-            continue;
+pub fn wait_for_damage<'a>(
+    raft: &'a Raft<Reply>,
+    views: &'a Views,
+    paths: &'a DataPaths,
+) -> BoxFuture<'a, Error> {
+    Box::pin(async move {
+        let mut recheck_at = Instant::now();
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            views.storage.set_only_copy(is_alone(views));
+            if views.storage.damage().is_none() {
+                continue;
+            }
+            let can_recover = others_have_quorum(raft);
+            if !can_recover && Instant::now() < recheck_at {
+                continue;
+            }
+            let storage = views.storage.clone();
+            blocking(move || storage.recheck_damage()).await;
+            let Some(damage) = views.mvcc.damage() else { continue };
+            if !can_recover {
+                recheck_at = Instant::now() + RECHECK_INTERVAL;
+                tracing::warn!(%damage, "this member has damaged data, but keeps running because the quorum needs it");
+                continue;
+            }
+            if let Some(successor) = raft.successor() {
+                // If this fails, the others elect a new leader.
+                let _ = raft.step_down(successor, Instant::now() + TRANSFER_TIMEOUT).await;
+            }
+            return record(etcd_apply::Error::from(damage).into(), paths).await;
         }
-        let can_recover = others_have_quorum(raft);
-        if !can_recover && Instant::now() < recheck_at {
-            continue;
-        }
-        let storage = views.storage.clone();
-        blocking(move || storage.recheck_damage()).await;
-        let Some(damage) = views.mvcc.damage() else { continue };
-        if !can_recover {
-            recheck_at = Instant::now() + RECHECK_INTERVAL;
-            tracing::warn!(%damage, "this member has damaged data, but keeps running because the quorum needs it");
-            continue;
-        }
-        if let Some(successor) = raft.successor() {
-            // If this fails, the others elect a new leader.
-            let _ = raft.step_down(successor, Instant::now() + TRANSFER_TIMEOUT).await;
-        }
-        return record(etcd_apply::Error::from(damage).into(), paths).await;
-    }
+    })
 }
 
 /// Handles a failure of raft. If its log has lost entries, or an entry needs a lost value, the data are marked as

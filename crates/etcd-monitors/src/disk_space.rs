@@ -8,6 +8,7 @@ use etcd_bootstrap::blocking;
 use etcd_logging::REMINDER_INTERVAL;
 use etcd_raft::{DiskSpace, Raft};
 use etcd_storage::{Disk, Storage};
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 /// The shortest pause between two checks. Up to `POLL_INTERVAL`, a pause lasts as long as the
@@ -22,59 +23,66 @@ const TRANSFER_PAUSE: Duration = Duration::from_secs(10);
 const FASTEST_BYTES_PER_MILLISECOND: u64 = 1 << 20;
 
 /// Monitors the disks of some directories. Runs until it is dropped.
-pub async fn monitor(raft: Raft<Reply>, storage: Storage, directories: Vec<PathBuf>) {
-    let mut pause = Duration::ZERO;
-    let mut space = DiskSpace::Enough;
-    let mut next_transfer_at = Instant::now();
-    let mut logged_at = Instant::now();
-    loop {
-        tokio::time::sleep(std::mem::replace(&mut pause, POLL_INTERVAL)).await;
-        let (paths, state) = (directories.clone(), storage.clone());
-        let (disks, borrowed) = blocking(move || {
-            state.adjust_reserve();
-            let before = state.borrowed_bytes();
-            let disks: Vec<_> = paths.iter().map(|path| state.disk(path).ok()).collect();
-            (disks, before.max(state.borrowed_bytes()))
-        })
-        .await;
-        let states = directories.iter().zip(disks).filter_map(|(path, disk)| {
-            let disk = disk?;
-            // A rewrite soon gives its space back, so it is no reason to refuse puts.
-            let repaid = classify(Disk::new(disk.free + borrowed, disk.size), space).min(space);
-            let current = classify(disk, space);
-            Some((
-                if current == DiskSpace::Full { current } else { current.max(repaid) },
-                disk,
-                path,
-            ))
-        });
-        let Some((current, disk, path)) = states.min_by_key(|(space, disk, _)| (*space, disk.free))
-        else {
-            continue;
-        };
-        storage.set_refuses_puts(current != DiskSpace::Enough);
-        if is_logged(space, current, logged_at.elapsed()) {
-            log(current, disk, path);
-            (space, logged_at) = (current, Instant::now());
+pub fn monitor(
+    raft: Raft<Reply>,
+    storage: Storage,
+    directories: Vec<PathBuf>,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut pause = Duration::ZERO;
+        let mut space = DiskSpace::Enough;
+        let mut next_transfer_at = Instant::now();
+        let mut logged_at = Instant::now();
+        loop {
+            tokio::time::sleep(std::mem::replace(&mut pause, POLL_INTERVAL)).await;
+            let (paths, state) = (directories.clone(), storage.clone());
+            let (disks, borrowed) = blocking(move || {
+                state.adjust_reserve();
+                let before = state.borrowed_bytes();
+                let disks: Vec<_> = paths.iter().map(|path| state.disk(path).ok()).collect();
+                (disks, before.max(state.borrowed_bytes()))
+            })
+            .await;
+            let states = directories.iter().zip(disks).filter_map(|(path, disk)| {
+                let disk = disk?;
+                // A rewrite soon gives its space back, so it is no reason to refuse puts.
+                let repaid = classify(Disk::new(disk.free + borrowed, disk.size), space).min(space);
+                let current = classify(disk, space);
+                Some((
+                    if current == DiskSpace::Full { current } else { current.max(repaid) },
+                    disk,
+                    path,
+                ))
+            });
+            let Some((current, disk, path)) =
+                states.min_by_key(|(space, disk, _)| (*space, disk.free))
+            else {
+                continue;
+            };
+            storage.set_refuses_puts(current != DiskSpace::Enough);
+            if is_logged(space, current, logged_at.elapsed()) {
+                log(current, disk, path);
+                (space, logged_at) = (current, Instant::now());
+            }
+            // A member with more space can continue to accept writes.
+            let now = Instant::now();
+            if space != DiskSpace::Enough
+                && now >= next_transfer_at
+                && let Some(successor) = raft.successor_with_disk_space()
+            {
+                next_transfer_at = now + TRANSFER_PAUSE;
+                let transferred = raft.step_down(successor, now + TRANSFER_TIMEOUT).await;
+                tracing::info!(
+                    transferee = %successor, ok = transferred.is_ok(),
+                    "transferring leadership, since this member's disk is nearly full"
+                );
+            }
+            raft.set_free_bytes(disk.free);
+            raft.set_disk_space(space);
+            pause = Duration::from_millis(disk.free / FASTEST_BYTES_PER_MILLISECOND)
+                .clamp(MIN_POLL_INTERVAL, POLL_INTERVAL);
         }
-        // A member with more space can continue to accept writes.
-        let now = Instant::now();
-        if space != DiskSpace::Enough
-            && now >= next_transfer_at
-            && let Some(successor) = raft.successor_with_disk_space()
-        {
-            next_transfer_at = now + TRANSFER_PAUSE;
-            let transferred = raft.step_down(successor, now + TRANSFER_TIMEOUT).await;
-            tracing::info!(
-                transferee = %successor, ok = transferred.is_ok(),
-                "transferring leadership, since this member's disk is nearly full"
-            );
-        }
-        raft.set_free_bytes(disk.free);
-        raft.set_disk_space(space);
-        pause = Duration::from_millis(disk.free / FASTEST_BYTES_PER_MILLISECOND)
-            .clamp(MIN_POLL_INTERVAL, POLL_INTERVAL);
-    }
+    })
 }
 
 fn is_logged(before: DiskSpace, current: DiskSpace, since_last_line: Duration) -> bool {

@@ -130,7 +130,6 @@ struct Parts {
     thread: Option<Thread>,
 }
 
-/// These return boxed futures, since an `async fn` is compiled in the crate that polls it.
 impl Inner {
     fn start(
         options: Options,

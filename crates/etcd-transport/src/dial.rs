@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use http::{HeaderMap, Uri};
 use hyper_util::rt::TokioIo;
 use tokio::time::timeout;
@@ -239,8 +240,7 @@ impl Dialer {
         protocol: Protocol,
     ) -> Result<Stream, Error> {
         let limit = self.setup_timeout();
-        let connected =
-            timeout(limit, Box::pin(self.connect_without_timeout(target, protocol))).await;
+        let connected = timeout(limit, self.connect_without_timeout(target, protocol)).await;
         connected.unwrap_or_else(|_| Err(failed(target, format!("no connection within {limit:?}"))))
     }
 
@@ -248,22 +248,24 @@ impl Dialer {
         self.options.connect_timeout.saturating_add(self.extra_setup_time)
     }
 
-    async fn connect_without_timeout(
-        &self,
-        target: &Address,
+    fn connect_without_timeout<'a>(
+        &'a self,
+        target: &'a Address,
         protocol: Protocol,
-    ) -> Result<Stream, Error> {
-        let stream = match self.proxies.choose(target) {
-            // The prefix also keeps a dead proxy from counting as a member that refuses connections.
-            Some(proxy) => self
-                .open_tunnel(proxy, target)
-                .await
-                .map_err(|reason| format!("proxyconnect tcp: {}: {reason}", proxy.address.url)),
-            None => self.open(target).await,
-        };
-        let stream = stream.map_err(|reason| failed(target, reason))?;
-        let secured = self.secure(stream, target, self.expected_name(target), protocol).await;
-        secured.map_err(|reason| failed(target, reason))
+    ) -> BoxFuture<'a, Result<Stream, Error>> {
+        Box::pin(async move {
+            let stream = match self.proxies.choose(target) {
+                // The prefix also keeps a dead proxy from counting as a member that refuses connections.
+                Some(proxy) => self
+                    .open_tunnel(proxy, target)
+                    .await
+                    .map_err(|reason| format!("proxyconnect tcp: {}: {reason}", proxy.address.url)),
+                None => self.open(target).await,
+            };
+            let stream = stream.map_err(|reason| failed(target, reason))?;
+            let secured = self.secure(stream, target, self.expected_name(target), protocol).await;
+            secured.map_err(|reason| failed(target, reason))
+        })
     }
 
     async fn open_tunnel(&self, proxy: &Proxy, target: &Address) -> Result<Stream, String> {

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use etcd_budget::{Budget, Pool};
+use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use crate::address::{Address, Endpoint, Security};
@@ -186,8 +187,8 @@ impl Bound {
         self.listeners.iter().filter_map(|listener| listener.acceptor.local_address()).collect()
     }
 
-    async fn serve(self, routers: Routers, shutdown: CancellationToken) {
-        serve::serve(self.listeners, self.limits, self.role, Arc::new(routers), shutdown).await;
+    fn serve(self, routers: Routers, shutdown: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(serve::serve(self.listeners, self.limits, self.role, Arc::new(routers), shutdown))
     }
 }
 

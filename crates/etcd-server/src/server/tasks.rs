@@ -4,6 +4,7 @@ use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -28,6 +29,10 @@ pub(super) struct Tasks {
 impl Tasks {
     /// Spawns a task that runs until clients are no longer served.
     pub(super) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed(work.boxed());
+    }
+
+    fn spawn_boxed(&self, work: BoxFuture<'static, ()>) {
         let (stop, panicked) = (self.listeners.shutdown.clone(), self.panicked.clone());
         self.background.spawn(async move {
             let work = AssertUnwindSafe(work).catch_unwind();

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Request, Response, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
@@ -65,37 +66,41 @@ impl Dialer {
         self.exchange(url, path, request, headers, limit).await
     }
 
-    async fn exchange(
-        &self,
-        url: &str,
-        path: &str,
+    fn exchange<'a>(
+        &'a self,
+        url: &'a str,
+        path: &'a str,
         request: Result<Request<Full<Bytes>>, http::Error>,
         headers: HeaderMap,
         limit: Duration,
-    ) -> Result<Response<Bytes>, Error> {
-        let target = self.target(url)?;
-        let failed = |reason: String| Error::Exchange { url: format!("{url}{path}"), reason };
-        let exchange = async {
-            let stream = self.connect(&target, Protocol::Http1).await?;
-            let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
-                .await
-                .map_err(|error| failed(with_sources(&error)))?;
-            let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
-            let mut request = request.map_err(|error| failed(error.to_string()))?;
-            let host = HeaderValue::from_str(&target.authority());
-            let host = host.map_err(|error| failed(error.to_string()))?;
-            request.headers_mut().insert(header::HOST, host);
-            request.headers_mut().extend(headers);
-            let response =
-                sender.send_request(request).await.map_err(|error| failed(with_sources(&error)))?;
-            let (head, body) = response.into_parts();
-            let body = Limited::new(body, MAX_BODY)
-                .collect()
-                .await
-                .map_err(|error| failed(with_sources(&*error)))?;
-            Ok(Response::from_parts(head, body.to_bytes()))
-        };
-        let result = timeout(limit, exchange).await;
-        result.unwrap_or_else(|_| Err(failed(format!("no answer within {limit:?}"))))
+    ) -> BoxFuture<'a, Result<Response<Bytes>, Error>> {
+        Box::pin(async move {
+            let target = self.target(url)?;
+            let failed = |reason: String| Error::Exchange { url: format!("{url}{path}"), reason };
+            let exchange = async {
+                let stream = self.connect(&target, Protocol::Http1).await?;
+                let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
+                    .await
+                    .map_err(|error| failed(with_sources(&error)))?;
+                let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
+                let mut request = request.map_err(|error| failed(error.to_string()))?;
+                let host = HeaderValue::from_str(&target.authority());
+                let host = host.map_err(|error| failed(error.to_string()))?;
+                request.headers_mut().insert(header::HOST, host);
+                request.headers_mut().extend(headers);
+                let response = sender
+                    .send_request(request)
+                    .await
+                    .map_err(|error| failed(with_sources(&error)))?;
+                let (head, body) = response.into_parts();
+                let body = Limited::new(body, MAX_BODY)
+                    .collect()
+                    .await
+                    .map_err(|error| failed(with_sources(&*error)))?;
+                Ok(Response::from_parts(head, body.to_bytes()))
+            };
+            let result = timeout(limit, exchange).await;
+            result.unwrap_or_else(|_| Err(failed(format!("no answer within {limit:?}"))))
+        })
     }
 }
