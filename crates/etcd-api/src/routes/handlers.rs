@@ -1,5 +1,6 @@
 //! The handler of each method of the client API.
 
+use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,11 +23,15 @@ use etcd_proto::v3electionpb::election_server::Election as _;
 use etcd_proto::v3lockpb::lock_server::Lock as _;
 use etcd_transport::Connection;
 use futures_util::future::BoxFuture;
+use prost::Message;
+use tonic::Status;
 use tonic::body::Body;
 
 use crate::admission::accounting::Admission;
 use crate::admission::txn_request::ReceivedTxn;
+use crate::admission::unary_request::RequestMemory;
 use crate::admission::{request_stream, unary_request};
+use crate::audit::subject::Subject;
 use crate::auth::service::AuthService;
 use crate::call::caller::Caller;
 use crate::call::request_stats::log_slow;
@@ -50,21 +55,31 @@ use crate::watch::stream::WatchService;
 /// The response to a call. It is an error if the request could not be decoded.
 pub(crate) type Handled = BoxFuture<'static, Result<Response<Body>, Response<Body>>>;
 
+struct AnyRequest(Box<dyn Any + Send>);
+
+/// A request with its caller and its memory, or the response that refuses it.
+type Read<M> = Result<(Caller, M, Option<RequestMemory>), Response<Body>>;
+
+/// Reads a request of one message. As a function, it would keep a second copy of the request in the future of each put.
+macro_rules! read {
+    ($handlers:ident, $request:ident, $decode:path) => {
+        match read_request(&mut $request, $handlers.max_message_bytes, |it| $decode(it).ok()).await
+        {
+            Ok(message) => (Caller::of(&mut $request), message, None),
+            Err(frames) => {
+                let request = frames.replay($request).map(Body::new);
+                Box::pin(unary_request::read(&$handlers.admission, request, $decode)).await?
+            }
+        }
+    };
+}
+
 /// Serves a call with one request: decodes that, awaits the handler, and encodes its result. It is a macro
 /// because the handler's future borrows its arguments.
 macro_rules! serve {
     ($handlers:ident, $request:ident, $decode:path, |$caller:ident, $message:ident| $handler:expr) => {
         Box::pin(async move {
-            let (limit, decode) = ($handlers.max_message_bytes, |bytes| $decode(bytes).ok());
-            let ($caller, $message, _memory) = match read_request(&mut $request, limit, decode)
-                .await
-            {
-                Ok(message) => (Caller::of(&mut $request), message, None),
-                Err(frames) => {
-                    let request = frames.replay($request).map(Body::new);
-                    Box::pin(unary_request::read(&$handlers.admission, request, $decode)).await?
-                }
-            };
+            let ($caller, $message, _memory) = read!($handlers, $request, $decode);
             $caller.audit(|call| call.note_request(&$message));
             Ok($handler.await.into_http(&$handlers.headers))
         })
@@ -153,18 +168,41 @@ impl Handlers {
         })
     }
 
-    fn call_other(self: Arc<Self>, method: &MethodMetrics, mut request: Request<Body>) -> Handled {
+    /// Reads the request of a rare method. Only `decode` is compiled for each of them.
+    fn read_any(
+        &self,
+        mut request: Request<Body>,
+        decode: fn(Bytes) -> Result<AnyRequest, Status>,
+    ) -> BoxFuture<'_, Read<AnyRequest>> {
+        Box::pin(async move { Ok(read!(self, request, decode)) })
+    }
+
+    async fn read_rare<M: Message + Default + Subject + 'static>(
+        &self,
+        request: Request<Body>,
+    ) -> Read<M> {
+        let decode = |bytes| Ok(AnyRequest(Box::new(decoder::message::<M>(bytes)?)));
+        let (caller, message, memory) = self.read_any(request, decode).await?;
+        let message: M = *message.0.downcast().expect("it was decoded as this type");
+        caller.audit(|call| call.note_request(&message));
+        Ok((caller, message, memory))
+    }
+
+    fn call_other(self: Arc<Self>, method: &MethodMetrics, request: Request<Body>) -> Handled {
         use GrpcService::{Auth, Cluster, Election, Health, History, Kv, Lease, Lock, Maintenance};
         macro_rules! to {
             ($service:ident.$method:ident) => {
-                serve!(self, request, decoder::message, |caller, message| {
-                    self.$service.$method(caller.join(message))
+                Box::pin(async move {
+                    let (caller, message, _memory) = self.read_rare(request).await?;
+                    Ok(self.$service.$method(caller.join(message)).await.into_http(&self.headers))
                 })
             };
         }
         match (method.service, method.name) {
-            (Kv, "RangeStream") => serve!(self, request, decoder::message, |caller, range| {
-                self.range_streams.execute_range_stream(caller, range)
+            (Kv, "RangeStream") => Box::pin(async move {
+                let (caller, range, _memory) = self.read_rare(request).await?;
+                let stream = self.range_streams.execute_range_stream(caller, range).await;
+                Ok(stream.into_http(&self.headers))
             }),
             (Kv, "Compact") => to!(compactions.compact),
             (Cluster, "MemberAdd") => to!(cluster.member_add),
