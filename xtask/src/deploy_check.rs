@@ -6,7 +6,6 @@
 pub(crate) mod tools;
 mod yaml_documents;
 mod schemas;
-mod metrics;
 mod dockerfile;
 mod image;
 mod network;
@@ -128,10 +127,12 @@ fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Resul
     let context = RunContext { deploy, scratch, tools };
     let rendered = timings.part("manifests", || manifests(&context))?;
     let [base, with_tls, with_secrets, ..] = &rendered;
-    let required = timings.part("rules and dashboard", || metrics::read(&context.deploy))?;
     chart::check_same_stateful_set(with_tls, with_secrets)?;
     chart::check_dns_egress(base)?;
-    timings.part("metrics", || metrics::check(&required, &metrics::listed(&context.deploy)?))?;
+    timings.part("rules and dashboard", || {
+        let mut check = crate::cargo::build_program(&checkout.root, "xtask-monitoring")?;
+        crate::subprocess::run_checked(check.arg(&context.deploy))
+    })?;
     clear(&context.scratch)
 }
 

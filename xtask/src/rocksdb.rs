@@ -1,4 +1,4 @@
-//! Builds the RocksDB library once per machine. Its C++ takes longer than everything else together.
+//! Builds the RocksDB library once per machine.
 //!
 //! The build script of librocksdb-sys compiles 343 files, which all include the same headers. A
 //! unity build of the same sources takes a fraction of the time.

@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-use xtask_launcher::{DEV_BUILD, cargo, go, host};
+use xtask_launcher::{DEV_BUILD, cargo, go, host, say};
 
 fn main() -> ExitCode {
     let error = match xtask() {
@@ -22,6 +22,12 @@ fn xtask() -> io::Result<Command> {
     host::provide(&Vec::from_iter(arguments.iter().filter_map(|argument| argument.to_str())))?;
     // The build may replace this program's file.
     let mut xtask = Command::new(env::current_exe()?.with_file_name("xtask"));
+    if !Path::new(xtask.get_program()).exists() {
+        say!("Downloading the Rust dependencies");
+        // Without a network, the build may still have all that it needs.
+        cargo().args(["fetch", "--quiet", "--target=host-tuple"]).status()?;
+        say!("Building xtask");
+    }
     if !cargo().args(DEV_BUILD).arg("--bin=xtask").status()?.success() {
         return Err(io::Error::other("the build of xtask failed"));
     }

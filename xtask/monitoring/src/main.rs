@@ -4,15 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail};
 use promql_parser::parser::{self, Expr};
 use promql_parser::util::{ExprVisitor, walk_expr};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-
-use super::yaml_documents::Documents;
+use xtask_launcher::say;
 
 /// Prometheus itself generates this metric for every target.
 const UP_METRIC: &str = "up";
@@ -43,10 +42,15 @@ struct Alert {
 }
 
 /// Maps a metric's name to the alerts and panels that query it.
-pub(crate) type RequiredMetrics = BTreeMap<String, BTreeSet<String>>;
+type RequiredMetrics = BTreeMap<String, BTreeSet<String>>;
+
+fn main() -> Result<()> {
+    let deploy = PathBuf::from(std::env::args_os().nth(1).context("name the directory deploy")?);
+    check(&read(&deploy)?, &listed(&deploy)?)
+}
 
 /// Validates the rules and the dashboard, and returns the metrics that they query.
-pub(crate) fn read(deploy: &Path) -> Result<RequiredMetrics> {
+fn read(deploy: &Path) -> Result<RequiredMetrics> {
     let directory = deploy.join("helm/monitoring");
     let text = |name: &str| {
         fs::read_to_string(directory.join(name)).with_context(|| format!("reading {name}"))
@@ -55,8 +59,11 @@ pub(crate) fn read(deploy: &Path) -> Result<RequiredMetrics> {
     let rules: Rules =
         yaml_serde::from_str(&text("etcd-rules.yaml")?).context("etcd-rules.yaml")?;
     check_rules(&rules, &mut required)?;
-    let resource = Documents::read(&deploy.join("kubernetes/overlays/monitoring/etcd.yaml"))?;
-    let same: Rules = serde_json::from_value(resource.only("PrometheusRule")?["spec"].clone())?;
+    let rendered = text("../../kubernetes/overlays/monitoring/etcd.yaml")?;
+    let mut resources =
+        yaml_serde::Deserializer::from_str(&rendered).map_while(|it| Value::deserialize(it).ok());
+    let resource = resources.find(|it| it["kind"] == "PrometheusRule");
+    let same = Rules::deserialize(&resource.context("there is no PrometheusRule")?["spec"])?;
     if rules != same {
         bail!("etcd-rules.yaml and the PrometheusRule differ");
     }
@@ -67,7 +74,7 @@ pub(crate) fn read(deploy: &Path) -> Result<RequiredMetrics> {
 }
 
 /// The metrics in the manual's list, which is generated from a running member.
-pub(crate) fn listed(deploy: &Path) -> Result<BTreeSet<String>> {
+fn listed(deploy: &Path) -> Result<BTreeSet<String>> {
     let page = fs::read_to_string(deploy.join("manual/metrics.md")).context("metrics.md")?;
     Ok(series(&page))
 }
@@ -179,7 +186,7 @@ impl ExprVisitor for Selectors {
 }
 
 /// Fails if a required metric is not exposed.
-pub(crate) fn check(required: &RequiredMetrics, exposed: &BTreeSet<String>) -> Result<()> {
+fn check(required: &RequiredMetrics, exposed: &BTreeSet<String>) -> Result<()> {
     let missing: Vec<String> = required
         .iter()
         .filter(|(name, _)| *name != UP_METRIC && !exposed.contains(*name))
