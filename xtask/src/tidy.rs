@@ -5,6 +5,7 @@ mod layout;
 mod source_text;
 mod links;
 mod manifests;
+mod packages;
 mod confined_libraries;
 mod crate_layering;
 mod proxy_dependencies;
@@ -34,6 +35,7 @@ pub(crate) fn run(checkout: &Checkout) -> Result<()> {
     problems.extend(proxy_dependencies::check(&tree));
     problems.extend(host_allocator::check(&checkout.root)?);
     problems.extend(host_effects::check(&tree));
+    problems.extend(packages::check(&tree));
     if !problems.is_empty() {
         bail!("tidy found problems:\n{}", problems.join("\n"));
     }
