@@ -7,7 +7,6 @@ pub(crate) mod forwarding;
 pub(crate) mod commit;
 mod queue;
 pub(crate) mod state_proposal;
-mod pace;
 mod batch_window;
 
 use std::collections::VecDeque;
@@ -34,7 +33,6 @@ use crate::peer_stream::call::CallError;
 use crate::proposer::batch_window::{BatchWindow, SentBatch};
 use crate::proposer::commit::Commit;
 use crate::proposer::forwarding::{ForwardResult, ForwardedBatch};
-use crate::proposer::pace::Waiting;
 use crate::proposer::queue::ProposalQueue;
 use crate::proposer::state_proposal::{StateProposal, WaitingProposal};
 use crate::state_machine::adapter::OpenRaft;
@@ -188,7 +186,8 @@ impl ProposalBatcher {
             self.propose_from_state(&leader, term).await;
             self.dispatch(&leader, term).await;
             let retry_at = self.retry_at;
-            let opens_at = || self.wants_window().then(|| self.window.opens_at(self.waiting()))?;
+            let opens_at =
+                || self.wants_window().then(|| self.window.opens_at(self.waiting_bytes()))?;
             let wake_at = retry_at.or_else(opens_at);
             // A small command can overtake a long queue only after it has left the channel.
             let max_waiting = if self.local.is_long() { QUEUE } else { BATCH_COMMANDS * 2 };
@@ -250,7 +249,9 @@ impl ProposalBatcher {
 
     /// Proposes batches while there are commands, a leader, and room in the window.
     async fn dispatch(&mut self, leader: &Leader, term: u64) {
-        while self.wants_window() && self.retry_at.is_none() && self.window.is_open(self.waiting())
+        while self.wants_window()
+            && self.retry_at.is_none()
+            && self.window.is_open(self.waiting_bytes())
         {
             if *leader != Leader::This {
                 // A forwarded batch is never forwarded again.
@@ -276,22 +277,15 @@ impl ProposalBatcher {
             && self.state_proposal.as_ref().is_none_or(|it| it.proposal.is_relevant.is_some())
     }
 
-    fn waiting(&self) -> Waiting {
-        let mut waiting = match self.awaits_apply() {
-            true => Waiting::default(),
-            false => Waiting { commands: self.local.len(), bytes: self.local.bytes() },
-        };
-        for batch in &self.forwarded {
-            waiting.commands += batch.proposals.len();
-            waiting.bytes += batch.bytes;
-        }
-        waiting
+    fn waiting_bytes(&self) -> usize {
+        let local = if self.awaits_apply() { 0 } else { self.local.bytes() };
+        local + self.forwarded.iter().map(|batch| batch.bytes).sum::<usize>()
     }
 
-    /// A batch with this many commands of clients, which is appended now.
+    /// A batch with this many commands of clients, which is sent now.
     fn sent_batch(&self, commands: usize) -> SentBatch {
         let (at, busy) = (Instant::now(), self.tasks.busy_time());
-        SentBatch { at, busy, commands, is_forwarded: false }
+        SentBatch { at, busy, commands }
     }
 
     /// Appends a batch to this member's log.
@@ -405,7 +399,7 @@ impl ProposalBatcher {
         let response = connection.call(request);
         let mut watch = self.leader.clone();
         let (leader, peers) = (leader.clone(), self.peers.clone());
-        self.window.send(SentBatch { is_forwarded: true, ..self.sent_batch(local.len()) });
+        self.window.send(self.sent_batch(local.len()));
         self.in_flight.push(Box::pin(async move {
             let result = tokio::select! {
                 biased;
@@ -459,7 +453,7 @@ impl ProposalBatcher {
     fn finish(&mut self, Finished { local, forwarded, term, is_forwarded, result }: Finished) {
         match result {
             None | Some(ForwardResult::Appended(_)) => {
-                self.window.commit(self.tasks.busy_time(), self.waiting());
+                self.window.commit(self.tasks.busy_time());
             }
             Some(_) => self.window.discard(),
         }
