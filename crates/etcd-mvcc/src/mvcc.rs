@@ -131,7 +131,25 @@ impl Mvcc {
     ) -> Result<History, Error> {
         let (from, end) = (Revision::first_of(from), PageEnd::BetweenRevisions);
         let (events, next) =
-            history::history(&self.store, from, wanted, limits, end, Losses::Fail)?;
+            history::history(&self.store, from, None, wanted, limits, end, Losses::Fail)?;
+        Ok(History { events, next_revision: next.main })
+    }
+
+    /// As [`Self::history`], if all wanted keys are in `ranges`. Unless those have many keys or changes, it reads only
+    /// the revisions at which they have changed.
+    ///
+    /// # Errors
+    /// As [`Self::history`].
+    pub fn history_within(
+        &self,
+        from: i64,
+        ranges: &[&KeyRange],
+        wanted: &dyn Fn(&[u8]) -> bool,
+        limits: HistoryLimits,
+    ) -> Result<History, Error> {
+        let (from, end) = (Revision::first_of(from), PageEnd::BetweenRevisions);
+        let (events, next) =
+            history::history(&self.store, from, Some(ranges), wanted, limits, end, Losses::Fail)?;
         Ok(History { events, next_revision: next.main })
     }
 
@@ -146,7 +164,15 @@ impl Mvcc {
         wanted: &dyn Fn(&[u8]) -> bool,
         limits: HistoryLimits,
     ) -> Result<(Vec<Event>, Revision), Error> {
-        history::history(&self.store, from, wanted, limits, PageEnd::BetweenChanges, Losses::Fail)
+        history::history(
+            &self.store,
+            from,
+            None,
+            wanted,
+            limits,
+            PageEnd::BetweenChanges,
+            Losses::Fail,
+        )
     }
 
     /// As [`Self::changes`], but a change whose record is lost to damage comes with an empty `record`.
@@ -159,7 +185,29 @@ impl Mvcc {
         wanted: &dyn Fn(&[u8]) -> bool,
         limits: HistoryLimits,
     ) -> Result<(Vec<Event>, Revision), Error> {
-        history::history(&self.store, from, wanted, limits, PageEnd::BetweenChanges, Losses::List)
+        history::history(
+            &self.store,
+            from,
+            None,
+            wanted,
+            limits,
+            PageEnd::BetweenChanges,
+            Losses::List,
+        )
+    }
+
+    /// As [`Self::changes_with_losses`] for the keys of `range`. It reads as little as [`Self::history_within`].
+    ///
+    /// # Errors
+    /// As [`Self::changes_with_losses`].
+    pub fn changes_within(
+        &self,
+        from: Revision,
+        range: &KeyRange,
+        limits: HistoryLimits,
+    ) -> Result<(Vec<Event>, Revision), Error> {
+        let (wanted, end) = (|key: &[u8]| range.contains(key), PageEnd::BetweenChanges);
+        history::history(&self.store, from, Some(&[range]), &wanted, limits, end, Losses::List)
     }
 
     /// Hashes all records up to a revision, as etcd's `HashKV` does; zero is the current one. If

@@ -4,4 +4,5 @@ pub(crate) mod cursor;
 pub(crate) mod fetch;
 pub(crate) mod reader;
 mod range;
+mod changed_revisions;
 pub(crate) mod history;

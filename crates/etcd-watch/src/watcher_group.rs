@@ -96,7 +96,10 @@ impl WatcherGroup {
         let is_roomy = memory.try_spare(memory.bytes() + 2 * BYTES);
         let bytes = if is_roomy { BYTES } else { TIGHT_BYTES };
         let limits = HistoryLimits { revisions: REVISIONS, bytes, ..Default::default() };
-        let history = mvcc.history(self.first(), &|key| self.index.is_watched(key), limits)?;
+        let mut ranges = Vec::from_iter(self.watchers.iter().map(|it| &it.watcher.range));
+        ranges.dedup();
+        let history =
+            mvcc.history_within(self.first(), &ranges, &|key| self.index.is_watched(key), limits)?;
         let page = Changes::of_history(history.events)?;
         let bytes: usize = page.iter().map(|changes| changes.byte_size).sum();
         let references =

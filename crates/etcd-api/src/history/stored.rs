@@ -24,8 +24,7 @@ pub(super) fn changes(
     let mut limits = HistoryLimits { bytes: max_bytes, ..HistoryLimits::default() };
     limits.revisions = limits.revisions.min((last - first + 1) as usize);
     let from = Revision { main: first, sub: request.first_sub_revision };
-    let (mut events, mut next) =
-        views.mvcc.changes_with_losses(from, &|key| range.contains(key), limits)?;
+    let (mut events, mut next) = views.mvcc.changes_within(from, &range, limits)?;
     // A revision with a lost value is a gap, on a page of its own.
     if let Some(lost) = events.iter().find(|it| it.record.is_empty() && !request.keys_only) {
         if lost.revision.main == first {

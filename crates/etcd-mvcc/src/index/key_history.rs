@@ -217,6 +217,16 @@ impl KeyHistory {
         }
     }
 
+    /// The main revisions of the changes from `first` on, ascending.
+    pub(crate) fn revisions_from(&self, first: i64) -> impl Iterator<Item = i64> {
+        let (only, all) = match self {
+            KeyHistory::One { main, .. } => (Some(*main).filter(|main| *main >= first), &[][..]),
+            KeyHistory::Many(changes) => (None, &changes.revisions[..]),
+        };
+        let later = &all[all.partition_point(|change| change.main < first)..];
+        only.into_iter().chain(later.iter().map(|change| change.main))
+    }
+
     /// Whether the newest change is a put.
     pub(crate) fn is_live(&self) -> bool {
         match self {

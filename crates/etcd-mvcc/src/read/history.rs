@@ -1,16 +1,15 @@
 //! Reads the past changes of the store, for watchers that start at an old revision.
 
-use std::ops::ControlFlow;
-
 use bytes::Bytes;
-use etcd_storage::{Storage, Table};
+use etcd_storage::{Seek, Storage, Table};
 
 use crate::event::Event;
+use crate::read::changed_revisions::ChangedRevisions;
 use crate::read::reader::parse;
 use crate::record::lost;
 use crate::revision::RecordKey;
 use crate::store::Store;
-use crate::{Error, Revision};
+use crate::{Error, KeyRange, Revision};
 
 /// A page of past changes. All changes of a main revision are on the same page.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -58,6 +57,8 @@ pub(crate) enum Losses {
 /// Collects the changes of a page.
 struct Page<'w> {
     wanted: &'w dyn Fn(&[u8]) -> bool,
+    /// `None` if every revision is read.
+    changed: Option<ChangedRevisions>,
     limits: HistoryLimits,
     end: PageEnd,
     events: Vec<Event>,
@@ -69,10 +70,11 @@ struct Page<'w> {
 }
 
 /// Reads a page of the changes from `start` on, of those keys for which `wanted` is true. Also returns
-/// where the next page starts.
+/// where the next page starts. Any `ranges` must contain all wanted keys.
 pub(crate) fn history(
     store: &Store,
     start: Revision,
+    ranges: Option<&[&KeyRange]>,
     wanted: &dyn Fn(&[u8]) -> bool,
     limits: HistoryLimits,
     end: PageEnd,
@@ -84,10 +86,15 @@ pub(crate) fn history(
         return Ok((Vec::new(), start));
     }
     let (events, revisions, bytes, looked_at) = (Vec::new(), 0, 0, 0);
-    let mut page = Page { wanted, limits, end, events, main: from, revisions, bytes, looked_at };
     let mut start = Revision { main: from.max(0), sub: start.sub.max(0) };
+    let find =
+        |ranges| ChangedRevisions::find(store, ranges, start.main..current + 1, limits.revisions);
+    let changed = ranges.and_then(find);
+    let scan_end = changed.as_ref().map_or(current + 1, |changed| changed.end);
+    let mut page =
+        Page { wanted, changed, limits, end, events, main: from, revisions, bytes, looked_at };
     let next_revision = loop {
-        match page.scan(&storage, &mut start, current + 1) {
+        match page.scan(&storage, &mut start, scan_end) {
             Err(error) if error.is_lost_row() => {
                 start = page.skip_lost(&storage, start, error, losses)?
             }
@@ -108,21 +115,31 @@ impl Page<'_> {
         start: &mut Revision,
         end: i64,
     ) -> Result<Revision, Error> {
-        let mut outcome = Ok(None);
-        storage.scan(
-            Table::Key,
-            &start.put_key()..&Revision::first_of(end).put_key(),
-            |key, value| {
-                outcome = self.add_row(key, value);
-                *start = RecordKey::decode(key).map_or(*start, |key| after(key.revision));
-                if matches!(outcome, Ok(None)) {
-                    ControlFlow::Continue(())
-                } else {
-                    ControlFlow::Break(())
+        let (mut outcome, end) = (Ok(None), Revision::first_of(end));
+        *start = self.skip_unchanged(*start);
+        if *start >= end {
+            return Ok(end);
+        }
+        storage.scan_with_seeks(Table::Key, &start.put_key()..&end.put_key(), |key, value| {
+            if let Some(RecordKey { revision, .. }) = RecordKey::decode(key) {
+                *start = self.skip_unchanged(revision);
+                if *start >= end {
+                    return Seek::End;
+                } else if *start > revision {
+                    return Seek::To(start.put_key().to_vec());
                 }
-            },
-        )?;
-        Ok(outcome?.unwrap_or(Revision::first_of(end)))
+                *start = after(revision);
+            }
+            outcome = self.add_row(key, value);
+            if matches!(outcome, Ok(None)) { Seek::Next } else { Seek::End }
+        })?;
+        Ok(outcome?.unwrap_or(end))
+    }
+
+    /// The first revision from this one on that may have a wanted change.
+    fn skip_unchanged(&self, revision: Revision) -> Revision {
+        let next = self.changed.as_ref().map_or(revision.main, |it| it.next(revision.main));
+        revision.max(Revision::first_of(next))
     }
 
     /// Skips the lost row at which a scan has failed, and returns the revision after it. Fails if

@@ -1,6 +1,8 @@
 //! Past changes, as watchers read them.
 
-use etcd_mvcc::{Error, HistoryLimits, Previous};
+use etcd_mvcc::{Error, HistoryLimits, KeyRange, Previous, Revision};
+use proptest::collection::vec;
+use proptest::prelude::*;
 
 use crate::support::*;
 
@@ -72,4 +74,79 @@ fn unpublished_changes_are_not_returned() {
     assert_eq!(read(&store, 5, HistoryLimits::default()), (String::new(), 5));
     store.writer.publish();
     assert_eq!(read(&store, 5, HistoryLimits::default()), ("5.0:c-".into(), 6));
+}
+
+#[test]
+fn a_quiet_range_costs_only_its_own_changes() {
+    let mut store = TestStore::new();
+    // More keys than one step of the index visits.
+    store
+        .txn(|txn| (0..300).for_each(|key| drop(txn.put(put(&format!("q{key:03}"), "")).unwrap())));
+    for round in 0..400 {
+        store.put(if round == 200 { "q299" } else { "busy" }, "v");
+    }
+    for (range, expected) in [(span("q", "r"), 1), (span("x", "y"), 0)] {
+        let rows = std::cell::Cell::new(0);
+        let wanted = |key: &[u8]| {
+            rows.update(|rows| rows + 1);
+            range.contains(key)
+        };
+        let page = store.mvcc.history_within(3, &[&range], &wanted, Default::default()).unwrap();
+        assert_eq!((page.events.len(), rows.get(), page.next_revision), (expected, expected, 403));
+    }
+}
+
+/// Reads all pages in both ways that use the index, and compares them with one scan.
+fn compare_with_scan(store: &TestStore, from: i64, ranges: &[&KeyRange], limits: HistoryLimits) {
+    let (mvcc, end) = (&store.mvcc, store.mvcc.revision() + 1);
+    let wanted = |key: &[u8]| ranges.iter().any(|range| range.contains(key));
+    let mut scanned = mvcc.history(from, &wanted, HistoryLimits::default()).unwrap().events;
+    let (mut events, mut next) = (Vec::new(), from);
+    while next < end {
+        let page = mvcc.history_within(next, ranges, &wanted, limits).unwrap();
+        assert!((next + 1..=end).contains(&page.next_revision));
+        events.extend(page.events);
+        next = page.next_revision;
+    }
+    assert_eq!(events, scanned);
+
+    let (mut events, mut next) = (Vec::new(), Revision { main: from, sub: 0 });
+    while next.main < end {
+        let (page, after) = mvcc.changes_within(next, ranges[0], limits).unwrap();
+        assert!(after > next);
+        events.extend(page);
+        next = after;
+    }
+    scanned.retain(|event| ranges[0].contains(&event.key));
+    assert_eq!(events, scanned);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(40))]
+
+    #[test]
+    fn the_index_finds_the_changes_that_a_scan_finds(
+        txns in vec(vec(("[a-h]", prop::option::weighted(0.3, "[a-h]?")), 1..4), 1..50),
+        ranges in vec(("[a-h]", "[a-h\0]?"), 1..4),
+        compacted in 1..20_i64,
+        (revisions, bytes, looked_at) in (1..6_usize, 1..200_usize, 1..20_usize),
+    ) {
+        let mut store = TestStore::new();
+        for changes in txns {
+            store.txn(|txn| changes.iter().for_each(|(key, deleted_until)| match deleted_until {
+                Some(end) => drop(txn.delete_range(span(key, end), Previous::Ignored).unwrap()),
+                None => drop(txn.put(put(key, "v")).unwrap()),
+            }));
+        }
+        let ranges = Vec::from_iter(ranges.iter().map(|(key, end)| span(key, end)));
+        let compare = |store: &TestStore| for from in store.mvcc.compact_revision().max(1)..=store.mvcc.revision() {
+            let limits = HistoryLimits { revisions, bytes, looked_at };
+            compare_with_scan(store, from, &Vec::from_iter(&ranges), limits);
+        };
+        compare(&store);
+        store.compact(compacted.min(store.mvcc.revision())).unwrap();
+        store.run_compactions();
+        compare(&store);
+        compare(&store.restarted());
+    }
 }

@@ -1,0 +1,73 @@
+//! Finds in the index at which revisions some keys have changed, so that a read of history can skip all others.
+
+use std::collections::BTreeSet;
+use std::ops::{ControlFlow, Range};
+
+use crate::KeyRange;
+use crate::read::cursor::STEP_KEYS;
+use crate::store::Store;
+
+/// If the keys have a change in one of this many revisions, a scan fills its page sooner than the index is walked.
+const DENSE: u64 = 4;
+
+/// The main revisions before `end` at which the keys have changed.
+pub(crate) struct ChangedRevisions {
+    pub(crate) revisions: BTreeSet<i64>,
+    pub(crate) end: i64,
+}
+
+impl ChangedRevisions {
+    /// Finds the first `limit` of them `within` these revisions. Returns `None` if a scan of all rows costs less.
+    /// A compaction may remove some meanwhile, so the caller must check afterwards that the start is still readable.
+    pub(crate) fn find(
+        store: &Store,
+        ranges: &[&KeyRange],
+        within: Range<i64>,
+        limit: usize,
+    ) -> Option<ChangedRevisions> {
+        let to_scan = (within.end - within.start) as u64;
+        let count = |range: &&KeyRange| store.index.read().count(range, within.end - 1);
+        let live = ranges.iter().map(count).sum::<Option<u64>>().filter(|live| *live < to_scan)?;
+        let mut found = ChangedRevisions { revisions: BTreeSet::new(), end: within.end };
+        // Deleted keys are visited too.
+        let (mut visited, mut changes) = (0, 0);
+        for range in ranges {
+            let mut next = Some(range.start().to_vec());
+            while let Some(from) = next.take() {
+                let step_end = visited + STEP_KEYS as u64;
+                store.index.read().walk(range, &from, |key, history| {
+                    if visited == step_end {
+                        next = Some(key.to_vec());
+                        return ControlFlow::Break(());
+                    }
+                    let revisions = history.revisions_from(within.start);
+                    (visited, changes) = (visited + 1, changes + revisions.size_hint().0 as u64);
+                    found.add(revisions, limit.max(1));
+                    ControlFlow::Continue(())
+                });
+                let expected = changes * live.max(visited) / visited.max(1);
+                if visited >= to_scan || visited >= STEP_KEYS as u64 && expected * DENSE > to_scan {
+                    return None;
+                }
+            }
+        }
+        Some(found)
+    }
+
+    fn add(&mut self, ascending: impl Iterator<Item = i64>, limit: usize) {
+        for revision in ascending {
+            if revision >= self.end {
+                break;
+            }
+            self.revisions.insert(revision);
+            if self.revisions.len() > limit {
+                self.end = self.revisions.pop_last().expect("one was just inserted");
+            }
+        }
+    }
+
+    /// The first revision from `main` on that must be read.
+    pub(crate) fn next(&self, main: i64) -> i64 {
+        self.revisions.range(main..).next().copied().unwrap_or(self.end)
+    }
+}
