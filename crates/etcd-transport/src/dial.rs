@@ -306,6 +306,7 @@ impl Dialer {
             return Ok(stream);
         }
         let configs = self.options.tls.as_ref().ok_or("no TLS files are given")?.current().await;
+        configs.load_roots().await;
         let config = match protocol {
             Protocol::Http1 => &configs.http1,
             Protocol::Http2 => &configs.http2,

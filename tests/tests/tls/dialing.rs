@@ -1,7 +1,11 @@
 //! When a member uses TLS to reach its peers and a discovery service.
 
 use super::server::Server;
+use etcd_tests::operator::succeed;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Member};
+use rustix::fs::{Mode, OFlags};
+use std::process::Command;
 
 #[test]
 fn a_member_without_a_certificate_dials_a_peer_with_one() {
@@ -15,10 +19,26 @@ fn a_member_without_a_certificate_dials_a_peer_with_one() {
     secured.set_flag("--peer-key-file", &files.server_key.to_string_lossy());
     secured.peer_url = url;
     cluster.members[1].set_flag("--peer-trusted-ca-file", &files.ca.to_string_lossy());
-    // Neither is ready before each has dialed the other.
     let initial = cluster.initial_cluster();
     cluster.members.iter_mut().for_each(|member| member.set_flag("--initial-cluster", &initial));
     cluster.start_all();
+    cluster.members[1].process().wait_for_line("established TCP streaming connection");
+}
+
+/// A pipe stands for a large bundle on a slow machine.
+#[test]
+fn writes_go_on_while_a_member_reads_the_system_roots() {
+    let mut peer = Server::prepare();
+    peer.serve();
+    let home = tempfile::tempdir().expect("a directory");
+    let (mut member, bundle) = (Member::standalone(home.path()), home.path().join("roots"));
+    succeed(Command::new("mkfifo").arg(&bundle));
+    member.environment.push(("SSL_CERT_FILE".to_owned(), bundle.display().to_string()));
+    let client = member.start_serving();
+    client.add_learner(&format!("https://127.0.0.1:{}", peer.port)).expect("a learner");
+    let open = || rustix::fs::open(&bundle, OFlags::WRONLY | OFlags::NONBLOCK, Mode::empty());
+    let _pipe = eventually("a reader of the roots", || open().ok());
+    client.put("key", "value").expect("a put");
 }
 
 #[test]

@@ -29,6 +29,13 @@ pub(crate) struct ClientConfigs {
 }
 
 impl ClientConfigs {
+    /// Must complete before a handshake.
+    pub(crate) async fn load_roots(&self) {
+        if let Some(verifier) = &self.verifier {
+            verifier.trusted.load().await;
+        }
+    }
+
     /// Returns what a handshake with `host` needs, starting from one of these configurations.
     ///
     /// rustls takes no name that ends in a number or has a label that ends in a hyphen, while Go does. It
@@ -114,6 +121,8 @@ fn client_verifier(
     provider: &CryptoProvider,
 ) -> Result<Arc<dyn ClientCertVerifier>, Error> {
     let trusted = paths.trusted(contents)?;
+    // Every handshake needs them, and none should have to read the system roots.
+    trusted.certificates();
     let hints = trusted.hints();
     Ok(Arc::new(Verifier {
         allowed_names: settings.allowed_names()?,

@@ -23,7 +23,7 @@ const BUNDLES: [&str; 6] = [
 /// The directories whose files Go trusts too. `SSL_CERT_DIR` replaces them.
 const DIRECTORIES: &str = "/etc/ssl/certs:/etc/pki/tls/certs";
 
-/// Read at the first verification, as most members never need them.
+/// Read at their first use, as most members never need them.
 static SYSTEM_ROOTS: LazyLock<Vec<Certificate>> = LazyLock::new(read_system_roots);
 
 /// Trusted certificates.
@@ -40,6 +40,15 @@ impl TrustStore {
         match self {
             TrustStore::File(certificates) => certificates,
             TrustStore::System => &SYSTEM_ROOTS,
+        }
+    }
+
+    /// Reads the system roots on another thread, if they are needed. A handshake would read them on its own thread,
+    /// which may be the one that sends heartbeats.
+    pub(crate) async fn load(&self) {
+        if matches!(self, TrustStore::System) && LazyLock::get(&SYSTEM_ROOTS).is_none() {
+            // This fails only while the process shuts down.
+            drop(tokio::task::spawn_blocking(|| LazyLock::force(&SYSTEM_ROOTS)).await);
         }
     }
 
