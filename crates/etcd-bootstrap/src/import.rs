@@ -1,11 +1,10 @@
 //! Imports the data of an etcd at the first start.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::RawQuery;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::routing::get;
 use etcd_apply::Version;
 use etcd_config::Clustering;
@@ -25,6 +24,8 @@ use crate::{Error, check_cluster_version, rejoin};
 
 /// The pause before a peer is probed again.
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
+/// A member that has not dialed for this long may have gone back to etcd.
+const CALLER_TIMEOUT: Duration = Duration::from_secs(5);
 /// When a waiting member first logs why it waits, and how often it repeats that.
 const FIRST_LOG_DELAY: Duration = Duration::from_secs(1);
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -41,8 +42,8 @@ pub struct Import {
     /// The members at the end of the log.
     members: Members,
     needs_quorum: bool,
-    /// The members that have opened a stream of Raft, and so have imported their data.
-    callers: watch::Sender<BTreeSet<MemberId>>,
+    /// When each member last dialed this one, after it had converted its own data.
+    callers: watch::Sender<BTreeMap<MemberId, Instant>>,
     dialer: Dialer,
 }
 
@@ -99,20 +100,28 @@ impl Import {
     /// member does, and refuse all else.
     pub fn routes(&self) -> Router {
         let (own, members, callers) = (self.own, self.members.clone(), self.callers.clone());
-        let probed = move |RawQuery(wanted)| async move {
-            // The stored URL of a peer may lead here, as one on `localhost` does.
-            match wanted.is_none_or(|wanted| wanted == own.member.to_string()) {
+        Router::new().fallback(move |uri: Uri, headers: HeaderMap| async move {
+            let prober = members
+                .iter()
+                .map(|it| it.id)
+                .find(|id| uri.query() == Some(&probe_query(*id, own.member)));
+            if let Some(caller) =
+                prober.or(calling_member(&headers, own)).and_then(|id| members.get(id))
+            {
+                callers.send_modify(|callers| _ = callers.insert(caller.id, Instant::now()));
+            }
+            match uri.path() == ETCD_PROBE_PATH {
+                // The stored URL of a peer may lead here, as one on `localhost` does.
+                true if uri
+                    .query()
+                    .is_some_and(|it| !it.ends_with(&format!("to={}", own.member))) =>
+                {
+                    StatusCode::MISDIRECTED_REQUEST
+                }
                 true => StatusCode::NOT_FOUND,
-                false => StatusCode::MISDIRECTED_REQUEST,
+                false => StatusCode::SERVICE_UNAVAILABLE,
             }
-        };
-        let dialed = move |headers: HeaderMap| async move {
-            if let Some(caller) = calling_member(&headers, own).and_then(|id| members.get(id)) {
-                callers.send_if_modified(|callers| callers.insert(caller.id));
-            }
-            StatusCode::SERVICE_UNAVAILABLE
-        };
-        Router::new().route(ETCD_PROBE_PATH, get(probed)).fallback(dialed)
+        })
     }
 
     /// Like [`Import::routes`], but members that dial this one do not count.
@@ -144,27 +153,33 @@ impl Import {
     }
 
     async fn wait_for_quorum(&self) -> Result<(), Error> {
-        let mut probes = FuturesUnordered::new();
+        let (mut probes, mut imports) = (FuturesUnordered::new(), FuturesUnordered::new());
         // The URLs whose latest probe has not found this server, with the reason.
         let mut missing: BTreeMap<&str, String> = BTreeMap::new();
         for peer in others(&self.members, self.own.member) {
             for url in &peer.peer_urls {
                 missing.insert(url, format!("{url}: no answer yet"));
-                probes.push(self.probe(peer.id, url, Duration::ZERO));
+                probes.push(self.probe(peer, url, Duration::ZERO));
             }
         }
         let mut callers = self.callers.subscribe();
         let mut log = interval_at(Instant::now() + FIRST_LOG_DELAY, LOG_INTERVAL);
         while !self.has_quorum(&missing) {
             tokio::select! {
-                Some((id, url, program)) = probes.next() => {
+                Some((peer, url, program)) = probes.next() => {
+                    if matches!(program, Program::ThisServer) {
+                        imports.push(self.has_imported(peer));
+                    }
                     match program {
                         Program::Etcd => return Err(peer_client::running_etcd(url)),
                         Program::ThisServer => missing.remove(url),
                         Program::Unknown(reason) => missing.insert(url, reason),
                     };
-                    probes.push(self.probe(id, url, PROBE_INTERVAL));
+                    probes.push(self.probe(peer, url, PROBE_INTERVAL));
                 }
+                Some(has_imported) = imports.next() => if has_imported {
+                    break;
+                },
                 _ = callers.changed() => {}
                 _ = log.tick() => tracing::warn!(
                     peers = missing.values().cloned().collect::<Vec<_>>().join("; "),
@@ -176,24 +191,41 @@ impl Import {
         Ok(())
     }
 
-    async fn probe<'u>(
+    async fn probe<'p>(
         &self,
-        id: MemberId,
-        url: &'u str,
+        peer: &'p Member,
+        url: &'p str,
         delay: Duration,
-    ) -> (MemberId, &'u str, Program) {
+    ) -> (&'p Member, &'p str, Program) {
         sleep(delay).await;
-        (id, url, peer_client::probe(&self.dialer, id, url, VERSION_TIMEOUT).await)
+        let path = format!("{ETCD_PROBE_PATH}?{}", probe_query(self.own.member, peer.id));
+        (peer, url, peer_client::probe(&self.dialer, url, &path, VERSION_TIMEOUT).await)
+    }
+
+    /// Whether a peer runs on this cluster's imported data. It has then seen a quorum that this member may not reach.
+    async fn has_imported(&self, peer: &Member) -> bool {
+        let knows_this = |it: &Member| it.id == self.own.member && has_served(it);
+        let response = peer_client::fetch_cluster(&self.dialer, peer, VERSION_TIMEOUT).await;
+        response.is_ok_and(|it| it.cluster == self.own.cluster && it.members.iter().any(knows_this))
     }
 
     /// A voter that has never served counts as present: it may have to join through this member first.
     fn has_quorum(&self, missing: &BTreeMap<&str, String>) -> bool {
         let absent = self.members.voters().filter(|voter| {
             let has_responded = voter.peer_urls.iter().any(|it| !missing.contains_key(it.as_str()));
-            has_served(voter) && !has_responded && !self.callers.borrow().contains(&voter.id)
+            let has_dialed = self
+                .callers
+                .borrow()
+                .get(&voter.id)
+                .is_some_and(|at| at.elapsed() < CALLER_TIMEOUT);
+            has_served(voter) && !has_responded && !has_dialed
         });
         absent.count() <= self.members.voters().count().saturating_sub(1) / 2
     }
+}
+
+fn probe_query(from: MemberId, to: MemberId) -> String {
+    format!("from={from}&to={to}")
 }
 
 fn others(members: &Members, own: MemberId) -> Vec<&Member> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::http::{Response, StatusCode};
 use bytes::Bytes;
-use etcd_membership::{ClusterId, Member, MemberId};
+use etcd_membership::{ClusterId, Member};
 use etcd_transport::Dialer;
 use futures_util::future::BoxFuture;
 use serde::Deserialize;
@@ -99,11 +99,11 @@ pub fn ensure_no_etcd<'a>(
 ) -> BoxFuture<'a, Result<(), Error>> {
     Box::pin(async move {
         let mut probes = JoinSet::new();
-        for (id, url) in
-            peers.iter().flat_map(|peer| peer.peer_urls.iter().map(|url| (peer.id, url)))
-        {
+        for url in peers.iter().flat_map(|peer| &peer.peer_urls) {
             let (dialer, url) = (dialer.clone(), url.clone());
-            probes.spawn(async move { (probe(&dialer, id, &url, ETCD_PROBE_TIMEOUT).await, url) });
+            probes.spawn(async move {
+                (probe(&dialer, &url, ETCD_PROBE_PATH, ETCD_PROBE_TIMEOUT).await, url)
+            });
         }
         while let Some(found) = probes.join_next().await {
             if let Ok((Program::Etcd, url)) = found {
@@ -114,10 +114,9 @@ pub fn ensure_no_etcd<'a>(
     })
 }
 
-/// Finds out what runs at a peer URL of the member `id`.
-pub(crate) async fn probe(dialer: &Dialer, id: MemberId, url: &str, timeout: Duration) -> Program {
-    let path = format!("{ETCD_PROBE_PATH}?{id}");
-    match dialer.get(url, &path, timeout).await.map(|response| response.status()) {
+/// Finds out what runs at a peer URL. `path` is [`ETCD_PROBE_PATH`], with or without a query.
+pub(crate) async fn probe(dialer: &Dialer, url: &str, path: &str, timeout: Duration) -> Program {
+    match dialer.get(url, path, timeout).await.map(|response| response.status()) {
         Ok(status) if status.is_success() => Program::Etcd,
         Ok(StatusCode::NOT_FOUND) => Program::ThisServer,
         Ok(status) => Program::Unknown(format!("{url} answered {status}")),

@@ -131,6 +131,19 @@ fn a_member_that_can_only_dial_out_completes_the_quorum() {
     assert_serve_the_key(&cluster.members);
 }
 
+#[test]
+fn members_that_reach_only_one_peer_follow_its_import() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = stopped_etcd(5, |_| ());
+    for moved in &mut cluster.members[1..3] {
+        moved.set_flag("--listen-peer-urls", &format!("http://127.0.0.1:{}", ports::free()));
+    }
+    cluster.members[..3].iter_mut().for_each(Member::start);
+    assert_serve_the_key(&cluster.members[..3]);
+}
+
 /// As if the peer's stored URL were on `localhost`.
 #[test]
 fn a_member_does_not_take_its_own_answer_for_that_of_a_peer() {
