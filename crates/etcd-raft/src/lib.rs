@@ -66,8 +66,8 @@ pub use log::status_record::{
 };
 pub use membership::{Membership, RaftMember};
 pub use metrics::{Metrics, PeerMetrics, Transfers};
-pub use peer_stream::message_stream::ConnectFramed;
-pub use peer_stream::route::{Connect, calling_member};
+pub use peer_stream::message_stream::{ConnectFramed, calling_member};
+pub use peer_stream::route::Connect;
 pub use position::Position;
 pub use raft::{Options, Progress, Raft, check_state};
 pub use recovery::history::first_term;

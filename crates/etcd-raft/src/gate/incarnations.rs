@@ -73,6 +73,10 @@ impl Incarnations {
         self.others.borrow().is_admitted(claim)
     }
 
+    pub(crate) fn admitted_as(&self, member: MemberId) -> Option<Incarnation> {
+        self.others.borrow().admitted.get(&member).map(|it| it.0)
+    }
+
     /// Completes when [`Incarnations::is_admitted`] holds.
     pub(crate) async fn admitted(&self, claim: Claim) {
         drop(self.others.subscribe().wait_for(|others| others.is_admitted(claim)).await);

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::join;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -43,23 +42,28 @@ impl Verifier {
         let probe = self.probe(claim, address.to_owned());
         let probe =
             probe.ok_or_else(|| Status::unavailable("too many members are being probed"))?;
-        let answers = join(
-            timeout(timing.probe_wait(), probe.cancelled()),
-            timeout(timing.leader_timeout(), self.peers.answers_on_open_stream(claim.0)),
-        );
+        let before = incarnations.admitted_as(claim.0);
+        let answers = async {
+            let _ = timeout(timing.probe_wait(), probe.cancelled()).await;
+            timeout(timing.leader_timeout(), self.peers.answers_on_open_stream(claim.0)).await
+        };
         let has_original = tokio::select! {
             biased;
             () = incarnations.admitted(claim) => return Ok(()),
-            (_, on_stream) = answers => on_stream == Ok(true),
+            on_stream = answers => on_stream == Ok(true),
         };
         if !has_original && !was_refused && !incarnations.is_copy(claim, timing.max_wait()) {
+            // That one may have had no stream to answer on yet.
+            if incarnations.admitted_as(claim.0) != before {
+                return Err(Status::unavailable("another process was admitted just now"));
+            }
             incarnations.admit(claim);
             return Ok(());
         }
         record_copy(&self.peers, claim, address);
         Err(Status::unauthenticated(format!(
             "{ANOTHER_PROCESS} {}, so this one counts as a copy of its data: stop it; if this one is \
-             to be the member, stop the other, and then restart this one",
+             to be the member, stop the other, and make the peer URLs lead here",
             claim.0
         )))
     }

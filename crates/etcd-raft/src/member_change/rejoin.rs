@@ -59,13 +59,13 @@ impl Rejoin {
     async fn rejoin_point(&self) -> Option<()> {
         let Context { member, raft, peers, timing, .. } = &self.context;
         let gate = peers.gate();
-        if gate.may_be_old_copy(gate.status()) {
+        while gate.may_be_old_copy(gate.status()) {
             tracing::error!(
                 local_member_id = %member,
                 "these data lack acknowledged entries, and no member has dialed this process, so it waits: if it \
                  runs on a copy, stop it; if it is the member, let the others reach its peer URLs, and it rejoins"
             );
-            gate.incarnations().dialed.wait().await;
+            let _ = timeout(REMINDER_INTERVAL, gate.incarnations().dialed.wait()).await;
         }
         gate.save(gate.record());
         tracing::warn!(

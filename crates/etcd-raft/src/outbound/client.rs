@@ -289,6 +289,9 @@ impl RaftNetworkV2<TypeConfig> for Network {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let is_allowed = std::mem::take(&mut self.is_snapshot_allowed);
         if !self.control.is_connected() {
+            if self.control.connected_since().is_some() {
+                tracing::warn!(peer = %self.route.to, "a member needs a snapshot, but cannot be dialed at its peer URLs");
+            }
             // A member may be down for days. It gets no snapshot, and no log is kept for it, until a heartbeat
             // reaches it. Then openraft asks for a new snapshot.
             drop(snapshot);

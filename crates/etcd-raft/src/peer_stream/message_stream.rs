@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use axum::http::HeaderMap;
+use etcd_membership::MemberId;
 use etcd_proto::raftpb::MessageBatch;
 use etcd_transport::{Dialer, Upgrade, Upgraded};
 use futures_util::future::BoxFuture;
@@ -17,8 +18,10 @@ use tokio_util::sync::PollSender;
 use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Request, Status, Streaming};
 
+use crate::Identity;
+use crate::gate::handshake;
 use crate::peer_stream::framing::{FrameCodec, UPGRADE};
-use crate::peer_stream::route::{Connect, client};
+use crate::peer_stream::route::{Connect, client, header};
 
 /// gRPC messages in the queue of a stream.
 const BATCHES_IN_FLIGHT: usize = 4;
@@ -131,4 +134,14 @@ impl Connector {
         }
         Ok((MessageStream::grpc(outgoing, incoming), metadata))
     }
+}
+
+/// The sender of a request with these headers, if it opens a stream of this crate to the member `own`.
+pub fn calling_member(headers: &HeaderMap, own: Identity) -> Option<MemberId> {
+    let id = |name| u64::from_str_radix(headers.get(name)?.to_str().ok()?, 16).ok();
+    // etcd sends the same ids.
+    let is_stream = headers.contains_key(handshake::HEADER)
+        || headers.get("upgrade").is_some_and(|it| it == UPGRADE.protocol);
+    let is_addressed = (id(header::CLUSTER)?, id(header::TO)?) == (own.cluster.0, own.member.0);
+    id(header::FROM).filter(|_| is_stream && is_addressed).map(MemberId)
 }

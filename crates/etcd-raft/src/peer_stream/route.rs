@@ -2,16 +2,13 @@
 
 use std::sync::Arc;
 
-use axum::http::HeaderMap;
 use etcd_membership::{ClusterId, MemberId};
 use etcd_proto::raftpb::peer_client::PeerClient;
 use parking_lot::RwLock;
 use tonic::Request;
 use tonic::transport::Channel;
 
-use crate::Identity;
-use crate::gate::{Gate, handshake};
-use crate::peer_stream::framing::UPGRADE;
+use crate::gate::Gate;
 
 /// Makes a channel to the peer URLs of a member, or returns why it cannot. Every connection gets a new one, so a
 /// broken one is never reused.
@@ -81,16 +78,6 @@ pub(crate) mod header {
     /// In the response: the member that accepted the stream sends an empty message at least this often, in
     /// milliseconds, while it handles requests.
     pub(crate) const KEEP_ALIVE: &str = "x-raft-keep-alive";
-}
-
-/// The sender of a request with these headers, if it opens a stream of this crate to the member `own`.
-pub fn calling_member(headers: &HeaderMap, own: Identity) -> Option<MemberId> {
-    let id = |name| u64::from_str_radix(headers.get(name)?.to_str().ok()?, 16).ok();
-    // etcd sends the same ids.
-    let is_stream = headers.contains_key(handshake::HEADER)
-        || headers.get("upgrade").is_some_and(|it| it == UPGRADE.protocol);
-    let is_addressed = (id(header::CLUSTER)?, id(header::TO)?) == (own.cluster.0, own.member.0);
-    id(header::FROM).filter(|_| is_stream && is_addressed).map(MemberId)
 }
 
 /// A client with the limits of messages between members.

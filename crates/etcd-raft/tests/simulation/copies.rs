@@ -70,6 +70,22 @@ fn a_copy_that_got_in_is_put_out_when_its_original_answers() {
     });
 }
 
+#[test]
+fn of_two_processes_that_nobody_can_dial_the_first_stays_the_member() {
+    check(2, async {
+        let (cluster, original) = three().await;
+        let host = cluster.new_id();
+        cluster.crash([original], Crash::Kill).await;
+        copy(&original.to_string(), &host.to_string());
+        cluster.network.change(|faults| faults.firewalled.insert(original));
+        cluster.start(original).await;
+        sleep(Duration::from_millis(200)).await;
+        cluster.start_with(host, Flags::DirectoryOf(original)).await;
+        assert!(!cluster.member(host).expect("it runs").write().await, "safety: the copy got in");
+        cluster.assert_serves(original).await;
+    });
+}
+
 /// Three members that need no snapshots, and one of the followers.
 async fn three() -> (Cluster, u64) {
     let cluster = Cluster::new(Config { members: 3, snapshot_entries: 5000, ..PAIR }).await;

@@ -50,7 +50,8 @@ fn copy(survey: &Survey, member: &Member) -> Option<Finding> {
         Finding::about(member, "copy", "has its id used by a second process, which is refused")
             .note(&format!("The log of {witness} has the address of that process after `refused a process`."))
             .note("If it runs on a copy of the member's data, stop it for good. It could get in by restarting while the member is down.")
-            .note("If it is to be the member, stop the other process, and then restart this one."),
+            .note("If it is to be the member, stop the other process, and make the peer URLs lead to this one:")
+.run(format!("etcdctl member update {id:x} --peer-urls NEW_URL")),
     )
 }
 
