@@ -121,20 +121,14 @@ impl Recovery {
         let paths = &self.paths;
         if let Some(etcd) = EtcdDirectory::find(paths, usize::MAX)? {
             [new.state(), new.log()].iter().try_for_each(|it| files::create(it))?;
-            etcd.convert(&new.state(), &new.log())?;
-            return EtcdVersion::note_origin(
-                &new.member(),
-                etcd.last_cluster()?.version.as_deref(),
-            );
+            return etcd.convert(&new.state(), &new.log()).map(drop);
         }
         if !files::exists(&paths.state())? || paths.log_files()?.is_empty() {
             return Err(self.without_data());
         }
         let _lock = MemberLock::take(paths, self.lock_timeout)?;
         working_copy::copy_log(paths, &new.log())?;
-        working_copy::copy(&paths.state(), &new.state())?;
-        let origin = EtcdVersion::origin(paths).map(|it| it.0.to_string());
-        EtcdVersion::note_origin(&new.member(), origin.as_deref())
+        working_copy::copy(&paths.state(), &new.state())
     }
 
     fn without_data(&self) -> Error {
@@ -151,6 +145,7 @@ impl Recovery {
     pub fn finish(mut self) -> Result<Vec<PathBuf>, Error> {
         if files::exists(&self.new_paths().member())? {
             let _stopped = Stopped::wait(&self.paths, Some(Duration::ZERO))?;
+            EtcdVersion::pass_origin_on(&self.paths, &self.new_paths())?;
             give_to(self.owner, &self.swap.plan()?)?;
             self.swap.commit()?;
             self.kept.extend(self.swap.finish()?);

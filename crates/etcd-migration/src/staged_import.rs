@@ -2,6 +2,7 @@
 
 use etcd_membership::Members;
 
+use crate::directory::etcd_version::ORIGIN;
 use crate::directory::paths::BACKUP_SUFFIX;
 use crate::directory::staging::Staging;
 use crate::import::cluster::Cluster;
@@ -63,7 +64,11 @@ impl StagedImport {
     /// A file operation fails. The next [`EtcdDirectory::find`] finishes or discards the import.
     pub fn commit(self) -> Result<(), Error> {
         let paths = &self.directory.paths;
-        EtcdVersion::note_origin(&paths.member(), self.cluster.version.as_deref())?;
+        // A restore in place writes etcd's format too, and has noted the origin of what it replaced.
+        let is_restored = self.cluster.members.iter().all(|it| it.client_urls.is_empty());
+        if !(is_restored && paths.member().join(ORIGIN).exists()) {
+            EtcdVersion::note_origin(&paths.member(), self.cluster.version.as_deref())?;
+        }
         self.staging.commit()?;
         tracing::info!(
             snap = %paths.etcd_snap().display(), wal = %paths.etcd_wal().display(),

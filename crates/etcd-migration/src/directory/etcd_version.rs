@@ -9,7 +9,7 @@ use etcd_apply::Version;
 use crate::database::Database;
 use crate::{DataPaths, Error, files};
 
-/// The file in `member` that names the etcd that the data came from.
+/// The file in `member` that names the etcd that the data came from. It is empty if that is unknown.
 pub(crate) const ORIGIN: &str = "etcd-version";
 
 /// A minor version of etcd from 3.4 to 3.7, written as "3.5".
@@ -27,6 +27,21 @@ impl EtcdVersion {
         let original =
             || Database::inspect(&paths.original_database()?).ok()?.cluster_version().ok()?;
         noted.or_else(original)?.trim().parse().ok()
+    }
+
+    /// Gives the data in `new` the origin of those that they replace.
+    pub(crate) fn pass_origin_on(old: &DataPaths, new: &DataPaths) -> Result<(), Error> {
+        let of_database = |paths: &DataPaths| -> Option<EtcdVersion> {
+            Database::inspect(&paths.etcd_database()).ok()?.cluster_version().ok()??.parse().ok()
+        };
+        let origin = match files::exists(&old.member().join(ORIGIN))? {
+            true => EtcdVersion::origin(old),
+            false => EtcdVersion::origin(old).or_else(|| of_database(old)),
+        };
+        // This server's snapshots have the newest version, wherever their data came from.
+        let origin = origin.or_else(|| of_database(new).filter(|it| it.0 != Self::NEWEST));
+        let text = origin.map(|it| it.0.to_string()).unwrap_or_default();
+        files::write(&new.member().join(ORIGIN), &text)
     }
 
     /// Notes a cluster version as the origin of the data in the directory `member`.

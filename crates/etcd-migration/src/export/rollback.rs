@@ -138,7 +138,7 @@ fn prepare(
         }
         None => {
             let reason = "it does not tell which etcd the data came from, since the member has joined or \
-                          rejoined after the move, or the cluster began on this server: give \
+                          lost its data after the move, or the cluster began on this server: give \
                           --target-version, the same for all members. `etcdutl rollback --dry-run` \
                           prints it for a member that was moved";
             return Err(Error::data(&paths.data_dir, reason));

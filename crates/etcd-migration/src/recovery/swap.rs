@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::join::JOIN;
 use super::layout::{self, LOST_AND_FOUND};
+use crate::directory::etcd_version::ORIGIN;
 use crate::directory::guard::RECOVERY;
 use crate::directory::paths::DATABASE;
 use crate::{DataPaths, Error, files};
@@ -155,6 +156,10 @@ impl Swap {
             files::sync(files::parent(directory))?;
         }
         files::remove(&member.join(JOIN))?;
+        // The new data have this note too, and it is not worth a directory by itself.
+        if files::names(&kept)?.is_empty() && !self.paths.state().exists() {
+            files::remove(&member.join(ORIGIN))?;
+        }
         // The new data need its space.
         files::remove(&self.paths.state().join(etcd_storage::RESERVE_FILE))?;
         for entry in files::names(&member)? {

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use etcd_apply::Authors;
-use etcd_membership::{ClusterId, MemberId};
+use etcd_membership::{ClusterId, Member, MemberId};
 use etcd_raft::{Applied, Identity};
 use etcd_storage::{Log, LogOptions, Storage, Table};
 
@@ -21,6 +21,8 @@ const MEMBER_TABLES: [Table; 2] = [Table::Members, Table::MembersRemoved];
 pub struct Provenance {
     /// All members that the cluster has had.
     pub members: BTreeSet<MemberId>,
+    /// Those of them that were not removed.
+    pub current_members: Vec<Member>,
     /// The cluster.
     pub cluster: Option<ClusterId>,
     /// Tells apart the pasts of clusters with that id: see [`etcd_raft::Raft::history_id`].
@@ -34,7 +36,9 @@ pub struct Provenance {
 impl Provenance {
     pub(super) fn of_snapshot(database: &Database) -> Provenance {
         let rows = MEMBER_TABLES.into_iter().flat_map(|table| database.rows(table));
+        let current = database.rows(Table::Members).map_while(Result::ok);
         Provenance {
+            current_members: current.filter_map(|(_, row)| Member::decode(&row).ok()).collect(),
             members: rows.map_while(Result::ok).filter_map(|(key, _)| member_id(&key)).collect(),
             index: database.consistent_index().ok().filter(|index| *index > 0),
             ..Provenance::default()
@@ -43,9 +47,12 @@ impl Provenance {
 
     /// `revision` is the last one of the state.
     pub(super) fn of_state(state: &Storage, revision: i64) -> Result<Provenance, Error> {
-        let mut members = BTreeSet::new();
+        let (mut members, mut current_members) = (BTreeSet::new(), Vec::new());
         for table in MEMBER_TABLES {
-            state.scan(table, &[]..&[], |key, _| {
+            state.scan(table, &[]..&[], |key, row| {
+                if table == Table::Members {
+                    current_members.extend(Member::decode(row));
+                }
                 members.extend(member_id(key));
                 ControlFlow::Continue(())
             })?;
@@ -53,6 +60,7 @@ impl Provenance {
         let author = Authors::new(state).get(revision).ok().flatten();
         Ok(Provenance {
             members,
+            current_members,
             index: Some(Applied::load(state)?.position.index),
             written_micros: author.map(|it| it.time_micros).filter(|time| *time != 0),
             ..Provenance::default()

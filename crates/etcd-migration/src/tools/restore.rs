@@ -19,6 +19,7 @@ use crate::database::{CONSISTENT_INDEX, Database, Lock, TERM};
 use crate::directory::guard::{self, UNFINISHED};
 use crate::directory::member_lock::MemberLock;
 use crate::export::etcd_member::write_database;
+use crate::export::snapshot_file::save_snapshot;
 use crate::export::v2_members;
 use crate::export::working_copy::WorkingCopy;
 use crate::files::{self, parent, sync};
@@ -82,23 +83,27 @@ impl SnapshotRestore {
     ) -> Result<SnapshotRestore, Error> {
         let paths = DataPaths { data_dir: data_dir.to_owned(), wal_dir: None };
         let scratch = target.ancestors().find(|it| it.is_dir()).unwrap_or(Path::new("."));
-        let mut copy = if !paths.log_files()?.is_empty() {
-            WorkingCopy::of(&paths, &MemberLock::take(&paths, lock_timeout)?, scratch)?
-        } else if Wal::exists(&paths.etcd_wal())? {
-            let database =
-                Database::open_with_timeout(&paths.etcd_database(), Lock::Shared, lock_timeout)?;
-            let wal = Wal::open(&paths.etcd_wal())?;
-            WorkingCopy::of_etcd(&EtcdDirectory::read(&paths, usize::MAX, database, wal)?, scratch)?
-        } else {
-            let reason = "it is neither a snapshot nor a data directory with a log: if the member had a \
-                          --wal-dir, link that as member/log, or for etcd as member/wal";
-            return Err(Error::data(data_dir, reason));
-        };
-        copy.apply_all()?;
+        let copy = applied_copy(&paths, scratch, lock_timeout)?;
         let file = tempfile::tempfile_in(scratch).map_err(Error::io(scratch))?;
         write_database(&copy.views, &file, scratch)?;
         let database = Database::of(data_dir, file)?;
         Ok(SnapshotRestore { database, edits: Edits::default(), source: Some(paths.member()) })
+    }
+
+    /// Saves what [`SnapshotRestore::open_directory`] would restore as the snapshot file `target`.
+    ///
+    /// # Errors
+    /// The data are missing, damaged or still locked, or the disk of `target` has no room for twice their size.
+    pub fn save_directory(
+        paths: &DataPaths,
+        target: &Path,
+        lock_timeout: Option<Duration>,
+    ) -> Result<(), Error> {
+        let target = std::path::absolute(target).map_err(Error::io(target))?;
+        let scratch = tempfile::TempDir::with_prefix_in("snapshot.", parent(&target));
+        let scratch = scratch.map_err(Error::io(&target))?;
+        let copy = applied_copy(paths, scratch.path(), lock_timeout)?;
+        save_snapshot(&copy.views, scratch.path(), &target)
     }
 
     /// Whether data can be written to a directory: it is missing, or holds at most what an
@@ -194,6 +199,28 @@ impl SnapshotRestore {
         directories.created.clear();
         sync(&paths.data_dir)
     }
+}
+
+/// A copy in `scratch` of a stopped member of either server, with the effects of its whole log.
+fn applied_copy(
+    paths: &DataPaths,
+    scratch: &Path,
+    lock_timeout: Option<Duration>,
+) -> Result<WorkingCopy, Error> {
+    let mut copy = if !paths.log_files()?.is_empty() {
+        WorkingCopy::of(paths, &MemberLock::take(paths, lock_timeout)?, scratch)?
+    } else if Wal::exists(&paths.etcd_wal())? {
+        let database =
+            Database::open_with_timeout(&paths.etcd_database(), Lock::Shared, lock_timeout)?;
+        let wal = Wal::open(&paths.etcd_wal())?;
+        WorkingCopy::of_etcd(&EtcdDirectory::read(paths, usize::MAX, database, wal)?, scratch)?
+    } else {
+        let reason = "it is neither a snapshot nor a data directory with a log: if the member had a \
+                          --wal-dir, link that as member/log, or for etcd as member/wal";
+        return Err(Error::data(&paths.data_dir, reason));
+    };
+    copy.apply_all()?;
+    Ok(copy)
 }
 
 /// Writes the WAL and the snapshot file of a new cluster. Its only entries add the members.
