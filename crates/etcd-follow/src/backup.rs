@@ -2,6 +2,7 @@
 
 pub(crate) mod error;
 mod bump;
+mod timeline_choice;
 mod compaction;
 pub(crate) mod restore;
 mod journaled_copy;

@@ -16,9 +16,9 @@ use etcd_storage::{Batch, Storage, Table};
 use prost::Message as _;
 use tokio::time::sleep;
 
-use crate::backup::bump;
 use crate::backup::compaction::remove_compacted;
 use crate::backup::error::BackupError;
+use crate::backup::{bump, timeline_choice};
 use crate::cluster::ClusterPlan;
 use crate::output_dir::OutputDir;
 use crate::progress::Progress;
@@ -42,6 +42,8 @@ pub struct RestoreOptions {
     /// Ignores `bump_revision`, and adds enough billions to exceed every revision in the archive,
     /// including those of earlier restores.
     pub bumps_beyond_archive: bool,
+    /// With `bumps_beyond_archive`, a revision from outside the archive that must be exceeded too.
+    pub used_revision: i64,
     /// The members of the new cluster.
     pub cluster: NewCluster,
     /// What is written.
@@ -96,7 +98,8 @@ pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Rest
         _ => None,
     };
     let timelines = describe_once_confirmed(archive, options, &progress).await?;
-    let plans = etcd_backup::plans(archive, &timelines, options.target).await?;
+    let candidates = timeline_choice::candidates(&timelines, options.target);
+    let plans = etcd_backup::plans(archive, candidates, options.target).await?;
     let complete = time::format(plans[0].timeline().complete_micros);
     progress.print(&format!("the backup is complete until {complete}"));
     if plans[0].is_doubtful() {
@@ -289,7 +292,12 @@ impl Restore<'_> {
 
     fn bumped(&self, moment: Moment) -> Result<i64, Error> {
         let bump = match self.options.bumps_beyond_archive {
-            true => bump::beyond(self.timelines, self.origin(moment), self.cluster),
+            true => bump::beyond(
+                self.timelines,
+                self.origin(moment),
+                self.cluster,
+                self.options.used_revision,
+            ),
             false => self.options.bump_revision,
         };
         let revision = moment.revision.checked_add_unsigned(bump);
