@@ -49,7 +49,19 @@ on() {
     set -- $1 bash -euo pipefail -c "$(< $CHECK/blocks/$3)"
   fi
   nsenter --target ${INIT[$1]} --all --root env --ignore-environment --chdir /root PATH=/usr/local/bin:/usr/sbin:/usr/bin \
-    HOME=/root NAME=$1 IP=10.0.0.${1#m} SNAPSHOT="${SNAPSHOT-}" SOURCE="${SOURCE-}" TARGET="${TARGET-}" "${@:2}"
+    HOME=/root NAME=$1 IP=10.0.0.${1#m} SNAPSHOT="${SNAPSHOT-}" SOURCE="${SOURCE-}" TIME="${TIME-}" "${@:2}"
+}
+
+# printed_after WORDS: the command that was last printed below a line with these words.
+printed_after() { grep --text --after-context 1 -- "$1" $COMMANDS_LOG | tail --lines 1 | grep '^  '; }
+# paste_on HOST LINE
+paste_on() { say "$1: ${2:?}"; on $1 bash -euc "$2"; }
+
+# unpack HOST PROGRAM...: puts these programs of the package first in the host's PATH.
+unpack() {
+  local programs=("${@:2}")
+  dpkg-deb --fsys-tarfile $CHECK/etcd-rust_0.deb |
+    tar --extract --directory $ROOTS/$1/usr/local/bin --strip-components 3 "${programs[@]/#/./usr/bin/}"
 }
 
 journal() { on $1 journalctl --unit etcd --output cat; }

@@ -1,5 +1,7 @@
 //! `etcdutl member` restores, forces and empties a stopped member where it is.
 
-mod steps;
+pub(crate) mod steps;
+pub(crate) mod terminal;
 mod commands;
 mod kills;
+mod restores;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use etcd_cli::{Failure, ParsedArgs};
+use etcd_cli::{Failure, ParsedArgs, shell_word};
 use etcd_migration::{DataPaths, EtcdVersion};
 
 pub(crate) fn path(parsed: &ParsedArgs, flag: &str) -> Option<PathBuf> {
@@ -16,6 +16,12 @@ pub(crate) fn data_paths(parsed: &ParsedArgs) -> DataPaths {
 pub(crate) fn target_version(parsed: &ParsedArgs) -> Result<Option<EtcdVersion>, Failure> {
     let version = parsed.is_set("target-version").then(|| parsed.text("target-version").parse());
     version.transpose().map_err(|it| Failure::bad_arguments(format!("--target-version: {it}")))
+}
+
+/// The `--unit` or `--manifest` that was given, for a printed command.
+pub(crate) fn member_flag(parsed: &ParsedArgs) -> Option<String> {
+    let flag = ["unit", "manifest"].into_iter().find(|flag| parsed.is_set(flag))?;
+    Some(format!("--{flag} {}", shell_word(parsed.text(flag).as_bytes())))
 }
 
 /// A snapshot or a data directory. In one of this server, `member/snap/db` means the directory.

@@ -81,19 +81,29 @@ pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
 
 /// Restores a state of an archive.
 pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
-    let (target, done) = run_restore(parsed)?;
+    let (target, done) = run_restore(parsed, 0)?;
     print_error(&exact_command(parsed, target, &done));
-    let mut recovered = summary(parsed, &done);
+    let mut recovered = summary(parsed, target, &done);
+    if parsed.is_true("dry-run") {
+        print_error(&format!(
+            "To restore it in place under systemd, stop all members, and run on one host:\n  \
+             etcdutl member restore {} {} --unit etcd\n",
+            shell_word(parsed.arguments[0].as_bytes()),
+            // Scripts find the command above by `--timeline=`.
+            recovered.state_flags.join(" ").replace('=', " "),
+        ));
+    }
     recovered.output.extend(done.paths.iter().map(|path| format!("{}\n", path.display())));
     Ok(recovered)
 }
 
-/// Like [`restore`], for a directory that the user has not named.
-pub(crate) fn restore_quietly(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
-    Ok(summary(parsed, &run_restore(parsed)?.1))
+/// Like [`restore`], for a directory that the user has not named. A bump that is not given passes `used` too.
+pub(crate) fn restore_beyond(parsed: &ParsedArgs, used: Option<i64>) -> Result<Recovered, Failure> {
+    let (target, done) = run_restore(parsed, used.unwrap_or_default())?;
+    Ok(summary(parsed, target, &done))
 }
 
-fn run_restore(parsed: &ParsedArgs) -> Result<(Target, Restored), Failure> {
+fn run_restore(parsed: &ParsedArgs, used: i64) -> Result<(Target, Restored), Failure> {
     let (path, is_dry) = (|flag| arguments::path(parsed, flag), parsed.is_true("dry-run"));
     let mut options = RestoreOptions::default();
     options.output = match (path("data-dir"), path("to-snapshot")) {
@@ -106,36 +116,47 @@ fn run_restore(parsed: &ParsedArgs) -> Result<(Target, Restored), Failure> {
     options.target = target(parsed)?;
     options.bump_revision = parsed.uint("bump-revision");
     options.bumps_beyond_archive = !parsed.is_set("bump-revision");
+    options.used_revision = used;
     options.cluster = follow::new_cluster(parsed);
     let done = block_on(etcd_follow::restore(&with_retries(open(parsed)?), &options))?;
     Ok((options.target, done))
 }
 
-fn summary(parsed: &ParsedArgs, done: &Restored) -> Recovered {
+fn summary(parsed: &ParsedArgs, target: Target, done: &Restored) -> Recovered {
     let verb = if parsed.is_true("dry-run") { "would restore" } else { "restored" };
     let Restored { moment, timeline, revision, .. } = done;
     let output = format!("{verb} {moment} of timeline {timeline} as revision {revision}\n");
-    Recovered { output, revision: Some(moment.revision), past: Past::of_restore(done) }
+    Recovered {
+        output,
+        revision: Some(moment.revision),
+        past: Past::of_restore(done),
+        bump: revision.abs_diff(moment.revision),
+        state_flags: state_flags(target, done),
+    }
 }
 
-/// The command that restores the same state on other hosts. It names a log index, because an age
+/// The flags that mean the same state on other hosts. They name a log index, because an age
 /// means a different time on each host, and a revision leaves out later changes of leases, users
 /// and roles.
-fn exact_command(parsed: &ParsedArgs, target: Target, done: &Restored) -> String {
+fn state_flags(target: Target, done: &Restored) -> Vec<String> {
     let target = match target {
         // Keep a requested revision, because it may lie in the middle of an entry.
         Target::Revision(revision) => format!("--to-revision={revision}"),
         _ => format!("--to-index={}", done.moment.index),
     };
+    vec![format!("--timeline={}", done.timeline), target]
+}
+
+fn exact_command(parsed: &ParsedArgs, target: Target, done: &Restored) -> String {
     let key_file = Some(parsed.text("backup-key-file")).filter(|path| !path.is_empty());
     let key_file =
         key_file.map(|path| format!(" --backup-key-file={}", shell_word(path.as_bytes())));
     format!(
         "To restore exactly this state on every host, add that host's --data-dir, --name and \
-         --initial-cluster to:\n  etcdutl backup restore {}{} --timeline={} {target} --bump-revision={}\n",
+         --initial-cluster to:\n  etcdutl backup restore {}{} {} --bump-revision={}\n",
         shell_word(parsed.arguments[0].as_bytes()),
         key_file.unwrap_or_default(),
-        done.timeline,
+        state_flags(target, done).join(" "),
         done.revision - done.moment.revision,
     )
 }

@@ -113,18 +113,18 @@ const TARGET_VERSION: Flag = Flag::new(
 
 const ROLLBACK: Command<Task> = Command {
     name: "rollback",
-    synopsis: "rollback --data-dir {data dir} [flags]",
+    synopsis: "rollback (--unit {name} | --data-dir {data dir}) [flags]",
     about: "Turns the data directory of a stopped member into one of etcd",
     action: Action::Run(Task::Rollback),
     is_hidden: true,
     group: ADDITIONS,
     flags: &[
         Flag::new("data-dir", Kind::Text, "", "Path to the data directory")
-            .required()
             .candidates(Candidates::Directories),
         Flag::new("dry-run", Kind::Bool, "false", "Only check that it would succeed"),
         TARGET_VERSION,
         Flag::new("to-original", Kind::Bool, "false", "Drop all writes since the move from etcd"),
+        UNIT,
         MEMBER_WAL_DIR,
     ],
     ..Command::EMPTY

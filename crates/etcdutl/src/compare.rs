@@ -1,7 +1,8 @@
 //! Which of the copies that are left has the most writes: the command `compare`, and the last step of a recovery.
 
-mod source;
+pub(crate) mod source;
 
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{env, fs};
@@ -13,7 +14,7 @@ use self::source::{Kind, Source, data_directories, is_replaced, replaced_directo
 use crate::report::Recovered;
 use crate::{arguments, backup};
 
-/// How long a finished recovery waits for a backup that it only compares with.
+/// How long a recovery waits for a backup that it only compares with.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(15);
 
 const SEVERAL_PASTS: &str = "Nothing is advised, since revisions compare only within one past. A restore, a forced \
@@ -33,6 +34,9 @@ pub(crate) fn compare(parsed: &ParsedArgs) -> Result<String, Failure> {
             Ok(found) => sources.extend(found),
             Err(failure) => failures.push(format!("cannot read {argument}: {}", failure.message)),
         }
+    }
+    if let Some(flag) = arguments::member_flag(parsed) {
+        sources.iter_mut().for_each(|source| source.add_to_command(&flag));
     }
     let (different, mut pasts) = group(sources);
     for past in &mut pasts {
@@ -91,47 +95,35 @@ pub(crate) fn after(
     recover: fn(&ParsedArgs) -> Result<Recovered, Failure>,
     parsed: &ParsedArgs,
 ) -> Result<String, Failure> {
-    after_with(MemberData::Stay, recover, parsed)
-}
-
-/// What a recovery does with the data that the member has.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum MemberData {
-    Stay,
-    AreReplaced,
-}
-
-/// Like [`after`], for a recovery that may replace the member's data.
-pub(crate) fn after_with(
-    member_data: MemberData,
-    recover: fn(&ParsedArgs) -> Result<Recovered, Failure>,
-    parsed: &ParsedArgs,
-) -> Result<String, Failure> {
-    let replaces = member_data == MemberData::AreReplaced;
     let is_source = |text: &str| parsed.arguments.iter().any(|it| Path::new(it) == Path::new(text));
     let variable = |name| env::var(name).ok().filter(|it| !it.is_empty() && !is_source(it));
     let wal_dir = variable("ETCD_WAL_DIR").map(PathBuf::from);
     let paths = variable("ETCD_DATA_DIR").map(|it| DataPaths { data_dir: it.into(), wal_dir });
     // Look at the data directory now, because the recovery may write to it.
-    let is_of_etcd = |paths: &DataPaths| paths.member().join("snap/db").is_file();
-    let paths = paths.filter(|paths| paths.state().is_dir() || replaces && is_of_etcd(paths));
-    let Recovered { output, revision, past } = recover(parsed)?;
-    let Some(own) = revision else { return Ok(output) };
-    let describe = |source: Source| vec![if replaces { source.replaced() } else { source }];
-    let data = paths.map(|it| (it.data_dir.display().to_string(), Source::data(&it).map(describe)));
-    let backup = variable("ETCD_BACKUP_URL")
-        .map(|url| (url.clone(), Source::timelines(&url, BACKUP_TIMEOUT)));
-    let mut sources = Vec::new();
-    for (name, found) in data.into_iter().chain(backup) {
-        match found {
-            Ok(found) => sources.extend(found),
-            Err(failure) => {
-                print_error(&format!("not compared with {name}: {}\n", failure.message))
-            }
-        }
+    let paths = paths.filter(|paths| paths.state().is_dir());
+    let recovered = recover(parsed)?;
+    if recovered.revision.is_some() {
+        let data = paths.and_then(|it| if_readable(it.data_dir.display(), Source::data(&it)));
+        let backup = variable("ETCD_BACKUP_URL").map(|url| timelines(&url)).unwrap_or_default();
+        report(&recovered, data.into_iter().chain(backup).collect());
     }
+    Ok(recovered.output)
+}
+
+/// The timelines of a backup that a recovery can do without.
+pub(crate) fn timelines(url: &str) -> Vec<Source> {
+    if_readable(url, Source::timelines(url, BACKUP_TIMEOUT)).unwrap_or_default()
+}
+
+fn if_readable<T>(name: impl Display, found: Result<T, Failure>) -> Option<T> {
+    found.inspect_err(|it| print_error(&format!("not compared with {name}: {}\n", it.message))).ok()
+}
+
+/// Says on stderr whether one of the sources has more than was recovered.
+pub(crate) fn report(recovered: &Recovered, mut sources: Vec<Source>) {
+    let Recovered { revision: Some(own), ref past, .. } = *recovered else { return };
     sources.retain(|source| source.kind != Kind::DifferentData);
-    let others = sources.extract_if(.., |source| !source.past.may_be(&past));
+    let others = sources.extract_if(.., |source| !source.past.may_be(past));
     let others = String::from_iter(others.map(|source| source.dated_line()));
     if !others.is_empty() {
         print_error(&format!(
@@ -148,7 +140,6 @@ pub(crate) fn after_with(
         }
         _ => {}
     }
-    Ok(output)
 }
 
 fn read(parsed: &ParsedArgs, argument: &str) -> Result<Vec<Source>, Failure> {

@@ -15,8 +15,9 @@ mod export;
 mod follow;
 mod backup;
 mod compare;
-mod rollback;
 mod settings;
+mod debian;
+mod rollback;
 mod member;
 mod preflight;
 

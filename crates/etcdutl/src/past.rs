@@ -51,6 +51,11 @@ impl Past {
         }
     }
 
+    /// Whether its cluster has ever had this member.
+    pub(crate) fn has_had(&self, member: MemberId) -> bool {
+        self.members.contains(&member)
+    }
+
     /// Whether nothing shows that the two are different pasts.
     pub(crate) fn may_be(&self, other: &Past) -> bool {
         fn agree<T: PartialEq>(one: Option<T>, other: Option<T>) -> bool {

@@ -13,6 +13,7 @@ use etcd_membership::PeerUrls;
 use etcd_migration::{DataPaths, Inspection};
 use etcd_transport::Tls;
 
+use crate::debian;
 use crate::settings::invocation::Invocation;
 use crate::settings::unit::Unit;
 
@@ -41,6 +42,9 @@ pub(crate) fn preflight(parsed: &ParsedArgs) -> Result<String, Failure> {
     checks.add("processor", processor());
     let (invocation, unit) = Invocation::of(parsed, &parsed.arguments)?;
     if let Some(unit) = &unit {
+        if let Some(outcome) = debian::check_installation(unit) {
+            checks.add("package", outcome);
+        }
         checks.add("user", unit.impersonate());
     }
     if let Some(config) = checks.flags(&invocation) {
@@ -52,7 +56,7 @@ pub(crate) fn preflight(parsed: &ParsedArgs) -> Result<String, Failure> {
         );
         checks.add("tokens", tokens(&config));
         match &unit {
-            Some(unit) => checks.service(unit, &config),
+            Some(unit) => checks.add("sandbox", sandbox(unit, &config)),
             None if !parsed.is_set("manifest") => {
                 checks.note("if systemd starts the member, check its unit too: give --unit");
             }
@@ -111,22 +115,6 @@ impl Checks {
                 ));
             }
             outcome => self.add("client certificates", outcome),
-        }
-    }
-
-    /// Checks what differs between etcd's unit and the one of this server's package.
-    fn service(&mut self, unit: &Unit, config: &ServerConfig) {
-        self.add("sandbox", sandbox(unit, config));
-        if unit.variables.get("DAEMON_ARGS").is_some_and(|flags| !flags.trim().is_empty()) {
-            let reason = "the package's unit does not pass it: write its flags as ETCD_* variables";
-            self.add("DAEMON_ARGS", Err(reason.to_owned()));
-        }
-        if unit.is_outside_files("ETCD_NAME") {
-            self.note(&format!(
-                "the package's unit names no member: write ETCD_NAME={} into the settings, or the \
-                 member is renamed",
-                config.member.name
-            ));
         }
     }
 

@@ -1,13 +1,13 @@
 //! The command `rollback`.
 
-use etcd_cli::{Failure, ParsedArgs};
+use etcd_cli::{Failure, ParsedArgs, print_error};
 use etcd_migration::{DataPaths, EtcdVersion, Inspection, RollbackOptions, RollbackPlan};
 
-use crate::arguments;
+use crate::settings::Settings;
+use crate::{arguments, debian};
 
 /// Turns this server's data directory into one of etcd, and says what to start.
 pub(crate) fn rollback(parsed: &ParsedArgs) -> Result<String, Failure> {
-    let paths = arguments::data_paths(parsed);
     let mut options = RollbackOptions::default();
     options.to_original = parsed.is_true("to-original");
     options.version = arguments::target_version(parsed)?;
@@ -18,8 +18,27 @@ pub(crate) fn rollback(parsed: &ParsedArgs) -> Result<String, Failure> {
             "--to-original converts nothing: leave --target-version out",
         ));
     }
+    match ["unit", "data-dir", "wal-dir"].map(|flag| parsed.is_set(flag)) {
+        [false, true, _] => return convert(&arguments::data_paths(parsed), &options, None),
+        [true, false, false] => {}
+        _ => return Err(Failure::error("give either --unit, or --data-dir and any --wal-dir")),
+    }
+    let (_, settings) = Settings::after_arguments(parsed, 0)?;
+    settings.ensure_stopped()?;
+    // The settings come first, so that etcd never starts without them, whatever becomes of the conversion.
+    if let Some(unit) = settings.unit.as_ref().filter(|_| !options.is_dry_run) {
+        print_error(&debian::hand_settings_over(unit, &settings.config.member.name)?);
+    }
+    convert(&settings.paths, &options, Some(&settings))
+}
+
+fn convert(
+    paths: &DataPaths,
+    options: &RollbackOptions,
+    settings: Option<&Settings>,
+) -> Result<String, Failure> {
     let data_dir = paths.data_dir.display();
-    if etcd_migration::finish_export(&paths, &options)? {
+    if etcd_migration::finish_export(paths, options)? {
         let wal_dir = paths.etcd_wal();
         return Ok(match options.is_dry_run {
             true => format!("the export {data_dir} can be finished\n"),
@@ -30,18 +49,18 @@ pub(crate) fn rollback(parsed: &ParsedArgs) -> Result<String, Failure> {
         });
     }
     let Some(RollbackPlan { version, revision, suffix, last_entry, .. }) =
-        etcd_migration::rollback(&paths, &options)?
+        etcd_migration::rollback(paths, options)?
     else {
-        let inspection = options.version.and_then(|_| Inspection::of(&paths, usize::MAX).ok());
+        let inspection = options.version.and_then(|_| Inspection::of(paths, usize::MAX).ok());
         let found = inspection.and_then(|it| it.cluster_version);
-        ensure_version(&paths, found.as_deref(), options.version)?;
+        ensure_version(paths, found.as_deref(), options.version)?;
         return Ok(format!("{data_dir} has etcd's format already; nothing was changed\n"));
     };
     // An interrupted rollback is finished for the version with which it began.
     if !options.is_dry_run {
-        ensure_version(&paths, version.as_deref(), options.version)?;
+        ensure_version(paths, version.as_deref(), options.version)?;
     }
-    let etcd = version.map_or("the earlier etcd".to_owned(), |it| format!("etcd {it}"));
+    let etcd = version.as_ref().map_or("the earlier etcd".to_owned(), |it| format!("etcd {it}"));
     let data = revision
         .map_or("without the writes since the move".to_owned(), |it| format!("at revision {it}"));
     if options.is_dry_run {
@@ -52,12 +71,28 @@ pub(crate) fn rollback(parsed: &ParsedArgs) -> Result<String, Failure> {
         return Ok(text);
     }
     let wal_dir = paths.wal_dir.as_ref().map(|it| format!(" --wal-dir {}", it.display()));
+    let next = match settings {
+        Some(settings) => next_steps(settings, version.filter(|_| !options.to_original), &etcd),
+        None => format!(
+            "Do the same for all members. Then start {etcd} with its usual flags and --data-dir {data_dir}{}",
+            wal_dir.unwrap_or_default()
+        ),
+    };
     Ok(format!(
-        "{data_dir} is rolled back, {data}\n\
-         Do the same for all members. Then start {etcd} with its usual flags and --data-dir {data_dir}{}\n\
-         The earlier data are kept as *{suffix}: remove them when etcd works\n",
-        wal_dir.unwrap_or_default()
+        "{data_dir} is rolled back, {data}\n{next}\n\
+         The earlier data are kept as *{suffix}: remove them when etcd works\n"
     ))
+}
+
+/// `version` is the one that the data were converted for; `None` for the original files.
+fn next_steps(settings: &Settings, version: Option<String>, etcd: &str) -> String {
+    let flag = version.map_or("--to-original".to_owned(), |it| format!("--target-version {it}"));
+    let others = settings.command_for_others(&format!("rollback {flag}"), "");
+    let install = match debian::has_package() {
+        true => format!(". For Debian's, run:\n  {}{}", debian::INSTALL_ETCD, settings.and_start()),
+        false => String::new(),
+    };
+    format!("On each other host, {others}\nThen install and start {etcd} on all{install}")
 }
 
 /// Fails if a directory of etcd is known to be for another version than `wanted`.

@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use etcd_cli::{Failure, ParsedArgs};
+use etcd_cli::{Failure, ParsedArgs, shell_word};
 use etcd_migration::{DamageReport, DataPaths};
 
-use crate::arguments::path;
+use crate::arguments::{member_flag, path};
 use crate::past::Past;
 use crate::report::Recovered;
 
@@ -24,14 +24,17 @@ pub(crate) fn salvage(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
     let target = parsed.text("to");
     let report = etcd_migration::salvage(&paths(parsed), Path::new(&target))?;
     let (lines, revision) = (lines(&report), report.revision);
+    let words = [shell_word(target.as_bytes())].into_iter().chain(member_flag(parsed));
+    let words = Vec::from_iter(words).join(" ");
     let output = format!(
-        "{lines}Snapshot saved at {target}; restore it with `etcdutl member restore`\n\
+        "{lines}Snapshot saved at {target}; restore it with `etcdutl member restore {words}`\n\
          It has the writes up to revision {revision}. `etcdutl compare` says whether a backup has more.\n"
     );
     Ok(Recovered {
         output,
         revision: Some(revision),
         past: Past::of_data(&report.provenance, revision),
+        ..Recovered::default()
     })
 }
 

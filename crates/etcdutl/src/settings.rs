@@ -1,6 +1,7 @@
 //! The settings of the member that a command works on.
 
 mod manifest;
+mod exec_start;
 pub(crate) mod unit;
 pub(crate) mod invocation;
 
@@ -11,12 +12,13 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::Command;
 
-use etcd_cli::{Failure, ParsedArgs};
+use etcd_cli::{Failure, ParsedArgs, shell_word};
 use etcd_config::{Action, ServerConfig};
 use etcd_migration::{DataPaths, Recovery};
 
-use self::invocation::Invocation;
+use self::invocation::{Invocation, has_flag_for};
 use self::unit::Unit;
+use crate::arguments::member_flag;
 use crate::command::{MEMBER_WAL_DIR, Task};
 
 /// The variables from which commands learn where a member's copies of the data are.
@@ -26,13 +28,32 @@ const COPIES: [&str; 4] =
 pub(crate) struct Settings {
     pub(crate) config: ServerConfig,
     pub(crate) paths: DataPaths,
-    unit: Option<Unit>,
+    pub(crate) unit: Option<Unit>,
+    /// The `--unit` or `--manifest` of this command.
+    member_flag: Option<String>,
+    /// The flags that this command has after `--`.
+    flags: Vec<String>,
 }
 
 impl Settings {
+    /// Returns up to `most` arguments before `--`, and adopts the settings. The member's flags follow `--`.
+    pub(crate) fn after_arguments(
+        parsed: &ParsedArgs,
+        most: usize,
+    ) -> Result<(&[String], Settings), Failure> {
+        let (own, flags) =
+            parsed.arguments.split_at(parsed.separator.unwrap_or(parsed.arguments.len()));
+        match own.get(most) {
+            Some(surplus) => Err(Failure::bad_arguments(format!(
+                "unexpected argument {surplus:?}: the member's flags come after --"
+            ))),
+            None => Ok((own, Settings::adopt(parsed, flags)?)),
+        }
+    }
+
     /// Loads the settings, and gives this process the member's variables. To get them it may start anew, so call this
     /// before anything that has an effect.
-    pub(crate) fn adopt(parsed: &ParsedArgs, flags: &[String]) -> Result<Settings, Failure> {
+    fn adopt(parsed: &ParsedArgs, flags: &[String]) -> Result<Settings, Failure> {
         let (mut invocation, unit) = Invocation::of(parsed, flags)?;
         if !names_member(parsed) {
             let is_given = |name: &str| env::var_os(name).is_some_and(|it| !it.is_empty());
@@ -45,7 +66,9 @@ impl Settings {
             }
             // Drop the variables that this process has derived from the flags before it restarted
             // itself.
-            invocation.environment.retain(|(name, _)| !is_copy_of_flag(name, flags));
+            invocation
+                .environment
+                .retain(|(name, _)| !(COPIES.contains(&&**name) && has_flag_for(flags, name)));
         }
         let config = match invocation.load() {
             Ok(Action::Run { config, .. }) => *config,
@@ -60,6 +83,9 @@ impl Settings {
             data_dir: directory.join(&config.member.data_dir),
             wal_dir: config.member.wal_dir.as_ref().map(|it| directory.join(it)),
         };
+        if names_member(parsed) {
+            invocation.confirm(&config, &paths, flags)?;
+        }
         let copies: [OsString; 4] = [
             paths.data_dir.clone().into(),
             paths.wal_dir.clone().unwrap_or_default().into(),
@@ -77,17 +103,60 @@ impl Settings {
         });
         let others = others.map(|(name, value)| (name, value.into()));
         restart_with(&others.chain(COPIES.map(str::to_owned).into_iter().zip(copies)).collect())?;
-        Ok(Settings { config, paths, unit })
+        Ok(Settings {
+            config,
+            paths,
+            unit,
+            member_flag: member_flag(parsed),
+            flags: flags.to_vec(),
+        })
     }
 
-    /// Begins to replace the data, unless the member runs or is about to.
-    pub(crate) fn begin_recovery(&self, parsed: &ParsedArgs) -> Result<Recovery, Failure> {
+    /// The directory in which the member's relative paths begin.
+    pub(crate) fn directory(&self) -> &Path {
+        self.unit.as_ref().map_or(Path::new(""), |unit| &unit.directory)
+    }
+
+    /// The line that runs `etcdutl` with these words on this member, and then starts its unit.
+    pub(crate) fn command_and_start(&self, words: &str) -> String {
+        let mut line = vec![self.command(words)];
+        line.extend((!self.flags.is_empty()).then(|| "--".to_owned()));
+        line.extend(self.flags.iter().map(|flag| shell_word(flag.as_bytes())));
+        line.join(" ") + &self.and_start()
+    }
+
+    /// The instruction to run these words on another member, and `then`. This member's flags do not fit there.
+    pub(crate) fn command_for_others(&self, words: &str, then: &str) -> String {
+        match self.flags.is_empty() {
+            true => format!("run:\n  {}{then}", self.command(words)),
+            false => format!("add that member's flags to:\n  {} --", self.command(words)),
+        }
+    }
+
+    fn command(&self, words: &str) -> String {
+        Vec::from_iter(["etcdutl", words].into_iter().chain(self.member_flag.as_deref())).join(" ")
+    }
+
+    /// The end of a command line that starts the unit, if there is one.
+    pub(crate) fn and_start(&self) -> String {
+        let name = self.unit.as_ref().map(|unit| shell_word(unit.name.as_bytes()));
+        name.map(|it| format!(" && systemctl enable --now --no-block {it}")).unwrap_or_default()
+    }
+
+    /// Fails if systemd runs the member, or is about to.
+    pub(crate) fn ensure_stopped(&self) -> Result<(), Failure> {
         if let Some(Unit { name, is_stopped: false, .. }) = &self.unit {
             return Err(Failure::error(format!(
                 "the member runs, so nothing was changed. If you mean to replace its data, first run \
                  `systemctl stop {name}`"
             )));
         }
+        Ok(())
+    }
+
+    /// Begins to replace the data, unless the member runs.
+    pub(crate) fn begin_recovery(&self, parsed: &ParsedArgs) -> Result<Recovery, Failure> {
+        self.ensure_stopped()?;
         let owner = self.unit.as_ref().map(Unit::owner).transpose()?.flatten();
         Ok(Recovery::begin(&self.paths, owner, parsed.time_limit("timeout"))?)
     }
@@ -96,7 +165,12 @@ impl Settings {
 /// Gives `compare`, `salvage` or `verify` the copies of the member that `--unit` or `--manifest` names.
 pub(crate) fn with_copies(task: Task, mut parsed: ParsedArgs) -> Result<ParsedArgs, Failure> {
     if names_member(&parsed) {
-        let Settings { config, paths, .. } = Settings::adopt(&parsed, &[])?;
+        // `--` may also stand before a source.
+        let has_flags =
+            |at: &usize| parsed.arguments.get(*at).is_some_and(|it| it.starts_with("--"));
+        let end = parsed.separator.filter(has_flags).unwrap_or(parsed.arguments.len());
+        let flags = parsed.arguments.split_off(end);
+        let Settings { config, paths, .. } = Settings::adopt(&parsed, &flags)?;
         let url =
             Some(config.backup.backup_url).filter(|it| task == Task::Compare && !it.is_empty());
         parsed.arguments.splice(..0, [paths.data_dir.display().to_string()].into_iter().chain(url));
@@ -112,13 +186,6 @@ pub(crate) fn with_copies(task: Task, mut parsed: ParsedArgs) -> Result<ParsedAr
 
 fn names_member(parsed: &ParsedArgs) -> bool {
     parsed.is_set("unit") || parsed.is_set("manifest")
-}
-
-fn is_copy_of_flag(variable: &str, flags: &[String]) -> bool {
-    let names = flags.iter().filter_map(|flag| flag.strip_prefix('-')?.split('=').next());
-    let mut variables =
-        names.map(|name| name.trim_start_matches('-').to_uppercase().replace('-', "_"));
-    COPIES.contains(&variable) && variables.any(|it| variable.strip_prefix("ETCD_") == Some(&it))
 }
 
 /// Runs this command anew with these variables, unless it has them. The clients of buckets read their credentials from

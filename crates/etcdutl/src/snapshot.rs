@@ -70,11 +70,16 @@ pub(crate) fn status(parsed: &ParsedArgs) -> Result<String, Failure> {
 
 /// Makes a member's data directory from a snapshot.
 pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
+    restore_beyond(parsed, None)
+}
+
+/// Like [`restore`]. The bump is repeated until the revision is half a bump ahead of `used`.
+pub(crate) fn restore_beyond(parsed: &ParsedArgs, used: Option<i64>) -> Result<Recovered, Failure> {
     let [snapshot] = &parsed.arguments[..] else {
         return Err(Failure::bad_arguments("snapshot restore requires exactly one argument"));
     };
     let snapshot = snapshot_source(snapshot);
-    let bump = parsed.uint("bump-revision");
+    let mut bump = parsed.uint("bump-revision");
     if (bump > 0) != parsed.is_true("mark-compacted") {
         let message = "--mark-compacted required if --revision-bump > 0";
         return Err(Failure::bad_arguments(message));
@@ -102,6 +107,10 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
     };
     log::info("Trimming membership information from the backend...", &[]);
     let revision = if bump > 0 {
+        if let Some(used) = used {
+            let behind = (used - restore.revision()?).max(0).unsigned_abs();
+            bump = (behind + bump / 2).next_multiple_of(bump);
+        }
         let revision = restore.bump_revision(bump)?;
         let fields = [
             ("latest-revision", json!(revision.from)),
@@ -127,7 +136,8 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
     let past = revision.map(|it| Past::of_data(&restore.provenance(), it)).unwrap_or_default();
     restore.write(&paths, &member)?;
     log::info("restored snapshot", &fields);
-    Ok(Recovered { output: String::new(), revision, past })
+    let state_flags = Vec::from_iter(revision.map(|it| format!("--to-revision={it}")));
+    Ok(Recovered { output: String::new(), revision, past, bump, state_flags })
 }
 
 /// Derives the restored member and its cluster from the flags.

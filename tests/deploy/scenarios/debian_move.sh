@@ -12,7 +12,7 @@ printf '%s\r\n' ETCD_{DATA_DIR=/data/etcd,WAL_DIR=/wal/etcd,LOG_OUTPUTS=file:///
   ETCD_{LISTEN,ADVERTISE}_CLIENT_URLS=https://10.0.0.1:2379 ETCD_{CERT_FILE=/home/tls/tls.crt,KEY_FILE=/home/tls/tls.key} \
   'export ETCD_DATA_DIR=/skipped/by/systemd' ETCD_LOGGER=zap > settings
 cp settings $root/etc/default/etcd
-dpkg-deb --fsys-tarfile $CHECK/etcd-rust_0.deb | tar --extract --directory $HOSTS/m1 --strip-components 3 ./usr/bin/etcdutl
+unpack m1 etcdutl
 boot m1
 export ETCDCTL_ENDPOINTS=https://10.0.0.1:2379 ETCDCTL_CACERT=ca.crt
 on m1 systemctl start etcd
@@ -21,16 +21,18 @@ eventually etcdctl put greeting hello
 # preflight SETTING: with this further line in the settings.
 preflight() {
   { cat settings; echo "$1"; } > $root/etc/default/etcd
-  on m1 ./etcdutl preflight --unit etcd
+  on m1 etcdutl preflight --unit etcd
 }
 say "preflight names what the package's unit would not do"
-refuses "FAIL  DAEMON_ARGS" preflight 'DAEMON_ARGS="--max-txn-ops 256"'
+refuses "does not pass DAEMON_ARGS" preflight 'DAEMON_ARGS="--max-txn-ops 256"'
 refuses "FAIL  client certificates" preflight ETCD_KEY_FILE=/opt/private/tls.key
 refuses "ReadWritePaths=/usr/local/etcd" preflight ETCD_AUDIT_LOG=/usr/local/etcd/audit.log
+install -D --mode 644 <(printf '%s\n' '[Service]' EnvironmentFile=) $root/etc/systemd/system/etcd.service.d/override.conf
+on m1 systemctl daemon-reload
+refuses "clears EnvironmentFile" preflight ""
 install -D --mode 644 <(printf '%s\n' '[Service]' ReadWritePaths=/usr/local/etcd) $root/etc/systemd/system/etcd.service.d/override.conf
 on m1 systemctl daemon-reload
-preflight ETCD_AUDIT_LOG=/usr/local/etcd/audit.log | grep "write ETCD_NAME=m1"
-echo ETCD_NAME=m1 >> $root/etc/default/etcd
+preflight ETCD_AUDIT_LOG=/usr/local/etcd/audit.log
 
 on m1 systemctl stop etcd
 on m1 documented guide/move-in-1 <<< y

@@ -44,6 +44,15 @@ again() {
 }
 condition() { on $1 systemctl show etcd --property MainPID; cat $HOSTS/$1/etc/etcd.conf; ls --inode $HOSTS/$1/data/; }
 
+# restore_others HOST HOST: pastes the line that the first host has printed. The last host comes when the others serve.
+restore_others() {
+  local line
+  line=$(printed_after '^On .*, run:')
+  paste_on $1 "$line"
+  ETCDCTL_ENDPOINTS=https://10.0.0.${1#m}:2379 eventually etcdctl get any
+  paste_on $2 "$line"
+}
+
 # logs HOST PAGE/HEADING-N: the member has logged that text.
 logs() { journal $1 > $1.log; shows $2 $1.log 3>&1; }
 
@@ -73,8 +82,9 @@ damage() {
 documented guide/make-certificates-1
 say "a host without an address gets no settings"
 cp --recursive m1 $HOSTS/m1/m1
+cp $HOSTS/m1/etc/etcd.conf installed.conf
 on m1 env --unset IP setsid --wait bash --norc -i < $CHECK/blocks/guide/configure-each-host-1 || true
-cmp deploy/debian/etcd.conf $HOSTS/m1/etc/etcd.conf
+cmp installed.conf $HOSTS/m1/etc/etcd.conf
 rm --recursive $HOSTS/m1/m1
 for host in m1 m2 m3; do configure $host; done
 for host in m1 m2 m3; do on $host documented guide/start-1; done
@@ -109,17 +119,16 @@ etcdctl put key/later "than the backup"
 lose m3
 eventually doctor_shows doctor/etcdctl-doctor-1
 for host in m1 m2 m3; do on $host documented guide/restore-1; done
-for host in m1 m2 m3; do
-  cp $SNAPSHOT $HOSTS/$host/backup.db
-  on $host documented guide/restore-2
-  shows guide/restore-1
-done
+for host in m1 m2 m3; do cp $SNAPSHOT $HOSTS/$host/backup.db; done
+on m1 documented guide/restore-2
+shows guide/restore-1
+restore_others m2 m3
 again m1 guide/restore-2
-documented guide/restore-5
+documented guide/restore-4
 intact m1 m2 m3
 refuses compacted etcdctl get key/100 --rev 1000000000
 
-export URL TIME TARGET
+export URL TIME
 if [ -e $CHECK/bin/weed ]; then
   say "the archive is on an S3 server"
   URL=s3://bucket/prod
@@ -162,15 +171,10 @@ eventually restores "$(put_revision key/later "than that time")"
 )
 for host in m1 m2 m3; do lose $host; done
 etcdutl backup restore "$URL" --backup-key-file backup.key --dry-run
-documented guide/restore-3 &> dry-run.log
-cat dry-run.log
-shows guide/restore-2 dry-run.log
-TARGET=$(sed -n 's/.* --timeline=/--timeline=/p' dry-run.log)
-for host in m1 m2 m3; do
-  on $host documented guide/restore-4
-  shows guide/restore-3
-done
-again m1 guide/restore-4
+paste_on m1 "$(printed_after 'run on one host')"
+on m1 documented guide/restore-3
+restore_others m2 m3
+again m1 guide/restore-3
 intact m1 m2 m3
 
 lose m2
@@ -197,6 +201,14 @@ add m3
 again m2 runbook-lost-quorum/on-hosts-3
 say "the survivor restarts without forcing another cluster"
 on m2 systemctl restart etcd
+intact m1 m2 m3
+
+say "all members are restored from a survivor's data"
+for host in m1 m2; do lose $host; done
+on m3 documented guide/restore-1
+paste_on m3 "$(sed "s|backup.db|$DATA|" $CHECK/blocks/guide/restore-2)"
+for host in m1 m2; do cp $HOSTS/m3/restore-*.db $HOSTS/$host; done
+restore_others m1 m2
 intact m1 m2 m3
 
 lose m3

@@ -91,7 +91,7 @@ fn the_advice_leads_to_the_writes_that_were_replaced() {
     put(&member, "k1");
     member.stop(Signal::TERM);
     let output = on(&member, &format!("restore {}", snapshot.display())).output().expect("it runs");
-    let advice = "To keep those writes, run `etcdutl member restore`";
+    let advice = "To keep those writes, stop all members, and run here:\n  etcdutl member restore ";
     assert!(String::from_utf8_lossy(&output.stderr).contains(advice), "{output:?}");
 
     member.start_serving();
@@ -156,14 +156,14 @@ fn a_slip_changes_nothing() {
     let before = hash(&member.data_dir);
     let two = format!("{}={},b=http://127.0.0.1:1", member.name, member.peer_url);
     assert_fails(&mut command(&format!("member {restore}")), "name the member");
-    assert_fails(on(&member, &restore).arg(format!("--initial-cluster={two}")), "has peers");
     for (words, reason) in [
         ("empty", "no other member is known"),
         ("empty now", "unexpected argument"),
         ("restore", "no --backup-url"),
         ("restore missing.db", "no such file"),
-        (&format!("{restore} --to-revision=1"), "is for a backup"),
-        (&format!("{restore} --initial-cluster={two}"), "give --initial-cluster-token"),
+        (&format!("{restore} --to-revision=7"), "is for a backup"),
+        (&format!("{restore} --to-index=1"), "is for a backup"),
+        (&format!("{restore} --initial-cluster=b=http://127.0.0.1:1"), "is not among"),
         (
             &format!("restore file:///a --initial-cluster={two} --initial-cluster-token=a"),
             "same state",

@@ -13,12 +13,12 @@ pub(super) fn on(member: &Member, words: &str) -> Command {
     command
 }
 
-pub(super) fn put(member: &Member, key: &str) {
+pub(crate) fn put(member: &Member, key: &str) {
     eventually("a put", || member.client().put(key, "").ok());
 }
 
 /// All keys, with spaces between them.
-pub(super) fn keys(client: &Client) -> String {
+pub(crate) fn keys(client: &Client) -> String {
     let stored = eventually("a read", || client.get_prefix("k").ok());
     Vec::from_iter(stored.iter().map(|it| String::from_utf8_lossy(&it.key))).join(" ")
 }

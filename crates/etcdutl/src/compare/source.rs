@@ -6,6 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use etcd_backup::{Moment, Timeline, TimelineId};
 use etcd_cli::{Failure, time};
+use etcd_membership::Member;
 use etcd_migration::{DataPaths, SnapshotRestore};
 use etcd_storage::{KeepReason, KeptCopy};
 
@@ -20,7 +21,7 @@ const OTHER_WRITES: [&str; 3] =
 
 /// Of two sources with the same revision, the later kind is the better one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// It has other writes than the cluster, so its revision says nothing. Any other source is better.
     DifferentData,
     /// It may lack values, leases or users.
@@ -34,22 +35,24 @@ pub(super) enum Kind {
     IntactData,
 }
 
-pub(super) struct Source {
-    pub(super) revision: i64,
-    pub(super) kind: Kind,
-    pub(super) name: String,
-    pub(super) past: Past,
+pub(crate) struct Source {
+    pub(crate) revision: i64,
+    pub(crate) kind: Kind,
+    pub(crate) name: String,
+    pub(crate) past: Past,
+    /// The members of its cluster. A backup does not show them.
+    pub(crate) members: Vec<Member>,
     /// When it was last written, as a phrase.
-    pub(super) written: String,
+    pub(crate) written: String,
     /// What to do with it.
-    pub(super) advice: String,
+    pub(crate) advice: String,
     /// The URL and the id of a timeline whose objects were only listed.
-    pub(super) unverified: Option<(String, TimelineId)>,
+    pub(crate) unverified: Option<(String, TimelineId)>,
 }
 
 impl Source {
     /// The timelines of a backup, if they can be listed within `limit`.
-    pub(super) fn timelines(url: &str, limit: Duration) -> Result<Vec<Source>, Failure> {
+    pub(crate) fn timelines(url: &str, limit: Duration) -> Result<Vec<Source>, Failure> {
         let sources = backup::timelines(url, limit)?.into_iter().filter_map(|timeline| {
             let unverified = Some((url.to_owned(), timeline.id));
             Some(Source { unverified, ..Source::timeline(url, &timeline)? })
@@ -59,7 +62,7 @@ impl Source {
     }
 
     /// `None` if nothing of it is restorable.
-    pub(super) fn timeline(url: &str, timeline: &Timeline) -> Option<Source> {
+    pub(crate) fn timeline(url: &str, timeline: &Timeline) -> Option<Source> {
         let (id, Moment { revision, time_micros, .. }) = (timeline.id, timeline.end()?);
         let (past, written) = (Past::of_timeline(timeline), last_write(time_micros));
         let mut name = format!("timeline {id} of the backup {url}");
@@ -70,16 +73,31 @@ impl Source {
             name += ", which has problems: see `etcdutl backup verify`";
             advice += &format!(" --to-revision={revision}");
         }
-        Some(Source { revision, kind: Kind::Backup, name, past, written, advice, unverified: None })
+        Some(Source {
+            revision,
+            kind: Kind::Backup,
+            name,
+            past,
+            members: Vec::new(),
+            written,
+            advice,
+            unverified: None,
+        })
     }
 
-    pub(super) fn snapshot(path: &Path, lock_timeout: Option<Duration>) -> Result<Source, Failure> {
+    pub(crate) fn snapshot(path: &Path, lock_timeout: Option<Duration>) -> Result<Source, Failure> {
         snapshot::check_digest(path)?;
+        Source::database(path, lock_timeout)
+    }
+
+    /// A snapshot, or the database in a directory of etcd.
+    pub(crate) fn database(path: &Path, lock_timeout: Option<Duration>) -> Result<Source, Failure> {
         let snapshot = SnapshotRestore::open(path, lock_timeout)?;
-        let revision = snapshot.revision()?;
+        let (revision, provenance) = (snapshot.revision()?, snapshot.provenance());
         Ok(Source {
             revision,
-            past: Past::of_data(&snapshot.provenance(), revision),
+            past: Past::of_data(&provenance, revision),
+            members: provenance.current_members,
             written: last_change(path),
             kind: Kind::Snapshot,
             name: format!("the snapshot {}", path.display()),
@@ -90,7 +108,7 @@ impl Source {
 
     /// A data directory, or one that a member has kept aside. A salvage reads every byte and applies the whole log, so
     /// it measures intact data too.
-    pub(super) fn data(paths: &DataPaths) -> Result<Source, Failure> {
+    pub(crate) fn data(paths: &DataPaths) -> Result<Source, Failure> {
         let report = etcd_migration::try_salvage(paths)?;
         let (path, lost) = (paths.data_dir.display(), report.lost_values.len());
         let member = member_directory(&paths.data_dir);
@@ -121,23 +139,32 @@ impl Source {
         let changed = || last_change(if log.exists() { &log } else { &member });
         let written = provenance.written_micros.map_or_else(changed, last_write);
         let past = Past::of_data(&provenance, revision);
-        Ok(Source { revision, kind, name, past, written, advice, unverified: None })
+        Ok(Source {
+            revision,
+            kind,
+            name,
+            past,
+            members: provenance.current_members,
+            written,
+            advice,
+            unverified: None,
+        })
     }
 
-    /// The member's data, as they are once a recovery has moved them aside.
-    pub(super) fn replaced(self) -> Source {
-        let name = "the earlier data of this member".to_owned();
-        let advice = "run `etcdutl member restore` with the directory that has them now".to_owned();
-        Source { name, advice, ..self }
+    /// Completes the command with which the advice ends, if it has one.
+    pub(super) fn add_to_command(&mut self, flag: &str) {
+        if let Some(start) = self.advice.strip_suffix('`') {
+            self.advice = format!("{start} {flag}`");
+        }
     }
 
     /// Its line in a list of several pasts.
-    pub(super) fn dated_line(&self) -> String {
+    pub(crate) fn dated_line(&self) -> String {
         format!("  revision {}, {}: {}\n", self.revision, self.written, self.name)
     }
 
     /// The best source of a past has the highest.
-    pub(super) fn rank(&self) -> (i64, Kind) {
+    pub(crate) fn rank(&self) -> (i64, Kind) {
         (self.revision, self.kind)
     }
 }
@@ -158,7 +185,7 @@ fn last_change(path: &Path) -> String {
 }
 
 /// The directories in `directory` that have a state: itself, and those that its member has kept aside.
-pub(super) fn data_directories(directory: &Path) -> Vec<PathBuf> {
+pub(crate) fn data_directories(directory: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for place in [directory.to_owned(), directory.join("member.damaged")] {
         let state = member_directory(&place).join("state");
@@ -171,19 +198,23 @@ pub(super) fn data_directories(directory: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// The data directories in which recoveries have kept the earlier data of this one.
-pub(super) fn replaced_directories(directory: &Path) -> Vec<PathBuf> {
+/// The data directories in which recoveries have kept the earlier data of this one, the oldest first.
+pub(crate) fn replaced_directories(directory: &Path) -> Vec<PathBuf> {
     let entries =
         [directory.to_owned(), directory.join("member")].into_iter().flat_map(fs::read_dir);
     let mut found = Vec::from_iter(entries.flatten().flatten().map(|entry| entry.path()));
     found.retain(|path| is_replaced(path));
-    found.sort();
+    found.sort_by_key(|path| replaced_number(path));
     found
 }
 
-pub(super) fn is_replaced(directory: &Path) -> bool {
+pub(crate) fn is_replaced(directory: &Path) -> bool {
+    replaced_number(directory).is_some()
+}
+
+fn replaced_number(directory: &Path) -> Option<u64> {
     let number = directory.file_name().and_then(|name| name.to_str()?.strip_prefix("replaced-"));
-    number.is_some_and(|number| number.parse::<u64>().is_ok())
+    number?.parse().ok()
 }
 
 /// The directory `member` of a data directory. Any other directory is returned as it is.

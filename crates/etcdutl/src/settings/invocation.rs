@@ -1,18 +1,25 @@
 //! How a member is started: by a unit, by a static pod, or with the flags and variables of this command.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use etcd_cli::{Failure, ParsedArgs};
 use etcd_config::{Action, ServerConfig};
+use etcd_migration::DataPaths;
 
-use super::manifest;
+use super::manifest::{self, Container};
 use super::unit::Unit;
+
+const ALL_FLAGS: &str = "--data-dir DIR, and the other flags that etcd gets";
 
 /// The arguments and the environment of a server.
 pub(crate) struct Invocation {
     pub(super) arguments: Vec<String>,
     pub(super) environment: Vec<(String, String)>,
+    /// The directories of the host that a pod has.
+    volumes: Option<Vec<PathBuf>>,
+    /// Whether the unit starts etcd in a way that hides its flags.
+    is_opaque: bool,
 }
 
 impl Invocation {
@@ -22,29 +29,115 @@ impl Invocation {
         flags: &[String],
     ) -> Result<(Invocation, Option<Unit>), Failure> {
         let unit = parsed.is_set("unit").then(|| Unit::show(&parsed.text("unit"))).transpose()?;
-        let (mut arguments, environment) = match (&unit, parsed.is_set("manifest")) {
+        let mut invocation = match (&unit, parsed.is_set("manifest")) {
             (Some(_), true) => {
                 return Err(Failure::bad_arguments("give only one of --unit and --manifest"));
             }
-            (Some(unit), false) => (unit.flags()?, Vec::from_iter(unit.variables.clone())),
+            (Some(unit), false) => {
+                let arguments = match unit.flags() {
+                    Err(reason)
+                        if !has_flag_for(flags, "ETCD_DATA_DIR")
+                            && !has_flag_for(flags, "ETCD_CONFIG_FILE") =>
+                    {
+                        return Err(unknown(&reason, ALL_FLAGS));
+                    }
+                    arguments => arguments,
+                };
+                Invocation {
+                    is_opaque: arguments.is_err(),
+                    arguments: arguments.unwrap_or_default(),
+                    environment: Vec::from_iter(unit.variables.clone()),
+                    volumes: None,
+                }
+            }
             (None, true) => {
                 let path = parsed.text("manifest");
                 let yaml = fs::read_to_string(&path);
                 let yaml = yaml.map_err(|error| Failure::io("open", Path::new(&path), &error))?;
-                manifest::read(&yaml).map_err(|it| Failure::error(format!("{path}: {it}")))?
+                let Container { arguments, environment, volumes } =
+                    manifest::read(&yaml).map_err(|it| Failure::error(format!("{path}: {it}")))?;
+                Invocation { arguments, environment, volumes: Some(volumes), is_opaque: false }
             }
             (None, false) => {
                 let variables = env::vars_os()
                     .filter_map(|(name, it)| name.into_string().ok().zip(it.into_string().ok()));
-                (Vec::new(), variables.collect())
+                let (arguments, environment) = (flags.to_vec(), variables.collect());
+                return Ok((
+                    Invocation { arguments, environment, volumes: None, is_opaque: false },
+                    None,
+                ));
             }
         };
-        arguments.extend_from_slice(flags);
-        Ok((Invocation { arguments, environment }, unit))
+        invocation.environment.retain(|(name, _)| !has_flag_for(flags, name));
+        invocation.arguments.extend_from_slice(flags);
+        Ok((invocation, unit))
+    }
+
+    /// Fails if a setting that was read from a unit or a manifest is only a guess. Those in `flags` never are.
+    pub(super) fn confirm(
+        &self,
+        config: &ServerConfig,
+        paths: &DataPaths,
+        flags: &[String],
+    ) -> Result<(), Failure> {
+        let directories = [
+            ("ETCD_DATA_DIR", "--data-dir DIR", Some(&paths.data_dir)),
+            ("ETCD_WAL_DIR", "--wal-dir DIR", paths.wal_dir.as_ref()),
+        ];
+        for (variable, flag, path) in directories {
+            let Some(path) = path.filter(|_| !has_flag_for(flags, variable)) else { continue };
+            let doubt = if path.to_string_lossy().contains('$') {
+                "has a variable that gets its value only when the member starts"
+            } else if self
+                .volumes
+                .as_ref()
+                .is_some_and(|all| !all.iter().any(|it| path.starts_with(it)))
+            {
+                "is in no hostPath volume"
+            } else if *path == paths.data_dir
+                && config.member.data_dir.is_relative()
+                && !paths.member().exists()
+            {
+                "has no data, and the settings do not name it in full"
+            } else {
+                continue;
+            };
+            return Err(unknown(&format!("the directory {} {doubt}", path.display()), flag));
+        }
+        if config.clustering.initial_advertise_peer_urls.iter().any(|it| it.as_str().contains('$'))
+        {
+            let reason =
+                "the peer URLs have a variable that gets its value only when the member starts";
+            return Err(unknown(reason, "--initial-advertise-peer-urls URLS"));
+        }
+        let lacks_log = paths.state().exists() && !paths.log().exists();
+        if self.is_opaque
+            && lacks_log
+            && paths.wal_dir.is_none()
+            && !has_flag_for(flags, "ETCD_WAL_DIR")
+        {
+            return Err(unknown(
+                "the data have no log",
+                "--data-dir DIR --wal-dir DIR, or --wal-dir= if the member has none",
+            ));
+        }
+        Ok(())
     }
 
     pub(crate) fn load(&self) -> Result<Action, etcd_config::Error> {
         let environment = self.environment.iter().map(|(name, value)| (name.into(), value.into()));
         ServerConfig::load(self.arguments.iter().map(Into::into), environment, || None)
     }
+}
+
+/// Whether one of the flags is the setting of this variable.
+pub(super) fn has_flag_for(flags: &[String], variable: &str) -> bool {
+    let names = flags.iter().filter_map(|flag| flag.strip_prefix('-')?.split('=').next());
+    let mut variables =
+        names.map(|name| name.trim_start_matches('-').to_uppercase().replace('-', "_"));
+    variables.any(|it| variable.strip_prefix("ETCD_") == Some(&it))
+}
+
+fn unknown(reason: &str, flags: &str) -> Failure {
+    Failure::error(format!("{reason}, so nothing was changed. End this command with -- {flags}"))
 }

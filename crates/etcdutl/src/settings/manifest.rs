@@ -4,27 +4,45 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-/// The flags and the variables of a container.
-pub(super) type FlagsAndVariables = (Vec<String>, Vec<(String, String)>);
+/// The variables that say where a member and its data are.
+const LOCATING: [&str; 5] = [
+    "ETCD_NAME",
+    "ETCD_DATA_DIR",
+    "ETCD_WAL_DIR",
+    "ETCD_CONFIG_FILE",
+    "ETCD_INITIAL_ADVERTISE_PEER_URLS",
+];
+
+/// A value that only the kubelet knows has the form `$(NAME)`.
+pub(super) struct Container {
+    pub(super) arguments: Vec<String>,
+    pub(super) environment: Vec<(String, String)>,
+    /// The directories of the host that its pod has.
+    pub(super) volumes: Vec<PathBuf>,
+}
 
 /// Takes the container that runs etcd. Paths in its volumes become those of the host.
-pub(super) fn read(yaml: &str) -> Result<FlagsAndVariables, String> {
+pub(super) fn read(yaml: &str) -> Result<Container, String> {
     let pod: Value = yaml_serde::from_str(yaml).map_err(|error| error.to_string())?;
     let runs_etcd = |container: &&Value| {
         let program = container["command"][0].as_str().unwrap_or_default();
         matches!(program.rsplit('/').next(), Some("etcd" | "etcd-server"))
     };
     let container = list(&pod["spec"]["containers"]).find(runs_etcd);
-    let container =
-        container.ok_or("no container has the command etcd: give its flags after --")?;
+    let container = container.ok_or(
+        "no container has the command etcd: leave --manifest out, and give its flags after --",
+    )?;
     let mut environment: Vec<(String, String)> = Vec::new();
     let expand = |text: &str, environment: &[(String, String)]| {
         let variables = environment.iter();
         variables.fold(text.to_owned(), |text, (name, it)| text.replace(&format!("$({name})"), it))
     };
     for variable in list(&container["env"]) {
-        if let (Some(name), Some(value)) = (variable["name"].as_str(), variable["value"].as_str()) {
+        let name = variable["name"].as_str().unwrap_or_default();
+        if let Some(value) = variable["value"].as_str() {
             environment.push((name.to_owned(), expand(value, &environment)));
+        } else if variable["valueFrom"].is_object() && LOCATING.contains(&name) {
+            environment.push((name.to_owned(), format!("$({name})")));
         }
     }
     let on_host = |text: &str| {
@@ -40,7 +58,8 @@ pub(super) fn read(yaml: &str) -> Result<FlagsAndVariables, String> {
     });
     let arguments = arguments.collect();
     let environment = environment.into_iter().map(|(name, it)| (name, on_host(&it))).collect();
-    Ok((arguments, environment))
+    let volumes = list(&pod["spec"]["volumes"]).filter_map(|it| it["hostPath"]["path"].as_str());
+    Ok(Container { arguments, environment, volumes: volumes.map(PathBuf::from).collect() })
 }
 
 fn host_path(pod: &Value, container: &Value, path: &Path) -> Option<PathBuf> {
@@ -49,7 +68,8 @@ fn host_path(pod: &Value, container: &Value, path: &Path) -> Option<PathBuf> {
     let (mount, rest) = mounts.min_by_key(|(_, rest)| rest.as_os_str().len())?;
     let volume = list(&pod["spec"]["volumes"]).find(|volume| volume["name"] == mount["name"])?;
     let root = Path::new(volume["hostPath"]["path"].as_str()?);
-    Some(root.join(mount["subPath"].as_str().unwrap_or_default()).join(rest).components().collect())
+    let below = mount["subPath"].as_str().or(mount["subPathExpr"].as_str());
+    Some(root.join(below.unwrap_or_default()).join(rest).components().collect())
 }
 
 fn list(value: &Value) -> impl Iterator<Item = &Value> {
@@ -70,7 +90,7 @@ mod tests {
       env: [{name: NODE, value: m1}]
       volumeMounts: [{name: a, mountPath: /data}, {name: b, mountPath: /data/wal}]
   volumes: [{name: a, hostPath: {path: /a}}, {name: b, hostPath: {path: /b}}]";
-        let arguments = read(yaml).expect("a pod").0.join(" ");
+        let arguments = read(yaml).expect("a pod").arguments.join(" ");
         assert_eq!(arguments, "--name=m1 --data-dir=/a --wal-dir /b/1 --cert-file=/database");
         assert!(read("kind: Service").is_err());
     }

@@ -10,8 +10,11 @@ use etcd_cli::Failure;
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_uid};
 
+use super::exec_start;
+
 const PROPERTIES: &str = "--property=LoadState,ActiveState,Environment,EnvironmentFiles,ExecStart,User,\
-                          WorkingDirectory,ReadWritePaths";
+                          WorkingDirectory,ReadWritePaths,NeedDaemonReload,FragmentPath,RootDirectory,\
+                          RootImage,BindPaths,PassEnvironment,UnsetEnvironment";
 
 /// A service, with the effects of all its drop-ins.
 pub(crate) struct Unit {
@@ -20,6 +23,12 @@ pub(crate) struct Unit {
     pub(crate) variables: BTreeMap<String, String>,
     pub(crate) writable_paths: Vec<PathBuf>,
     pub(super) directory: PathBuf,
+    /// The unit file, without the drop-ins.
+    pub(crate) file: PathBuf,
+    /// Each has the form `PATH (ignore_errors=yes)`.
+    environment_files: Vec<String>,
+    /// A property that gives the member other paths or variables than this process finds.
+    hiding_property: Option<&'static str>,
     /// The names of the variables that environment files set.
     in_files: Vec<String>,
     /// `ExecStart=`, whose variables are not expanded.
@@ -42,6 +51,11 @@ impl Unit {
                 "systemd has no settings for {name}: the unit is {state}"
             )));
         }
+        if one("NeedDaemonReload") == "yes" {
+            return Err(Failure::error(format!(
+                "the files of the unit {name} have changed: run `systemctl daemon-reload`, and repeat this command"
+            )));
+        }
         let pair = |word: String| word.split_once('=').map(|(it, value)| (it.into(), value.into()));
         let mut variables: BTreeMap<String, String> =
             words("Environment").filter_map(pair).collect();
@@ -52,7 +66,14 @@ impl Unit {
                 variables.insert(name, value);
             }
         }
-        let command = one("ExecStart").split(" ; ").find_map(|it| it.strip_prefix("argv[]="));
+        for unset in words("UnsetEnvironment") {
+            variables.retain(|name, value| unset != *name && unset != format!("{name}={value}"));
+        }
+        let mounts =
+            ["RootDirectory", "RootImage", "BindPaths"].into_iter().find(|it| !one(it).is_empty());
+        let passed = Some("PassEnvironment").filter(|it| one(it).contains("ETCD_"));
+        let command = one("ExecStart").split_once(" ; argv[]=");
+        let command = command.and_then(|(_, rest)| rest.split(" ; ignore_errors=").next());
         let path = |text: &str| Path::new("/").join(text.trim_start_matches(['-', '+', '!']));
         Ok(Unit {
             name: name.to_owned(),
@@ -60,36 +81,35 @@ impl Unit {
             variables,
             writable_paths: words("ReadWritePaths").map(|it| path(&it)).collect(),
             directory: path(one("WorkingDirectory")),
+            file: one("FragmentPath").into(),
+            hiding_property: mounts.or(passed),
+            environment_files: all("EnvironmentFiles").map(str::to_owned).collect(),
             in_files,
             command: command.unwrap_or_default().to_owned(),
             user: one("User").to_owned(),
         })
     }
 
-    /// The server's flags, with systemd's expansion of `$NAME` and `${NAME}`.
-    pub(super) fn flags(&self) -> Result<Vec<String>, Failure> {
-        let mut words = self.command.split_whitespace();
-        let program = words.next().unwrap_or_default();
-        if !matches!(program.rsplit('/').next(), Some("etcd" | "etcd-server")) {
-            return Err(Failure::error(format!(
-                "the unit {} runs {program:?}, not etcd: leave --unit out, and give the member's flags after --",
-                self.name
-            )));
+    /// The server's flags, or why they are unknown.
+    pub(super) fn flags(&self) -> Result<Vec<String>, String> {
+        let Unit { name, command, .. } = self;
+        if let Some(property) = self.hiding_property {
+            return Err(format!(
+                "the unit {name} has {property}=, which hides where etcd's data are"
+            ));
         }
-        let expand = |word: &str| match word.strip_prefix('$').filter(|it| !it.starts_with('{')) {
-            Some(name) => {
-                self.variables.get(name).and_then(|it| shlex::split(it)).unwrap_or_default()
-            }
-            None => vec![self.variables.iter().fold(word.to_owned(), |word, (name, value)| {
-                word.replace(&format!("${{{name}}}"), value)
-            })],
-        };
-        Ok(words.flat_map(expand).collect())
+        exec_start::flags(command, &self.variables)
+            .ok_or_else(|| format!("the unit {name} runs {command:?}, which hides etcd's flags"))
     }
 
-    /// Whether only the unit itself sets a variable, so that another unit would lack it.
-    pub(crate) fn is_outside_files(&self, name: &str) -> bool {
-        self.variables.contains_key(name) && !self.in_files.iter().any(|it| it == name)
+    /// Whether this is the first of its environment files.
+    pub(crate) fn reads_first(&self, path: &str) -> bool {
+        self.environment_files.first().is_some_and(|file| file.split(' ').next() == Some(path))
+    }
+
+    /// Whether an environment file sets this variable. Those override `Environment=`.
+    pub(crate) fn is_in_files(&self, name: &str) -> bool {
+        self.in_files.iter().any(|it| it == name)
     }
 
     /// The user and the group of the service; `None` for root.

@@ -4,6 +4,7 @@
 mod fixtures;
 mod program;
 mod restore;
+mod manifest;
 mod invalid_files;
 mod defrag;
 mod server_data_dir;

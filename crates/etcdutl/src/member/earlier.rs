@@ -1,0 +1,69 @@
+//! The data with which a member has served before a restore.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use etcd_cli::print_error;
+use etcd_membership::{Member, Members};
+use etcd_migration::DataPaths;
+
+use crate::compare::source::{Source, replaced_directories};
+
+/// Each is read in full. Two are the data of the last restore, and those that it has replaced.
+const MAX_COPIES: usize = 2;
+
+pub(super) struct Earlier {
+    /// With their data directories, the latest first.
+    pub(super) copies: Vec<(PathBuf, Source)>,
+}
+
+impl Earlier {
+    /// Reads the data of a stopped member, and those that recoveries have replaced.
+    pub(super) fn read(paths: &DataPaths) -> Earlier {
+        let replaced = replaced_directories(&paths.data_dir).into_iter().rev();
+        let replaced = replaced.map(|data_dir| DataPaths { data_dir, wal_dir: None });
+        let copies = [paths.clone()].into_iter().chain(replaced).filter_map(|paths| {
+            let source = read(&paths).filter(may_have_served)?;
+            Some((paths.data_dir, source))
+        });
+        Earlier { copies: copies.take(MAX_COPIES).collect() }
+    }
+
+    /// The highest revision that a client may have seen.
+    pub(super) fn revision(&self) -> Option<i64> {
+        self.copies.iter().map(|(_, it)| it.revision).max()
+    }
+
+    /// The members of the last cluster; none if they are unknown.
+    pub(super) fn members(&self) -> &[Member] {
+        self.copies.first().map_or(&[], |(_, it)| &it.members)
+    }
+
+    pub(super) fn shares_ids_with(&self, members: &Members) -> bool {
+        self.copies.iter().any(|(_, copy)| members.iter().any(|it| copy.past.has_had(it.id)))
+    }
+}
+
+fn read(paths: &DataPaths) -> Option<Source> {
+    let database = paths.etcd_snap().join("db");
+    let found = match paths.state().is_dir() {
+        true => Source::data(paths),
+        false if database.is_file() => Source::database(&database, Some(Duration::ZERO)),
+        false => return None,
+    };
+    let path = paths.data_dir.display();
+    let warn = |reason: String| {
+        print_error(&format!(
+            "not compared with {path}, whose revisions may be used again: {reason}\n"
+        ));
+    };
+    found.map_err(|failure| warn(failure.message)).ok()
+}
+
+/// A member publishes its client URLs before it serves, and that needs a quorum.
+fn may_have_served(source: &Source) -> bool {
+    match source.members.is_empty() {
+        true => source.revision > 1,
+        false => source.members.iter().any(|it| !it.client_urls.is_empty()),
+    }
+}

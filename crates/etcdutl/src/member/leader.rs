@@ -1,0 +1,98 @@
+//! Asks the peers whether the cluster that a command would leave still serves.
+
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use etcd_cli::{Failure, print_error, shell_word};
+use etcd_membership::{ClusterId, Member};
+use etcd_transport::{DialOptions, Dialer, ServerVerification, Tls};
+use serde_json::Value;
+use tokio::task::JoinSet;
+
+use super::peers::{has_own, others, own_urls};
+use crate::backup::block_on;
+use crate::settings::Settings;
+
+/// A peer that takes longer to list its members counts as down. All are asked at once.
+const MEMBERS_TIMEOUT: Duration = Duration::from_secs(5);
+/// Long enough for the election that follows the stop of a leader.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Fails if a cluster other than `restored` has a leader, and lists this member. Each of `clusters` is a list of peer
+/// URLs. One that lacks this member's is not asked, since this host then has only a copy of its data.
+pub(super) fn ensure_none(
+    settings: &Settings,
+    clusters: &[Vec<String>],
+    restored: Option<ClusterId>,
+) -> Result<(), Failure> {
+    let urls = clusters.iter().filter(|urls| has_own(settings, urls)).flatten();
+    let urls = others(settings, urls.cloned().collect());
+    if urls.is_empty() {
+        return Ok(());
+    }
+    let serving = block_on(async {
+        let (dialer, mut probes) = (dialer(settings), JoinSet::new());
+        for url in urls {
+            probes.spawn(if_serving(dialer.clone(), url, own_urls(settings), restored));
+        }
+        while let Some(found) = probes.join_next().await {
+            if let Ok(Some(url)) = found {
+                return Ok(Some(url));
+            }
+        }
+        Ok::<_, Infallible>(None)
+    })?;
+    let Some(url) = serving else { return Ok(()) };
+    let empty = format!("member empty --peer-urls {}", shell_word(url.as_bytes()));
+    Err(Failure::error(format!(
+        "this member's cluster still has a leader and serves at {url}, so nothing was changed\n\
+         To replace the data of the whole cluster, stop all members, and repeat this command. \
+         To give only this member the cluster's data, run:\n  {}",
+        settings.command_and_start(&empty)
+    )))
+}
+
+async fn if_serving(
+    dialer: Dialer,
+    url: String,
+    own: Vec<String>,
+    restored: Option<ClusterId>,
+) -> Option<String> {
+    let listed = dialer.get(&url, "/members", MEMBERS_TIMEOUT).await.ok()?;
+    let cluster: ClusterId =
+        listed.headers().get("x-etcd-cluster-id")?.to_str().ok()?.parse().ok()?;
+    let records: Vec<Value> = serde_json::from_slice(listed.body()).ok()?;
+    let members = records.iter().filter_map(|it| Member::decode(it.to_string().as_bytes()).ok());
+    if Some(cluster) == restored || !members.flat_map(|it| it.peer_urls).any(|it| own.contains(&it))
+    {
+        return None;
+    }
+    // This is a linearizable read, also in etcd since 3.5.
+    let read = dialer.get(&url, "/downgrade/enabled", READ_TIMEOUT).await.ok()?;
+    read.status().is_success().then_some(url)
+}
+
+fn dialer(settings: &Settings) -> Dialer {
+    let peer = &settings.config.security.peer;
+    let path = |file: &Option<PathBuf>| file.as_ref().map(|it| settings.directory().join(it));
+    let tls = match peer.auto_tls && peer.cert_file.is_none() {
+        true => Tls { server_verification: ServerVerification::Skip, ..Tls::default() },
+        false => Tls {
+            cert_file: path(&peer.cert_file),
+            key_file: path(&peer.key_file),
+            client_cert_file: path(&peer.client_cert_file),
+            client_key_file: path(&peer.client_key_file),
+            trusted_ca_file: path(&peer.trusted_ca_file),
+            ..Tls::default()
+        },
+    };
+    let tls = tls.client().inspect_err(|error| {
+        print_error(&format!("cannot ask peers with TLS whether they still serve: {error}\n"));
+    });
+    Dialer::new(DialOptions {
+        tls: tls.ok(),
+        connect_timeout: MEMBERS_TIMEOUT,
+        ..DialOptions::default()
+    })
+}

@@ -1,0 +1,91 @@
+//! What the operator can do once a member's data are replaced. A command to paste has a line of its own.
+
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+
+use etcd_cli::shell_word;
+
+use super::earlier::Earlier;
+use super::new_cluster::NewCluster;
+use super::source::RestoreSource;
+use crate::compare;
+use crate::compare::source::{Kind, Source};
+use crate::report::Recovered;
+use crate::settings::Settings;
+
+pub(super) fn kept(directories: &[PathBuf]) -> String {
+    let line = |path: &PathBuf| format!("The earlier data are now in {}\n", path.display());
+    directories.iter().map(line).collect()
+}
+
+/// How to take a restore back, if the earlier data are fit for that.
+pub(super) fn way_back(settings: &Settings, earlier: &Earlier) -> String {
+    match earlier.copies.first() {
+        Some((path, copy)) if copy.kind > Kind::DamagedData => format!(
+            "This member had revision {}. To take the restore back, stop all members, and run on \
+             the host that had the highest:\n  {}\n",
+            copy.revision,
+            restore_directory(settings, path)
+        ),
+        _ => String::new(),
+    }
+}
+
+/// Says on stderr whether the earlier data or the backup have writes that the restored data lack.
+pub(super) fn report_other_copies(
+    settings: &Settings,
+    restored: &Recovered,
+    earlier: Earlier,
+    mut copies: Vec<Source>,
+) {
+    let advice = |command: String| format!("stop all members, and run here:\n  {command}");
+    for timeline in &mut copies {
+        if let Some((_, id)) = timeline.unverified {
+            timeline.advice =
+                advice(settings.command_and_start(&format!("member restore --timeline={id}")));
+        }
+    }
+    for (path, copy) in earlier.copies {
+        let name = format!("the earlier data of this member, in {}", path.display());
+        let advice = match copy.kind {
+            Kind::DamagedData => format!("salvage {} and restore the result", path.display()),
+            _ => advice(restore_directory(settings, &path)),
+        };
+        copies.push(Source { name, advice, ..copy });
+    }
+    compare::report(restored, copies);
+}
+
+/// What completes a restore. On the first host of several, the last line is the command for the others.
+pub(super) fn onward(
+    settings: &Settings,
+    source: &RestoreSource<'_>,
+    cluster: &NewCluster,
+    restored: &Recovered,
+) -> String {
+    let done = format!("{} is restored. Start the member", settings.paths.data_dir.display());
+    match cluster.members.len() {
+        1 => return format!("{done}: it is a cluster of one\n"),
+        size if !cluster.is_first_host => {
+            return format!("{done}, and do the same for all {size}\n");
+        }
+        _ => {}
+    }
+    let mut others = Vec::from_iter(cluster.members.iter().map(|member| member.name.as_str()));
+    others.retain(|name| *name != cluster.name);
+    others.sort_unstable();
+    let copy = match source.is_archive {
+        true => String::new(),
+        false => format!(", with a copy of {}", source.location),
+    };
+    let flags =
+        restored.state_flags.iter().cloned().chain([format!("--bump-revision={}", restored.bump)]);
+    let command = settings
+        .command_for_others(&source.words(flags.chain(cluster.flags())), &settings.and_start());
+    format!("{done}\nOn {}{copy}, {command}\n", others.join(" and "))
+}
+
+fn restore_directory(settings: &Settings, path: &Path) -> String {
+    settings
+        .command_and_start(&format!("member restore {}", shell_word(path.as_os_str().as_bytes())))
+}

@@ -1,0 +1,76 @@
+//! The command `member restore`.
+//!
+//! Without a token, this is the first host: it decides the token, the members, the state and the revision, and prints
+//! them as the command for the other hosts. With a token, the flags alone decide, so all hosts get the same data.
+
+use etcd_cli::{Failure, ParsedArgs, print_error};
+use etcd_migration::known_peers;
+
+use super::earlier::Earlier;
+use super::new_cluster::NewCluster;
+use super::source::RestoreSource;
+use super::{leader, next_steps};
+use crate::compare;
+use crate::report::Recovered;
+use crate::settings::Settings;
+
+/// Restores a snapshot, a data directory or a backup in the place of the member's data.
+pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
+    let (given, settings) = Settings::after_arguments(parsed, 1)?;
+    let mut source = RestoreSource::new(parsed, &settings, given.first())?;
+    let recovery = settings.begin_recovery(parsed)?;
+    let mut earlier = Earlier::read(&settings.paths);
+    let cluster = NewCluster::plan(parsed, &settings, earlier.members())?;
+    if earlier.shares_ids_with(&cluster.members) {
+        return Err(source.refusal(&format!(
+            "this member has served under the token {} before. If that was this restore, just start it",
+            cluster.token
+        )));
+    }
+    let peers = [
+        known_peers(&settings.paths),
+        earlier.members().iter().flat_map(|it| it.peer_urls.clone()).collect(),
+        cluster.members.iter().flat_map(|it| it.peer_urls.clone()).collect(),
+    ];
+    leader::ensure_none(&settings, &peers, Some(cluster.id()))?;
+    if cluster.members.len() > 1 {
+        source.share(&cluster)?;
+    }
+
+    let url = Some(&settings.config.backup.backup_url);
+    let url = url.filter(|url| !url.is_empty() && **url != source.location);
+    let timelines = url.map(|url| compare::timelines(url)).unwrap_or_default();
+    let used = timelines.iter().map(|it| it.revision).chain(earlier.revision()).max();
+    let used = used.filter(|_| cluster.is_first_host && !parsed.is_set("bump-revision"));
+    let restored = source.restore(&cluster, &recovery.new_data_dir(), used)?;
+    ensure_new_revision(&source, &restored, &earlier)?;
+    let kept = recovery.finish()?;
+
+    let moved = earlier.copies.first_mut().filter(|(path, _)| *path == settings.paths.data_dir);
+    if let Some(((path, _), now)) = moved.zip(kept.last()) {
+        path.clone_from(now);
+    }
+    let way_back = next_steps::way_back(&settings, &earlier);
+    next_steps::report_other_copies(&settings, &restored, earlier, timelines);
+    let onward = next_steps::onward(&settings, &source, &cluster, &restored);
+    Ok(restored.output + &next_steps::kept(&kept) + &way_back + &onward)
+}
+
+/// A client that resumes a watch at a revision that is used again misses changes, and gets no error.
+fn ensure_new_revision(
+    source: &RestoreSource<'_>,
+    restored: &Recovered,
+    earlier: &Earlier,
+) -> Result<(), Failure> {
+    let Some((own, used)) = restored.revision.zip(earlier.revision()) else { return Ok(()) };
+    let new = own.saturating_add_unsigned(restored.bump);
+    let reason =
+        format!("this member has served up to revision {used}, and would go on from {new}");
+    match restored.bump {
+        // That asks for the old revisions, which etcd's restore gives too.
+        0 if new < used => print_error(&format!("{reason}: restart all clients that watch\n")),
+        1.. if new <= used => return Err(source.refusal(&reason)),
+        _ => {}
+    }
+    Ok(())
+}

@@ -1,0 +1,160 @@
+//! What `member restore` reads: a snapshot, a data directory or a backup.
+
+use std::path::Path;
+
+use etcd_cli::{Dispatch, Failure, ParsedArgs, dispatch, shell_word};
+use etcd_migration::{DataPaths, SnapshotRestore};
+
+use super::new_cluster::NewCluster;
+use super::peers::own_urls;
+use crate::arguments::snapshot_source;
+use crate::command::PROGRAM;
+use crate::compare::source::replaced_directories;
+use crate::report::Recovered;
+use crate::settings::Settings;
+use crate::{backup, snapshot};
+
+/// The flags that choose a state of a backup.
+const TARGET: [&str; 4] = ["timeline", "to-index", "to-revision", "to-time"];
+
+pub(super) struct RestoreSource<'a> {
+    parsed: &'a ParsedArgs,
+    settings: &'a Settings,
+    /// A path or a URL.
+    pub(super) location: String,
+    pub(super) is_archive: bool,
+}
+
+impl<'a> RestoreSource<'a> {
+    pub(super) fn new(
+        parsed: &'a ParsedArgs,
+        settings: &'a Settings,
+        given: Option<&String>,
+    ) -> Result<Self, Failure> {
+        let location = given.unwrap_or(&settings.config.backup.backup_url).clone();
+        if location.is_empty() {
+            return Err(Failure::bad_arguments(
+                "the member has no --backup-url: name a snapshot or a backup",
+            ));
+        }
+        parsed.check_once(&TARGET)?;
+        let path = Path::new(&location);
+        let is_archive =
+            location.contains("://") || path.is_absolute() && is_archive_directory(path);
+        if !is_archive {
+            if let Some(flag) = TARGET.iter().find(|it| **it != "to-revision" && parsed.is_set(it))
+            {
+                return Err(Failure::bad_arguments(format!(
+                    "--{flag} is for a backup: a snapshot has one state"
+                )));
+            }
+            snapshot_source(&location).metadata().map_err(|it| Failure::io("open", path, &it))?;
+        }
+        Ok(RestoreSource { parsed, settings, location, is_archive })
+    }
+
+    /// The words of a command that restores this source with these flags.
+    pub(super) fn words(&self, flags: impl IntoIterator<Item = String>) -> String {
+        let is_default = self.location == self.settings.config.backup.backup_url;
+        let words = (!is_default).then(|| self.location.clone()).into_iter().chain(flags);
+        words.fold("member restore".to_owned(), |text, it| text + " " + &shell_word(it.as_bytes()))
+    }
+
+    /// A refusal, with the command that makes this host the first one of a new restore.
+    pub(super) fn refusal(&self, reason: &str) -> Failure {
+        let words = self.words(self.given(&TARGET).chain(self.given(&["initial-cluster"])));
+        Failure::error(format!(
+            "{reason}. Nothing was changed\nFor a new restore, stop all members, and run this here. \
+             It prints the command for the other hosts:\n  {}",
+            self.settings.command_and_start(&words)
+        ))
+    }
+
+    /// Makes sure that several hosts can restore the same state. Members stop at different revisions, so the first
+    /// host turns a data directory into a snapshot for all.
+    pub(super) fn share(&mut self, cluster: &NewCluster) -> Result<(), Failure> {
+        let (parsed, own) = (self.parsed, &self.settings.paths);
+        let path = snapshot_source(&self.location);
+        let is_source = |it: &Path| it.canonicalize().ok() == path.canonicalize().ok();
+        if !cluster.is_first_host {
+            let is_exact = match self.is_archive {
+                true => {
+                    parsed.is_set("timeline")
+                        && parsed.is_set("bump-revision")
+                        && (parsed.is_set("to-index") || parsed.is_set("to-revision"))
+                }
+                false => {
+                    !is_source(&own.data_dir)
+                        && !replaced_directories(&own.data_dir).iter().any(|it| is_source(it))
+                }
+            };
+            let reason =
+                "all members must restore the same state, and this may be another one on each host";
+            return if is_exact { Ok(()) } else { Err(self.refusal(reason)) };
+        }
+        if !self.is_archive && path.is_dir() {
+            let wal_dir = own.wal_dir.clone().filter(|_| is_source(&own.data_dir));
+            let paths = DataPaths { data_dir: path.to_owned(), wal_dir };
+            let file = format!("{}.db", cluster.token);
+            SnapshotRestore::save_directory(&paths, file.as_ref(), parsed.time_limit("timeout"))?;
+            self.location = file;
+        }
+        Ok(())
+    }
+
+    /// Makes the member's data in `data_dir`, at a revision beyond `used`.
+    pub(super) fn restore(
+        &self,
+        cluster: &NewCluster,
+        data_dir: &Path,
+        used: Option<i64>,
+    ) -> Result<Recovered, Failure> {
+        let RestoreSource { parsed, location, .. } = self;
+        let mut flags = vec![
+            format!("--name={}", cluster.name),
+            format!("--initial-advertise-peer-urls={}", own_urls(self.settings).join(",")),
+            format!("--data-dir={}", data_dir.display()),
+        ];
+        flags.extend(cluster.flags());
+        if self.is_archive {
+            let key_file = std::env::var("ETCD_BACKUP_KEY_FILE").unwrap_or_default();
+            flags.extend(self.given(&TARGET).chain(self.given(&["bump-revision"])));
+            flags.push(format!("--backup-key-file={key_file}"));
+            return backup::restore_beyond(&restore_arguments("backup", location, flags)?, used);
+        }
+        let bump = parsed.uint("bump-revision");
+        flags.extend([format!("--bump-revision={bump}"), format!("--mark-compacted={}", bump > 0)]);
+        let restored =
+            snapshot::restore_beyond(&restore_arguments("snapshot", location, flags)?, used)?;
+        let (found, wanted) = (restored.revision.unwrap_or_default(), parsed.int("to-revision"));
+        if parsed.is_set("to-revision") && found != wanted {
+            return Err(Failure::error(format!(
+                "{location} has revision {found}, not {wanted}, so nothing was changed: copy the file \
+                 that the first host has restored. The choice of another revision is for a backup"
+            )));
+        }
+        Ok(restored)
+    }
+
+    fn given(&self, flags: &[&str]) -> impl Iterator<Item = String> {
+        let given = flags.iter().filter(|flag| self.parsed.is_set(flag));
+        given.map(|flag| format!("--{flag}={}", self.parsed.display(flag)))
+    }
+}
+
+fn is_archive_directory(path: &Path) -> bool {
+    path.is_dir() && !path.join("member").exists() && !path.ends_with("member/snap/db")
+}
+
+/// The arguments of `snapshot restore` or `backup restore`.
+fn restore_arguments(
+    parent: &str,
+    source: &str,
+    flags: Vec<String>,
+) -> Result<ParsedArgs, Failure> {
+    let words = [parent, "restore"].map(str::to_owned).into_iter().chain(flags);
+    match dispatch(PROGRAM, &Vec::from_iter(words.chain(["--".to_owned(), source.to_owned()])))? {
+        Dispatch::Run(_, parsed) => Ok(parsed),
+        Dispatch::Print(text) => Err(Failure::error(text)),
+    }
+}

@@ -1,0 +1,203 @@
+//! One host decides a restore for all, and each command that it prints can be pasted.
+
+use super::steps::{keys, on, put};
+use super::terminal::{command_after, home, paste};
+use etcd_tests::backup::Archive;
+use etcd_tests::operator::{add_wal_dir, assert_fails, etcdutl, lone_member, succeed};
+use etcd_tests::process::server_is_ours;
+use etcd_tests::{Cluster, ClusterConfig, Fixture, Member, Signal};
+use std::fs;
+
+const RESTORE: &str = "etcdutl member restore backup.db";
+
+fn save(member: &Member) {
+    member.client().save_snapshot(&home(member).join("backup.db")).expect("a snapshot");
+}
+
+/// Does on `other` what the restore on `first` has printed.
+fn follow(printed: &str, first: &Member, other: &Member) -> Result<String, String> {
+    if let Some((_, rest)) = printed.split_once("with a copy of ") {
+        let file = rest.split(',').next().expect("a name");
+        fs::copy(home(first).join(file), home(other).join(file)).expect("a copy");
+    }
+    paste(other, command_after(printed, ", run:"))
+}
+
+/// Runs a restore on the first of two members, and follows it on the other.
+fn restore_both(cluster: &Cluster, line: &str) {
+    let first = paste(&cluster.members[0], line).expect("a restore");
+    follow(&first, &cluster.members[0], &cluster.members[1]).expect("a restore");
+}
+
+fn pair() -> Cluster {
+    Cluster::prepare(&ClusterConfig::loopback(2).default_timeouts())
+}
+
+#[track_caller]
+fn assert_serve(cluster: &mut Cluster, expected: &str) {
+    cluster.start_all();
+    cluster.members.iter().for_each(|member| assert_eq!(keys(&member.client()), expected));
+}
+
+#[test]
+fn no_revision_and_no_token_is_used_twice() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = lone_member(&fixture);
+    member.start_serving();
+    save(&member);
+    member.kill();
+    let mut seen = 0;
+    let mut write = |member: &mut Member| {
+        let revision = member.start_serving().put("k", "").expect("a put");
+        assert!(revision > seen, "{revision} after {seen}");
+        seen = revision;
+        member.kill();
+    };
+    paste(&member, &format!("{RESTORE} --initial-cluster-token=a")).expect("a restore");
+    write(&mut member);
+    // The second time, the data that have served are no longer the member's.
+    for _ in 0..2 {
+        paste(&member, RESTORE).expect("a restore");
+    }
+    write(&mut member);
+    for (flags, reason) in [
+        ("--initial-cluster-token=a --bump-revision=9000000000", "under the token a"),
+        ("--initial-cluster-token=b", "has served up to revision"),
+    ] {
+        let refusal = paste(&member, &format!("{RESTORE} {flags}")).expect_err("a refusal");
+        assert!(refusal.contains(reason), "{refusal}");
+        paste(&member, command_after(&refusal, "For a new restore")).expect("a restore");
+    }
+    write(&mut member);
+}
+
+#[test]
+fn a_restore_is_taken_back_though_the_members_stopped_at_different_revisions() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).default_timeouts());
+    cluster.members.iter_mut().for_each(add_wal_dir);
+    cluster.start_all();
+    put(&cluster.members[0], "k1");
+    save(&cluster.members[0]);
+    cluster.members[0].stop(Signal::TERM);
+    put(&cluster.members[1], "k2");
+    cluster.members.iter_mut().for_each(Member::kill);
+    let [behind, ahead, third] = &cluster.members[..] else { unreachable!() };
+    let flags = format!("--initial-cluster={} --initial-cluster-token=", cluster.initial_cluster());
+    let restored = paste(behind, &format!("{RESTORE} {flags}a")).expect("a restore");
+    let kept = behind.data_dir.join("replaced-1");
+    assert_fails(&mut on(behind, &format!("restore {} {flags}b", kept.display())), "same state");
+
+    // The wrong host takes it back, and the next one says so.
+    let printed =
+        paste(behind, command_after(&restored, "take the restore back")).expect("a restore");
+    let warned = follow(&printed, behind, ahead).expect("a restore");
+    let printed = paste(ahead, command_after(&warned, "To keep those writes")).expect("a restore");
+    for other in [behind, third] {
+        follow(&printed, ahead, other).expect("a restore");
+    }
+    assert_serve(&mut cluster, "k1 k2");
+}
+
+#[test]
+fn a_cluster_that_serves_is_neither_forced_nor_restored() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).tls());
+    save(&cluster.members[0]);
+    cluster.members[0].stop(Signal::TERM);
+    put(&cluster.members[1], "k1");
+    let member = &mut cluster.members[0];
+    assert_fails(&mut on(member, "force-new-cluster"), "still has a leader");
+    let refusal = paste(member, RESTORE).expect_err("a refusal");
+
+    // At another address, these data are a copy, which takes no members from them.
+    let elsewhere = format!("ETCD_INITIAL_ADVERTISE_PEER_URLS=https://127.0.0.1:1 {RESTORE}");
+    assert!(paste(member, &elsewhere).expect_err("a refusal").contains("has peers"));
+    paste(member, &format!("{elsewhere} --initial-cluster m1=https://127.0.0.1:1"))
+        .expect("a rehearsal");
+
+    paste(member, command_after(&refusal, "only this member")).expect("an empty member");
+    assert_eq!(keys(&member.start_serving()), "k1");
+}
+
+#[test]
+fn a_blank_host_is_corrected_by_one_that_has_served() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = pair();
+    cluster.start_all();
+    put(&cluster.members[0], "k1");
+    save(&cluster.members[0]);
+    put(&cluster.members[1], "k2");
+    save(&cluster.members[1]);
+    cluster.members.iter_mut().for_each(Member::kill);
+    let printed = paste(&cluster.members[0], RESTORE).expect("a restore");
+    let other_file = paste(&cluster.members[1], command_after(&printed, ", run:"));
+    assert!(other_file.expect_err("a refusal").contains("copy the file"));
+    restore_both(&cluster, RESTORE);
+    assert_serve(&mut cluster, "k1");
+
+    cluster.members.iter_mut().for_each(Member::kill);
+    cluster.members[0].delete_data();
+    let printed = paste(&cluster.members[0], RESTORE).expect("a restore");
+    let refusal =
+        follow(&printed, &cluster.members[0], &cluster.members[1]).expect_err("a refusal");
+    cluster.members.swap(0, 1);
+    restore_both(&cluster, command_after(&refusal, "For a new restore"));
+    assert_serve(&mut cluster, "k1");
+    assert!(cluster.wait_for_same_revision() > 2_000_000_000);
+}
+
+#[test]
+fn a_time_is_enough_also_after_an_earlier_restore() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = lone_member(&fixture);
+    let archive = Archive::in_directory(&fixture.home().join("archive"));
+    archive.configure(&mut member, "10ms");
+    for key in ["k1", "k2"] {
+        let client = member.start_serving();
+        archive.wait_for(client.put(key, "").expect("a put"));
+        let time = chrono::Utc::now().to_rfc3339();
+        archive.wait_for(client.put("k3", "").expect("a put"));
+        member.stop(Signal::TERM);
+        paste(&member, &format!("etcdutl member restore --to-time {time}")).expect("a restore");
+    }
+    assert_eq!(keys(&member.start_serving()), "k1 k2");
+}
+
+#[test]
+fn a_restore_keeps_which_etcd_the_data_came_from_and_guesses_none() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = pair();
+    cluster.start_all();
+    put(&cluster.members[0], "k1");
+    save(&cluster.members[0]);
+    cluster.members.iter_mut().for_each(Member::kill);
+    succeed(&mut etcdutl("rollback --target-version 3.5", &cluster.members[0]));
+    let line = format!(
+        "etcdutl member restore {}/backup.db --initial-cluster-token=a --initial-cluster={}",
+        home(&cluster.members[0]).display(),
+        cluster.initial_cluster()
+    );
+    for member in &cluster.members {
+        paste(member, &line).expect("a restore");
+    }
+    assert_serve(&mut cluster, "k1");
+    cluster.members.iter_mut().for_each(Member::kill);
+    let said = succeed(&mut etcdutl("rollback --dry-run", &cluster.members[0]));
+    assert!(said.contains("to etcd 3.5"), "{said}");
+    assert_fails(&mut etcdutl("rollback", &cluster.members[1]), "give --target-version");
+}
