@@ -114,6 +114,7 @@
     - "moving::as_root::no_slip_of_root_locks_the_members_user_out"
     - "moving::directories::"
     - "moving::exports::"
+    - "moving::guide::"
     - "moving::live::"
     - "moving::preflight::"
     - "moving::rollback::"

@@ -6,6 +6,7 @@ mod debian;
 mod directories;
 mod exports;
 mod guards;
+mod guide;
 mod live;
 mod preflight;
 mod rollback;

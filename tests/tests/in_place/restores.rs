@@ -185,7 +185,7 @@ fn a_restore_keeps_which_etcd_the_data_came_from_and_guesses_none() {
     cluster.start_all();
     put(&cluster.members[0], "k1");
     save(&cluster.members[0]);
-    cluster.members.iter_mut().for_each(Member::kill);
+    cluster.members.iter_mut().for_each(|member| member.stop(Signal::TERM));
     succeed(&mut etcdutl("rollback --target-version 3.5", &cluster.members[0]));
     let line = format!(
         "etcdutl member restore {}/backup.db --initial-cluster-token=a --initial-cluster={}",
@@ -196,7 +196,7 @@ fn a_restore_keeps_which_etcd_the_data_came_from_and_guesses_none() {
         paste(member, &line).expect("a restore");
     }
     assert_serve(&mut cluster, "k1");
-    cluster.members.iter_mut().for_each(Member::kill);
+    cluster.members.iter_mut().for_each(|member| member.stop(Signal::TERM));
     let said = succeed(&mut etcdutl("rollback --dry-run", &cluster.members[0]));
     assert!(said.contains("to etcd 3.5"), "{said}");
     assert_fails(&mut etcdutl("rollback", &cluster.members[1]), "give --target-version");
