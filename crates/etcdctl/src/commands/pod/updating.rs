@@ -94,7 +94,7 @@ async fn step(context: &Context, unready: &mut Unready) -> Result<(), Error> {
             observed.is_outdated = object.revision != revision;
             observed.has_run = object.restarts > 0;
             observed.unready_for = since.elapsed();
-            if observed.state != State::Ready {
+            if !object.is_ready {
                 unready.insert(object.uid.clone(), (since, restarts));
             }
         }
@@ -105,21 +105,21 @@ async fn step(context: &Context, unready: &mut Unready) -> Result<(), Error> {
     if let Some((pod, Some(object))) = target.and_then(|n| Pod::voters().zip(&objects).nth(n)) {
         let name = names.name(pod);
         kubernetes::evict(&name, object).await?;
-        log("info", "evicted an outdated pod that served nobody", &[("pod", &name)]);
+        log("info", "evicted an outdated pod that ran no member", &[("pod", &name)]);
     }
     Ok(())
 }
 
 fn state(object: &PodObject, survey: &Survey, pod: Pod, keeps_crashing: bool) -> State {
     match (&object.container, survey.health.get(&pod)) {
-        (_, Some(Health::Ready)) => State::Ready,
+        (_, Some(Health::Ready)) => State::Running,
         _ if object.grace_period.is_some() => State::Changing,
-        // Only this pod cannot reach it.
-        _ if object.is_ready => State::Ready,
+        // The kubelet's report may be late.
+        _ if object.is_ready || survey.running.contains(&pod) => State::Running,
         (_, Some(Health::Empty | Health::Foreign)) => State::Idle,
-        (Container::Stuck(_), _) => State::Stuck,
-        _ if keeps_crashing && !survey.running.contains(&pod) => State::Stuck,
         (Container::Running, _) => State::Running,
+        (Container::Stuck(_), _) => State::Stuck,
+        (Container::Ended, _) if keeps_crashing => State::Stuck,
         (Container::Ended, _) => State::Changing,
     }
 }

@@ -1,23 +1,22 @@
 //! Which outdated pod is evicted, so that it gets the StatefulSet's template. Kubernetes replaces a pod only after the
 //! one before is ready, and none becomes ready while the outdated ones keep the cluster from a quorum.
 //!
-//! The template may be the broken one. So a member is replaced only by a pod that runs the template itself, or as the
-//! first to try it while the others have a quorum.
+//! The template may be the broken one. So only a pod without a member is evicted, and not while an outdated member
+//! may be waiting for it to form a quorum.
 
 use std::time::Duration;
 
 /// How long a pod without a running member gets to recover. The wait also proves that the observing
 /// pod has run for this long.
 const STUCK_TIME: Duration = Duration::from_secs(15);
-/// The same for a member that runs. It may be catching up, or waiting for an election.
-const UNREADY_TIME: Duration = Duration::from_secs(60);
+/// The same if the observing pod's server has refused to start, perhaps because of the template.
+const DOUBTFUL_TIME: Duration = Duration::from_secs(60);
 /// The same for a pod whose eviction deletes data that a quorum may need. It outlasts the kubelet's longest back-off.
 const LAST_COPY_TIME: Duration = Duration::from_secs(360);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum State {
-    Ready,
-    /// Its member runs, and is not ready.
+    /// Its member runs, ready or not.
     Running,
     /// It runs no member, since it has no data of this cluster.
     Idle,
@@ -52,6 +51,10 @@ impl Rollout {
     /// The ordinal of the pod to evict now.
     pub(crate) fn next(&self) -> Option<usize> {
         let own = self.pods.get(self.own)?;
+        let may_run = |it: &Observed| matches!(it.state, State::Running | State::Changing);
+        if !self.has_quorum && self.pods.iter().any(|it| it.is_outdated && may_run(it)) {
+            return None;
+        }
         // It has nothing to lose, and its anti-affinity may keep all new pods from running.
         if own.is_outdated && own.state == State::Idle && own.unready_for >= STUCK_TIME {
             return Some(self.own);
@@ -60,24 +63,11 @@ impl Rollout {
         if own.is_outdated && !(is_untried && self.has_quorum) {
             return None;
         }
-        // No member is away whose return could end the outage.
-        let is_deadlocked = self.pods.iter().all(|it| {
-            matches!(it.state, State::Running | State::Idle) && it.unready_for >= UNREADY_TIME
-        });
-        let may_stop_member = match own.state {
-            State::Ready => self.has_quorum,
-            _ => is_deadlocked && self.is_persistent,
-        };
-        self.pods.iter().rposition(|pod| match pod.state {
-            _ if !pod.is_outdated => false,
-            State::Stuck if pod.has_run && !self.is_persistent && !self.has_quorum => {
-                pod.unready_for >= LAST_COPY_TIME
-            }
-            // This pod's own server has refused to start, perhaps because of the template.
-            State::Stuck if own.state == State::Changing => pod.unready_for >= UNREADY_TIME,
-            State::Stuck => pod.unready_for >= STUCK_TIME,
-            State::Running => pod.unready_for >= UNREADY_TIME && may_stop_member,
-            State::Ready | State::Idle | State::Changing => false,
+        let time = if own.state == State::Changing { DOUBTFUL_TIME } else { STUCK_TIME };
+        self.pods.iter().rposition(|pod| {
+            let may_be_last_copy = pod.has_run && !self.is_persistent && !self.has_quorum;
+            let time = if may_be_last_copy { LAST_COPY_TIME } else { time };
+            pod.is_outdated && pod.state == State::Stuck && pod.unready_for >= time
         })
     }
 }
@@ -91,8 +81,7 @@ mod tests {
     fn rollout(pods: &str, own: usize, seconds: u64) -> Rollout {
         let observed = |letter: char| Observed {
             state: match letter.to_ascii_lowercase() {
-                'r' => State::Ready,
-                'u' => State::Running,
+                'r' | 'u' => State::Running,
                 'i' => State::Idle,
                 's' => State::Stuck,
                 _ => State::Changing,
@@ -106,21 +95,18 @@ mod tests {
     }
 
     #[test]
-    fn outdated_pods_that_serve_nobody_are_evicted() {
+    fn outdated_pods_that_run_no_member_are_evicted() {
         for (case, pods, own, seconds, expected) in [
             ("a wrong image is corrected", "ssI", 2, 15, Some(1)),
             ("one after the other", "sCI", 2, 15, Some(0)),
             ("a memory limit is raised", "ssU", 2, 15, Some(1)),
             ("a crash may pass", "ssU", 2, 14, None),
-            ("it gets longer if this pod's server does not start", "usC", 2, 59, None),
-            ("but not for ever", "usC", 2, 60, Some(1)),
+            ("it gets longer if this pod's server does not start", "ssC", 2, 59, None),
+            ("but not for ever", "ssC", 2, 60, Some(1)),
             ("an empty pod replaces itself", "isS", 0, 15, Some(0)),
             ("and nobody else does", "iiI", 2, 600, None),
             ("an update waits for a broken pod", "srr", 2, 15, Some(0)),
-            ("or for one that runs", "urr", 2, 60, Some(0)),
-            ("which may be catching up", "urr", 2, 59, None),
-            ("the update has begun", "urR", 2, 60, Some(0)),
-            ("the members cannot reach each other", "uuU", 2, 60, Some(1)),
+            ("the update has begun", "srR", 2, 15, Some(0)),
             ("nothing is outdated", "SUI", 2, 600, None),
             ("a surplus pod leaves it to the others", "ss", 2, 600, None),
         ] {
@@ -135,21 +121,20 @@ mod tests {
             ("not even with a quorum", "srrrS", 1),
             ("it is being tried", "srrrc", 1),
             ("nobody has tried it, and there is no quorum", "ssu", 2),
-            ("it starts, but does not serve", "urrrU", 4),
-            ("an unready member may be voting", "urU", 2),
-            ("the same for a ready pod", "uuR", 2),
-            ("a member is restarting", "cuU", 2),
+            ("a good member waits for the one that crashes", "usU", 2),
+            ("or is restarting itself", "csU", 2),
+            ("an unready member may be catching up", "urR", 2),
+            ("or only be out of the new pod's reach", "uuU", 2),
             ("ready members are left to Kubernetes", "rrR", 2),
         ] {
             assert_eq!(rollout(pods, own, 600).next(), None, "{case}");
         }
-        assert_eq!(Rollout { is_persistent: false, ..rollout("uuI", 2, 600) }.next(), None);
     }
 
     #[test]
     fn without_persistence_a_crashing_member_keeps_its_data_while_it_may_recover() {
         let next = |seconds, has_run| {
-            let mut rollout = Rollout { is_persistent: false, ..rollout("usI", 2, seconds) };
+            let mut rollout = Rollout { is_persistent: false, ..rollout("isI", 2, seconds) };
             rollout.pods[1].has_run = has_run;
             rollout.next()
         };
