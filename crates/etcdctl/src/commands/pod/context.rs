@@ -4,6 +4,7 @@ use std::env;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use etcd_cli::{Failure, ParsedArgs};
 
@@ -14,6 +15,10 @@ use super::volume::Volume;
 use crate::Result;
 use crate::settings::Settings;
 
+/// The variable with the grace period. Only the chart sets it, since its version 0.4.
+pub(crate) const GRACE_SECONDS: &str = "POD_GRACE_SECONDS";
+const DEFAULT_GRACE_SECONDS: u64 = 300;
+
 pub(super) struct Context {
     /// The server and its arguments.
     pub(super) command: Vec<OsString>,
@@ -22,6 +27,7 @@ pub(super) struct Context {
     pub(super) peers: Peers,
     pub(super) volume: Volume,
     pub(super) waiting: Waiting,
+    pub(super) grace_period: Duration,
     /// Whether no client may reach the member before authentication is on.
     pub(super) enables_auth: bool,
     /// Whether the server has ended, and this process stays only to evict outdated pods.
@@ -51,10 +57,17 @@ impl Context {
             own.ok_or_else(|| Failure::bad_arguments("ETCD_NAME is no pod of --statefulset"))?;
         let config = Settings::read(args).await?.config;
         let peers = Peers::new(names.clone(), own, config, args.text("password-file").into())?;
-        let volume = Volume { data_dir: variable("ETCD_DATA_DIR")?.into() };
-        let waiting = Waiting::new(names.name(own));
-        let enables_auth = env::var("POD_ENABLES_AUTH").is_ok_and(|value| value == "true");
-        let is_lingering = AtomicBool::new(false);
-        Ok(Context { command, names, own, peers, volume, waiting, enables_auth, is_lingering })
+        let grace_seconds = env::var(GRACE_SECONDS).ok().and_then(|it| it.parse().ok());
+        Ok(Context {
+            volume: Volume { data_dir: variable("ETCD_DATA_DIR")?.into() },
+            waiting: Waiting::new(names.name(own)),
+            grace_period: Duration::from_secs(grace_seconds.unwrap_or(DEFAULT_GRACE_SECONDS)),
+            enables_auth: env::var("POD_ENABLES_AUTH").is_ok_and(|value| value == "true"),
+            is_lingering: AtomicBool::new(false),
+            command,
+            names,
+            own,
+            peers,
+        })
     }
 }

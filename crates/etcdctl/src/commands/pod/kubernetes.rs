@@ -17,15 +17,11 @@ use super::objects::{PodObject, StatefulSet, is_deleted};
 
 /// Where the kubelet mounts the service account.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-/// A fallback token that outlasts the grace period, because the kubelet renews no token of a
-/// deleted pod. It is needed on clusters that do not extend the service account's own token beyond
-/// its hour.
-const LASTING_TOKEN: &str = "/etc/etcd/kubernetes/token";
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) enum Error {
-    /// The token has expired, or the account or its role is gone.
-    Refused(String),
+    /// The token ends with its pod and its account. In a deleted pod it may also expire, after twelve minutes or more.
+    Unauthorized,
     /// This may pass, or be mended.
     Failed(String),
 }
@@ -108,30 +104,21 @@ async fn call(
     body: &Value,
 ) -> Result<Option<Bytes>, Error> {
     let path = format!("/{group}/namespaces/{}{path}", namespace()?);
-    let mut response =
-        send(&method, &path, &read(&Path::new(ACCOUNT).join("token"))?, body).await?;
-    if response.status() == StatusCode::UNAUTHORIZED
-        && let Ok(token) = read(Path::new(LASTING_TOKEN))
-    {
-        response = send(&method, &path, &token, body).await?;
-    }
-    let refused = |advice| Error::Refused(format!("{path}: {}; {advice}", response.status()));
+    let response = send(&method, &path, body).await?;
     match response.status() {
         status if status.is_success() => Ok(Some(response.into_body())),
         StatusCode::NOT_FOUND => Ok(None),
-        StatusCode::UNAUTHORIZED => Err(refused("the token has expired, or its account is gone")),
-        StatusCode::FORBIDDEN => Err(refused("apply the chart's Role and RoleBinding")),
+        StatusCode::UNAUTHORIZED => Err(Error::Unauthorized),
+        StatusCode::FORBIDDEN => {
+            Err(failed(format!("{path}: forbidden; apply the chart's Role and RoleBinding")))
+        }
         status => Err(failed(format!("{path}: {status}"))),
     }
 }
 
 /// Only the response to a GET has its body.
-async fn send(
-    method: &Method,
-    path: &str,
-    token: &str,
-    body: &Value,
-) -> Result<Response<Bytes>, Error> {
+async fn send(method: &Method, path: &str, body: &Value) -> Result<Response<Bytes>, Error> {
+    let token = read(&Path::new(ACCOUNT).join("token"))?;
     let token = HeaderValue::from_str(&format!("Bearer {token}")).map_err(failed)?;
     let tls = Tls { trusted_ca_file: Some(Path::new(ACCOUNT).join("ca.crt")), ..Tls::default() };
     let tls = Some(tls.client().map_err(failed)?);
@@ -160,12 +147,12 @@ fn namespace() -> Result<String, Error> {
 
 fn read(path: &Path) -> Result<String, Error> {
     fs::read_to_string(path).map(|text| text.trim().to_owned()).map_err(|error| {
-        Error::Refused(format!("{}: {error}; mount the service account's token", path.display()))
+        failed(format!("{}: {error}; mount the service account's token", path.display()))
     })
 }
 
 fn address() -> Result<String, Error> {
-    let variable = |name| env::var(name).map_err(|_| Error::Refused(format!("{name} is not set")));
+    let variable = |name| env::var(name).map_err(|_| failed(format!("{name} is not set")));
     let (host, port) = (variable("KUBERNETES_SERVICE_HOST")?, variable("KUBERNETES_SERVICE_PORT")?);
     Ok(match host.contains(':') {
         true => format!("https://[{host}]:{port}"),
@@ -179,7 +166,9 @@ fn failed(reason: impl ToString) -> Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Error::Refused(reason) | Error::Failed(reason)) = self;
-        write!(formatter, "the Kubernetes API: {reason}")
+        match self {
+            Error::Unauthorized => write!(formatter, "the Kubernetes API refuses this pod's token"),
+            Error::Failed(reason) => write!(formatter, "the Kubernetes API: {reason}"),
+        }
     }
 }

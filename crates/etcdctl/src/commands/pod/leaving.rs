@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::context::Context;
 use super::kubernetes::{self, Error};
@@ -26,9 +25,8 @@ struct Observer {
     situation: Situation,
     /// The time of the kubelet's signal.
     start: Instant,
-    /// When the server must stop, if the Kubernetes API has told.
-    deadline: Option<Instant>,
-    last_change: Instant,
+    /// That of the values, until the Kubernetes API tells that of the deletion.
+    grace_period: Duration,
     last_ready: Instant,
     failed_checks: u32,
 }
@@ -38,57 +36,59 @@ pub(super) async fn wait_for_turn(context: &Context, server: &mut Server) -> Res
     if context.own.is_replica {
         return Ok("a read replica has no vote");
     }
-    let (mut observer, mut surplus) = (Observer::new(context.own), Surplus::default());
+    let (mut observer, mut surplus) = (Observer::new(context), Surplus::default());
     while !server.has_exited()? {
-        // The pods come before their health, so that a pod that was just replaced does not count as ready.
-        let api_error = observer.ask_kubernetes(context).await;
-        let survey = match observer.situation.api {
-            Api::Deleted | Api::Silent => context.peers.survey().await,
-            Api::NotDeleted | Api::AllStop | Api::Uninstalled => Survey::default(),
-        };
-        observer.note(&survey);
-        let reason = match observer.situation.next(&context.names) {
-            Step::Stop(reason) => return Ok(reason),
-            Step::Drain => {
-                server.drain()?;
-                observer.situation.is_drained = true;
-                "this member sends its clients away".to_owned()
-            }
-            Step::Wait(reason) => reason,
-        };
-        let hindrance = match api_error {
-            Some(error) => Some(format!("cannot read this pod: {error}")),
-            None => surplus.remove(context, survey.members.as_deref().unwrap_or_default()).await,
-        };
-        let hindrance = hindrance.map_or(String::new(), |it| format!("; {it}"));
-        context.waiting.set(Some(format!("waiting to stop: {reason}{hindrance}")));
-        sleep(INTERVAL).await;
+        let left = observer.grace_period.saturating_sub(STOP_TIMEOUT + observer.start.elapsed());
+        let step = timeout(left, take_step(context, server, &mut observer, &mut surplus)).await;
+        if let Some(reason) = step.unwrap_or(Ok(Some("the grace period ends")))? {
+            return Ok(reason);
+        }
     }
     Ok("the server has ended")
 }
 
-impl Observer {
-    fn new(own: Pod) -> Observer {
-        let now = Instant::now();
-        Observer {
-            situation: Situation { own: own.ordinal, ..Situation::default() },
-            start: now,
-            deadline: None,
-            last_change: now,
-            last_ready: now,
-            failed_checks: 0,
+/// Returns why the server may stop, if it may.
+async fn take_step(
+    context: &Context,
+    server: &mut Server,
+    observer: &mut Observer,
+    surplus: &mut Surplus,
+) -> Result<Option<&'static str>> {
+    // The pods come before their health, so that a pod that was just replaced does not count as ready.
+    let (api, api_error) = match observer.read_objects(context).await {
+        Ok(api) => (api, None),
+        Err(Error::Unauthorized) => (Api::Unauthorized, None),
+        Err(error) => (Api::Silent, Some(error)),
+    };
+    let survey = match api {
+        Api::Deleted | Api::Silent => context.peers.survey().await,
+        Api::NotDeleted | Api::AllStop | Api::Unauthorized => Survey::default(),
+    };
+    observer.note(api, &survey);
+    let reason = match observer.situation.next(&context.names) {
+        Step::Stop(reason) => return Ok(Some(reason)),
+        Step::Drain => {
+            server.drain()?;
+            observer.situation.is_drained = true;
+            "this member sends its clients away".to_owned()
         }
-    }
+        Step::Wait(reason) => reason,
+    };
+    let hindrance = match api_error {
+        Some(error) => Some(format!("cannot read this pod: {error}")),
+        None => surplus.remove(context, survey.members.as_deref().unwrap_or_default()).await,
+    };
+    let hindrance = hindrance.map_or(String::new(), |it| format!("; {it}"));
+    context.waiting.set(Some(format!("waiting to stop: {reason}{hindrance}")));
+    sleep(INTERVAL).await;
+    Ok(None)
+}
 
-    async fn ask_kubernetes(&mut self, context: &Context) -> Option<Error> {
-        let (api, error) = match self.read_objects(context).await {
-            Ok(api) => (api, None),
-            Err(Error::Refused(_)) if is_service_gone(context).await => (Api::Uninstalled, None),
-            Err(error) => (Api::Silent, Some(error)),
-        };
-        self.situation.api = api;
-        self.situation.is_out_of_time = self.deadline.is_some_and(|it| Instant::now() >= it);
-        error
+impl Observer {
+    fn new(context: &Context) -> Observer {
+        let situation = Situation { own: context.own.ordinal, ..Situation::default() };
+        let (start, grace_period) = (Instant::now(), context.grace_period);
+        Observer { situation, start, grace_period, last_ready: start, failed_checks: 0 }
     }
 
     async fn read_objects(&mut self, context: &Context) -> Result<Api, Error> {
@@ -107,7 +107,7 @@ impl Observer {
         // A second deletion can shorten the grace period, but the kubelet keeps to the first.
         let grace_period = kubernetes::grace_period(&names.name(*own)).await?;
         let Some(grace_period) = grace_period else { return Ok(Api::NotDeleted) };
-        self.deadline = self.start.checked_add(grace_period.saturating_sub(STOP_TIMEOUT));
+        self.grace_period = grace_period;
         let situation = &mut self.situation;
         situation.size = set.replicas;
         situation.terminating = terminating;
@@ -116,21 +116,16 @@ impl Observer {
         Ok(Api::Deleted)
     }
 
-    fn note(&mut self, survey: &Survey) {
+    fn note(&mut self, api: Api, survey: &Survey) {
         let situation = &mut self.situation;
-        let ready: BTreeSet<u32> = survey.ready().map(|pod| pod.ordinal).collect();
-        let running: BTreeSet<u32> = survey.running.iter().map(|pod| pod.ordinal).collect();
-        if ready != situation.ready || running != situation.running {
-            self.last_change = Instant::now();
-        }
+        situation.api = api;
+        situation.ready = survey.ready().map(|pod| pod.ordinal).collect();
+        situation.running = survey.running.iter().map(|pod| pod.ordinal).collect();
         self.failed_checks += 1;
-        if ready.contains(&situation.own) {
+        if situation.ready.contains(&situation.own) {
             self.last_ready = Instant::now();
             self.failed_checks = 0;
         }
-        situation.ready = ready;
-        situation.running = running;
-        situation.steady_for = self.last_change.elapsed();
         situation.is_unwell =
             self.failed_checks >= UNREADY_CHECKS && self.last_ready.elapsed() >= UNREADY_TIME;
         situation.voters = survey.members.as_ref().map(|members| {
@@ -141,14 +136,4 @@ impl Observer {
         situation.is_learner =
             survey.members.iter().flatten().any(|it| it.is_learner && it.pod == own);
     }
-}
-
-/// Whether DNS works, and does not know the members' Service.
-async fn is_service_gone(context: &Context) -> bool {
-    let service = context.names.domain.clone();
-    let is_known = |host: &str| etcd_srv::resolve_host(host, 0).is_ok();
-    // DNS may come back between two lookups.
-    let look_up =
-        move || !is_known(&service) && is_known("kubernetes.default.svc") && !is_known(&service);
-    spawn_blocking(look_up).await.unwrap_or(false)
 }

@@ -2,13 +2,8 @@
 //! when it scales down, and one while another is down when it updates them.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use crate::commands::pod::names::{Names, Pod};
-
-/// The time that each pod with a higher ordinal gets to stop first. It is longer than a check takes
-/// when nothing answers.
-const HEAD_START: Duration = Duration::from_secs(30);
 
 /// What the Kubernetes API says about the kubelet's signal.
 #[derive(Default, PartialEq, Eq)]
@@ -20,8 +15,8 @@ pub(crate) enum Api {
     NotDeleted,
     /// The StatefulSet wants no pods, or it or the namespace is deleted.
     AllStop,
-    /// It refuses this pod, and the members' Service is gone. A refusal alone may be due to an expired token.
-    Uninstalled,
+    /// It refuses the token, as after an uninstallation or a forced deletion.
+    Unauthorized,
     /// It does not tell. What it has said before may be out of date.
     Silent,
 }
@@ -31,8 +26,6 @@ pub(crate) enum Api {
 pub(crate) struct Situation {
     pub(crate) own: u32,
     pub(crate) api: Api,
-    /// Whether the grace period leaves only the time to stop.
-    pub(crate) is_out_of_time: bool,
     /// The size of the StatefulSet, or 0 until the Kubernetes API has answered.
     pub(crate) size: u32,
     /// Whether the StatefulSet's template has other peer URLs.
@@ -47,8 +40,6 @@ pub(crate) struct Situation {
     pub(crate) ready: BTreeSet<u32>,
     /// The pods that answer at their peer port.
     pub(crate) running: BTreeSet<u32>,
-    /// For how long `ready` and `running` have not changed.
-    pub(crate) steady_for: Duration,
     /// Whether this member has not been ready for a while.
     pub(crate) is_unwell: bool,
     pub(crate) is_drained: bool,
@@ -71,8 +62,7 @@ impl Situation {
         match self.api {
             Api::NotDeleted => Step::Stop("the pod is not deleted, so the kubelet does not wait"),
             Api::AllStop => Step::Stop("the whole cluster stops"),
-            Api::Uninstalled => Step::Stop("the release was uninstalled"),
-            _ if self.is_out_of_time => Step::Stop("the grace period ends"),
+            Api::Unauthorized => Step::Stop("this pod or its service account is gone"),
             // A learner may be promoted at any moment.
             _ if is_surplus && (self.is_learner || is_voter && self.is_drained) => {
                 Step::Wait("this member is being removed".to_owned())
@@ -80,31 +70,10 @@ impl Situation {
             _ if !is_voter => Step::Stop("this member is no voter"),
             _ if is_surplus => self.leave(&others, name),
             _ if self.is_unwell && !self.is_drained => Step::Stop("this member does not serve"),
-            _ if self.size == 0 => self.stop_unasked(&others, name),
+            _ if self.api == Api::Silent && (self.voters.is_none() || !others.is_empty()) => {
+                Step::Wait("other pods may be ending too".to_owned())
+            }
             _ => self.restart(&others, name),
-        }
-    }
-
-    /// A member stops only while all others run. They need not be ready: a rollback of the chart takes the API away, and
-    /// closes the metrics ports.
-    fn stop_unasked(&self, others: &BTreeSet<u32>, name: impl Fn(&u32) -> String) -> Step {
-        if self.voters.is_none() {
-            Step::Wait("no member answers".to_owned())
-        } else if others.is_empty() {
-            Step::Stop("there is no other voter")
-        } else if let Some(silent) = others.difference(&self.running).next() {
-            Step::Wait(format!("{} does not answer", name(silent)))
-        } else {
-            self.stop_in_turn(others, HEAD_START)
-        }
-    }
-
-    /// Without the Kubernetes API, nobody says which other pods are ending. So each higher one gets a head start.
-    fn stop_in_turn(&self, others: &BTreeSet<u32>, least: Duration) -> Step {
-        let turn = others.range(self.own..).fold(least, |turn, _| turn + HEAD_START);
-        match self.steady_for < turn {
-            true => Step::Wait("other pods may be ending too".to_owned()),
-            false => Step::Stop("the other voters have had their turn, and run"),
         }
     }
 
@@ -139,8 +108,6 @@ impl Situation {
             }
         } else if let Some(unready) = others.difference(&self.ready).next() {
             Step::Wait(format!("{} is not ready", name(unready)))
-        } else if self.api == Api::Silent {
-            self.stop_in_turn(others, Duration::ZERO)
         } else if let Some(first) = others.intersection(&self.terminating).last() {
             Step::Wait(format!("{} restarts first", name(first)))
         } else {
@@ -245,45 +212,21 @@ mod tests {
     }
 
     #[test]
-    fn without_the_kubernetes_api_members_stop_in_turn_and_only_while_all_others_run() {
-        let after = |seconds, own, running: &[u32]| Situation {
-            steady_for: Duration::from_secs(seconds),
-            api: Api::Silent,
-            running: running.iter().copied().collect(),
-            ..situation("rrr", own, 0)
-        };
-        check(after(29, 2, &[0, 1, 2]), "may be ending too");
-        check(after(30, 2, &[0, 1, 2]), "Stop");
-        check(after(59, 1, &[0, 1, 2]), "may be ending too");
-        check(after(60, 1, &[0, 1, 2]), "Stop");
-        check(after(600, 1, &[0, 1]), "etcd-2 does not answer");
-        check(Situation { voters: None, ..after(600, 2, &[]) }, "no member answers");
-        check(situation("r", 0, 0), "Stop");
-        check(situation("rr-", 2, 0), "Stop");
-        check(Situation { is_unwell: true, ..situation("rru", 2, 0) }, "Stop");
+    fn without_the_kubernetes_api_only_a_member_that_no_quorum_needs_stops() {
+        let blind = |pods, own, size| Situation { api: Api::Silent, ..situation(pods, own, size) };
+        check(blind("rrr", 2, 0), "may be ending too");
+        check(blind("rrt", 2, 3), "may be ending too");
+        check(Situation { voters: None, ..blind("rrr", 2, 0) }, "may be ending too");
+        check(blind("r", 0, 0), "Stop");
+        check(blind("rr-", 2, 0), "Stop");
+        check(Situation { is_unwell: true, ..blind("rru", 2, 0) }, "Stop");
     }
 
     #[test]
-    fn a_refused_token_ends_the_guard_only_if_the_service_is_gone_too() {
-        let blind = |seconds, situation| Situation {
-            api: Api::Silent,
-            steady_for: Duration::from_secs(seconds),
-            ..situation
-        };
-        check(blind(3600, situation("urt", 2, 3)), "etcd-0 is not ready");
-        check(blind(0, situation("rrt", 2, 3)), "Stop");
-        // Whether etcd-2 is still terminating is unknown.
-        check(blind(29, situation("rtt", 1, 3)), "may be ending too");
-        check(blind(30, situation("rtt", 1, 3)), "Stop");
-        check(Situation { api: Api::Uninstalled, ..situation("urt", 2, 3) }, "uninstalled");
-    }
-
-    #[test]
-    fn only_a_deleted_pod_of_a_running_cluster_waits_and_only_within_its_grace_period() {
-        let with = |api| Situation { api, ..situation("urt", 2, 3) };
-        check(with(Api::NotDeleted), "Stop(\"the pod is not deleted");
-        check(with(Api::AllStop), "Stop(\"the whole cluster");
-        check(Situation { is_out_of_time: true, ..with(Api::Silent) }, "Stop(\"the grace period");
+    fn only_a_deleted_pod_of_a_running_cluster_waits() {
+        for api in [Api::NotDeleted, Api::AllStop, Api::Unauthorized] {
+            check(Situation { api, ..situation("urt", 2, 3) }, "Stop");
+        }
     }
 
     #[test]
@@ -302,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_the_peer_urls_stops_no_member() {
+    fn a_change_of_the_peer_urls_gets_the_grace_period_to_be_undone() {
         check(
             Situation { changes_urls: true, ..situation("rrt", 2, 3) },
             "cannot be turned on or off",
