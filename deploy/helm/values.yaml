@@ -36,8 +36,10 @@ extraEnvVars: []
 extraVolumes: []
 extraVolumeMounts: []
 # Further containers of the members' pods. They start before the member, and end after it. This needs
-# Kubernetes 1.29.
+# Kubernetes 1.29. One that ignores SIGTERM keeps a deleted pod for the whole grace period.
 sidecars: []
+# How long a deleted pod may keep its member running for the quorum. The last 30 s are for stopping it.
+terminationGracePeriodSeconds: 300
 
 persistence:
   # If false, a member loses its data with its pod. An update then empties a cluster of one, and stops
@@ -107,7 +109,13 @@ tolerations: []
 priorityClassName: ""
 podLabels: {}
 podAnnotations: {}
+rbac:
+  # If false, give the account the Role of templates/serviceaccount.yaml yourself: the pods need it.
+  create: true
 serviceAccount:
+  create: true
+  # By default the StatefulSet's name, or `default` if the chart creates no account.
+  name: ""
   # For workload identity, such as eks.amazonaws.com/role-arn.
   annotations: {}
 podSecurityContext:

@@ -52,7 +52,6 @@ move_to_bitnami() {
   [ "$old" ] || { delete_statefulset && apply_chart "$@"; } && retry all_ready
 }
 
-refuse() { echo "changed nothing: $*" >&2; return 1; }
 is_ours() { [[ $1 = *--statefulset=* ]]; }
 # field MANIFEST JSONPATH
 field() { kubectl patch --local --filename - --type merge --patch '{}' --output "jsonpath=$2" <<< "$1"; }

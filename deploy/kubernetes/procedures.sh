@@ -1,5 +1,6 @@
 # The steps of the procedures in deploy/manual/kubernetes.md and the runbooks. Source this file in bash. The functions use
-# kubectl's current namespace, and stop at the first command that fails.
+# kubectl's current namespace, and stop at the first command that fails. None deletes a claim.
+[ ! -e "$(dirname "${BASH_SOURCE[0]}")/deprecated.sh" ] || source "$(dirname "${BASH_SOURCE[0]}")/deprecated.sh"
 
 # The StatefulSet.
 STATEFULSET=${STATEFULSET:-etcd}
@@ -11,15 +12,16 @@ WAIT_SECONDS=${WAIT_SECONDS:-600}
 ctl() { kubectl exec "$VIA" -- etcdctl "$@"; }
 replicas() { kubectl get statefulset "$STATEFULSET" --output jsonpath='{.spec.replicas}'; }
 scale() { kubectl scale statefulset "$STATEFULSET" --replicas "$1"; }
-# Pods of other charts may have the same app.kubernetes.io/name.
-voters_selector() { echo "statefulset.kubernetes.io/pod-name in ($(echo "$STATEFULSET-"{0..6} | tr ' ' ,))"; }
+serves() { kubectl exec "$1" -- etcdctl get health; }
+refuse() { echo "changed nothing: $*" >&2; return 1; }
 
 # Repeats a command until it succeeds, and prints each new error.
 retry() {
   local deadline=$((SECONDS + WAIT_SECONDS)) output last=
   until output=$("$@" 2>&1); do
-    [ "${output##*$'\n'}" = "$last" ] || echo "waiting for $*: ${output##*$'\n'}" >&2
-    last=${output##*$'\n'}
+    output=$(sed '/^command terminated with exit code/d' <<<"$output" | tail -n 1)
+    [ "$output" = "$last" ] || echo "waiting for $1: $output" >&2
+    last=$output
     ((SECONDS < deadline)) || { echo "gave up after $WAIT_SECONDS s" >&2; return 1; }
     sleep 2
   done
@@ -31,23 +33,26 @@ all_serve() {
   local count n
   count=$(replicas) || return
   for ((n = 0; n < count; n++)); do
-    serves "$STATEFULSET-$n" || return
+    serves "$STATEFULSET-$n" && continue
+    [ "$(kubectl get pod "$STATEFULSET-$n" --output jsonpath='{.status.phase}')" != Pending ] ||
+      echo "$STATEFULSET-$n is pending; if its volume is lost for good, delete the claim data-$STATEFULSET-$n and the pod" >&2
+    return 1
   done
 }
 
-# Replaces the pods from the last to the first, each only while all members serve.
-restart_members() {
-  local n
-  n=$(replicas) || return
-  while ((n-- > 0)); do
-    retry all_serve && kubectl delete pod "$STATEFULSET-$n" || return
-  done
-  retry all_serve
+# have_ended FILTER POD...: none of these pods exists and passes the JSONPath filter.
+have_ended() {
+  local left
+  left=$(kubectl get pod "${@:2}" --ignore-not-found --output jsonpath="{range .items[$1]}{.metadata.name} on {.spec.nodeName}, {end}") || return
+  [ -z "$left" ] || { echo "${left%, }; if a node is dead, make sure that it is off, and run: kubectl delete node NAME" >&2; return 1; }
 }
 
-stop_members() {
-  scale 0 && kubectl wait --for delete pod --selector "$(voters_selector)" --timeout "${WAIT_SECONDS}s"
+# replace_pods POD...: they do not wait for the quorum.
+replace_pods() {
+  kubectl delete pod "$@" --ignore-not-found --grace-period 30 --wait=false && retry have_ended '?(.metadata.deletionTimestamp)' "$@"
 }
+
+stop_members() { scale 0 && retry have_ended '*' "$STATEFULSET-"{0..6}; }
 
 # peer_url POD
 peer_url() {
@@ -56,115 +61,109 @@ peer_url() {
     sed "s/,.*//; s/.*=//; s|//[^.]*\.$STATEFULSET|//$1.${1%-*}|" <<<"$urls"
 }
 
-# set_members INITIAL_CLUSTER [VARIABLE=VALUE]: what a member reads at its next start.
+# set_members INITIAL_CLUSTER [VARIABLE=VALUE...]: what a pod reads at its next start. The last recovery stays in force.
 set_members() {
-  kubectl create configmap "$STATEFULSET-members" --from-literal ETCD_INITIAL_CLUSTER_STATE=existing \
-    --from-literal "ETCD_INITIAL_CLUSTER=$1" ${2:+--from-literal "$2"} --dry-run=client --output yaml |
-    kubectl apply --filename -
+  local kept=
+  [[ $* = *POD_RECOVERY=* ]] || kept=$(recorded '{.data.POD_RECOVERY}') || return
+  set -- ETCD_INITIAL_CLUSTER_STATE=existing "ETCD_INITIAL_CLUSTER=$1" "${@:2}" ${kept:+"POD_RECOVERY=$kept"}
+  kubectl create configmap "$STATEFULSET-members" "${@/#/--from-literal=}" --dry-run=client --output yaml | kubectl apply --filename -
 }
+recorded() { kubectl get configmap "$STATEFULSET-members" --ignore-not-found --output "jsonpath=$1"; }
 
-# Writes the current members to the ConfigMap, so that a member without data joins them.
+# record_members [VARIABLE=VALUE]: writes the current members to the ConfigMap, so that a member without data joins them.
 record_members() {
   local list
   list=$(ctl member list) &&
-    set_members "$(sed -E 's|.* (https?://([^.]+)[^,]+:2380).*|\2=\1|' <<<"$list" | paste -s -d , -)"
+    set_members "$(sed -E 's|.* (https?://([^.]+)[^,]+:2380).*|\2=\1|' <<<"$list" | paste -s -d , -)" "$@"
 }
 
-# change_member add|add-replica|remove POD: does nothing if the change has been made already.
-change_member() {
-  local line url
-  url=$(peer_url "$2") && line=$(ctl member list) || return
-  line=$(sed -n "\|$url|p" <<<"$line")
-  case $1 in
-    add) [ -n "$line" ] || ctl member add "$2" --learner --auto-promote --peer-urls "$url" ;;
-    add-replica) [ -n "$line" ] || ctl member add "$2" --learner --peer-urls "$url" ;;
-    remove) [ -z "$line" ] || ctl member remove "${line%%,*}" ;;
-  esac
-}
+# metrics POD: this needs no quorum, password or DNS, and passes the NetworkPolicy.
+metrics() (
+  exec 4< <(exec kubectl port-forward "$1" :2381)
+  trap "kill $! 2>/dev/null || true" EXIT
+  read -r -t 30 -u 4 _ _ address _ && curl --silent --noproxy '*' --max-time 30 "http://$address/metrics" ||
+    { echo "$1 does not answer, so its data cannot be compared" >&2; exit 1; }
+)
 
-# serves POD: a learner does only as a read replica.
-serves() { kubectl exec "$1" -- etcdctl get health; }
-
-# add_member POD: the pod joins as a learner, and the leader promotes it once it keeps up.
-add_member() {
-  local count n=${1##*-}
-  count=$(replicas) && retry change_member add "$1" && retry record_members &&
-    scale $((count > n ? count : n + 1)) && retry serves "$1"
-}
-
-# Removes the member with the highest number, and deletes its volume.
-remove_last_member() {
-  local n
-  n=$(replicas) && ((--n > 0)) && retry change_member remove "$STATEFULSET-$n" && retry record_members &&
-    kubectl delete pvc "data-$STATEFULSET-$n" --ignore-not-found --wait=false && scale "$n" &&
-    kubectl wait --for delete "pod/$STATEFULSET-$n" --timeout "${WAIT_SECONDS}s"
-}
-
-# scale_members COUNT: adds or removes one member at a time, each only while all members serve.
-scale_members() {
-  local count VIA=$STATEFULSET-0
-  [[ ${1-} = [1-7] ]] || { echo "the number of members must be 1 to 7" >&2; return 1; }
-  while retry all_serve && count=$(replicas); do
-    if ((count < $1)); then
-      add_member "$STATEFULSET-$count" || return
-    elif ((count > $1)); then
-      remove_last_member || return
-    else
-      return 0
-    fi
+# Prints for each pod that answers: its name, commit index, last index, revision, the backup's revision, its size and free space.
+survey_pods() {
+  local pod pods text
+  pods=$(kubectl get pod "$STATEFULSET-"{{0..6},replica-{0..9}} --ignore-not-found --output jsonpath='{.items[*].metadata.name}') || return
+  for pod in $pods; do
+    text=$(metrics "$pod") || continue
+    [[ $text = *etcd_raft_log_last_index* ]] || echo "$pod runs no member, so any data that it has cannot be compared" >&2
+    awk -v pod="$pod" '{ m[$1] = $2 } END { printf "%s %.0f %.0f %.0f %.0f %.0f %s\n", pod, m["etcd_server_proposals_committed_total"],
+      m["etcd_raft_log_last_index"], m["etcd_debugging_mvcc_current_revision"], m["etcd_backup_newest_revision"],
+      m["etcd_mvcc_db_total_size_in_use_in_bytes"], m["etcd_member_disk_free_bytes"] }' <<<"$text"
   done
-  return 1
 }
 
-# Makes the pods of the chart's readReplicas members. Removes the replicas beyond them, with their volumes.
-sync_read_replicas() {
-  local count n set=$STATEFULSET-replica
-  count=$(kubectl get statefulset "$set" --ignore-not-found --output jsonpath='{.spec.replicas}') || return
-  for ((n = 9; n >= 0; n--)); do
-    if ((n < count)); then
-      retry change_member add-replica "$set-$n" || return
-    else
-      retry change_member remove "$set-$n" && kubectl delete pvc "data-$set-$n" --ignore-not-found || return
-    fi
-  done
-  retry record_members || return
-  for ((n = 0; n < count; n++)); do retry serves "$set-$n" || return; done
+# has_most POD SURVEY: a longer log counts only among equal commits, since a later leader may have replaced its end.
+has_most() {
+  local better
+  better=$(sort -k 2,2nr -k 3,3nr <<<"$2" | awk -v pod="$1" 'NR == 1 { best = $1; most = $2 " " $3; revision = $4 }
+    $5 > backup { backup = $5 } $1 == pod { own = $2 " " $3; has = $4 }
+    END { if (own != most) print best " (revision " revision ")"; else if (backup > has) print "the continuous backup" }')
+  [ -z "$better" ] || refuse "$better has more writes than $1; recover from that, or add --accept-loss"
 }
 
-# force_new_cluster POD: makes a cluster of that pod's data. Only once that serves, it deletes the other volumes.
+# begin_recovery POD SURVEY: checks that the pods can keep their data beside new ones, and prints the recovery's id.
+begin_recovery() {
+  local full
+  kubectl get statefulset "$STATEFULSET" --output yaml | grep POD_GRACE_SECONDS >/dev/null ||
+    refuse "this needs chart 0.4: upgrade with --no-hooks first, or use the procedures of your release" || return
+  full=$(sort -k 6,6nr <<<"$2" | awk 'NR == 1 { size = $6 } NF == 7 && $7 < 2 * size { printf "%s ", $1 }')
+  [ -z "$full" ] || refuse "no room for twice the data in ${full% }: delete earlier replaced-N there, or run grow_volumes" || return
+  echo "$1.$(date -u +%Y%m%d-%H%M%S)"
+}
+
+# follows ID: the image of an earlier release would start on the earlier data.
+follows() {
+  kubectl logs "${1%.*}" | grep -F "$1" || { echo "${1%.*} has not started, or its image is older than the chart" >&2; return 1; }
+}
+
+# force_new_cluster POD [--accept-loss]: makes a cluster of that pod's data. Once that serves, the others set theirs aside.
 force_new_cluster() {
-  local forced n ready url VIA=$1
-  kubectl get pod "$1" && url=$(peer_url "$1") &&
-    ready=$(kubectl get pod "$STATEFULSET-"{0..6} --ignore-not-found --output jsonpath='{..containerStatuses[*].ready}') &&
-    forced=$(kubectl get configmap "$STATEFULSET-members" --ignore-not-found \
-      --output jsonpath='{.data.ETCD_FORCE_NEW_CLUSTER} {.data.ETCD_INITIAL_CLUSTER}') || return
+  local forced id pod ready survey url VIA=$1
+  kubectl get "pod/$1" "pvc/data-$1" >/dev/null && url=$(peer_url "$1") && id=$(recorded '{.data.POD_RECOVERY}') &&
+    forced=$(recorded '{.data.ETCD_FORCE_NEW_CLUSTER}') || return
+  [[ $1 = "$STATEFULSET"-[0-6] ]] || refuse "$1 is no voter" || return
   # Otherwise an earlier call was interrupted.
-  if [ "$forced" != "true $1=$url" ]; then
+  if [ "$forced ${id%.*}" != "true $1" ]; then
+    { [ "${2-}" = --accept-loss ] || retry metrics "$1"; } && survey=$(survey_pods) &&
+      ready=$(kubectl get pod "$STATEFULSET-"{0..6} --ignore-not-found --output jsonpath='{..conditions[?(.type=="Ready")].status}') || return
     # A member serves without being ready after an alarm, and is ready without serving etcdctl after a change of the password.
-    for n in {0..6}; do ! serves "$STATEFULSET-$n" &>/dev/null || ready=true; done
-    [[ $ready != *true* ]] || { echo "changed nothing: a member is ready or serves, so the cluster has a quorum" >&2; return 1; }
+    for pod in $(awk '$3 { print $1 }' <<<"$survey"); do ! serves "$pod" &>/dev/null || ready=True; done
+    [[ $ready != *True* ]] || refuse "a member is ready or serves, so the cluster has a quorum" || return
+    { [ "${2-}" = --accept-loss ] || has_most "$1" "$survey"; } && id=$(begin_recovery "$1" "$survey") &&
+      set_members "$1=$url" ETCD_FORCE_NEW_CLUSTER=true "POD_RECOVERY=$id" || return
   fi
-  serves "$1" &>/dev/null || {
-    set_members "$1=$url" ETCD_FORCE_NEW_CLUSTER=true &&
-      kubectl delete pod --selector "$(voters_selector)" --grace-period 30 && retry serves "$1"
-  } || return
-  for n in {0..6}; do
-    [ "$STATEFULSET-$n" != "$1" ] || continue
-    kubectl delete pvc "data-$STATEFULSET-$n" --ignore-not-found --wait=false &&
-      kubectl delete pod "$STATEFULSET-$n" --ignore-not-found || return
-  done
-  # This also removes the flag.
-  retry record_members && retry all_serve
+  # No other member may run when the survivor restarts. Recording the members removes the flag.
+  set -- $(printf '%s\n' "$STATEFULSET-"{{0..6},replica-{0..9}} | grep -vx "$VIA")
+  replace_pods "$@" && kubectl delete pod "$VIA" --grace-period 30 --wait=false && retry follows "$id" && retry serves "$VIA" &&
+    retry record_members && replace_pods "$@" && retry all_serve
 }
 
-# grow_volumes SIZE: grows the claims, and deletes the StatefulSets without their pods, since their size cannot change.
+# empty_member POD: it sets its data aside, and copies those of the leader. Another member must serve.
+empty_member() {
+  local id survey VIA=$STATEFULSET-$((${1##*-} == 0))
+  survey=$(survey_pods) && id=$(begin_recovery "$1" "$survey") && record_members "POD_EMPTY=$id" && kubectl delete pod "$1"
+}
+
+# grow_volumes SIZE: grows the claims. A StatefulSet's size cannot change, so it is created anew around its pods.
 grow_volumes() {
-  local claim claims
-  claims=$(kubectl get pvc "data-$STATEFULSET-"{{0..6},replica-{0..9}} --ignore-not-found --output name) || return
-  for claim in $claims; do
-    kubectl patch "$claim" --patch "{\"spec\": {\"resources\": {\"requests\": {\"storage\": \"$1\"}}}}" || return
+  local name names new owners
+  names=$(kubectl get pvc "data-$STATEFULSET-"{{0..6},replica-{0..9}} --ignore-not-found --output name) || return
+  for name in $names; do kubectl patch "$name" --patch "spec: {resources: {requests: {storage: $1}}}" || return; done
+  names=$(kubectl get statefulset "$STATEFULSET"{,-replica} --ignore-not-found --output name) || return
+  for name in $names; do
+    # The fields keep their owners, or the next server-side apply would conflict.
+    owners=$(kubectl get "$name" --output jsonpath='{.metadata.managedFields}') &&
+      new=$(kubectl patch "$name" --dry-run=client --output json --type json \
+        --patch "[{op: replace, path: /spec/volumeClaimTemplates/0/spec/resources/requests/storage, value: $1}]") &&
+      kubectl delete "$name" --cascade=orphan && kubectl create --filename - <<<"$new" &&
+      kubectl patch "$name" --type merge --patch "{\"metadata\": {\"managedFields\": $owners}}" || return
   done
-  kubectl delete statefulset "$STATEFULSET" "$STATEFULSET-replica" --cascade=orphan --ignore-not-found
 }
 
 # suspend_snapshots true|false
@@ -199,7 +198,7 @@ backup_job() {
 }
 
 check_snapshot() { try_restore restore_job "$1"; }
-restore_snapshot() { restore restore_job "$1"; }
+restore_snapshot() { check_snapshot "$1" && replace_volumes restore_job "$1"; }
 
 # restore_backup [FLAG...]: without a target, it goes on only if the backup has all that the volumes may have.
 restore_backup() {
@@ -215,8 +214,7 @@ restore_backup() {
   if [[ $* = *--to-* && $target ]]; then
     set -- $target
   elif [[ $* = *--to-time* ]]; then
-    echo "deleted nothing: without the job's log, the target must be a --to-revision" >&2
-    return 1
+    refuse "without the job's log, the target must be a --to-revision" || return
   fi
   replace_volumes backup_job "$@"
 }
@@ -228,18 +226,19 @@ try_restore() {
     run_job "$STATEFULSET-restore"
 }
 
-restore() { try_restore "$@" && replace_volumes "$@"; }
-
-# replace_volumes COMMAND...: deletes all members' volumes, and fills the first one's by the job that it prints.
+# replace_volumes COMMAND...: the job that it prints restores beside the first member's data. Only then do all set theirs aside.
 replace_volumes() {
-  local url
+  local id survey url
   VIA=$STATEFULSET-0
+  url=$(peer_url "$VIA") && survey=$(survey_pods) && id=$(begin_recovery "$VIA" "$survey") || return
+  awk '$4 { print $1 " has revision " $4 ", which is set aside" }' <<<"$survey"
   # If this is interrupted, the pods must not found an empty cluster.
-  url=$(peer_url "$VIA") && set_members "$VIA=$url" && stop_members &&
-    kubectl delete pvc "data-$STATEFULSET-"{0..6} --ignore-not-found &&
+  { [ "$(recorded '{.data}')" ] || set_members "$VIA=$url"; } && stop_members || return
+  kubectl get pvc "data-$VIA" >/dev/null ||
     kubectl get statefulset "$STATEFULSET" --output jsonpath='{.spec.volumeClaimTemplates[0]}' |
-    kubectl patch --local --filename - --patch "{\"metadata\": {\"name\": \"data-$VIA\"}}" --output yaml |
-    kubectl create --filename - &&
-    "$@" | run_job "$STATEFULSET-restore" &&
-    scale 1 && retry record_members
+    kubectl patch --local --filename - --patch "metadata: {name: data-$VIA}" --output yaml | kubectl create --filename - || return
+  echo "restoring to the claim data-$VIA; if its volume is lost for good, delete that claim, and run this again"
+  "$@" | kubectl set env --local --filename - "DIRECTORY=restored-$id" --output yaml | run_job "$STATEFULSET-restore" &&
+    set_members "$VIA=$url" "POD_RECOVERY=$id" && replace_pods "$STATEFULSET-replica-"{0..9} && scale 1 &&
+    retry follows "$id" && retry record_members
 }

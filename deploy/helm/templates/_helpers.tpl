@@ -147,9 +147,19 @@ etcd-rust/statefulset. The pods of chart 0.2 and earlier lack it. This returns w
 {{- end }}
 {{- end -}}
 
+{{/* Takes the values rbac or serviceAccount, which those of earlier charts lack. Returns true or nothing. */}}
+{{- define "etcd.creates" -}}
+{{ if dig "create" true (. | default dict) }}true{{ end }}
+{{- end -}}
+
+{{- define "etcd.serviceAccount" -}}
+{{- $default := ternary "default" (include "etcd.name" .) (empty (include "etcd.creates" .Values.serviceAccount)) -}}
+{{ (.Values.serviceAccount).name | default $default | quote }}
+{{- end -}}
+
 {{/* The fields that all pods share. */}}
 {{- define "etcd.pod" -}}
-serviceAccountName: {{ include "etcd.name" . }}
+serviceAccountName: {{ include "etcd.serviceAccount" . }}
 # A Service called etcd would add variables such as ETCD_PORT, which look like misspelt settings.
 enableServiceLinks: false
 securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}

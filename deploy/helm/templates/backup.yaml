@@ -4,7 +4,7 @@
 {{- $url := include "etcd.peerUrl" (list . 0) }}
 ---
 # Never scheduled: the template of the job that restores the backup to the first member's
-# volume. It fails if the volume has data.
+# volume. It fails if $(DIRECTORY) has data.
 apiVersion: batch/v1
 kind: CronJob
 {{ include "etcd.metadata" (list . "-restore-backup") }}
@@ -28,7 +28,7 @@ spec:
                 - backup
                 - restore
                 - {{ quote $backup.url }}
-                - --data-dir=/var/lib/etcd/data
+                - --data-dir=/var/lib/etcd/$(DIRECTORY)
                 - --name={{ $name }}-0
                 - --initial-cluster={{ $name }}-0={{ $url }}
                 - --initial-advertise-peer-urls={{ $url }}
@@ -45,6 +45,7 @@ spec:
               {{- include "etcd.container" . | nindent 14 }}
               resources: {{- toYaml .Values.jobResources | nindent 16 }}
               env:
+                - {name: DIRECTORY, value: data}
                 - name: POD_NAME
                   valueFrom:
                     fieldRef:

@@ -1,3 +1,9 @@
+{{- /* Aliases of this chart get the same name. The subcharts of a release share .Release, so each notes its name there. */ -}}
+{{- $taken := print "etcd-rust/" (include "etcd.name" .) -}}
+{{- if ne (get .Release $taken | default .Template.BasePath) .Template.BasePath -}}
+{{- fail (printf "two subcharts would be one cluster, %s: give one of them another fullnameOverride" (include "etcd.name" .)) -}}
+{{- end -}}
+{{- $_ := set .Release $taken .Template.BasePath -}}
 {{- if and (eq .Values.autoCompactionMode "revision") (kindIs "string" .Values.autoCompactionRetention) -}}
 {{- if not (regexMatch "^[0-9]+$" .Values.autoCompactionRetention) -}}
 {{- fail (printf "autoCompactionMode is revision, so set autoCompactionRetention to a number of revisions: %s would never compact" .Values.autoCompactionRetention) -}}
@@ -5,7 +11,7 @@
 {{- end -}}
 {{- /*
 Helm can see the running StatefulSet, so it refuses these changes before it applies anything. Where the chart is only
-rendered, the API server refuses another volume, and the pods refuse other peer URLs.
+rendered, the API server refuses another volume, and an update to other peer URLs stalls.
 */ -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "etcd.name" .) -}}
 {{- $text := toJson .spec -}}

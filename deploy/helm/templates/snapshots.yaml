@@ -52,7 +52,7 @@ spec:
 {{- $url := include "etcd.peerUrl" (list . 0) }}
 ---
 # Never scheduled: the template of the job that restores the file $(SNAPSHOT) to the first member's
-# volume. It fails if the volume has data.
+# volume. It fails if $(DIRECTORY) has data.
 apiVersion: batch/v1
 kind: CronJob
 {{ include "etcd.metadata" (list . "-restore") }}
@@ -75,7 +75,7 @@ spec:
                 - snapshot
                 - restore
                 - /snapshots/$(SNAPSHOT)
-                - --data-dir=/var/lib/etcd/data
+                - --data-dir=/var/lib/etcd/$(DIRECTORY)
                 - --name={{ $name }}-0
                 - --initial-cluster={{ $name }}-0={{ $url }}
                 - --initial-advertise-peer-urls={{ $url }}
@@ -86,6 +86,7 @@ spec:
               {{- include "etcd.container" . | nindent 14 }}
               resources: {{- toYaml .Values.jobResources | nindent 16 }}
               env:
+                - {name: DIRECTORY, value: data}
                 - name: POD_NAME
                   valueFrom:
                     fieldRef:

@@ -2,6 +2,7 @@
 {{- $backup := include "etcd.backup" . | fromYaml -}}
 {{- $peerScheme := include "etcd.scheme" (list . "peer") -}}
 {{- $clientScheme := include "etcd.scheme" (list . "server") -}}
+{{- $grace := .Values.terminationGracePeriodSeconds | default 300 | int64 -}}
 {{- $secrets := list -}}
 {{- range list "server" "peer" }}{{ if include "etcd.hasSecret" (list $ .) }}{{ $secrets = append $secrets . }}{{ end }}{{ end -}}
 {{- range $suffix := include "etcd.sets" . | fromJsonArray }}
@@ -37,9 +38,8 @@ spec:
     spec:
       {{- include "etcd.pod" . | nindent 6 }}
       automountServiceAccountToken: true
-      # A deleted pod keeps its member running while the cluster needs it, up to a week. Otherwise it
-      # ends in seconds.
-      terminationGracePeriodSeconds: 604800
+      # A deleted pod keeps its member running while the cluster needs it. Otherwise it ends in seconds.
+      terminationGracePeriodSeconds: {{ $grace }}
       {{- $affinity := .Values.affinity | default dict }}
       affinity:
         {{- with $affinity }}{{ toYaml . | nindent 8 }}{{ end }}
@@ -105,6 +105,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            # For a deleted pod that cannot read the Kubernetes API.
+            - name: POD_GRACE_SECONDS
+              value: {{ quote $grace }}
             {{- if and .Values.auth.enabled .Values.auth.setupJob }}
             # No client reaches a member before authentication is on.
             - name: POD_ENABLES_AUTH
@@ -228,7 +231,6 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/etcd}
-            - {name: lasting-token, mountPath: /etc/etcd/kubernetes, readOnly: true}
             {{- if $backup.keySecret }}
             - {name: backup-key, mountPath: /etc/etcd/backup, readOnly: true}
             {{- end }}
@@ -239,11 +241,9 @@ spec:
             - {name: root-password, mountPath: /etc/etcd/root, readOnly: true}
             {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      {{- if or $backup.keySecret $secrets .Values.auth.enabled .Values.extraVolumes (not .Values.persistence.enabled) }}
       volumes:
-        # The kubelet renews it daily, but not in a deleted pod. Eight days outlast the grace period. It ends with the pod.
-        - name: lasting-token
-          projected:
-            sources: [{serviceAccountToken: {path: token, expirationSeconds: 691200}}]
+      {{- end }}
         {{- with $backup.keySecret }}
         - {name: backup-key, secret: {secretName: {{ quote . }}, defaultMode: 288}}
         {{- end }}

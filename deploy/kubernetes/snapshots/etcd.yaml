@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: a1535d53b1a45ffc
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 96a7e4c6f587995b
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1
@@ -39,7 +39,7 @@ spec:
           labels:
             etcd-client: "true"
         spec:
-          serviceAccountName: etcd
+          serviceAccountName: "etcd"
           # A Service called etcd would add variables such as ETCD_PORT, which look like misspelt settings.
           enableServiceLinks: false
           securityContext:
@@ -112,7 +112,7 @@ spec:
           labels:
             etcd-client: "true"
         spec:
-          serviceAccountName: etcd
+          serviceAccountName: "etcd"
           # A Service called etcd would add variables such as ETCD_PORT, which look like misspelt settings.
           enableServiceLinks: false
           securityContext:
@@ -185,7 +185,7 @@ spec:
           labels:
             etcd-client: "true"
         spec:
-          serviceAccountName: etcd
+          serviceAccountName: "etcd"
           # A Service called etcd would add variables such as ETCD_PORT, which look like misspelt settings.
           enableServiceLinks: false
           securityContext:
@@ -237,7 +237,7 @@ spec:
 ---
 # Source: etcd/templates/snapshots.yaml
 # Never scheduled: the template of the job that restores the file $(SNAPSHOT) to the first member's
-# volume. It fails if the volume has data.
+# volume. It fails if $(DIRECTORY) has data.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -256,7 +256,7 @@ spec:
           labels:
             {}
         spec:
-          serviceAccountName: etcd
+          serviceAccountName: "etcd"
           # A Service called etcd would add variables such as ETCD_PORT, which look like misspelt settings.
           enableServiceLinks: false
           securityContext:
@@ -275,7 +275,7 @@ spec:
                 - snapshot
                 - restore
                 - /snapshots/$(SNAPSHOT)
-                - --data-dir=/var/lib/etcd/data
+                - --data-dir=/var/lib/etcd/$(DIRECTORY)
                 - --name=etcd-0
                 - --initial-cluster=etcd-0=https://etcd-0.etcd-peers.etcd.svc:2380
                 - --initial-advertise-peer-urls=https://etcd-0.etcd-peers.etcd.svc:2380
@@ -296,6 +296,7 @@ spec:
                   cpu: 100m
                   memory: 128Mi
               env:
+                - {name: DIRECTORY, value: data}
                 - name: POD_NAME
                   valueFrom:
                     fieldRef:

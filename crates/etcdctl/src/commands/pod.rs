@@ -35,6 +35,7 @@ use tokio::time::sleep;
 
 use self::authentication::PrivatePort;
 use self::context::Context;
+pub(super) use self::context::GRACE_SECONDS;
 use self::progress::Progress;
 use self::rules::start::Start;
 use self::server::Server;
@@ -151,9 +152,7 @@ async fn supervise(
         };
         server.stop().await?;
         match misplaced {
-            Misplaced::Removed => {
-                context.volume.set_aside("this member was removed from the cluster")?;
-            }
+            Misplaced::Removed => context.volume.set_aside_as_removed()?,
             Misplaced::Copied(url) => context.volume.record_peer_url(&url)?,
         }
     }

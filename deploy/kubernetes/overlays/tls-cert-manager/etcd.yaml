@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 22784548118a5bad
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 930324b053544324
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: e5b0c3a95efaaeb3
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: d3b0f167eb622389
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -108,7 +108,7 @@ spec:
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: etcd
+  name: "etcd"
   namespace: "etcd"
   labels:
     app.kubernetes.io/name: etcd
@@ -153,7 +153,7 @@ rules:
     resources: [persistentvolumeclaims]
     resourceNames: [data-etcd-0, data-etcd-1, data-etcd-2, data-etcd-3, data-etcd-4, data-etcd-5, data-etcd-6, data-etcd-replica-0, data-etcd-replica-1, data-etcd-replica-2, data-etcd-replica-3, data-etcd-replica-4, data-etcd-replica-5, data-etcd-replica-6, data-etcd-replica-7, data-etcd-replica-8, data-etcd-replica-9]
     verbs: [get]
-  # It evicts outdated pods that serve nobody. The disruption budget protects the others.
+  # It evicts outdated pods that run no member. The disruption budget protects the others.
   - apiGroups: [""]
     resources: [pods/eviction]
     resourceNames: [etcd-0, etcd-1, etcd-2, etcd-3, etcd-4, etcd-5, etcd-6]
@@ -174,7 +174,7 @@ metadata:
     app.kubernetes.io/name: etcd
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: etcd}
 subjects:
-  - {kind: ServiceAccount, name: etcd, namespace: "etcd"}
+  - {kind: ServiceAccount, name: "etcd", namespace: "etcd"}
 ---
 # Source: etcd/templates/services.yaml
 # Gives each member a DNS name: etcd-0.etcd-peers and so on. The names must resolve before the
@@ -255,7 +255,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: etcd
     spec:
-      serviceAccountName: etcd
+      serviceAccountName: "etcd"
       # A Service called etcd would add variables such as ETCD_PORT, which look like misspelt settings.
       enableServiceLinks: false
       securityContext:
@@ -267,9 +267,8 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       automountServiceAccountToken: true
-      # A deleted pod keeps its member running while the cluster needs it, up to a week. Otherwise it
-      # ends in seconds.
-      terminationGracePeriodSeconds: 604800
+      # A deleted pod keeps its member running while the cluster needs it. Otherwise it ends in seconds.
+      terminationGracePeriodSeconds: 300
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -321,6 +320,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            # For a deleted pod that cannot read the Kubernetes API.
+            - name: POD_GRACE_SECONDS
+              value: "300"
             - name: ETCD_NAME
               valueFrom:
                 fieldRef:
@@ -420,14 +422,9 @@ spec:
               memory: 512Mi
           volumeMounts:
             - {name: data, mountPath: /var/lib/etcd}
-            - {name: lasting-token, mountPath: /etc/etcd/kubernetes, readOnly: true}
             - {name: server-tls, mountPath: /etc/etcd/server, readOnly: true}
             - {name: peer-tls, mountPath: /etc/etcd/peer, readOnly: true}
       volumes:
-        # The kubelet renews it daily, but not in a deleted pod. Eight days outlast the grace period. It ends with the pod.
-        - name: lasting-token
-          projected:
-            sources: [{serviceAccountToken: {path: token, expirationSeconds: 691200}}]
         - name: server-tls
           secret:
             secretName: etcd-server-tls

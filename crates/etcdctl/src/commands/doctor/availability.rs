@@ -3,7 +3,7 @@
 use super::backup::highest;
 use super::different_data::REJOIN;
 use super::endpoints::Endpoint;
-use super::finding::Finding;
+use super::finding::{Finding, is_in_chart};
 use super::survey::{Health, Member, Survey};
 use super::unlisted::{COMPARE, renewal};
 
@@ -89,7 +89,7 @@ fn check_member(survey: &Survey, member: &Member) -> Option<Finding> {
             let error = sample.error.as_deref().unwrap_or("it has no client URL");
             let finding = Finding::about(member, "down", &format!("does not answer: {error}"))
                 .note("On its host, read its log, and start it:")
-                .run("systemctl start etcd");
+                .run_on_host("systemctl start etcd");
             with_replacement(finding, "Or, if it is gone for good:", survey, member)
         }
         Health::OtherHistory => {
@@ -110,7 +110,7 @@ fn check_member(survey: &Survey, member: &Member) -> Option<Finding> {
         }
         Health::Leaderless => Finding::about(member, "cut-off", "runs, but hears no leader")
             .note("Let it and the others reach each other's peer URLs. Its log says what fails:")
-            .run("journalctl -u etcd -n 100"),
+            .run_on_host("journalctl -u etcd -n 100"),
         Health::Behind(entries) => {
             let predicate = format!("is behind by {entries} or more entries");
             let finding = Finding::about(member, "behind", &predicate)
@@ -158,7 +158,7 @@ fn no_quorum(survey: &Survey) -> Finding {
             .note("Start the other members, and let all reach each other. That loses nothing.")
     } else if answering > survey.voters().1 / 2 {
         return finding.note("Most voters run, so force nothing. Mend their disks, or let them reach each other's peer URLs.")
-            .note("Their logs say what fails:").run("journalctl -u etcd -n 100");
+            .note("Their logs say what fails:").run_on_host("journalctl -u etcd -n 100");
     } else {
         let down = silent.iter().filter(|member| survey.health(member) != Health::Unreachable);
         let names: Vec<_> = down.map(|member| member.name()).collect();
@@ -170,6 +170,11 @@ fn no_quorum(survey: &Survey) -> Finding {
         return finding.note(&format!(
             "{name} runs, and may have the most writes. Add a URL that reaches it to --endpoints."
         ));
+    }
+    if is_in_chart() {
+        return finding
+            .note("Only if most voters' data are gone for good, follow deploy/manual/runbook-lost-quorum.md#with-the-chart.")
+            .note("Other pods may have more writes than those that answer here. `force_new_cluster` compares them.");
     }
     let Some(best) = survivors.into_iter().max_by_key(|member| completeness(member)) else {
         return finding;

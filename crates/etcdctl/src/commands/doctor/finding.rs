@@ -1,6 +1,7 @@
 //! Something that is wrong, with the steps that mend it.
 
 use super::survey::Member;
+use crate::commands::pod::GRACE_SECONDS;
 
 pub(super) struct Finding {
     /// The name by which scripts and the manual know it.
@@ -27,7 +28,18 @@ impl Finding {
         self
     }
 
+    /// Advises this command on a host, and the pod's log in the chart.
+    pub(super) fn run_on_host(self, command: &str) -> Finding {
+        let logs = format!("kubectl logs {}", self.member.as_deref().unwrap_or("POD"));
+        self.run(if is_in_chart() { &logs } else { command })
+    }
+
     pub(super) fn note(self, text: &str) -> Finding {
         self.run(format!("# {text}"))
     }
+}
+
+/// Whether this command runs in a pod of the chart, where there is no systemd.
+pub(super) fn is_in_chart() -> bool {
+    std::env::var_os(GRACE_SECONDS).is_some()
 }

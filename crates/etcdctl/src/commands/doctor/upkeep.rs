@@ -6,7 +6,7 @@ use etcd_cli::size;
 use etcd_proto::{CHECKSUM_ALARM_ID, FENCE_MARK};
 
 use super::different_data::{self, REJOIN};
-use super::finding::Finding;
+use super::finding::{Finding, is_in_chart};
 use super::sample::now;
 use super::survey::{Health, Member, Survey};
 use crate::client::metrics::label;
@@ -293,7 +293,11 @@ fn versions(survey: &Survey) -> Option<Finding> {
     let complete: BTreeSet<_> =
         samples().filter(|it| it.error.is_none()).filter_map(|it| it.version()).collect();
     (of_etcd.len() > 1 || complete.len() > 1).then(|| {
-        Finding::new("mixed-versions", "the members run different versions")
+        let finding = Finding::new("mixed-versions", "the members run different versions");
+        if is_in_chart() {
+            return finding.note("Finish the update. `kubectl describe pod` says what it waits for.");
+        }
+        finding
             .note("Finish the upgrade. On one host at a time, install the version of the others, and:")
             .run("systemctl restart etcd")
     })

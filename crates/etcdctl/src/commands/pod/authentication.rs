@@ -81,6 +81,22 @@ pub(super) async fn is_enabled(config: &Config) -> Result<bool> {
     }
 }
 
+/// Says so if the member refuses the secret's password, as it then does for the jobs. A login is expensive, so the
+/// `accepted` password is not tried again.
+pub(super) async fn check_password(context: &Context, accepted: &mut String) -> Option<String> {
+    const ADVICE: &str = "the secret does not have root's password, so jobs and scaling fail: see \
+                          deploy/manual/kubernetes.md#roots-password";
+    let config = context.peers.config(&context.names.client_url(context.own));
+    let Credentials::Password { password, .. } = config.credentials.clone() else { return None };
+    if password != *accepted
+        && let Err(failure) = Client::connect(config).await
+    {
+        return failure.message.contains("authentication failed").then(|| ADVICE.to_owned());
+    }
+    *accepted = password;
+    None
+}
+
 async fn enable_at(context: &Context, url: &str) -> Result {
     let config = context.peers.config(url);
     if is_enabled(&config).await? {

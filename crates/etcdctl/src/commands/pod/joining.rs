@@ -26,6 +26,7 @@ pub(super) async fn wait_for_start(context: &Context) -> Result<Start> {
     let volume = &context.volume;
     let is_forced =
         env::var(FORCE).is_ok_and(|it| ["1", "t", "true"].contains(&&*it.to_lowercase()));
+    follow_recovery(context, is_forced)?;
     let local = Local {
         has_data: volume.has_data(),
         is_founding: volume.is_founding(),
@@ -46,6 +47,27 @@ pub(super) async fn wait_for_start(context: &Context) -> Result<Start> {
     };
     context.waiting.set(None);
     start
+}
+
+/// procedures.sh names its last recovery in a variable, as `POD.ID`. Each volume follows it once, however late its pod
+/// starts. With `POD_RECOVERY` only that pod's data count, and with `POD_EMPTY` only the others'.
+fn follow_recovery(context: &Context, is_forced: bool) -> Result {
+    let Context { names, own, volume, .. } = context;
+    let is_own = |id: &String| id.starts_with(&format!("{}.", names.name(*own)));
+    if let Some(id) = env::var("POD_EMPTY").ok().filter(is_own) {
+        volume.once(&id, || volume.set_aside())?;
+    }
+    // Until the forced member serves, the operator may still choose another one.
+    let id = env::var("POD_RECOVERY").ok().filter(|id| is_own(id) || !is_forced);
+    let Some(id) = id.filter(|id| !id.is_empty()) else { return Ok(()) };
+    let restored = volume.beside(&format!("restored-{id}"));
+    volume.once(&id, || match is_own(&id) {
+        true if restored.try_exists()? => volume.replace_data(&restored, &names.peer_url(*own)),
+        true => Ok(()),
+        false => volume.set_aside(),
+    })?;
+    log("info", "this volume has followed the last recovery", &[("recovery", &id)]);
+    Ok(())
 }
 
 /// `None` unless a member answers, and lists this one.
@@ -144,7 +166,7 @@ async fn add(context: &Context, survey: &Survey) -> Result {
 async fn separate(context: &Context) -> Result {
     let Context { names, own, volume, .. } = context;
     let etcdutl = Path::new(&context.command[0]).with_file_name("etcdutl");
-    let (restored, url) = (volume.unused_directory()?, names.peer_url(*own));
+    let (restored, url) = (volume.cleared("new")?, names.peer_url(*own));
     let mut command =
         vec![etcdutl.into(), "snapshot".into(), "restore".into(), volume.data_dir.clone().into()];
     let flags = [
@@ -160,7 +182,7 @@ async fn separate(context: &Context) -> Result {
     if !Server::start(&command, &[])?.exited().await?.success() {
         return Err(Failure::error("the data could not be restored, and are unchanged"));
     }
-    volume.replace_data(&restored)?;
+    volume.replace_data(&restored, &url)?;
     log("info", "the data are now those of a separate cluster", &[]);
-    volume.record_peer_url(&url)
+    Ok(())
 }

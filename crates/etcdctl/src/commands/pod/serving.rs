@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use super::authentication::check_password;
 use super::context::Context;
 use super::joining;
 use super::progress::INTERVAL;
@@ -31,6 +32,7 @@ pub(super) enum Misplaced {
 pub(super) async fn look_after(context: &Context, has_served: &mut bool) -> Misplaced {
     let Context { own, peers, waiting, .. } = context;
     let (mut surplus, mut last_ready) = (Surplus::default(), Instant::now());
+    let mut password = String::new();
     loop {
         if peers.health(*own).await != Health::Ready {
             if joining::is_removed(context).await {
@@ -51,7 +53,7 @@ pub(super) async fn look_after(context: &Context, has_served: &mut bool) -> Misp
         if let Some(members) = members.filter(|_| !own.is_replica) {
             hindrance = surplus.remove(context, &members).await.or(hindrance);
         }
-        waiting.set(hindrance);
+        waiting.set(check_password(context, &mut password).await.or(hindrance));
         sleep(if surplus.is_empty() { IDLE_INTERVAL } else { INTERVAL }).await;
         last_ready = Instant::now();
     }

@@ -56,32 +56,63 @@ impl Volume {
         written.map_err(|error| Failure::io("write", &path, &error))
     }
 
-    /// Renames the data. They replace those that were set aside before.
-    pub(super) fn set_aside(&self, reason: &str) -> Result {
+    /// The cluster has all writes of a removed member, so only the last such data are kept.
+    pub(super) fn set_aside_as_removed(&self) -> Result {
         if !self.has_data() {
             return Ok(());
         }
-        let kept = self.data_dir.with_extension("removed");
-        let moved = unless_missing(fs::remove_dir_all(&kept))
-            .and_then(|()| fs::rename(&self.data_dir, &kept));
-        moved.map_err(|error| Failure::io("rename", &self.data_dir, &error))?;
-        let message = format!("{reason}; its data are set aside");
-        log("warn", &message, &[("path", &kept.to_string_lossy())]);
-        Ok(())
+        self.move_data(&self.cleared("removed")?, "this member was removed from the cluster")
     }
 
-    /// A path on the volume for new data. What an interrupted attempt has left there is removed.
-    pub(super) fn unused_directory(&self) -> Result<PathBuf> {
-        let path = self.data_dir.with_extension("new");
+    /// These data may have writes that no other copy has, so they get a name of their own.
+    pub(super) fn set_aside(&self) -> Result {
+        let mut paths = (1..=u32::MAX).map(|number| self.beside(&format!("replaced-{number}")));
+        match paths.find(|path| !path.exists()) {
+            Some(path) if self.data_dir.exists() => {
+                self.move_data(&path, "a recovery replaces this member")
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn move_data(&self, kept: &Path, reason: &str) -> Result {
+        fs::rename(&self.data_dir, kept).map_err(|error| Failure::io("rename", kept, &error))?;
+        let message = format!("{reason}; its data are set aside");
+        log("warn", &message, &[("path", &kept.to_string_lossy())]);
+        self.sync()
+    }
+
+    /// Takes this step unless the volume has had it. An interrupted step is repeated.
+    pub(super) fn once(&self, id: &str, step: impl FnOnce() -> Result) -> Result {
+        let done = self.beside(&format!("recovered-{id}"));
+        if done.try_exists()? {
+            return Ok(());
+        }
+        step().and_then(|()| mark(&done, true)).and_then(|()| self.sync())
+    }
+
+    /// A path beside the data. What was there is removed.
+    pub(super) fn cleared(&self, extension: &str) -> Result<PathBuf> {
+        let path = self.data_dir.with_extension(extension);
         let removed = unless_missing(fs::remove_dir_all(&path));
         removed.map_err(|error| Failure::io("remove", &path, &error))?;
         Ok(path)
     }
 
-    pub(super) fn replace_data(&self, new: &Path) -> Result {
-        self.set_aside("this volume is a copy")?;
+    pub(super) fn replace_data(&self, new: &Path, peer_url: &str) -> Result {
+        self.set_aside()?;
+        self.mark_founding(false)?;
+        self.record_peer_url(peer_url)?;
         fs::rename(new, &self.data_dir).map_err(|error| Failure::io("rename", new, &error))?;
-        self.mark_founding(false)
+        self.sync()
+    }
+
+    pub(super) fn beside(&self, name: &str) -> PathBuf {
+        self.data_dir.with_file_name(name)
+    }
+
+    fn sync(&self) -> Result {
+        Ok(fs::File::open(self.beside("."))?.sync_all()?)
     }
 
     fn founding_mark(&self) -> PathBuf {
