@@ -141,6 +141,17 @@ processes() {
   done
 }
 
+# keep_crashing POD: kills its member at each start, for longer than the other pods wait before they evict one.
+keep_crashing() {
+  local end=$((SECONDS + 45))
+  while ((SECONDS < end)); do
+    kill -KILL $(processes "$1") 2> /dev/null || true
+    sleep 0.5
+  done
+}
+
+none_is_ready() { prints 0 kubectl get statefulset "$STATEFULSET" --output jsonpath='{.status.availableReplicas}'; }
+
 # Kills the members of these pods, and empties their volumes.
 lose_data() {
   local pod found
@@ -152,7 +163,7 @@ lose_data() {
 
 # Runs the procedures for a lost volume, a lost quorum and snapshots on three members.
 check_recovery() {
-  local members volume
+  local members n volume
   members=$(ctl member list) volume=$(uids pvc data-etcd-1)
   documented runbook-lost-member/its-data-are-lost-2
   [ "$(uids pvc data-etcd-1)" != "$volume" ]
@@ -167,10 +178,10 @@ check_recovery() {
   lose_data etcd-0 etcd-1
   kill -KILL $(processes etcd-2)
   eventually prints "false false false" kubectl get pod etcd-{0..2} --output jsonpath='{..containerStatuses[*].ready}'
-  say "a survivor without data deletes nothing"
+  say "a survivor without data is not forced"
   volume=$(uids pvc)
-  WAIT_SECONDS=10 refuses "gave up" force_new_cluster etcd-0
-  prints "$volume" uids pvc
+  eventually metrics etcd-2 > /dev/null
+  refuses "has more writes than etcd-0" force_new_cluster etcd-0
   documented runbook-lost-quorum/with-the-chart-1
   say "the survivor restarts without forcing another cluster"
   kubectl delete pod etcd-2
@@ -185,4 +196,6 @@ check_recovery() {
   intact 3
   prints "" ctl get later
   refuses compacted ctl get later --rev 1000000000
+  prints "$volume" uids pvc
+  for n in 0 1 2; do compgen -G "$(volume_of data-etcd-$n)/replaced-*/member/state"; done
 }

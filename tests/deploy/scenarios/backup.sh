@@ -33,7 +33,7 @@ intact 3
 say "without the first job's log, a time deletes nothing"
 volumes=$(uids pvc) time=$(date +@%s.%N)
 ctl put tick 0
-NO_LOGS=1 refuses "deleted nothing" restore_backup --to-time "$time"
+NO_LOGS=1 refuses "changed nothing" restore_backup --to-time "$time"
 prints "$volumes" uids pvc
 
 say "an age means the same time in both jobs"
@@ -53,7 +53,8 @@ curl --fail --request DELETE "http://10.244.0.1:8888/buckets/bucket/prod/$first?
 volumes=$(uids pvc data-etcd-0) second=$(timeline)
 ctl put latest write
 restore_backup
-[ "$(uids pvc data-etcd-0)" != "$volumes" ]
+prints "$volumes" uids pvc data-etcd-0
+[ -d "$(volume_of data-etcd-0)/replaced-2/member" ]
 intact 1
 prints write ctl get latest --print-value-only
 

@@ -56,7 +56,11 @@ helm template etcd released/deploy/helm --namespace etcd --skip-tests --set "ima
 settled 3
 watch_service applied
 documented earlier-releases/from-chart-0-2-1
-render
+say "the first new pod does not become ready"
+render --set image.tag=missing,image.pullPolicy=Never
+eventually describes etcd-2 ErrImageNeverPull
+eventually etcdctl --endpoints "$(kubectl get service etcd --output jsonpath='{.spec.clusterIP}'):2379" put through "the Service"
+render --set image.tag=
 settled 3
 selects_only_members etcd
 was_never_empty applied

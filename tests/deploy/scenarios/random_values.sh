@@ -1,4 +1,4 @@
-# Random changes of the values, also broken, interrupted and repeated ones, among deleted pods and one lost volume.
+# Random changes of the values, also broken, interrupted and repeated ones, among deleted pods, crashes and one lost volume.
 # ETCD_TEST_SEED and ETCD_TEST_ROUNDS choose them.
 source $CHECK/scripts/control_plane.sh
 
@@ -67,6 +67,9 @@ for ((round = 0; round < ROUNDS; round++)); do
   done
   if [ "$fault" ]; then
     sleep $((RANDOM % 20))
+    pod=etcd-$((RANDOM % voters))
+    say "$pod keeps crashing"
+    keep_crashing "$pod"
     say "the values are corrected"
     render --set-string "$right"
     fault=

@@ -10,7 +10,7 @@ kubectl wait --for jsonpath={.status.readyReplicas}=3 statefulset/etcd --timeout
 intact 3
 members=$(ctl member list)
 refuses "scale down afterwards" helm upgrade etcd deploy/helm --reuse-values --set replicaCount=1
-helm upgrade etcd deploy/helm --reuse-values
+helm upgrade etcd deploy/helm --reuse-values --set terminationGracePeriodSeconds=90
 settled 3
 prints "$members" ctl member list
 helm test etcd
@@ -39,6 +39,13 @@ retry record_members
 add_member etcd-0
 add_member etcd-1
 settled 3
+
+say "today's file has these functions too, and they keep the claims"
+source deploy/kubernetes/procedures.sh
+claims=$(uids pvc)
+for count in 2 3; do scale_members $count; done
+settled 3
+prints "$claims" uids pvc
 
 say "the way back"
 helm rollback etcd 1

@@ -14,7 +14,7 @@ say "without the RoleBinding, scaling down keeps the quorum"
 kubectl delete rolebinding etcd
 eventually prints no eval 'kubectl auth can-i get pod/etcd-0 --as system:serviceaccount:etcd:etcd || true'
 kubectl scale statefulset etcd --replicas 1
-eventually logs etcd-1 "etcd-2 does not answer"
+eventually logs etcd-1 "apply the chart's Role"
 prints 3 voters
 
 say "it goes on with the RoleBinding, although the password has changed since the pods' start"

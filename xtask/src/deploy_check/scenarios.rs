@@ -28,6 +28,8 @@ const ON_HOSTS: [&str; 4] = ["procedures", "debian_move", "debian_back", "units"
 const FIRST_CHART: &str = RELEASES[3];
 /// The last release with chart 0.2.
 const SECOND_CHART: &str = "2939160010285748513ecabc8bee0a547c40943f";
+/// The last release with chart 0.3.
+const THIRD_CHART: &str = "495c045f8b2b5c14cb99fc17967eafaa1f8e3de6";
 /// Ends a scenario in which a documented loop never does.
 const TIMEOUT_MINUTES: u64 = 30;
 /// Added to that for each of `ETCD_TEST_ROUNDS`.
@@ -163,6 +165,7 @@ fn lay_out(checkout: &Checkout, image: &Image, names: &[String], directory: &Pat
     for (scenario, file, commit) in [
         ("released_chart", "released.tar", FIRST_CHART),
         ("neighbour", "second-chart.tar", SECOND_CHART),
+        ("upgraded_chart", "third-chart.tar", THIRD_CHART),
     ] {
         if is_selected(scenario) {
             let mut archive = Command::new("git");

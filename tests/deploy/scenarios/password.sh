@@ -1,0 +1,29 @@
+# Root's password is changed, and a snapshot from before that is restored.
+source $CHECK/scripts/control_plane.sh
+
+set_secret() { kubectl patch secret etcd-root --patch "stringData: {password: $1}"; }
+kubectl create secret generic etcd-root --from-literal password=first
+render --set replicaCount=1,snapshots.enabled=true,auth.enabled=true,auth.existingSecret=etcd-root \
+  --set-json 'extraEnvVars=[{"name":"ETCD_BCRYPT_COST","value":"4"}]'
+suspend_snapshots true
+settled 1
+documented kubernetes/snapshots-1
+
+say "only the secret changes"
+set_secret second
+eventually describes etcd-0 "does not have root's password"
+PASSWORD=third documented kubernetes/root-s-password-1
+settled 1
+
+say "the restore says that the snapshot has another password"
+claims=$(uids pvc)
+restore_snapshot hourly.db &> restore.log &
+restoring=$!
+eventually grep "waiting for.*authentication failed" restore.log
+prints "$claims" uids pvc
+[ -d "$(volume_of data-etcd-0)/replaced-1/member" ]
+set_secret first
+kubectl delete pod etcd-0
+wait $restoring
+keys=("${keys[0]}")
+settled 1

@@ -1,0 +1,45 @@
+# An installation of chart 0.3 is upgraded with its values, grows its volumes, and gets an account of the operator's.
+source $CHECK/scripts/control_plane.sh
+mkdir released
+tar --extract --file $CHECK/third-chart.tar --directory released
+
+say "two aliases of the chart need two names, and one keeps its name"
+mkdir --parents parent/charts
+cp --recursive deploy/helm parent/charts/etcd
+cat > parent/Chart.yaml <<END
+{apiVersion: v2, name: parent, version: 1.0.0, dependencies: [
+  {name: etcd, version: "*", alias: one}, {name: etcd, version: "*", alias: two, condition: two.enabled}]}
+END
+services() { helm template shop parent "$@" | sed -n 's/^  serviceName: //p' | xargs; }
+refuses "another fullnameOverride" helm template shop parent
+prints shop-etcd-peers services --set two.enabled=false
+prints "shop-etcd-peers second-peers" services --set two.fullnameOverride=second
+
+helm install etcd released/deploy/helm --set "image.tag=$IMAGE_TAG"
+settled 3
+members=$(ctl member list)
+refuses "needs chart 0.4" empty_member etcd-1
+say "the upgrade"
+helm upgrade etcd deploy/helm --reuse-values --wait --timeout 10m
+is_settled 3 0
+prints "300 etcd" kubectl get pod etcd-0 --output jsonpath='{.spec.terminationGracePeriodSeconds} {.spec.serviceAccountName}'
+prints "$members" ctl member list
+helm upgrade etcd deploy/helm --reuse-values --set replicaCount=1
+settled 1
+
+say "larger volumes restart no member, even after a rollout restart"
+kubectl rollout restart statefulset/etcd
+settled 1
+pod=$(uids pod etcd-0)
+documented kubernetes/larger-volumes-1
+settled 1
+prints "$pod" uids pod etcd-0
+
+say "the operator's own account and role"
+kubectl create serviceaccount own
+kubectl get role etcd --output json | jq '.metadata = {name: "own"}' | kubectl create --filename -
+kubectl create rolebinding own --role own --serviceaccount etcd:own
+helm upgrade etcd deploy/helm --reuse-values --set rbac.create=false,serviceAccount.create=false,serviceAccount.name=own
+settled 1
+prints "" kubectl get serviceaccount,role,rolebinding etcd --ignore-not-found
+helm test etcd
