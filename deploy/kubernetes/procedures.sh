@@ -2,7 +2,6 @@
 # kubectl's current namespace, and stop at the first command that fails. None deletes a claim.
 [ ! -e "$(dirname "${BASH_SOURCE[0]}")/deprecated.sh" ] || source "$(dirname "${BASH_SOURCE[0]}")/deprecated.sh"
 
-# The StatefulSet.
 STATEFULSET=${STATEFULSET:-etcd}
 # The member in which etcdctl runs.
 VIA=$STATEFULSET-0
@@ -103,8 +102,9 @@ has_most() {
   local better
   better=$(sort -k 2,2nr -k 3,3nr <<<"$2" | awk -v pod="$1" 'NR == 1 { best = $1; most = $2 " " $3; revision = $4 }
     $5 > backup { backup = $5 } $1 == pod { own = $2 " " $3; has = $4 }
-    END { if (own != most) print best " (revision " revision ")"; else if (backup > has) print "the continuous backup" }')
-  [ -z "$better" ] || refuse "$better has more writes than $1; recover from that, or add --accept-loss"
+    END { if (!own) print "any other copy may have"; else if (own != most) print best " (revision " revision ") has"
+      else if (backup > has) print "the continuous backup has" }')
+  [ -z "$better" ] || refuse "$better more writes than $1; recover from that, or add --accept-loss"
 }
 
 # begin_recovery POD SURVEY: checks that the pods can keep their data beside new ones, and prints the recovery's id.
@@ -130,7 +130,8 @@ force_new_cluster() {
   [[ $1 = "$STATEFULSET"-[0-6] ]] || refuse "$1 is no voter" || return
   # Otherwise an earlier call was interrupted.
   if [ "$forced ${id%.*}" != "true $1" ]; then
-    { [ "${2-}" = --accept-loss ] || retry metrics "$1"; } && survey=$(survey_pods) &&
+    retry kubectl wait --for jsonpath='{.status.phase}'=Running "pod/$1" --timeout 5s &&
+      { WAIT_SECONDS=20 retry metrics "$1" 2>/dev/null || true; } && survey=$(survey_pods) &&
       ready=$(kubectl get pod "$STATEFULSET-"{0..6} --ignore-not-found --output jsonpath='{..conditions[?(.type=="Ready")].status}') || return
     # A member serves without being ready after an alarm, and is ready without serving etcdctl after a change of the password.
     for pod in $(awk '$3 { print $1 }' <<<"$survey"); do ! serves "$pod" &>/dev/null || ready=True; done
@@ -229,8 +230,7 @@ try_restore() {
 # replace_volumes COMMAND...: the job that it prints restores beside the first member's data. Only then do all set theirs aside.
 replace_volumes() {
   local id survey url
-  VIA=$STATEFULSET-0
-  url=$(peer_url "$VIA") && survey=$(survey_pods) && id=$(begin_recovery "$VIA" "$survey") || return
+  VIA=$STATEFULSET-0 && url=$(peer_url "$VIA") && survey=$(survey_pods) && id=$(begin_recovery "$VIA" "$survey") || return
   awk '$4 { print $1 " has revision " $4 ", which is set aside" }' <<<"$survey"
   # If this is interrupted, the pods must not found an empty cluster.
   { [ "$(recorded '{.data}')" ] || set_members "$VIA=$url"; } && stop_members || return

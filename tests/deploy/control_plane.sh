@@ -181,7 +181,13 @@ check_recovery() {
   say "a survivor without data is not forced"
   volume=$(uids pvc)
   eventually metrics etcd-2 > /dev/null
-  refuses "has more writes than etcd-0" force_new_cluster etcd-0
+  refuses "more writes than etcd-0" force_new_cluster etcd-0
+  say "if it is forced all the same, the others keep their data in place"
+  WAIT_SECONDS=10 refuses "gave up" force_new_cluster etcd-0 --accept-loss
+  eventually logs etcd-2 "only a pod starts that is the one member"
+  [ -d "$(volume_of data-etcd-2)/data/member" ]
+  kubectl delete configmap etcd-members
+  eventually metrics etcd-2 > /dev/null
   documented runbook-lost-quorum/with-the-chart-1
   say "the survivor restarts without forcing another cluster"
   kubectl delete pod etcd-2

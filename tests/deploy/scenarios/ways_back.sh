@@ -15,10 +15,20 @@ settled 3
 
 say "TLS between the members is turned on"
 render --set tls.enabled=true,tls.clients=none,tls.peers=auto
-eventually prints "true true" kubectl get pod etcd-2 --output \
-  jsonpath='{..env[?(@.name=="ETCD_PEER_AUTO_TLS")].value} {..containerStatuses[0].started}'
+runs_with_tls() {
+  prints "true true" kubectl get pod "$1" --output jsonpath='{..env[?(@.name=="ETCD_PEER_AUTO_TLS")].value} {..containerStatuses[0].started}'
+}
+eventually runs_with_tls etcd-2
 eventually ctl put while "it is on"
 render --set tls.enabled=false
+settled 3
+
+say "all pods get that change, so the way back needs one deletion"
+render --set tls.enabled=true
+replace_pods etcd-{0..2}
+for pod in etcd-{0..2}; do eventually runs_with_tls $pod; done
+render --set tls.enabled=false
+kubectl delete pod etcd-1 --grace-period=1
 settled 3
 
 say "scaling down is blocked"
