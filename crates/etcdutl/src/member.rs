@@ -12,8 +12,9 @@ use etcd_cli::{Failure, ParsedArgs};
 use etcd_membership::PeerUrls;
 use etcd_migration::known_peers;
 
+use self::earlier::Earlier;
 use self::next_steps::kept;
-use self::peers::{configured_peers, last_peers, others};
+use self::peers::{configured_peers, confirm_own_url, last_peers, others, urls_of};
 pub(crate) use self::restore::restore;
 use crate::backup;
 use crate::settings::Settings;
@@ -22,6 +23,7 @@ use crate::settings::Settings;
 pub(crate) fn force_new_cluster(parsed: &ParsedArgs) -> Result<String, Failure> {
     let (_, settings) = Settings::after_arguments(parsed, 0)?;
     let recovery = settings.begin_recovery(parsed)?;
+    confirm_own_url(&settings, || urls_of(Earlier::read(&settings.paths).members(&settings)))?;
     leader::ensure_none(&settings, &[last_peers(&settings)], None)?;
     let outcome = match backup::block_on(recovery.prepare_new_cluster())? {
         true => "is now a cluster of one",

@@ -29,6 +29,8 @@ pub(crate) struct Settings {
     pub(crate) config: ServerConfig,
     pub(crate) paths: DataPaths,
     pub(crate) unit: Option<Unit>,
+    /// Whether the unit hides the peer URL, so that `config` has the default.
+    pub(crate) is_peer_url_guessed: bool,
     /// The `--unit` or `--manifest` of this command.
     member_flag: Option<String>,
     /// The flags that this command has after `--`.
@@ -86,6 +88,7 @@ impl Settings {
         if names_member(parsed) {
             invocation.confirm(&config, &paths, flags)?;
         }
+        let is_peer_url_guessed = invocation.guesses_peer_url(&config, flags);
         let copies: [OsString; 4] = [
             paths.data_dir.clone().into(),
             paths.wal_dir.clone().unwrap_or_default().into(),
@@ -107,6 +110,7 @@ impl Settings {
             config,
             paths,
             unit,
+            is_peer_url_guessed,
             member_flag: member_flag(parsed),
             flags: flags.to_vec(),
         })

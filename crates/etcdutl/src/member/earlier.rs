@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use etcd_cli::print_error;
 use etcd_membership::{Member, Members};
-use etcd_migration::DataPaths;
+use etcd_migration::{DataPaths, known_peers};
 
+use super::peers::{have_same_others, urls_of};
 use crate::compare::source::{Source, replaced_directories};
+use crate::settings::Settings;
 
 /// Each is read in full. Two are the data of the last restore, and those that it has replaced.
 const MAX_COPIES: usize = 2;
@@ -15,6 +17,8 @@ const MAX_COPIES: usize = 2;
 pub(super) struct Earlier {
     /// With their data directories, the latest first.
     pub(super) copies: Vec<(PathBuf, Source)>,
+    /// Whether the member has had later data than these, which are unreadable.
+    pub(super) is_outdated: bool,
 }
 
 impl Earlier {
@@ -22,11 +26,19 @@ impl Earlier {
     pub(super) fn read(paths: &DataPaths) -> Earlier {
         let replaced = replaced_directories(&paths.data_dir).into_iter().rev();
         let replaced = replaced.map(|data_dir| DataPaths { data_dir, wal_dir: None });
-        let copies = [paths.clone()].into_iter().chain(replaced).filter_map(|paths| {
-            let source = read(&paths).filter(may_have_served)?;
-            Some((paths.data_dir, source))
-        });
-        Earlier { copies: copies.take(MAX_COPIES).collect() }
+        let mut earlier = Earlier { copies: Vec::new(), is_outdated: false };
+        for paths in [paths.clone()].into_iter().chain(replaced) {
+            match read(&paths) {
+                Some(copy) if may_have_served(&copy) => earlier.copies.push((paths.data_dir, copy)),
+                // These are restored, and have yet to serve.
+                Some(copy) if !copy.members.is_empty() => {}
+                _ => earlier.is_outdated |= earlier.copies.is_empty() && has_had_data(&paths),
+            }
+            if earlier.copies.len() == MAX_COPIES {
+                break;
+            }
+        }
+        earlier
     }
 
     /// The highest revision that a client may have seen.
@@ -35,8 +47,14 @@ impl Earlier {
     }
 
     /// The members of the last cluster; none if they are unknown.
-    pub(super) fn members(&self) -> &[Member] {
-        self.copies.first().map_or(&[], |(_, it)| &it.members)
+    pub(super) fn members(&self, settings: &Settings) -> &[Member] {
+        let Some((path, copy)) = self.copies.first() else { return &[] };
+        // The members may have changed since a recovery has replaced this copy.
+        let known = known_peers(&settings.paths);
+        let is_current = *path == settings.paths.data_dir
+            || known.is_empty() && !self.is_outdated
+            || have_same_others(settings, [known, urls_of(&copy.members)]);
+        if is_current { &copy.members } else { &[] }
     }
 
     pub(super) fn shares_ids_with(&self, members: &Members) -> bool {
@@ -58,6 +76,10 @@ fn read(paths: &DataPaths) -> Option<Source> {
         ));
     };
     found.map_err(|failure| warn(failure.message)).ok()
+}
+
+fn has_had_data(paths: &DataPaths) -> bool {
+    paths.state().exists() || paths.etcd_snap().join("db").exists()
 }
 
 /// A member publishes its client URLs before it serves, and that needs a quorum.

@@ -10,7 +10,7 @@ use etcd_transport::{DialOptions, Dialer, ServerVerification, Tls};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use super::peers::{has_own, others, own_urls};
+use super::peers::{has_own, others, own_urls, urls_of};
 use crate::backup::block_on;
 use crate::settings::Settings;
 
@@ -59,18 +59,43 @@ async fn if_serving(
     own: Vec<String>,
     restored: Option<ClusterId>,
 ) -> Option<String> {
-    let listed = dialer.get(&url, "/members", MEMBERS_TIMEOUT).await.ok()?;
-    let cluster: ClusterId =
-        listed.headers().get("x-etcd-cluster-id")?.to_str().ok()?.parse().ok()?;
-    let records: Vec<Value> = serde_json::from_slice(listed.body()).ok()?;
-    let members = records.iter().filter_map(|it| Member::decode(it.to_string().as_bytes()).ok());
-    if Some(cluster) == restored || !members.flat_map(|it| it.peer_urls).any(|it| own.contains(&it))
-    {
+    let (cluster, members) = members_at(&dialer, &url).await?;
+    if Some(cluster) == restored || !urls_of(&members).iter().any(|it| own.contains(it)) {
         return None;
     }
     // This is a linearizable read, also in etcd since 3.5.
-    let read = dialer.get(&url, "/downgrade/enabled", READ_TIMEOUT).await.ok()?;
-    read.status().is_success().then_some(url)
+    let status = dialer.get(&url, "/downgrade/enabled", READ_TIMEOUT).await.ok()?.status();
+    let serves = match status.as_u16() {
+        404 => majority_answers(&dialer, cluster, members).await,
+        _ => status.is_success(),
+    };
+    serves.then_some(url)
+}
+
+/// etcd 3.4 does not tell a peer whether it has a leader, but a majority that runs elects one.
+async fn majority_answers(dialer: &Dialer, cluster: ClusterId, members: Vec<Member>) -> bool {
+    let mut probes = JoinSet::new();
+    for voter in members.into_iter().filter(|member| !member.is_learner) {
+        let dialer = dialer.clone();
+        probes.spawn(async move {
+            for url in &voter.peer_urls {
+                if members_at(&dialer, url).await.is_some_and(|(id, _)| id == cluster) {
+                    return true;
+                }
+            }
+            false
+        });
+    }
+    let answers = probes.join_all().await;
+    answers.iter().filter(|has_answered| **has_answered).count() > answers.len() / 2
+}
+
+async fn members_at(dialer: &Dialer, url: &str) -> Option<(ClusterId, Vec<Member>)> {
+    let listed = dialer.get(url, "/members", MEMBERS_TIMEOUT).await.ok()?;
+    let cluster = listed.headers().get("x-etcd-cluster-id")?.to_str().ok()?.parse().ok()?;
+    let records: Vec<Value> = serde_json::from_slice(listed.body()).ok()?;
+    let members = records.iter().filter_map(|it| Member::decode(it.to_string().as_bytes()).ok());
+    Some((cluster, members.collect()))
 }
 
 fn dialer(settings: &Settings) -> Dialer {

@@ -1,12 +1,11 @@
 //! The members and the token of the cluster that a restore makes.
 
-use std::collections::BTreeSet;
-
 use chrono::Utc;
 use etcd_cli::{Failure, ParsedArgs, print_error};
+use etcd_config::InitialClusterState;
 use etcd_membership::{ClusterId, InitialCluster, Member, Members, cluster_id};
 
-use super::peers::{configured_peers, has_own, last_peers, others, own_urls};
+use super::peers::{configured_peers, has_own, have_same_others, last_peers, others, own_urls};
 use crate::settings::Settings;
 
 pub(super) struct NewCluster {
@@ -86,17 +85,28 @@ fn is_alone(settings: &Settings, stored: &[Member]) -> bool {
 /// The voters in the data, or without data the members in the settings. `None` if this host is not one of them.
 fn find(settings: &Settings, stored: &[Member]) -> Option<String> {
     if stored.is_empty() {
-        let [known, configured] = [last_peers(settings), configured_peers(settings)]
-            .map(|urls| BTreeSet::from_iter(others(settings, urls)));
-        let list = &settings.config.clustering.initial_cluster;
-        return (known == configured && !list.is_empty()).then(|| list.clone());
+        let clustering = &settings.config.clustering;
+        // A member that has joined lists only the members of that day.
+        let is_complete = clustering.initial_cluster_state != InitialClusterState::Existing
+            && !clustering.initial_cluster.is_empty()
+            && have_same_others(settings, [last_peers(settings), configured_peers(settings)]);
+        return is_complete.then(|| clustering.initial_cluster.clone());
     }
-    let (voters, rest): (Vec<_>, Vec<_>) =
-        stored.iter().partition(|it| !it.is_learner && it.is_started());
-    voters.iter().find(|it| has_own(settings, &it.peer_urls))?;
-    for urls in rest.iter().map(|member| member.peer_urls.join(",")) {
+    let list = voter_list(settings, stored)?;
+    for urls in stored.iter().filter(|it| !votes(it)).map(|it| it.peer_urls.join(",")) {
         print_error(&format!("the member at {urls} did not vote, and is left out: add it again\n"));
     }
+    Some(list)
+}
+
+fn votes(member: &Member) -> bool {
+    !member.is_learner && member.is_started()
+}
+
+/// The voters as a value of `--initial-cluster`. `None` if this host is not one of them.
+pub(super) fn voter_list(settings: &Settings, stored: &[Member]) -> Option<String> {
+    let voters = Vec::from_iter(stored.iter().filter(|it| votes(it)));
+    voters.iter().find(|it| has_own(settings, &it.peer_urls))?;
     let mut list = Vec::from_iter(voters.iter().map(|voter| {
         // Members may share a name, but entries of the list may not. Each publishes its own when it starts.
         let is_unique = voters.iter().filter(|it| it.name == voter.name).count() == 1;

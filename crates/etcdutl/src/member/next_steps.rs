@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use etcd_cli::shell_word;
 
 use super::earlier::Earlier;
-use super::new_cluster::NewCluster;
+use super::new_cluster::{NewCluster, voter_list};
+use super::peers::{have_same_others, others, urls_of};
 use super::source::RestoreSource;
 use crate::compare;
 use crate::compare::source::{Kind, Source};
@@ -19,16 +20,36 @@ pub(super) fn kept(directories: &[PathBuf]) -> String {
 }
 
 /// How to take a restore back, if the earlier data are fit for that.
-pub(super) fn way_back(settings: &Settings, earlier: &Earlier) -> String {
-    match earlier.copies.first() {
-        Some((path, copy)) if copy.kind > Kind::DamagedData => format!(
-            "This member had revision {}. To take the restore back, stop all members, and run on \
-             the host that had the highest:\n  {}\n",
-            copy.revision,
-            restore_directory(settings, path)
-        ),
-        _ => String::new(),
+pub(super) fn way_back(settings: &Settings, earlier: &Earlier, cluster: &NewCluster) -> String {
+    let last = earlier.copies.first().filter(|(_, copy)| copy.kind > Kind::DamagedData);
+    let Some((path, copy)) = last.filter(|_| !earlier.is_outdated) else { return String::new() };
+    let mut words = restore_directory(path);
+    // Without the list, that restore would take the members of this one.
+    let is_same =
+        have_same_others(settings, [urls_of(&copy.members), urls_of(cluster.members.iter())]);
+    if let Some(list) = voter_list(settings, &copy.members).filter(|_| !is_same) {
+        words += &format!(" --initial-cluster {}", shell_word(list.as_bytes()));
     }
+    format!(
+        "This member had revision {}. To take the restore back, stop all members, and run on \
+         the host that had the highest:\n  {}\n",
+        copy.revision,
+        settings.command_and_start(&words)
+    )
+}
+
+/// How a member that cannot be restored joins those that are. Empty for a cluster of one.
+pub(super) fn join_instead(settings: &Settings, cluster: &NewCluster) -> String {
+    if cluster.members.len() == 1 {
+        return String::new();
+    }
+    let urls = others(settings, urls_of(cluster.members.iter())).join(",");
+    let empty = format!("member empty --peer-urls {}", shell_word(urls.as_bytes()));
+    format!(
+        "If the restored members serve already, a new restore discards their writes. To join them \
+         instead, run this here, and restart all clients that watch:\n  {}\n",
+        settings.command_and_start(&empty)
+    )
 }
 
 /// Says on stderr whether the earlier data or the backup have writes that the restored data lack.
@@ -49,7 +70,7 @@ pub(super) fn report_other_copies(
         let name = format!("the earlier data of this member, in {}", path.display());
         let advice = match copy.kind {
             Kind::DamagedData => format!("salvage {} and restore the result", path.display()),
-            _ => advice(restore_directory(settings, &path)),
+            _ => advice(settings.command_and_start(&restore_directory(&path))),
         };
         copies.push(Source { name, advice, ..copy });
     }
@@ -85,7 +106,6 @@ pub(super) fn onward(
     format!("{done}\nOn {}{copy}, {command}\n", others.join(" and "))
 }
 
-fn restore_directory(settings: &Settings, path: &Path) -> String {
-    settings
-        .command_and_start(&format!("member restore {}", shell_word(path.as_os_str().as_bytes())))
+fn restore_directory(path: &Path) -> String {
+    format!("member restore {}", shell_word(path.as_os_str().as_bytes()))
 }

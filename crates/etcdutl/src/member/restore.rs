@@ -8,6 +8,7 @@ use etcd_migration::known_peers;
 
 use super::earlier::Earlier;
 use super::new_cluster::NewCluster;
+use super::peers::{confirm_own_url, urls_of};
 use super::source::RestoreSource;
 use super::{leader, next_steps};
 use crate::compare;
@@ -20,18 +21,16 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
     let mut source = RestoreSource::new(parsed, &settings, given.first())?;
     let recovery = settings.begin_recovery(parsed)?;
     let mut earlier = Earlier::read(&settings.paths);
-    let cluster = NewCluster::plan(parsed, &settings, earlier.members())?;
+    let stored = earlier.members(&settings);
+    confirm_own_url(&settings, || urls_of(stored))?;
+    let cluster = NewCluster::plan(parsed, &settings, stored)?;
     if earlier.shares_ids_with(&cluster.members) {
         return Err(source.refusal(&format!(
             "this member has served under the token {} before. If that was this restore, just start it",
             cluster.token
         )));
     }
-    let peers = [
-        known_peers(&settings.paths),
-        earlier.members().iter().flat_map(|it| it.peer_urls.clone()).collect(),
-        cluster.members.iter().flat_map(|it| it.peer_urls.clone()).collect(),
-    ];
+    let peers = [known_peers(&settings.paths), urls_of(stored), urls_of(cluster.members.iter())];
     leader::ensure_none(&settings, &peers, Some(cluster.id()))?;
     if cluster.members.len() > 1 {
         source.share(&cluster)?;
@@ -43,14 +42,19 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
     let used = timelines.iter().map(|it| it.revision).chain(earlier.revision()).max();
     let used = used.filter(|_| cluster.is_first_host && !parsed.is_set("bump-revision"));
     let restored = source.restore(&cluster, &recovery.new_data_dir(), used)?;
-    ensure_new_revision(&source, &restored, &earlier)?;
+    ensure_new_revision(
+        &source,
+        &restored,
+        &earlier,
+        &next_steps::join_instead(&settings, &cluster),
+    )?;
     let kept = recovery.finish()?;
 
     let moved = earlier.copies.first_mut().filter(|(path, _)| *path == settings.paths.data_dir);
     if let Some(((path, _), now)) = moved.zip(kept.last()) {
         path.clone_from(now);
     }
-    let way_back = next_steps::way_back(&settings, &earlier);
+    let way_back = next_steps::way_back(&settings, &earlier, &cluster);
     next_steps::report_other_copies(&settings, &restored, earlier, timelines);
     let onward = next_steps::onward(&settings, &source, &cluster, &restored);
     Ok(restored.output + &next_steps::kept(&kept) + &way_back + &onward)
@@ -61,6 +65,7 @@ fn ensure_new_revision(
     source: &RestoreSource<'_>,
     restored: &Recovered,
     earlier: &Earlier,
+    alternative: &str,
 ) -> Result<(), Failure> {
     let Some((own, used)) = restored.revision.zip(earlier.revision()) else { return Ok(()) };
     let new = own.saturating_add_unsigned(restored.bump);
@@ -69,7 +74,7 @@ fn ensure_new_revision(
     match restored.bump {
         // That asks for the old revisions, which etcd's restore gives too.
         0 if new < used => print_error(&format!("{reason}: restart all clients that watch\n")),
-        1.. if new <= used => return Err(source.refusal(&reason)),
+        1.. if new <= used => return Err(source.refusal_with(&reason, alternative)),
         _ => {}
     }
     Ok(())

@@ -1,5 +1,6 @@
 //! What `member restore` reads: a snapshot, a data directory or a backup.
 
+use std::fs;
 use std::path::Path;
 
 use etcd_cli::{Dispatch, Failure, ParsedArgs, dispatch, shell_word};
@@ -62,9 +63,14 @@ impl<'a> RestoreSource<'a> {
 
     /// A refusal, with the command that makes this host the first one of a new restore.
     pub(super) fn refusal(&self, reason: &str) -> Failure {
+        self.refusal_with(reason, "")
+    }
+
+    /// A refusal that first offers the lines of `alternative`.
+    pub(super) fn refusal_with(&self, reason: &str, alternative: &str) -> Failure {
         let words = self.words(self.given(&TARGET).chain(self.given(&["initial-cluster"])));
         Failure::error(format!(
-            "{reason}. Nothing was changed\nFor a new restore, stop all members, and run this here. \
+            "{reason}. Nothing was changed\n{alternative}For a new restore, stop all members, and run this here. \
              It prints the command for the other hosts:\n  {}",
             self.settings.command_and_start(&words)
         ))
@@ -75,7 +81,6 @@ impl<'a> RestoreSource<'a> {
     pub(super) fn share(&mut self, cluster: &NewCluster) -> Result<(), Failure> {
         let (parsed, own) = (self.parsed, &self.settings.paths);
         let path = snapshot_source(&self.location);
-        let is_source = |it: &Path| it.canonicalize().ok() == path.canonicalize().ok();
         if !cluster.is_first_host {
             let is_exact = match self.is_archive {
                 true => {
@@ -84,8 +89,8 @@ impl<'a> RestoreSource<'a> {
                         && (parsed.is_set("to-index") || parsed.is_set("to-revision"))
                 }
                 false => {
-                    !is_source(&own.data_dir)
-                        && !replaced_directories(&own.data_dir).iter().any(|it| is_source(it))
+                    !self.is_at(&own.data_dir)
+                        && !replaced_directories(&own.data_dir).iter().any(|it| self.is_at(it))
                 }
             };
             let reason =
@@ -93,7 +98,7 @@ impl<'a> RestoreSource<'a> {
             return if is_exact { Ok(()) } else { Err(self.refusal(reason)) };
         }
         if !self.is_archive && path.is_dir() {
-            let wal_dir = own.wal_dir.clone().filter(|_| is_source(&own.data_dir));
+            let wal_dir = own.wal_dir.clone().filter(|_| self.is_at(&own.data_dir));
             let paths = DataPaths { data_dir: path.to_owned(), wal_dir };
             let file = format!("{}.db", cluster.token);
             SnapshotRestore::save_directory(&paths, file.as_ref(), parsed.time_limit("timeout"))?;
@@ -124,8 +129,9 @@ impl<'a> RestoreSource<'a> {
         }
         let bump = parsed.uint("bump-revision");
         flags.extend([format!("--bump-revision={bump}"), format!("--mark-compacted={}", bump > 0)]);
-        let restored =
-            snapshot::restore_beyond(&restore_arguments("snapshot", location, flags)?, used)?;
+        let restored = self.with_snapshot(|path| {
+            snapshot::restore_beyond(&restore_arguments("snapshot", path, flags)?, used)
+        })?;
         let (found, wanted) = (restored.revision.unwrap_or_default(), parsed.int("to-revision"));
         if parsed.is_set("to-revision") && found != wanted {
             return Err(Failure::error(format!(
@@ -134,6 +140,28 @@ impl<'a> RestoreSource<'a> {
             )));
         }
         Ok(restored)
+    }
+
+    /// Calls `restore` with a path that `snapshot restore` takes. That command finds no log in a `--wal-dir`.
+    fn with_snapshot(
+        &self,
+        restore: impl FnOnce(&str) -> Result<Recovered, Failure>,
+    ) -> Result<Recovered, Failure> {
+        let own = &self.settings.paths;
+        if own.wal_dir.is_none() || !self.is_at(&own.data_dir) {
+            return restore(&self.location);
+        }
+        let file = own.data_dir.join("restore-source.tmp");
+        // An interrupted run may have left it.
+        let _ = fs::remove_file(&file);
+        SnapshotRestore::save_directory(own, &file, self.parsed.time_limit("timeout"))?;
+        let restored = restore(&file.to_string_lossy());
+        fs::remove_file(&file).map_err(|error| Failure::io("remove", &file, &error))?;
+        restored
+    }
+
+    fn is_at(&self, path: &Path) -> bool {
+        path.canonicalize().ok() == snapshot_source(&self.location).canonicalize().ok()
     }
 
     fn given(&self, flags: &[&str]) -> impl Iterator<Item = String> {

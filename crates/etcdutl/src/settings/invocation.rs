@@ -11,6 +11,7 @@ use super::manifest::{self, Container};
 use super::unit::Unit;
 
 const ALL_FLAGS: &str = "--data-dir DIR, and the other flags that etcd gets";
+const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 
 /// The arguments and the environment of a server.
 pub(crate) struct Invocation {
@@ -122,6 +123,14 @@ impl Invocation {
             ));
         }
         Ok(())
+    }
+
+    /// Whether the peer URL is the default, though the unit may give etcd another one.
+    pub(super) fn guesses_peer_url(&self, config: &ServerConfig, flags: &[String]) -> bool {
+        let urls = &config.clustering.initial_advertise_peer_urls;
+        self.is_opaque
+            && urls.iter().all(|url| url.as_str() == DEFAULT_PEER_URL)
+            && !has_flag_for(flags, "ETCD_INITIAL_ADVERTISE_PEER_URLS")
     }
 
     pub(crate) fn load(&self) -> Result<Action, etcd_config::Error> {
