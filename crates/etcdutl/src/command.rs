@@ -123,7 +123,12 @@ const ROLLBACK: Command<Task> = Command {
             .candidates(Candidates::Directories),
         Flag::new("dry-run", Kind::Bool, "false", "Only check that it would succeed"),
         TARGET_VERSION,
-        Flag::new("to-original", Kind::Bool, "false", "Drop all writes since the move from etcd"),
+        Flag::new(
+            "to-original",
+            Kind::Bool,
+            "false",
+            "Drop all writes since the move from etcd, or since the last restore",
+        ),
         UNIT,
         MEMBER_WAL_DIR,
     ],

@@ -6,6 +6,10 @@ use etcd_migration::{DataPaths, EtcdVersion, Inspection, RollbackOptions, Rollba
 use crate::settings::Settings;
 use crate::{arguments, debian};
 
+/// A restore writes files of etcd, which the next start imports and keeps as the original ones.
+const ORIGINAL_DATA: &str =
+    "to the data of the last restore, or of the move if there was none, without the later writes";
+
 /// Turns this server's data directory into one of etcd, and says what to start.
 pub(crate) fn rollback(parsed: &ParsedArgs) -> Result<String, Failure> {
     let mut options = RollbackOptions::default();
@@ -51,18 +55,14 @@ fn convert(
     let Some(RollbackPlan { version, revision, suffix, last_entry, .. }) =
         etcd_migration::rollback(paths, options)?
     else {
-        let inspection = options.version.and_then(|_| Inspection::of(paths, usize::MAX).ok());
-        let found = inspection.and_then(|it| it.cluster_version);
-        ensure_version(paths, found.as_deref(), options.version)?;
-        return Ok(format!("{data_dir} has etcd's format already; nothing was changed\n"));
+        return already_converted(paths, options, settings);
     };
     // An interrupted rollback is finished for the version with which it began.
     if !options.is_dry_run {
         ensure_version(paths, version.as_deref(), options.version)?;
     }
-    let etcd = version.as_ref().map_or("the earlier etcd".to_owned(), |it| format!("etcd {it}"));
-    let data = revision
-        .map_or("without the writes since the move".to_owned(), |it| format!("at revision {it}"));
+    let etcd = etcd_name(version.as_deref());
+    let data = revision.map_or(ORIGINAL_DATA.to_owned(), |it| format!("at revision {it}"));
     if options.is_dry_run {
         let mut text = format!("{data_dir} can be rolled back to {etcd}, {data}\n");
         if let Some((term, index)) = last_entry {
@@ -72,7 +72,7 @@ fn convert(
     }
     let wal_dir = paths.wal_dir.as_ref().map(|it| format!(" --wal-dir {}", it.display()));
     let next = match settings {
-        Some(settings) => next_steps(settings, version.filter(|_| !options.to_original), &etcd),
+        Some(settings) => next_steps(settings, options, version.as_deref()),
         None => format!(
             "Do the same for all members. Then start {etcd} with its usual flags and --data-dir {data_dir}{}",
             wal_dir.unwrap_or_default()
@@ -84,10 +84,32 @@ fn convert(
     ))
 }
 
-/// `version` is the one that the data were converted for; `None` for the original files.
-fn next_steps(settings: &Settings, version: Option<String>, etcd: &str) -> String {
-    let flag = version.map_or("--to-original".to_owned(), |it| format!("--target-version {it}"));
-    let others = settings.command_for_others(&format!("rollback {flag}"), "");
+fn already_converted(
+    paths: &DataPaths,
+    options: &RollbackOptions,
+    settings: Option<&Settings>,
+) -> Result<String, Failure> {
+    let found = Inspection::of(paths, usize::MAX).ok().and_then(|it| it.cluster_version);
+    ensure_version(paths, found.as_deref(), options.version)?;
+    let version = options.version.or_else(|| found?.parse().ok()).map(|it| it.to_string());
+    let settings = settings.filter(|_| !options.is_dry_run);
+    let next = settings.map(|it| next_steps(it, options, version.as_deref()) + "\n");
+    let (data_dir, next) = (paths.data_dir.display(), next.unwrap_or_default());
+    Ok(format!("{data_dir} has etcd's format already; nothing was changed\n{next}"))
+}
+
+fn etcd_name(version: Option<&str>) -> String {
+    version.map_or("the earlier etcd".to_owned(), |it| format!("etcd {it}"))
+}
+
+/// `version` is that of the etcd to start, if it is known.
+fn next_steps(settings: &Settings, options: &RollbackOptions, version: Option<&str>) -> String {
+    let flag = match options.to_original {
+        true => " --to-original".to_owned(),
+        false => version.map(|it| format!(" --target-version {it}")).unwrap_or_default(),
+    };
+    let others = settings.command_for_others(&format!("rollback{flag}"), "");
+    let etcd = etcd_name(version);
     let install = match debian::has_package() {
         true => format!(". For Debian's, run:\n  {}{}", debian::INSTALL_ETCD, settings.and_start()),
         false => String::new(),
