@@ -31,7 +31,10 @@ pub(crate) fn has_package() -> bool {
 
 /// Checks that the installation of this server's package changes no setting. `None` if it leaves the unit as it is.
 pub(crate) fn check_installation(unit: &Unit) -> Option<Result<String, String>> {
-    let package = is_packaged(unit).then(unit_package)?.filter(|it| it != PACKAGE)?;
+    let package = unit_package().filter(|it| it != PACKAGE)?;
+    if !is_packaged(unit) {
+        return check_own_unit(unit).map(Err);
+    }
     let file = unit.file.display();
     let reason = if package.is_empty() || dpkg(&["--verify", &package])?.contains("/etcd.service") {
         format!("it would replace {file}, which is not as Debian ships it")
@@ -51,6 +54,17 @@ pub(crate) fn check_installation(unit: &Unit) -> Option<Result<String, String>> 
     Some(Err(format!(
         "{reason}. To keep your unit, run:\n  cp {file} /etc/systemd/system && systemctl daemon-reload"
     )))
+}
+
+/// The package leaves such a unit alone, but may bring a file that the unit reads. Returns what to do about that.
+fn check_own_unit(unit: &Unit) -> Option<String> {
+    let (settings, file) = (OWN_FILES[0], unit.file.display());
+    (unit.reads(settings) && !Path::new(settings).exists()).then(|| {
+        format!(
+            "it would create {settings}, which sets the data directory. Remove \
+             EnvironmentFile=-{settings} from {file} or its drop-in, and run `systemctl daemon-reload`"
+        )
+    })
 }
 
 fn changed_variables(unit: &Unit) -> Result<Vec<String>, Failure> {

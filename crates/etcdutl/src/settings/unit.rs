@@ -102,6 +102,11 @@ impl Unit {
             .ok_or_else(|| format!("the unit {name} runs {command:?}, which hides etcd's flags"))
     }
 
+    /// Whether this is one of its environment files.
+    pub(crate) fn reads(&self, path: &str) -> bool {
+        self.environment_files.iter().any(|file| file.split(' ').next() == Some(path))
+    }
+
     /// Whether this is the first of its environment files.
     pub(crate) fn reads_first(&self, path: &str) -> bool {
         self.environment_files.first().is_some_and(|file| file.split(' ').next() == Some(path))
