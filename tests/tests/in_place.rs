@@ -5,3 +5,4 @@ pub(crate) mod terminal;
 mod commands;
 mod kills;
 mod restores;
+mod units;

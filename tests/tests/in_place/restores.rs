@@ -5,7 +5,8 @@ use super::terminal::{command_after, home, paste};
 use etcd_tests::backup::Archive;
 use etcd_tests::operator::{add_wal_dir, assert_fails, etcdutl, lone_member, succeed};
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, ClusterConfig, Fixture, Member, Signal};
+use etcd_tests::wait::eventually;
+use etcd_tests::{Cluster, ClusterConfig, Fixture, Member, Release, Signal};
 use std::fs;
 
 const RESTORE: &str = "etcdutl member restore backup.db";
@@ -200,4 +201,135 @@ fn a_restore_keeps_which_etcd_the_data_came_from_and_guesses_none() {
     let said = succeed(&mut etcdutl("rollback --dry-run", &cluster.members[0]));
     assert!(said.contains("to etcd 3.5"), "{said}");
     assert_fails(&mut etcdutl("rollback", &cluster.members[1]), "give --target-version");
+}
+
+#[test]
+fn replaced_data_do_not_stand_in_for_unreadable_ones() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = lone_member(&fixture);
+    member.start_serving();
+    save(&member);
+    member.kill();
+    paste(&member, RESTORE).expect("a restore");
+    member.start_serving().add_member("http://127.0.0.1:1").expect("an addition");
+    eventually("a list of peers", || {
+        fs::read(member.data_dir.join("member/peers")).ok().filter(|it| !it.is_empty())
+    });
+    member.kill();
+    let state = member.data_dir.join("member/state");
+    fs::remove_dir_all(&state).and_then(|()| fs::create_dir(&state)).expect("an empty state");
+    assert!(paste(&member, RESTORE).expect_err("a refusal").contains("has peers"));
+    let two = format!("{}={},b=http://127.0.0.1:1", member.name, member.peer_url);
+    let printed = paste(&member, &format!("{RESTORE} --initial-cluster={two}")).expect("a restore");
+    assert!(!printed.contains("take the restore back"), "{printed}");
+}
+
+#[test]
+fn a_blank_host_that_has_joined_asks_for_the_members() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = pair();
+    cluster.start_all();
+    save(&cluster.members[0]);
+    cluster.members.iter_mut().for_each(Member::kill);
+    let member = &mut cluster.members[0];
+    member.delete_data();
+    member.set_flag("--initial-cluster-state", "existing");
+    assert!(paste(member, RESTORE).expect_err("a refusal").contains("with --initial-cluster"));
+}
+
+#[test]
+fn the_way_back_from_a_cluster_of_one_has_the_earlier_members() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = pair();
+    cluster.start_all();
+    save(&cluster.members[0]);
+    put(&cluster.members[0], "k1");
+    cluster.members.iter_mut().for_each(Member::kill);
+    let printed = serve_alone(&mut cluster.members[0]);
+    restore_both(&cluster, command_after(&printed, "take the restore back"));
+    assert_serve(&mut cluster, "k1");
+}
+
+/// Restores a cluster of one, and runs it once. Returns what the restore has printed.
+fn serve_alone(member: &mut Member) -> String {
+    let line = format!("{RESTORE} --initial-cluster={}={}", member.name, member.peer_url);
+    let printed = paste(member, &line).expect("a restore");
+    member.start_serving();
+    member.kill();
+    printed
+}
+
+#[test]
+fn a_member_that_has_used_the_revision_can_join_the_restored_ones() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
+    cluster.members.iter().for_each(save);
+    put(&cluster.members[0], "k0");
+    cluster.members.iter_mut().for_each(Member::kill);
+    let [first, second, late] = &mut cluster.members[..] else { unreachable!() };
+    serve_alone(late);
+    let printed = paste(first, RESTORE).expect("a restore");
+    follow(&printed, first, second).expect("a restore");
+    second.start();
+    first.start_serving();
+    put(first, "k1");
+    let refusal = follow(&printed, first, late).expect_err("a refusal");
+    paste(late, command_after(&refusal, "discards their writes")).expect("an empty member");
+    assert_eq!(keys(&late.start_serving()), "k1");
+}
+
+#[test]
+fn a_majority_of_etcd_3_4_counts_as_serving() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).default_timeouts());
+    cluster.members.iter_mut().for_each(|it| it.program = Some(Release::V3_4.server()));
+    cluster.start_all();
+    cluster.members[0].kill();
+    assert_fails(&mut on(&cluster.members[0], "force-new-cluster"), "still has a leader");
+    cluster.members[1].kill();
+    succeed(&mut on(&cluster.members[0], "force-new-cluster"));
+}
+
+#[test]
+fn a_lone_member_with_a_wal_dir_restores_its_own_directory() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = lone_member(&fixture);
+    add_wal_dir(&mut member);
+    member.start_serving().put("k1", "").expect("a put");
+    member.kill();
+    paste(&member, "etcdutl member restore $ETCD_DATA_DIR").expect("a restore");
+    assert_eq!(fs::read_dir(&member.data_dir).expect("a directory").count(), 2);
+    assert_eq!(keys(&member.start_serving()), "k1");
+}
+
+#[test]
+fn a_rollback_to_the_original_says_that_it_returns_to_a_restore() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = lone_member(&fixture);
+    member.start_serving().put("k1", "").expect("a put");
+    save(&member);
+    member.kill();
+    paste(&member, RESTORE).expect("a restore");
+    member.start_serving().put("k2", "").expect("a put");
+    member.kill();
+    let said = succeed(&mut etcdutl("rollback --to-original", &member));
+    assert!(said.contains("the data of the last restore"), "{said}");
+    assert_eq!(keys(&member.start_serving()), "k1");
 }
