@@ -127,7 +127,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_idle_member_sends_a_few_commands_at_once() {
         assert_eq!(batches_after(1, 0).await, FEW_COMMANDS);
-        assert_eq!(batches_after(480, 120).await, FEW_COMMANDS, "distant, on a slow processor");
+        // A distant member is idle even on a slow processor. Ten spaced batches fit into the rest of its latency.
+        assert_eq!(batches_after(480, 120).await, FEW_COMMANDS + 10);
     }
 
     #[tokio::test(start_paused = true)]
