@@ -126,6 +126,7 @@ impl Operator {
     }
 
     /// Takes a step, and does what its error says.
+    #[expect(clippy::print_stderr, reason = "the steps of a failed test are for a person")]
     fn take(&mut self, action: Action) {
         eprintln!("{action:?}");
         let Err(error) = self.attempt(action) else { return };
