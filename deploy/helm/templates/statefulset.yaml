@@ -135,11 +135,9 @@ spec:
             {{- if $suffix }}
             - name: ETCD_READ_REPLICA
               value: "true"
-            # A replica never starts a cluster, not even while the voters recover from a lost quorum.
+            # A replica never starts a cluster.
             - name: ETCD_INITIAL_CLUSTER_STATE
               value: existing
-            - name: ETCD_FORCE_NEW_CLUSTER
-              value: "false"
             {{- end }}
             {{- if not (toJson .Values.extraEnvVars | contains "ETCD_MAX_LEARNERS") }}
             # Ten read replicas and a new voter, so that adding replicas restarts no member.

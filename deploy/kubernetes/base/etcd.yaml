@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: e9f0ec92c5ef220b
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: c83d0459bb2f65a0
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

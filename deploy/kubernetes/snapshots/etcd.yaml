@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 96a7e4c6f587995b
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: c7c67bec52289d36
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 2d8584bdaad1e9f6
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5c1f12ddf2fcd016
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1

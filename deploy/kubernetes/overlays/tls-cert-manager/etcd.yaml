@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 930324b053544324
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: ccbad6473ea4ff13
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

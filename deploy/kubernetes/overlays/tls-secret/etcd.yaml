@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: d3b0f167eb622389
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: d19ad831cea8d7a4
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
