@@ -62,9 +62,10 @@ peer_url() {
 
 # set_members INITIAL_CLUSTER [VARIABLE=VALUE...]: what a pod reads at its next start. The last recovery stays in force.
 set_members() {
-  local kept=
+  local empty= kept=
   [[ $* = *POD_RECOVERY=* ]] || kept=$(recorded '{.data.POD_RECOVERY}') || return
-  set -- ETCD_INITIAL_CLUSTER_STATE=existing "ETCD_INITIAL_CLUSTER=$1" "${@:2}" ${kept:+"POD_RECOVERY=$kept"}
+  [[ $* =~ POD_(RECOVERY|EMPTY)= ]] || empty=$(recorded '{.data.POD_EMPTY}') || return
+  set -- ETCD_INITIAL_CLUSTER_STATE=existing "ETCD_INITIAL_CLUSTER=$1" "${@:2}" ${kept:+"POD_RECOVERY=$kept"} ${empty:+"POD_EMPTY=$empty"}
   kubectl create configmap "$STATEFULSET-members" "${@/#/--from-literal=}" --dry-run=client --output yaml | kubectl apply --filename -
 }
 recorded() { kubectl get configmap "$STATEFULSET-members" --ignore-not-found --output "jsonpath=$1"; }
@@ -84,13 +85,17 @@ metrics() (
     { echo "$1 does not answer, so its data cannot be compared" >&2; exit 1; }
 )
 
-# Prints for each pod that answers: its name, commit index, last index, revision, the backup's revision, its size and free space.
+# Prints for each pod: its name, commit index, last index, revision, the backup's revision, its size and free space.
+# A pod whose data are unknown has only its name, and is left out if its node is dead.
 survey_pods() {
-  local pod pods text
+  local node pod pods text
   pods=$(kubectl get pod "$STATEFULSET-"{{0..6},replica-{0..9}} --ignore-not-found --output jsonpath='{.items[*].metadata.name}') || return
   for pod in $pods; do
-    text=$(metrics "$pod") || continue
-    [[ $text = *etcd_raft_log_last_index* ]] || echo "$pod runs no member, so any data that it has cannot be compared" >&2
+    if ! text=$(metrics "$pod") || [[ $text != *etcd_raft_log_last_index* && $text != "this pod has no data"* ]]; then
+      node=$(kubectl get pod "$pod" --output jsonpath='{.spec.nodeName}') &&
+        [ "$(kubectl get "node/$node" --output jsonpath='{..conditions[?(.type=="Ready")].status}' 2>/dev/null)" = Unknown ] || echo "$pod"
+      continue
+    fi
     awk -v pod="$pod" '{ m[$1] = $2 } END { printf "%s %.0f %.0f %.0f %.0f %.0f %s\n", pod, m["etcd_server_proposals_committed_total"],
       m["etcd_raft_log_last_index"], m["etcd_debugging_mvcc_current_revision"], m["etcd_backup_newest_revision"],
       m["etcd_mvcc_db_total_size_in_use_in_bytes"], m["etcd_member_disk_free_bytes"] }' <<<"$text"
@@ -99,48 +104,76 @@ survey_pods() {
 
 # has_most POD SURVEY: a longer log counts only among equal commits, since a later leader may have replaced its end.
 has_most() {
-  local better
-  better=$(sort -k 2,2nr -k 3,3nr <<<"$2" | awk -v pod="$1" 'NR == 1 { best = $1; most = $2 " " $3; revision = $4 }
+  local reason
+  reason=$(sort -k 2,2nr -k 3,3nr <<<"$2" | awk -v pod="$1" 'NF == 1 { unknown = unknown " " $1; next }
+    !top { top = $2 " " $3; first = $1 } !best && $1 !~ /-replica-[0-9]$/ { best = $1 " (revision " $4 ")"; most = $2 " " $3 }
     $5 > backup { backup = $5 } $1 == pod { own = $2 " " $3; has = $4 }
-    END { if (!own) print "any other copy may have"; else if (own != most) print best " (revision " revision ") has"
-      else if (backup > has) print "the continuous backup has" }')
-  [ -z "$better" ] || refuse "$better more writes than $1; recover from that, or add --accept-loss"
+    END { more = " has more writes than " pod
+      if (own && own != most) print best more "; recover from that, or"
+      else if (unknown || !own) print "the data of" (unknown ? unknown : " " pod) " cannot be compared; mend those pods, or"
+      else if (backup > has) print "the continuous backup" more "; recover from that, or"
+      else if (own != top) print first more ", but is no voter; to take them from its replaced-N afterwards," }')
+  [ -z "$reason" ] || refuse "$reason add --accept-loss"
 }
 
-# begin_recovery POD SURVEY: checks that the pods can keep their data beside new ones, and prints the recovery's id.
-begin_recovery() {
-  local full
+# An earlier image would ignore a recovery, and its successor follow it on live data. A job asks it, since no pod may run.
+check_image() {
+  local help job pod=.spec.template.spec
   kubectl get statefulset "$STATEFULSET" --output yaml | grep POD_GRACE_SECONDS >/dev/null ||
     refuse "this needs chart 0.4: upgrade with --no-hooks first, or use the procedures of your release" || return
-  full=$(sort -k 6,6nr <<<"$2" | awk 'NR == 1 { size = $6 } NF == 7 && $7 < 2 * size { printf "%s ", $1 }')
-  [ -z "$full" ] || refuse "no room for twice the data in ${full% }: delete earlier replaced-N there, or run grow_volumes" || return
+  # Prints the fields of the StatefulSet at this path, as entries of a YAML map.
+  fields_at() { kubectl get statefulset "$STATEFULSET" --output "jsonpath=$(for key in "${@:2}"; do printf %s "$key: {$1.$key} , "; done)"; }
+  job="apiVersion: batch/v1
+kind: Job
+metadata: {name: $STATEFULSET-image}
+spec: {backoffLimit: 0, template: {metadata: {$(fields_at .spec.template.metadata annotations)}, spec: {
+  $(fields_at $pod serviceAccountName imagePullSecrets securityContext nodeSelector tolerations) restartPolicy: Never,
+  containers: [{$(fields_at "$pod.containers[0]" name image imagePullPolicy securityContext)
+    command: [/usr/local/bin/etcdctl, pod, --help], resources: {limits: {cpu: 100m, memory: 128Mi}}}]}}}"
+  help=$(WAIT_SECONDS=$((WAIT_SECONDS + 60)) run_job "$STATEFULSET-image" <<<"$job") && [[ $help = *POD_RECOVERY* ]] ||
+    refuse "the image does not start, or is older than the chart: correct it first"
+}
+
+# begin_recovery POD SURVEY [EXEMPT]: checks that the pods can keep their data beside new ones, and prints the recovery's id.
+begin_recovery() {
+  local full
+  full=$(sort -k 6,6nr <<<"$2" | awk -v exempt="${3-}" 'NR == 1 { size = $6 } $1 != exempt && NF == 7 && $7 < 2 * size { print $1 }' | sort | xargs)
+  [ -z "$full" ] || refuse "no room for twice the data in $full: delete earlier replaced-N there, or run grow_volumes" || return
   echo "$1.$(date -u +%Y%m%d-%H%M%S)"
 }
 
-# follows ID: the image of an earlier release would start on the earlier data.
-follows() {
-  kubectl logs "${1%.*}" | grep -F "$1" || { echo "${1%.*} has not started, or its image is older than the chart" >&2; return 1; }
+# follows ID: its pod has taken that step.
+follows() { kubectl logs "${1%.*}" | grep -F "$1" || { echo "${1%.*} has not started" >&2; return 1; }; }
+
+# any_serves POD...: a member serves without being ready after an alarm, and is ready without serving etcdctl after a
+# change of the password. This also succeeds if the pods cannot be read.
+any_serves() {
+  local pod pods
+  pods=$(kubectl get pod "$@" --ignore-not-found \
+    --output jsonpath='{range .items[*]}{.metadata.name}={.status.conditions[?(.type=="Ready")].status} {end}') || return 0
+  [[ $pods != *=True* ]] || return 0
+  for pod in $pods; do [[ $(metrics "${pod%=*}") = *etcd_raft* ]] && serves "${pod%=*}" && return; done &>/dev/null
+  return 1
 }
 
 # force_new_cluster POD [--accept-loss]: makes a cluster of that pod's data. Once that serves, the others set theirs aside.
 force_new_cluster() {
-  local forced id pod ready survey url VIA=$1
+  local forced id others survey url VIA=$1
   kubectl get "pod/$1" "pvc/data-$1" >/dev/null && url=$(peer_url "$1") && id=$(recorded '{.data.POD_RECOVERY}') &&
     forced=$(recorded '{.data.ETCD_FORCE_NEW_CLUSTER}') || return
   [[ $1 = "$STATEFULSET"-[0-6] ]] || refuse "$1 is no voter" || return
-  # Otherwise an earlier call was interrupted.
-  if [ "$forced ${id%.*}" != "true $1" ]; then
-    retry kubectl wait --for jsonpath='{.status.phase}'=Running "pod/$1" --timeout 5s &&
-      { WAIT_SECONDS=20 retry metrics "$1" 2>/dev/null || true; } && survey=$(survey_pods) &&
-      ready=$(kubectl get pod "$STATEFULSET-"{0..6} --ignore-not-found --output jsonpath='{..conditions[?(.type=="Ready")].status}') || return
-    # A member serves without being ready after an alarm, and is ready without serving etcdctl after a change of the password.
-    for pod in $(awk '$3 { print $1 }' <<<"$survey"); do ! serves "$pod" &>/dev/null || ready=True; done
-    [[ $ready != *True* ]] || refuse "a member is ready or serves, so the cluster has a quorum" || return
-    { [ "${2-}" = --accept-loss ] || has_most "$1" "$survey"; } && id=$(begin_recovery "$1" "$survey") &&
+  others=$(printf '%s\n' "$STATEFULSET-"{0..6} | grep -vx "$1")
+  if [ "$forced ${id%.*}" = "true $1" ]; then
+    ! any_serves $others || refuse "another voter serves, so call the interrupted recovery off: see runbook-lost-quorum.md" || return
+  else
+    check_image && retry kubectl wait --for jsonpath='{.status.phase}'=Running "pod/$1" --timeout 5s &&
+      { WAIT_SECONDS=20 retry metrics "$1" 2>/dev/null || true; } && survey=$(survey_pods) || return
+    ! any_serves "$1" $others || refuse "a member is ready or serves, so the cluster has a quorum" || return
+    { [ "${2-}" = --accept-loss ] || has_most "$1" "$survey"; } && id=$(begin_recovery "$1" "$survey" "$1") &&
       set_members "$1=$url" ETCD_FORCE_NEW_CLUSTER=true "POD_RECOVERY=$id" || return
   fi
   # No other member may run when the survivor restarts. Recording the members removes the flag.
-  set -- $(printf '%s\n' "$STATEFULSET-"{{0..6},replica-{0..9}} | grep -vx "$VIA")
+  set -- $others "$STATEFULSET-replica-"{0..9}
   replace_pods "$@" && kubectl delete pod "$VIA" --grace-period 30 --wait=false && retry follows "$id" && retry serves "$VIA" &&
     retry record_members && replace_pods "$@" && retry all_serve
 }
@@ -148,7 +181,10 @@ force_new_cluster() {
 # empty_member POD: it sets its data aside, and copies those of the leader. Another member must serve.
 empty_member() {
   local id survey VIA=$STATEFULSET-$((${1##*-} == 0))
-  survey=$(survey_pods) && id=$(begin_recovery "$1" "$survey") && record_members "POD_EMPTY=$id" && kubectl delete pod "$1"
+  id=$(recorded '{.data.POD_EMPTY}') || return
+  [[ -z $id || $id = "$1".* ]] || refuse "empty_member ${id%.*} has not finished: run that again first" || return
+  check_image && survey=$(survey_pods) && id=$(begin_recovery "$1" "$survey") && record_members "POD_EMPTY=$id" &&
+    kubectl delete pod "$1" && retry follows "$id" && retry record_members POD_EMPTY= && retry serves "$1"
 }
 
 # grow_volumes SIZE: grows the claims. A StatefulSet's size cannot change, so it is created anew around its pods.
@@ -230,7 +266,7 @@ try_restore() {
 # replace_volumes COMMAND...: the job that it prints restores beside the first member's data. Only then do all set theirs aside.
 replace_volumes() {
   local id survey url
-  VIA=$STATEFULSET-0 && url=$(peer_url "$VIA") && survey=$(survey_pods) && id=$(begin_recovery "$VIA" "$survey") || return
+  VIA=$STATEFULSET-0 && url=$(peer_url "$VIA") && check_image && survey=$(survey_pods) && id=$(begin_recovery "$VIA" "$survey") || return
   awk '$4 { print $1 " has revision " $4 ", which is set aside" }' <<<"$survey"
   # If this is interrupted, the pods must not found an empty cluster.
   { [ "$(recorded '{.data}')" ] || set_members "$VIA=$url"; } && stop_members || return

@@ -7,6 +7,28 @@ for secret in good bad; do kubectl create secret generic $secret --from-file $se
 runs_with() { prints "$2 true" kubectl get pod "$1" --output jsonpath='{..secretName} {..containerStatuses[0].started}'; }
 render --set tls.enabled=true,tls.clients=none,tls.peerSecret=good
 settled 3
+
+say "an interrupted recovery does not force a cluster that has healed"
+set_members "etcd-2=$(peer_url etcd-2)" ETCD_FORCE_NEW_CLUSTER=true POD_RECOVERY=etcd-2.interrupted
+refuses "another voter serves" force_new_cluster etcd-2
+record_members POD_RECOVERY=
+prints "" recorded '{.data.POD_RECOVERY}{.data.ETCD_FORCE_NEW_CLUSTER}'
+
+say "a request to empty a member stays until its pod has read it"
+record_members POD_EMPTY=etcd-2.interrupted
+record_members
+refuses "empty_member etcd-2 has not finished" empty_member etcd-1
+kubectl delete configmap etcd-members
+
+say "an earlier image is refused, and neither a replica nor a silent pod is passed over"
+with_earlier_image() {
+  kubectl() { command kubectl "$@" | sed 's/, and follows POD_RECOVERY//'; }
+  "$@"
+}
+refuses "older than the chart" with_earlier_image force_new_cluster etcd-2
+refuses "but is no voter" has_most etcd-0 $'etcd-0 5 5 2 0 1 9\netcd-replica-0 6 6 3 0 1 9'
+refuses "etcd-1 cannot be compared" has_most etcd-0 $'etcd-0 5 5 2 0 1 9\netcd-1'
+
 render --set tls.peerSecret=bad
 eventually runs_with etcd-2 bad
 
@@ -30,7 +52,7 @@ with_full_volumes() {
   curl() { command curl "$@" | sed 's/^etcd_member_disk_free_bytes .*/etcd_member_disk_free_bytes 1/'; }
   "$@"
 }
-refuses "no room for twice the data" with_full_volumes force_new_cluster etcd-2 --accept-loss
+refuses "no room for twice the data in etcd-0 etcd-1:" with_full_volumes force_new_cluster etcd-2 --accept-loss
 prints "" recorded '{.data}'
 
 say "a pod that does not end, as on a dead node, is named"
@@ -55,8 +77,9 @@ prints "$claims" uids pvc
 
 say "a later recovery overwrites nothing, and the lost write is taken from the earlier data"
 empty_member etcd-1
-settled 3
 [ -d "$late/replaced-2/member" ]
+prints "" recorded '{.data.POD_EMPTY}'
+settled 3
 kubectl exec etcd-1 -- etcdutl salvage /var/lib/etcd/replaced-1 --to /var/lib/etcd/old.db
 VIA=etcd-1 ctl undo newest --from-snapshot /var/lib/etcd/old.db --force --yes
 prints write ctl get newest --print-value-only

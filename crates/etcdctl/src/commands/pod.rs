@@ -51,7 +51,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) const POD: Command = Command {
     name: "pod",
     synopsis: "pod [flags] -- <server> [arguments]",
-    about: "Runs the server in a pod of the Helm chart",
+    // procedures.sh tells this image from earlier ones by the variable's name.
+    about: "Runs the server in a pod of the Helm chart, and follows POD_RECOVERY",
     is_hidden: true,
     action: run!(pod),
     flags: &[

@@ -56,6 +56,7 @@ fn follow_recovery(context: &Context, is_forced: bool) -> Result {
     let is_own = |id: &String| id.starts_with(&format!("{}.", names.name(*own)));
     if let Some(id) = env::var("POD_EMPTY").ok().filter(is_own) {
         volume.once(&id, || volume.set_aside())?;
+        log("info", "this member has been emptied", &[("recovery", &id)]);
     }
     // Until the forced member serves, the operator may still choose another one.
     let id = env::var("POD_RECOVERY").ok().filter(|id| is_own(id) || !is_forced);
