@@ -110,7 +110,8 @@ has_most() {
     $5 > backup { backup = $5 } $1 == pod { own = $2 " " $3; has = $4 }
     END { more = " has more writes than " pod
       if (own && own != most) print best more "; recover from that, or"
-      else if (unknown || !own) print "the data of" (unknown ? unknown : " " pod) " cannot be compared; mend those pods, or"
+      else if (unknown || !own)
+        print "the data of" (unknown ? unknown : " " pod) " cannot be compared, so a copy may have more writes than " pod "; mend those pods, or"
       else if (backup > has) print "the continuous backup" more "; recover from that, or"
       else if (own != top) print first more ", but is no voter; to take them from its replaced-N afterwards," }')
   [ -z "$reason" ] || refuse "$reason add --accept-loss"

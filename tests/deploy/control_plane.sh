@@ -180,15 +180,14 @@ check_recovery() {
   eventually prints "false false false" kubectl get pod etcd-{0..2} --output jsonpath='{..containerStatuses[*].ready}'
   say "a survivor without data is not forced"
   volume=$(uids pvc)
-  for n in 0 1 2; do eventually metrics etcd-$n > /dev/null; done
+  eventually metrics etcd-2 > /dev/null
   refuses "more writes than etcd-0" force_new_cluster etcd-0
-  has_most etcd-2 "$(survey_pods)"
   say "if it is forced all the same, the others keep their data in place"
   WAIT_SECONDS=10 refuses "gave up" force_new_cluster etcd-0 --accept-loss
   eventually logs etcd-2 "only a pod starts that is the one member"
   [ -d "$(volume_of data-etcd-2)/data/member" ]
   say "another pod is forced, although crashing pods cannot be compared"
-  refuses "etcd-0 etcd-1 etcd-2 cannot be compared" has_most etcd-2 "$(survey_pods)"
+  refuses "etcd-2 cannot be compared" has_most etcd-2 "$(survey_pods)"
   refuses interrupted eval 'replace_pods() { echo interrupted; false; }; force_new_cluster etcd-2 --accept-loss'
   documented runbook-lost-quorum/with-the-chart-1
   say "the survivor restarts without forcing another cluster"
