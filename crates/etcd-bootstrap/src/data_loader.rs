@@ -108,7 +108,7 @@ impl<'c> DataLoader<'c> {
     /// Converts a copy of etcd's data, if the directory has any. Finish that import before [`DataLoader::load`].
     ///
     /// # Errors
-    /// The data cannot be used or exceed the quota, or another member runs etcd. Nothing was changed.
+    /// The data cannot be used or exceed the quota. Nothing was changed.
     pub fn prepare_import(&self) -> BoxFuture<'_, Result<Option<Import>, Error>> {
         Box::pin(async move {
             let options = ImportOptions {

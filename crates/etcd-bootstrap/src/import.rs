@@ -68,7 +68,6 @@ impl Import {
         let Some(directory) = found else { return Ok(None) };
         check_cluster_version(directory.cluster_version().and_then(Version::parse))?;
         let own = directory.identity();
-        peer_client::ensure_no_etcd(dialer, &others(directory.members(), own.member)).await?;
         let staged = blocking(move || {
             let staged = directory.stage()?;
             staged.check_quota(quota_bytes).map(|()| staged)
