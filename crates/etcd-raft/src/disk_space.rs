@@ -9,7 +9,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// How long after a refusal dropped commands are explained with it.
+/// For this long after the leader has refused a command for lack of space, dropped commands are
+/// attributed to that lack.
 const REFUSAL_LIFETIME: Duration = Duration::from_secs(5);
 
 /// The `context` of a heartbeat's response if the member has too little space to lead.
@@ -45,8 +46,8 @@ struct Shared {
     refused: Mutex<Option<Instant>>,
 }
 
-/// The bytes of entries that a member takes while its disk is full. If all disks are, the entries that
-/// free space must get a quorum.
+/// The bytes of entries that a member still accepts while its disk is full. Without them, a cluster
+/// whose disks are all full could not commit the entries that free space.
 #[derive(Default)]
 struct Allowance {
     /// The free bytes at the last measurement. A quarter of them is allowed.
@@ -63,7 +64,7 @@ impl DiskSpaces {
         self.shared.own.send_replace(space);
     }
 
-    /// Sets the allowance, which starts anew unless the disk is full.
+    /// Records the free bytes. Unless the disk is full, the whole allowance is available again.
     pub(crate) fn set_free_bytes(&self, bytes: u64) {
         let mut allowance = self.shared.allowance.lock();
         allowance.free = Some(bytes);
@@ -76,7 +77,8 @@ impl DiskSpaces {
         self.shared.allowance.lock().free
     }
 
-    /// Whether this member may take entries of this length. On a full disk they then count as taken.
+    /// Whether this member may append entries of this length. If so, and the disk is full, they are
+    /// deducted from the allowance.
     pub(crate) fn admit(&self, bytes: impl FnOnce() -> usize) -> bool {
         self.own() != DiskSpace::Full
             || match bytes() {
@@ -123,8 +125,8 @@ impl DiskSpaces {
         *self.shared.refused.lock() = Some(Instant::now());
     }
 
-    /// Whether the leader refused one recently.
-    pub(crate) fn was_refused(&self) -> bool {
+    /// Whether the leader has recently refused a command for lack of space.
+    pub(crate) fn has_recent_refusal(&self) -> bool {
         self.shared.refused.lock().is_some_and(|refused| refused.elapsed() < REFUSAL_LIFETIME)
     }
 }
@@ -176,10 +178,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_refusal_is_recent_for_its_lifetime() {
         let disk_spaces = DiskSpaces::default();
-        assert!(!disk_spaces.was_refused());
+        assert!(!disk_spaces.has_recent_refusal());
         disk_spaces.record_refusal();
-        assert!(disk_spaces.was_refused());
+        assert!(disk_spaces.has_recent_refusal());
         tokio::time::advance(REFUSAL_LIFETIME).await;
-        assert!(!disk_spaces.was_refused());
+        assert!(!disk_spaces.has_recent_refusal());
     }
 }

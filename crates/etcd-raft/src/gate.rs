@@ -51,18 +51,21 @@ impl Remote {
     pub(crate) fn new(id: MemberId, handshake: Option<&Handshake>) -> Remote {
         let record = handshake.map(|it| it.record);
         let incarnation = Handshake::incarnation(handshake);
-        // Such a member refuses probes. It only asks for a rejoin point, and gets no requests on its streams.
+        // A rejoining member of an earlier release refuses probes, so it cannot be verified. That
+        // is safe: it only asks for a rejoin point, and gets no requests on its streams.
         let is_exempt = incarnation == Incarnation::EARLIER_RELEASE
             && record.is_some_and(|it| matches!(it.status, MemberStatus::Rejoining { .. }));
         Remote { id, record, incarnation: (!is_exempt).then_some(incarnation) }
     }
 
-    /// The sender of a request on a stream that this member has opened, and checks by itself.
+    /// The other end of a stream that this member has opened. It has no record or incarnation to
+    /// check, since the task of that stream checks them.
     pub(crate) fn dialed(id: MemberId) -> Remote {
         Remote { id, record: None, incarnation: None }
     }
 
-    /// What must be verified.
+    /// The member and the process that the other end claims to be; `None` if that need not be
+    /// verified.
     pub(crate) fn claim(&self) -> Option<Claim> {
         Some((self.id, self.incarnation?))
     }
@@ -190,7 +193,7 @@ impl Gate {
     }
 
     /// Stores [`Gate::copied_at`] durably.
-    pub(crate) async fn record_copy(&self, index: u64) {
+    pub(crate) async fn record_unconfirmed_snapshot(&self, index: u64) {
         let value = Bytes::copy_from_slice(&index.to_be_bytes());
         self.log.write(LogOperation::Mark { name: COPIED_AT, value }).await;
     }
@@ -234,8 +237,9 @@ impl Gate {
         });
     }
 
-    /// Stores a status that is certain. A reported removal may be a mistake: of a forced member, or about an earlier
-    /// member with this id.
+    /// Stores the record, unless this process may be an old copy, or the status is `Removed`. A
+    /// reported removal may be wrong: it may come from a member that was forced into a new cluster,
+    /// or concern an earlier member with this id.
     pub(crate) fn save(&self, record: StatusRecord) {
         if record.status != MemberStatus::Removed && !self.may_be_old_copy(record.status) {
             self.log.submit(record.save());
@@ -262,7 +266,7 @@ impl Gate {
             binds_terms: true,
             knows_roles: true,
             incarnation: self.incarnations.own,
-            is_copy: self.incarnations.is_refused.load(Relaxed),
+            is_refused_as_copy: self.incarnations.is_refused_as_copy.load(Relaxed),
         }
     }
 
@@ -431,14 +435,15 @@ impl Gate {
             self.observe(Event::Removed);
         }
         if status.code() == Code::Unauthenticated && status.message().starts_with(ANOTHER_PROCESS) {
-            self.incarnations.is_refused.store(true, Relaxed);
+            self.incarnations.is_refused_as_copy.store(true, Relaxed);
         }
     }
 
-    /// Notes a stream to this process. Its own do not count: a copy may reach itself at a URL on `localhost`.
+    /// Notes that a member has dialed this process. Streams from its own id do not count: a copy
+    /// may reach itself at a URL on `localhost`.
     pub(crate) fn record_dialed(&self, by: MemberId) {
         if by != self.member {
-            self.incarnations.is_refused.store(false, Relaxed);
+            self.incarnations.is_refused_as_copy.store(false, Relaxed);
             let _ = self.incarnations.dialed.set(());
         }
     }
@@ -487,7 +492,9 @@ impl Gate {
         }
     }
 
-    /// Completes the members of a log that is still being received, since its leader may be unable to dial this member.
+    /// The members of the log. While that does not name this member, or this member may not
+    /// campaign, all others that it knows of are added: the leader may be among them, and be unable
+    /// to dial this member.
     pub(crate) fn members_to_dial(&self, mut in_log: Addresses) -> Addresses {
         if !in_log.contains_key(&self.member.0) || !self.status().may_campaign() {
             let state = self.state.lock();

@@ -167,7 +167,8 @@ impl Shared {
         metadata
     }
 
-    /// As [`Shared::admit`] up to the gate, without a reason.
+    /// Whether a request is addressed to this member, and is a probe or comes from a verified
+    /// process. Unlike [`Shared::admit`], it does not pass the handshake to the gate.
     async fn may_upgrade(&self, request: &Parts) -> bool {
         let own = Identity { member: self.handler.member, cluster: self.cluster };
         let Some(from) = calling_member(&request.headers, own) else { return false };
@@ -176,7 +177,8 @@ impl Shared {
         is_probe(&metadata) || self.verify(&metadata, request.extensions.get()).await.is_ok()
     }
 
-    /// Checks a stream whose address is right. `connection` is for the log.
+    /// Verifies the sender of a stream that has passed [`Shared::check_address`], and passes its
+    /// handshake to the gate. `connection` is for the log.
     async fn admit(
         &self,
         metadata: &MetadataMap,
@@ -203,8 +205,8 @@ impl Shared {
         let remote = Remote::new(sender(metadata), handshake.as_ref());
         self.handler.peers.gate().check_removed(&remote)?;
         let Some(claim) = remote.claim() else { return Ok(()) };
-        let was_refused = handshake.is_some_and(|it| it.is_copy);
-        self.verifier.verify(claim, was_refused, via.map_or("", Connection::address)).await
+        let is_refused_as_copy = handshake.is_some_and(|it| it.is_refused_as_copy);
+        self.verifier.verify(claim, is_refused_as_copy, via.map_or("", Connection::address)).await
     }
 
     fn pass_gate(&self, metadata: &MetadataMap) -> Result<Remote, Status> {

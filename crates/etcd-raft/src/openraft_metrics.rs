@@ -45,8 +45,9 @@ impl OpenRaftMetrics {
 }
 
 impl ServerMetrics {
-    /// Openraft's time of the last contact with the leader changes with every append. One task leaves that out, so
-    /// that the others are not woken.
+    /// Starts a task that signals only changes of the vote, the role, the leader and the members.
+    /// Openraft's own signal fires at every append, for the time of the last contact with the
+    /// leader.
     pub(crate) fn start(raft: &OpenRaft, thread: &Handle) -> ServerMetrics {
         let (changed, changes) = watch::channel(());
         let mut all = Latest { metrics: raft.server_metrics(), changes: None };
@@ -55,7 +56,8 @@ impl ServerMetrics {
             (it.vote, it.state, it.current_leader, memberships.map(|it| *it.log_id()))
         };
         let mut last = all.read_and_update(essence);
-        // It ends with openraft, which tells the others that raft has stopped.
+        // The task ends with openraft. That drops `changed`, which tells its receivers that raft
+        // has stopped.
         thread.spawn(async move {
             while all.changed().await.is_ok() {
                 let next = all.read_and_update(essence);

@@ -97,7 +97,8 @@ struct KnownPeers {
     acknowledged: HashMap<u64, AcknowledgedLog>,
     /// The latest stream of entries to each.
     appends: HashMap<u64, AbortOnDrop>,
-    /// Alive while the latest request for a vote has no response.
+    /// For each member, a reference that can be upgraded while the latest request for its vote has
+    /// no response.
     votes: HashMap<u64, Weak<()>>,
 }
 
@@ -211,6 +212,7 @@ impl Peers {
         };
         // A leader would close the stream at a ping of a member that has just removed itself.
         let may_ping = purpose != Purpose::Change;
+        let is_for_heartbeats = purpose == Purpose::Control;
         let options = ConnectionOptions {
             route: self.route(member, urls),
             connector: Connector {
@@ -222,7 +224,8 @@ impl Peers {
             ping_interval: may_ping.then_some(shared.timing.heartbeat_interval),
             reverse: shared.reverse.clone(),
             reverse_after,
-            handler: (purpose == Purpose::Control).then(|| self.request_handler()),
+            is_for_heartbeats,
+            handler: is_for_heartbeats.then(|| self.request_handler()),
             metrics: shared.metrics.peer(MemberId(member)),
         };
         PeerConnection::new(options, since, &shared.tasks)

@@ -506,7 +506,7 @@ impl<R: Send + 'static> Raft<R> {
 
     /// Whether the leader has recently dropped commands of this member for lack of disk space.
     pub fn lacks_disk_space(&self) -> bool {
-        self.shared.peers.disk_spaces().was_refused()
+        self.shared.peers.disk_spaces().has_recent_refusal()
     }
 
     /// Stops the consensus. Pending calls fail with `Stopped`.
@@ -515,7 +515,7 @@ impl<R: Send + 'static> Raft<R> {
         self.shared.waiters.clear();
         self.shared.stop_openraft().await;
         self.shared.tasks.stopped().await;
-        // Some callers may have come after the first time.
+        // Callers may have been added since the first `clear`.
         self.shared.waiters.clear();
     }
 
@@ -523,7 +523,8 @@ impl<R: Send + 'static> Raft<R> {
     /// [`Error::Damaged`] the member must not vote again before it has rejoined: see [`crate::mark_rejoining`].
     pub async fn failed(&self) -> Error {
         let shared = &self.shared;
-        // The metrics with the error change with every entry, so this waits for the end of others.
+        // The error is in the full metrics, but those change with every entry. So wait for the end
+        // of the server metrics, which rarely change.
         let mut servers = shared.leader.servers.clone();
         tokio::select! {
             () = servers.ended() => {}

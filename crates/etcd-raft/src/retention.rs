@@ -75,8 +75,9 @@ pub(crate) async fn purge_log(raft: OpenRaft, log: LogStore, peers: Peers, catch
     }
 }
 
-/// The oldest entry that a leader keeps for a follower that lacks it. Like etcd it keeps `commands`, which do not reach
-/// back beyond the entry `by_count`. It keeps more while they are cheaper than the snapshot of a large state.
+/// The oldest entry that a leader keeps for a follower that lacks it. Like etcd it keeps the last
+/// `commands` commands, but none before the entry `by_count`. With a large state it keeps entries
+/// of up to half the state's size, since they are cheaper to send than a snapshot.
 fn first_affordable(log: &LogStore, by_count: u64, commands: u64) -> u64 {
     let first = log.first_to_keep(CATCH_UP_BYTES, commands).max(by_count);
     match log.retention_pins().state_bytes() / 2 {

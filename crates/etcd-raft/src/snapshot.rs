@@ -57,7 +57,8 @@ impl ScratchDirectory {
 
 impl Drop for ScratchDirectory {
     fn drop(&mut self) {
-        // An installed one was moved. If it cannot be removed, the next start does it.
+        // The directory is gone if its snapshot was installed. After any other failure the next
+        // start removes it.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }

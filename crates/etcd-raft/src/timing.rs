@@ -19,9 +19,10 @@ const CONNECT_ROUND_TRIPS: u32 = 4;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Timing {
     pub(crate) heartbeat_interval: Duration,
-    /// A follower that hears no leader campaigns after one to two of them. For one it refuses other candidates.
+    /// A follower that hears no leader campaigns after one to two election timeouts. During the
+    /// first it refuses other candidates.
     pub(crate) election_timeout: Duration,
-    /// Whether it asks for pre-votes first.
+    /// Whether a member asks for pre-votes before it campaigns.
     pub(crate) pre_vote: bool,
 }
 
@@ -78,18 +79,20 @@ impl Timing {
         self.election_timeout * 3
     }
 
-    /// How long after its last heartbeat a leader has failed whose port refuses connections.
+    /// A leader whose port refuses connections counts as failed this long after its last heartbeat.
     pub(crate) fn leader_failed_after(self) -> Duration {
         self.heartbeat_interval * 2
     }
 
-    /// When another follower agrees with that. The last heartbeat may have reached it later.
+    /// After this long without a heartbeat, a follower agrees with a candidate that the leader has
+    /// failed. It is shorter than [`Timing::leader_failed_after`], since the last heartbeat may
+    /// have reached this follower later.
     pub(crate) fn heartbeat_overdue_after(self) -> Duration {
         self.heartbeat_interval * 3 / 2
     }
 
-    /// How long a leader may take to apply an entry that a voter has applied within `others_took`, after this many
-    /// hand-overs for applies that ended after all.
+    /// How long a leader may take to apply an entry that a voter has applied within `others_took`.
+    /// It grows with the hand-overs for applies that turned out to be slow, not stuck.
     pub(crate) fn apply_timeout(self, others_took: Duration, hand_overs: u32) -> Duration {
         self.election_timeout * 4 * backoff(hand_overs.min(2)) + others_took * 2
     }
@@ -158,13 +161,15 @@ impl Timing {
         self.leader_timeout() + (round_trip * 2).min(self.max_wait())
     }
 
-    /// A write that takes longer hangs. Such a member gets no snapshot, and no log is kept for it. This also limits
-    /// calls on streams without keep-alives, whose responses may wait for the disk.
+    /// A disk counts as hung if a write takes longer. Its member gets no snapshot, and no log is
+    /// kept for it. This also limits calls on streams without keep-alives, whose responses may wait
+    /// for the disk.
     pub(crate) fn disk_timeout(self) -> Duration {
         self.election_timeout * 5
     }
 
-    /// Bounds work that goes on while others are tried: an attempt to connect, a vote, the confirmation of a read.
+    /// The final timeout of an attempt that keeps running beside its retries: to connect, to get a
+    /// vote, or to confirm a read.
     pub(crate) fn max_wait(self) -> Duration {
         SLOW_HANDSHAKE + self.election_timeout * 10
     }

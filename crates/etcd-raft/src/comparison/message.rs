@@ -10,9 +10,10 @@ use crate::state_machine::checksum::Checksum;
 
 /// The context of the request.
 const CHECKSUM: &[u8] = b"Checksum";
-/// The bits of `reject_hint` in the request, and in the response. Release 0.1.3 neither sets nor reads them.
+/// Flags in `reject_hint`: the first in the request, the others in the response. Release 0.1.3
+/// neither sets nor reads them.
 const NEEDS_RESTART: u64 = 1;
-const IS_COPY: u64 = 2;
+const IS_FROM_SNAPSHOT: u64 = 2;
 const HAS_DIFFERENCE: u64 = 4;
 
 /// The request.
@@ -20,17 +21,18 @@ const HAS_DIFFERENCE: u64 = 4;
 pub(crate) struct ChecksumRequest {
     /// The last entry that the sender has applied.
     pub(crate) index: u64,
-    /// Whether the sender's checksum covers its state only if the leader starts all checksums again.
+    /// Whether the sender's checksum does not cover its state, so that the leader must restart the
+    /// checksums of all members.
     pub(crate) needs_restart: bool,
 }
 
 /// The response.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ChecksumResponse {
-    /// After the requested entry, or else after the last applied one.
+    /// The checksum after the requested entry, or else after the last applied one.
     pub(crate) checksum: Option<Checksum>,
     /// Whether the state came with a snapshot, and has not been confirmed since.
-    pub(crate) is_copy: bool,
+    pub(crate) is_from_snapshot: bool,
     /// Whether the member has a state, knows of a different one, and has not been confirmed since.
     pub(crate) has_difference: bool,
     /// The term in which the member leads.
@@ -63,7 +65,7 @@ impl ChecksumResponse {
             context: context.unwrap_or_default(),
             term: self.led_term.unwrap_or(0),
             commit: self.last_index,
-            reject_hint: u64::from(self.is_copy) * IS_COPY
+            reject_hint: u64::from(self.is_from_snapshot) * IS_FROM_SNAPSHOT
                 + u64::from(self.has_difference) * HAS_DIFFERENCE,
             ..ping_request()
         }
@@ -72,7 +74,7 @@ impl ChecksumResponse {
     pub(crate) fn from_wire(message: &Message) -> ChecksumResponse {
         ChecksumResponse {
             checksum: Checksum::from_bytes(&message.context),
-            is_copy: message.reject_hint & IS_COPY != 0,
+            is_from_snapshot: message.reject_hint & IS_FROM_SNAPSHOT != 0,
             has_difference: message.reject_hint & HAS_DIFFERENCE != 0,
             led_term: Some(message.term).filter(|term| *term > 0),
             last_index: message.commit,

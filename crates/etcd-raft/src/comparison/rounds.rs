@@ -51,8 +51,10 @@ struct Responses {
     reports: Vec<Report>,
     voters: usize,
     has_heard_leader: bool,
-    /// Whether a voter has reported a difference that concerns this member. A copy shares the dispute of its original. A
-    /// voter that is behind may be the only one that can see the difference, and it may be waiting for a snapshot.
+    /// Whether a voter has reported a difference that concerns this member. It does if this
+    /// member's state came with a snapshot, since the sender's may be the disputed one. It also
+    /// does if the voter's log ends at or before the compared entry: that voter may be the only one
+    /// that can see the difference, and it may be waiting for a snapshot.
     has_heard_difference: bool,
 }
 
@@ -105,7 +107,7 @@ impl Rounds {
         }
         tracing::info!("starting the checksums again; each member hashes its data");
         let write = Commit::begin(raft, Bytes::from_static(RESTART_ENTRY), term).await.result();
-        // An entry that is late is still applied, unless the term ends.
+        // A timeout counts as success: the entry will still be applied, unless the term ends.
         if !matches!(timeout(timing.leader_timeout(), write).await, Ok(ForwardResult::Refused)) {
             *restarted = Some((term, start));
         }
@@ -123,7 +125,7 @@ impl Rounds {
             members
         });
         let (voters, has_heard_leader) = (others.len(), leader == Some(member));
-        let report = Report { checksum: own, is_copy: self.checksum.is_copy() };
+        let report = Report { checksum: own, is_from_snapshot: self.checksum.is_from_snapshot() };
         let reports = Vec::from_iter(others.remove(&member).map(|_| report));
         let mut heard =
             Responses { reports, voters, has_heard_leader, has_heard_difference: false };
@@ -145,12 +147,17 @@ impl Rounds {
             }
             let Some((id, response)) = pending.next().await else { return Ok(heard) };
             let Some(response) = response else { continue };
-            let ChecksumResponse { checksum, is_copy, has_difference, led_term, last_index } =
-                response;
+            let ChecksumResponse {
+                checksum,
+                is_from_snapshot,
+                has_difference,
+                led_term,
+                last_index,
+            } = response;
             heard.has_heard_difference |=
-                has_difference && (report.is_copy || last_index <= own.index);
+                has_difference && (report.is_from_snapshot || last_index <= own.index);
             heard.has_heard_leader |= leader == Some(id);
-            heard.reports.extend(checksum.map(|checksum| Report { checksum, is_copy }));
+            heard.reports.extend(checksum.map(|checksum| Report { checksum, is_from_snapshot }));
             if let Some(term) = led_term
                 && let Some(reason) = self.contradiction(own, id, term, last_index).await
             {
@@ -165,7 +172,8 @@ impl Rounds {
         if is_confirmed {
             self.checksum.confirm(own);
         }
-        // A difference does not end because the other side is silent.
+        // A known difference lasts until this state is confirmed, even if the member that differs
+        // no longer responds.
         let agreement = match (self.comparisons.latest().agreement, tally(own, reports, *voters)) {
             (Agreement::Disputed, _) | (_, Agreement::Disputed) if !is_confirmed => {
                 Agreement::Disputed
@@ -179,7 +187,7 @@ impl Rounds {
             begun: None,
             agreement,
             is_confirmed,
-            is_copy: self.checksum.is_copy(),
+            is_from_snapshot: self.checksum.is_from_snapshot(),
         }
     }
 
@@ -209,8 +217,9 @@ impl Rounds {
         }
     }
 
-    /// Why this member cannot share its past with the leader of `term`. Old copies of data directories can use a term
-    /// twice, and then no entry may be left at which to compare checksums.
+    /// Describes the evidence, if any, that this member and the leader of `term` have different
+    /// histories. Old copies of data directories can use a term twice, and then no entry may be
+    /// left at which to compare checksums.
     async fn contradiction(
         &self,
         own: Checksum,

@@ -15,7 +15,8 @@ use crate::openraft_metrics::OpenRaftMetrics;
 use crate::openraft_types::{TypeConfig, addresses};
 use crate::outbound::{Peers, Purpose};
 
-/// This many questions are answered at once, and as many wait. A leader has one for each member that needs a snapshot.
+/// The most concurrent checks of whether a snapshot may be sent, and the length of their queue. A
+/// leader needs one for each member that waits for a snapshot.
 pub(super) const MAX_QUESTIONS: usize = 16;
 
 pub(super) struct SnapshotGuard {
@@ -47,7 +48,7 @@ impl SnapshotGuard {
         let differs = theirs.checksum.is_some_and(|theirs| {
             self.checksum.up_to(theirs.index).is_some_and(|own| own.differs_from(theirs))
         });
-        Some(!theirs.is_copy && (theirs.has_difference || differs))
+        Some(!theirs.is_from_snapshot && (theirs.has_difference || differs))
     }
 
     /// Whether a quorum of the other voters responds, and stores all entries that this leader has now, within the time

@@ -10,14 +10,15 @@ use crate::state_machine::checksum::Checksum;
 pub(crate) struct Report {
     pub(crate) checksum: Checksum,
     /// Whether its state came with a snapshot, and has not been confirmed since.
-    pub(crate) is_copy: bool,
+    pub(crate) is_from_snapshot: bool,
 }
 
-/// `reports` has one for each voter that has a checksum, this member included if it votes. Only states that are no
-/// copies count against `own`, so a member whose state a majority has is never stopped.
+/// Judges `own` by the reports of all voters that have a checksum, this member included if it
+/// votes. States from snapshots do not count against `own`, so a member whose state a majority has
+/// is never stopped.
 pub(crate) fn tally(own: Checksum, reports: &[Report], voters: usize) -> Agreement {
     let differing = || reports.iter().filter(|it| it.checksum.differs_from(own));
-    let witnesses = || differing().filter(|it| !it.is_copy).map(|it| it.checksum);
+    let witnesses = || differing().filter(|it| !it.is_from_snapshot).map(|it| it.checksum);
     let have_majority = |view: fn(Checksum) -> Checksum| {
         let others = || witnesses().map(view).filter(|it| it.differs_from(view(own)));
         others().any(|one| others().filter(|other| *other == one).count() > voters / 2)
@@ -37,9 +38,9 @@ pub(crate) fn tally(own: Checksum, reports: &[Report], voters: usize) -> Agreeme
     }
 }
 
-/// Whether no other state can be the better one. Copies count only if all voters agree.
+/// Whether all voters have `own`, or a majority has it without counting states from snapshots.
 pub(crate) fn is_confirmed(own: Checksum, reports: &[Report], voters: usize) -> bool {
-    holders(own, reports).filter(|it| !it.is_copy).count() > voters / 2
+    holders(own, reports).filter(|it| !it.is_from_snapshot).count() > voters / 2
         || holders(own, reports).count() >= voters.max(1)
 }
 
@@ -59,7 +60,9 @@ mod tests {
     /// A negative sum stands for a copy.
     fn reports(sums: &[i64]) -> Vec<Report> {
         let checksum = |sum: &i64| Checksum { sum: sum.unsigned_abs(), ..OWN };
-        sums.iter().map(|sum| Report { checksum: checksum(sum), is_copy: *sum < 0 }).collect()
+        sums.iter()
+            .map(|sum| Report { checksum: checksum(sum), is_from_snapshot: *sum < 0 })
+            .collect()
     }
 
     fn of(sums: &[i64], voters: usize) -> Agreement {
@@ -82,9 +85,10 @@ mod tests {
     #[test]
     fn a_member_that_is_far_behind_decides_by_its_first_sum() {
         let other = Checksum { first_sum: 5, sum: 2, ..OWN };
-        let with_third = |checksum, is_copy| {
-            let [own, other] = [OWN, other].map(|checksum| Report { checksum, is_copy: false });
-            tally(OWN, &[own, other, Report { checksum, is_copy }], 3)
+        let with_third = |checksum, is_from_snapshot| {
+            let [own, other] =
+                [OWN, other].map(|checksum| Report { checksum, is_from_snapshot: false });
+            tally(OWN, &[own, other, Report { checksum, is_from_snapshot }], 3)
         };
         assert_eq!(with_third(Checksum { index: 3, ..other }, false), Outvoted);
         assert_eq!(with_third(Checksum { index: 3, ..other }, true), Undecided);
@@ -108,7 +112,8 @@ mod tests {
             Checksum { index: 8, ..other },
             Checksum { covers: Covers::OnlyEntries, ..other },
         ] {
-            let reports = [OWN, other, other].map(|checksum| Report { checksum, is_copy: false });
+            let reports =
+                [OWN, other, other].map(|checksum| Report { checksum, is_from_snapshot: false });
             assert_eq!(tally(OWN, &reports, 3), Unknown);
         }
     }

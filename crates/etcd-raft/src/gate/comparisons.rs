@@ -19,7 +19,8 @@ pub enum Agreement {
     Agreed,
     /// No majority can have this state, because too many voters have other ones. The state must not be served.
     Disputed,
-    /// A majority without copies has another one. The member fails with [`Error::Damaged`](crate::Error::Damaged).
+    /// A majority has another one, without counting states from snapshots. The member fails with
+    /// [`Error::Damaged`](crate::Error::Damaged).
     Outvoted,
     /// A voter has another one, but a majority may have this one: the remaining voters are down, are too far behind, or
     /// have copied their states. The member keeps serving, and an operator should be told.
@@ -41,10 +42,11 @@ pub(crate) struct Comparison {
     /// `None` before the first round.
     pub(crate) begun: Option<Instant>,
     pub(crate) agreement: Agreement,
-    /// Whether a majority without copies has this member's checksum, or all voters have it.
+    /// Whether all voters have this member's checksum, or a majority has it without counting states
+    /// from snapshots.
     pub(crate) is_confirmed: bool,
     /// Whether this member's state came with a snapshot, and has not been confirmed since.
-    pub(crate) is_copy: bool,
+    pub(crate) is_from_snapshot: bool,
 }
 
 impl Comparison {
@@ -53,21 +55,23 @@ impl Comparison {
         begun: None,
         agreement: Agreement::Unknown,
         is_confirmed: false,
-        is_copy: false,
+        is_from_snapshot: false,
     };
 }
 
 /// The id of a member that needs a snapshot, and the sender of whether it may get one.
 pub(crate) type SnapshotQuestion = (u64, oneshot::Sender<bool>);
 
-/// The handle of the tasks that compare. Without them no call waits. Cheap to clone.
+/// The handle of the tasks that compare checksums. If they do not run, all calls return at once.
+/// Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Comparisons {
     /// Begins a round at once.
     pub(crate) wanted: Arc<Notify>,
     /// One more than the highest index at which a member has said that its checksum does not cover its state.
     uncovered_end: Arc<AtomicU64>,
-    /// When a round was last asked for that has not ended in time.
+    /// The start of the last call of [`Comparisons::fresh`] that timed out. Rounds that began
+    /// earlier no longer confirm the state.
     outdated_before: Arc<Mutex<Option<Instant>>>,
     latest: watch::Receiver<Comparison>,
     snapshot_questions: mpsc::Sender<SnapshotQuestion>,
@@ -98,8 +102,8 @@ impl Comparisons {
         self.latest().agreement
     }
 
-    /// The result of a new round, or else the last one. It waits long only if it knows of a difference, since the
-    /// quorum may depend on the caller.
+    /// Starts a round and returns its result, or the previous result after a timeout. The timeout
+    /// is short unless a difference is known, since the quorum may depend on the caller.
     pub(crate) async fn fresh(&self, timing: Timing) -> Agreement {
         let now = Some(Instant::now());
         self.wanted.notify_one();

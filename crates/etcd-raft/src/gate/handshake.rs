@@ -29,9 +29,10 @@ pub(crate) struct Handshake {
     /// The sender's process.
     #[serde(default)]
     pub(crate) incarnation: Incarnation,
-    /// Whether a member has refused the sender as a copy. The receiver may have restarted since, or be another one.
-    #[serde(default)]
-    pub(crate) is_copy: bool,
+    /// Whether any member has refused the sender as a copy of another process. The sender tells it,
+    /// since the receiver may be a different member, or may have restarted and forgotten.
+    #[serde(default, rename = "is_copy")]
+    pub(crate) is_refused_as_copy: bool,
 }
 
 impl Handshake {
@@ -39,7 +40,7 @@ impl Handshake {
         serde_json::from_slice(&metadata.get_bin(HEADER)?.to_bytes().ok()?).ok()
     }
 
-    /// The process that has sent this handshake, or none.
+    /// The process that has sent this handshake; `EARLIER_RELEASE` if there was no handshake.
     pub(crate) fn incarnation(handshake: Option<&Handshake>) -> Incarnation {
         handshake.map_or(Incarnation::EARLIER_RELEASE, |it| it.incarnation)
     }

@@ -30,7 +30,7 @@ pub(crate) struct Incarnations {
     /// Set when another member has dialed this process, which never happens to a copy.
     pub(crate) dialed: SetOnce<()>,
     /// Whether a member has refused this process as a copy, and none has dialed it since.
-    pub(crate) is_refused: AtomicBool,
+    pub(crate) is_refused_as_copy: AtomicBool,
     others: watch::Sender<Others>,
 }
 
@@ -55,12 +55,12 @@ impl Incarnations {
         Incarnations {
             own,
             dialed: SetOnce::new(),
-            is_refused: false.into(),
+            is_refused_as_copy: false.into(),
             others: Default::default(),
         }
     }
 
-    /// Makes a process its member, in place of any other.
+    /// Accepts a process as the member that it claims to be, in place of any other process.
     pub(crate) fn admit(&self, claim: Claim) {
         self.others.send_modify(|others| {
             others.copies.remove(&claim);
@@ -94,7 +94,8 @@ impl Incarnations {
         })
     }
 
-    /// Processes of earlier releases look alike, so such a copy counts as ended if it has not dialed within `memory`.
+    /// Whether a process was proved to be a copy. Processes of earlier releases cannot be told
+    /// apart, so for them the proof expires once the copy has not dialed for `memory`.
     pub(crate) fn is_copy(&self, claim: Claim, memory: Duration) -> bool {
         let dialed = self.others.borrow().copies.get(&claim).map(|it| it.1);
         dialed.is_some_and(|at| claim.1 != Incarnation::EARLIER_RELEASE || at.elapsed() <= memory)

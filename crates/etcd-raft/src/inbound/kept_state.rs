@@ -10,8 +10,9 @@ use crate::Position;
 /// an upgrade, and that must leave room for another.
 const MAX_UNCOMPARED: usize = 2;
 
-/// `snapshot` is the position of the snapshot, and `is_confirmed` what its sender has said of its own state. No state
-/// that was kept before is replaced. It also notes that the next state is a copy.
+/// Keeps the current state aside if the snapshot at `snapshot` is unconfirmed, or this member knows
+/// of a difference. `is_confirmed` is what the sender has said of its own state. States that were
+/// kept earlier stay. Also records the index of an unconfirmed snapshot.
 ///
 /// # Errors
 /// This member knows of a difference, and cannot keep its state.
@@ -25,14 +26,14 @@ pub(super) async fn keep_if_in_doubt(
     let index = handler.applied.borrow().index;
     let has_difference = handler.peers.gate().has_difference();
     if index < snapshot.index && !is_confirmed {
-        handler.peers.gate().record_copy(snapshot.index).await;
+        handler.peers.gate().record_unconfirmed_snapshot(snapshot.index).await;
     }
     if index == 0 || index >= snapshot.index || is_confirmed && !has_difference {
         return Ok(());
     }
-    // A copy is still with its original.
-    let is_disputed = has_difference && !checksum.is_copy();
-    let most = if checksum.is_copy() { 1 } else { MAX_UNCOMPARED };
+    // A state from a snapshot is less worth keeping, since its sender has it too.
+    let is_disputed = has_difference && !checksum.is_from_snapshot();
+    let most = if checksum.is_from_snapshot() { 1 } else { MAX_UNCOMPARED };
     let (storage, free_bytes) = (storage.clone(), handler.peers.disk_spaces().free_bytes());
     let keeping = handler.tasks.run_blocking(move || {
         let reason = if is_disputed {

@@ -48,7 +48,8 @@ pub(crate) struct MessageHandler {
 }
 
 impl MessageHandler {
-    /// Whether the disk is too full for the entries of these requests. Otherwise they count as taken.
+    /// Whether the disk is too full for the entries of these requests. Entries that a full disk
+    /// still accepts are deducted from its allowance.
     pub(crate) fn lacks_space_for(&self, requests: &[Message]) -> bool {
         !self.peers.disk_spaces().admit(|| self.new_bytes(requests))
     }
@@ -108,7 +109,7 @@ impl MessageHandler {
         let own = self.checksum.as_ref();
         let checksum = own.and_then(|own| own.up_to(index));
         // It is read after the checksum, which a snapshot may have just replaced.
-        let is_copy = own.is_some_and(RunningChecksum::is_copy);
+        let is_from_snapshot = own.is_some_and(RunningChecksum::is_from_snapshot);
         let has_difference =
             own.is_some() && self.applied.borrow().index > 0 && self.peers.gate().has_difference();
         let led_term = self.leader.servers.with(|metrics| {
@@ -117,7 +118,8 @@ impl MessageHandler {
         // A log that is closed has no last entry.
         let last_index = self.log.last().index;
         let led_term = led_term.filter(|_| last_index > 0);
-        ChecksumResponse { checksum, is_copy, has_difference, led_term, last_index }.to_wire()
+        ChecksumResponse { checksum, is_from_snapshot, has_difference, led_term, last_index }
+            .to_wire()
     }
 
     async fn report(&self) -> Result<Message, Status> {
@@ -167,7 +169,8 @@ impl MessageHandler {
         // The previous entry of a heartbeat is the last one that this member has acknowledged.
         if matches!(result, Err(AppendError::Conflict { .. })) {
             let (gate, entry) = (self.peers.gate(), Position::of(previous));
-            // Only the leader's history would show that this log is an older copy of the leader's.
+            // A leader of an earlier release sends no history. So this member cannot tell whether
+            // its log is an older copy of the leader's, and must not rejoin with it.
             if is_earlier_release
                 && gate.status() == MemberStatus::Active
                 && self.log.last().index > 0
@@ -184,7 +187,8 @@ impl MessageHandler {
         Ok(Message { commit: self.applied.borrow().index, ..response })
     }
 
-    /// Tells the leader that this member lacks disk space, or else its priority: 0 while it could not lead.
+    /// The `context` of a heartbeat's response: a lack of disk space, or else this member's leader
+    /// priority, which is 0 while it is unfit to lead.
     fn fitness(&self, committed: Position) -> Bytes {
         let lack_of_space = self.peers.disk_spaces().to_wire();
         if !lack_of_space.is_empty() {
@@ -250,7 +254,8 @@ MemberId(vote.leader_id.voted_for))))
         let is_in_log = self.leader.metrics.with(|metrics| last <= metrics.local_committed);
         tokio::select! {
             response = self.raft.install_full_snapshot(vote, snapshot) => Ok(response.map_err(stopped)?.vote),
-            // Openraft only waits for the sync of those entries, while the leader keeps its log for this member.
+            // If the log has the snapshot's entries already, openraft only waits for their sync.
+            // Limit that wait, since the leader cannot purge its log meanwhile.
             () = tokio::time::sleep(self.timing.disk_timeout()), if is_in_log => {
                 Err(Status::resource_exhausted("the member's disk hangs"))
             }
@@ -276,7 +281,7 @@ MemberId(vote.leader_id.voted_for))))
     }
 
     async fn propose(&self, message: Message) -> Result<Message, Status> {
-        // The member that forwards them bounds their bytes.
+        // The bytes are counted but not limited here, since the forwarding member limits them.
         let bytes = message.entries.iter().map(|entry| entry.data.len()).sum();
         let _memory = self.peers.budget().charge(Pool::Replication, bytes);
         let mut proposals = Vec::new();

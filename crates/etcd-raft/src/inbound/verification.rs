@@ -28,11 +28,12 @@ impl Verifier {
         Verifier { peers, tasks, probes: Mutex::default() }
     }
 
-    /// A sender that `was_refused` before is admitted only if it answers at the peer URLs. Its `address` is for the log.
+    /// Admits the process of `claim`, or refuses it as a copy. One that was refused before is
+    /// admitted only if it answers at the member's peer URLs. `address` is for the log.
     pub(crate) async fn verify(
         &self,
         claim: Claim,
-        was_refused: bool,
+        is_refused_as_copy: bool,
         address: &str,
     ) -> Result<(), Status> {
         let (incarnations, timing) = (self.peers.gate().incarnations(), self.peers.timing());
@@ -52,8 +53,9 @@ impl Verifier {
             () = incarnations.admitted(claim) => return Ok(()),
             on_stream = answers => on_stream == Ok(true),
         };
-        if !has_original && !was_refused && !incarnations.is_copy(claim, timing.max_wait()) {
-            // That one may have had no stream to answer on yet.
+        if !has_original && !is_refused_as_copy && !incarnations.is_copy(claim, timing.max_wait()) {
+            // A process that was admitted meanwhile may have had no stream yet to answer the ping
+            // on.
             if incarnations.admitted_as(claim.0) != before {
                 return Err(Status::unavailable("another process was admitted just now"));
             }
@@ -68,7 +70,8 @@ impl Verifier {
         )))
     }
 
-    /// Starts a probe, unless one is in flight. It outlasts the wait for it, since a late answer still counts.
+    /// Starts a probe, unless one is in flight. The probe goes on after its caller has stopped
+    /// waiting, since a late answer still counts. `None` if there are too many probes.
     fn probe(&self, claim: Claim, address: String) -> Option<CancellationToken> {
         let mut probes = self.probes.lock();
         probes.retain(|_, probe| !probe.is_cancelled());

@@ -21,7 +21,7 @@ pub(super) struct Election {
     /// The elections in a row that this member has taken part in without learning of a leader.
     pub(super) rounds: u32,
     pub(super) is_syncing_vote: bool,
-    /// It holds for one step.
+    /// Set when the sync of the vote has completed, and cleared in the same step.
     pub(super) is_vote_synced: bool,
     pub(super) has_seen_longer_log: bool,
     pub(super) has_campaigned_alone: bool,
@@ -80,7 +80,8 @@ pub(super) struct Transfer {
     pub(super) fallback: Fallback,
     /// Whether no caller has asked for it. Then it begins only if the leader still has a reason.
     pub(super) is_hand_over: bool,
-    /// Until then the leader waits for the target to respond, and to have the entries up to `committed`.
+    /// `false` while the leader waits for the target to respond, and to have the entries up to
+    /// `committed`.
     pub(super) has_begun: bool,
     pub(super) committed: u64,
     /// The start of the current step, and the time that each step may take.

@@ -177,7 +177,8 @@ impl Leadership {
             self.actions.push(Action::PreVote);
         } else if !self.view.vote.has_won && std::mem::take(&mut self.election.has_seen_longer_log)
         {
-            // Pre-votes would keep a shorter log from raising the term.
+            // Without pre-votes this member would raise the term although another one has a longer
+            // log. Give that one time to win.
             self.election.timeout += self.timing.longer_log_timeout();
         } else {
             self.restart_timer(self.now);

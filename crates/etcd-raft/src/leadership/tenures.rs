@@ -54,7 +54,8 @@ impl Tenures {
         self.last_apply_lag = Some(ApplyLag { at: now, applied, earlier });
     }
 
-    /// How often this member has recently handed over for an apply that ended after all.
+    /// How often this member has recently handed over for an apply that turned out to be slow, not
+    /// stuck.
     pub(super) fn apply_lags(&self, now: Instant, applied: u64) -> u32 {
         let last = self.last_apply_lag.as_ref().filter(|last| now - last.at < self.long);
         last.map_or(0, |last| last.earlier.saturating_add(u32::from(applied > last.applied)))

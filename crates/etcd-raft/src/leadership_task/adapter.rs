@@ -107,8 +107,8 @@ impl Adapter {
             }
             Action::PingLeader(leader) => return Some(self.ping(leader).await),
             Action::ReportUnreachable(leader) => {
-                // Only a stream of the leader carries it. A leader that was merely paused has none that is alive, and
-                // must not find old reports when it resumes.
+                // The report goes only on a live stream that the leader has opened. A leader that
+                // was merely paused has none, and so finds no old reports when it resumes.
                 let report = Message { reject: true, ..ping_request() };
                 peers.reverse().send(leader, PeerCall::new(report).0);
             }

@@ -20,7 +20,8 @@ pub(crate) async fn run(leader: LeaderWatch, peers: Peers, changes: MemberChange
         sleep(election_timeout / 4).await;
         let mut learners = servers.with(|it| marked(&it.membership_config)).into_iter();
         if let Some(id) = learners.find(|id| peers.leadership().has_kept_up(*id, STABLE_TIMEOUTS)) {
-            // The finding must not get old behind other changes. The next one decides again.
+            // Give up if the promotion waits behind other changes, since the learner may fall
+            // behind meanwhile. The next iteration checks it again.
             let _ = timeout(election_timeout, promote(&changes, MemberId(id))).await;
         }
     }

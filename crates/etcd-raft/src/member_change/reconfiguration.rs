@@ -231,9 +231,11 @@ impl Reconfiguration {
             self.context.peers.gate().record_demotion(id);
             let (mut voters, nodes) = voters_and_nodes(&current);
             let attempt = match voters.remove(&id.0) {
-                // The entry takes effect at once, so the member's own data could not restore the quorum.
+                // The entry takes effect at once. If the other voters then had no quorum, even the
+                // member's return with its data could not restore one.
                 true if !self.reaches_quorum_of(&voters) => Attempt::Retry,
-                // This leader has promoted it, and would make it a learner again.
+                // A promoted voter may still have the learner's mark. Clear it first, or the member
+                // would become a learner when it loses its vote.
                 true if nodes[&id.0].is_learner => {
                     let node = Node { is_learner: false, ..nodes[&id.0].clone() };
                     self.set_node(id.0, node, &current).await;
@@ -355,7 +357,8 @@ impl Reconfiguration {
 
     /// Gives a new member its vote, if it is connected and has caught up.
     async fn promote_to_voter(&mut self) {
-        // An earlier leader may have taken the vote of a member that has run.
+        // A member that has run before gets no vote until it has caught up: an earlier leader may
+        // have taken its vote because it lost its data.
         if self.leader.current() != Leader::This
             || self.give_free_vote(Gate::has_run).await.is_some()
         {

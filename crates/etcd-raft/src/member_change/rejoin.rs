@@ -27,7 +27,8 @@ const QUIET_TIMEOUTS: u32 = 3;
 /// The interval of these log lines.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(30);
 
-/// By id and peer URLs. They outlast an attempt, since they may take longer to open.
+/// Connections by member id and peer URLs. They are kept between attempts to rejoin, since opening
+/// one may take longer than an attempt.
 type Connections = BTreeMap<(u64, Vec<String>), PeerConnection>;
 /// The members that have answered.
 type Responses = BTreeMap<u64, (PeerConnection, ReportResponse)>;
@@ -55,7 +56,8 @@ impl Rejoin {
         }
     }
 
-    /// Asks the other members until they bound what this one has forgotten.
+    /// Asks the other members until it has a rejoin point: upper bounds of the term and the log
+    /// that this member may have forgotten.
     async fn rejoin_point(&self) -> Option<()> {
         let Context { member, raft, peers, timing, .. } = &self.context;
         let gate = peers.gate();
@@ -128,7 +130,7 @@ impl Rejoin {
             Some((*id, (connection.clone(), ask(connection, limit).await?)))
         });
         let responses: Responses = join_all(asked).await.into_iter().flatten().collect();
-        // The addresses of the longest log come last, and stay.
+        // Sorted so that the addresses from the longest log overwrite the others.
         let mut details: Vec<_> = responses.values().flat_map(|(_, it)| &it.details).collect();
         details.sort_by_key(|details| details.report.last);
         peers.gate().add_contacts(details.iter().flat_map(|details| details.addresses.clone()));
@@ -173,7 +175,8 @@ impl Rejoin {
     async fn survey(&self, responses: Responses) -> Result<(RejoinPoint, History), String> {
         let Context { member, raft, peers, .. } = &self.context;
         let own = ReportResponse::own(raft, peers.gate()).await.ok_or("raft has stopped")?;
-        // Old data name old members. A member without data was given the current ones.
+        // Only a member with an empty log trusts its list of members, which it got at this start.
+        // The list in old data may be outdated.
         let expected =
             if own.last.index == 0 { peers.gate().known_members() } else { BTreeSet::new() };
         let (mut reports, mut history) = (BTreeMap::new(), peers.gate().record().history);

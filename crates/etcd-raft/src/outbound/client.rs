@@ -269,7 +269,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
         rpc: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        // A slow member would grant both at once, and the pre-vote could end an election that its vote has won.
+        // Send no pre-vote while a vote request is pending. A slow member would grant both at once,
+        // and the pre-vote could start a new election just after the vote has won this one.
         let vote =
             self.peers.shared.known.lock().votes.get(&self.route.to.0).and_then(Weak::upgrade);
         if vote.is_some() {
@@ -311,7 +312,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
                 checked = check_state(&self.peers, self.route.to) => checked?,
             };
         if !is_allowed {
-            // It would pin the log for as long as the dispute lasts. Openraft asks for a new one afterwards.
+            // The snapshot would pin the log for as long as the dispute lasts. Openraft asks for a
+            // new one afterwards.
             drop(snapshot);
             tokio::select! {
                 closed = cancel => return Err(StreamingError::Closed(closed)),
@@ -348,7 +350,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         }
     }
 
-    /// As often as the connection is tried.
+    /// Retries replication with the same pauses as the attempts to connect.
     fn backoff(&self) -> Option<Backoff> {
         let control = self.control.clone();
         Some(Backoff::new(std::iter::repeat_with(move || pause_after(control.disconnected_for()))))

@@ -26,7 +26,8 @@ pub(super) struct Heartbeats {
     connection: PeerConnection,
     peers: Peers,
     last_sent: Option<Instant>,
-    /// Each yields its response, if the follower has accepted it. They outlast their heartbeat.
+    /// The repeated heartbeats in flight. Each yields its response if the follower has accepted it,
+    /// even after the original was answered.
     copies: FuturesUnordered<Pin<Box<dyn Future<Output = Option<Response>> + Send + Sync>>>,
 }
 

@@ -32,10 +32,11 @@ impl PeerConnection {
     pub(crate) fn new(options: ConnectionOptions, since: Instant, tasks: &Tasks) -> PeerConnection {
         let (calls, queue) = mpsc::unbounded_channel();
         let (state_sender, state) = watch::channel(ConnectionState { is_connected: false, since });
-        if options.is_for_heartbeats() {
+        if options.is_for_heartbeats {
             let (mut state, reverse) = (state.clone(), options.reverse.clone());
             let (member, interval) = (options.route.to.0, options.timing.heartbeat_interval);
-            // Only a stream that is known to be alive takes calls, and that of a follower is idle.
+            // While this stream is down, ping the one that the other member has opened. That one
+            // takes calls only if it was heard recently, and a follower sends little by itself.
             tasks.spawn(async move {
                 while state.wait_for(|it| !it.is_connected).await.is_ok()
                     && state.has_changed().is_ok()

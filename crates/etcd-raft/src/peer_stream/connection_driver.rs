@@ -49,16 +49,11 @@ pub(crate) struct ConnectionOptions {
     pub(crate) reverse: ReverseCalls,
     /// Calls go by a stream of the other member when this one has been down for this long.
     pub(crate) reverse_after: Duration,
+    /// Whether this is the connection for heartbeats and votes.
+    pub(crate) is_for_heartbeats: bool,
     /// Handles requests that the other member sends on this stream; `None` if it may not send any.
     pub(crate) handler: Option<RequestHandler>,
     pub(crate) metrics: Arc<PeerMetrics>,
-}
-
-impl ConnectionOptions {
-    /// Of the connections to a member, only the one for heartbeats and votes takes its requests.
-    pub(crate) fn is_for_heartbeats(&self) -> bool {
-        self.handler.is_some()
-    }
 }
 
 /// Whether the stream is open.
@@ -137,7 +132,7 @@ impl ConnectionDriver {
         state: watch::Sender<ConnectionState>,
     ) -> ConnectionDriver {
         ConnectionDriver {
-            log: options.is_for_heartbeats().then(PeerLog::default),
+            log: options.is_for_heartbeats.then(PeerLog::default),
             attempts: Attempts::new(options.timing),
             options,
             calls,
@@ -195,7 +190,7 @@ impl ConnectionDriver {
         }
         let pause = match failed.error {
             // The member's host is up. If the member starts without its data, it must hear from this one at once.
-            CallError::Refused(_) if self.options.is_for_heartbeats() => MIN_PAUSE,
+            CallError::Refused(_) if self.options.is_for_heartbeats => MIN_PAUSE,
             _ => pause_after(failed.last.saturating_duration_since(failed.first)),
         };
         (failed.last.elapsed() < pause).then(|| failed.error.clone())
@@ -231,7 +226,7 @@ impl ConnectionDriver {
     async fn connect(&mut self) -> Opened<(MessageStream, MetadataMap)> {
         let ConnectionOptions { route, connector, .. } = &self.options;
         let (mut metadata, ..) = with_metadata(Request::new(()), route).into_parts();
-        if self.options.is_for_heartbeats() {
+        if self.options.is_for_heartbeats {
             route.gate.check_may_follow()?;
             for name in header::REVERSE {
                 metadata.insert(name, 1_u64.into());
@@ -275,7 +270,7 @@ impl ConnectionDriver {
     fn check(&self, remote: &Remote) -> Result<(), Status> {
         let gate = &self.options.route.gate;
         gate.check(remote)?;
-        if self.options.is_for_heartbeats() { gate.check_may_follow() } else { Ok(()) }
+        if self.options.is_for_heartbeats { gate.check_may_follow() } else { Ok(()) }
     }
 
     /// Sends requests and receives responses until the stream ends. Returns the error that ended it.
@@ -288,7 +283,8 @@ impl ConnectionDriver {
             let is_sending = !outbox.is_flushed || !outbox.batch.messages.is_empty();
             let (due, action) = keep_alive.next(&self.pending);
             tokio::select! {
-                // A status of the other member says more than a failed write, and timers cost the most.
+                // Read first, since the other member's status explains more than a failed write.
+                // Timers come last, since they cost the most to poll.
                 biased;
                 received = incoming.next() => match received {
                     Some(Ok(received)) => {
@@ -441,6 +437,7 @@ mod tests {
             ping_interval: None,
             reverse: reverse.clone(),
             reverse_after: HEARTBEAT,
+            is_for_heartbeats: false,
             handler: None,
             metrics: Metrics::default().peer(MemberId(2)),
         };

@@ -30,10 +30,11 @@ pub(crate) struct KeepAlive {
     timing: Timing,
     /// The shortest silence after which the stream is closed.
     min_timeout: Duration,
-    /// At first the time that the stream took to open. The first message after a pause can only raise it, since that
-    /// may have been on its way already. The last response before the next pause can only lower it.
+    /// The estimated round trip; at first the time that the stream took to open. The first message
+    /// after an idle period can only raise it, since that may have been on its way already. The
+    /// last response before the next idle period can only lower it.
     round_trip: Duration,
-    /// When the last pause ended.
+    /// When the stream last went from idle to having a pending call.
     busy_since: Instant,
     /// Whether nothing was received since then.
     is_measuring: bool,
@@ -87,7 +88,7 @@ impl KeepAlive {
         }
     }
 
-    /// Starts the timers anew, for the first call after a pause.
+    /// Restarts the timers, for the first call on an idle stream.
     pub(crate) fn restart(&mut self) {
         self.last_response = Instant::now();
         self.last_ping = self.last_response;

@@ -139,7 +139,7 @@ impl Connector {
 /// The sender of a request with these headers, if it opens a stream of this crate to the member `own`.
 pub fn calling_member(headers: &HeaderMap, own: Identity) -> Option<MemberId> {
     let id = |name| u64::from_str_radix(headers.get(name)?.to_str().ok()?, 16).ok();
-    // etcd sends the same ids.
+    // The ids alone prove nothing, since etcd's peers send the same headers.
     let is_stream = headers.contains_key(handshake::HEADER)
         || headers.get("upgrade").is_some_and(|it| it == UPGRADE.protocol);
     let is_addressed = (id(header::CLUSTER)?, id(header::TO)?) == (own.cluster.0, own.member.0);

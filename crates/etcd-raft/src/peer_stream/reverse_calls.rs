@@ -54,7 +54,7 @@ impl ReverseCalls {
         ReverseCalls { shared: Arc::new(Shared { idle_timeout, streams: Mutex::default() }) }
     }
 
-    /// Registers a stream that this member has opened.
+    /// Registers a stream that `member` has opened to this one.
     pub(crate) fn register(&self, member: u64) -> ReverseReceiver {
         let (sender, calls) = mpsc::unbounded_channel();
         let opened_at = Instant::now();
@@ -75,7 +75,8 @@ impl ReverseCalls {
         }
     }
 
-    /// Asks the member for a sign of life on its stream, unless that has been silent for longer than an idle one is.
+    /// Pings the member on the stream that it has opened, unless that has been silent for two idle
+    /// ping intervals.
     pub(crate) fn ping(&self, member: u64) {
         if let Some(stream) = self.shared.streams.lock().get(&member).and_then(|all| all.last())
             && stream.last_received.lock().elapsed() < IDLE_PING_INTERVAL * 2

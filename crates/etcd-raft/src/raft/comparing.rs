@@ -37,7 +37,7 @@ impl<R: Send + 'static> Raft<R> {
     /// Whether this member's state came with a snapshot, and has not been confirmed since. It then agrees with its
     /// original, but says nothing about which state is right.
     pub fn has_copied_state(&self) -> bool {
-        self.shared.comparisons.latest().is_copy
+        self.shared.comparisons.latest().is_from_snapshot
     }
 
     /// Whether this member has just refused another one, since its data have the same ids but another past.

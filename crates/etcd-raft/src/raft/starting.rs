@@ -225,7 +225,7 @@ pub(super) fn config(options: &Options) -> Result<Config, Error> {
         // The module `retention` purges the log. A member gets a snapshot only if entries that it needs are purged.
         max_in_snapshot_log_to_keep: u64::MAX,
         replication_lag_threshold: u64::MAX,
-        // `AcknowledgedLog` decides which members may.
+        // `AcknowledgedLog` decides whose log may revert, and hides other reversions from openraft.
         allow_log_reversion: Some(true),
         state_machine_channel_size: Some(APPLY_QUEUE),
         ..adapter::config(timing(options))

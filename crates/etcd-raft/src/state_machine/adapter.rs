@@ -400,7 +400,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     type SnapshotData = SnapshotFiles;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        // Before the flush, which may take long.
+        // Pin the log before the flush, which may take long.
         let last = self.meta.last_log_id.map_or(0, |log_id| log_id.index);
         let pin = self.retention_pins.pin(last);
         tracing::info!(local_member_applied_index = last, "triggering snapshot");

@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 
 use crate::{Applied, Entry, Error, Payload};
 
-/// The key in [`Table::Raft`] of the checksum, which the id of the state's owner follows. Releases up to 0.1.2 neither
-/// read nor update it.
+/// The key in [`Table::Raft`] whose value is the checksum and then the id of the state's owner.
+/// Releases up to 0.1.2 neither read nor update it.
 const CHECKSUM: &[u8] = b"checksum";
 /// The length of an encoded checksum.
 const CHECKSUM_BYTES: usize = 33;
@@ -103,8 +103,8 @@ struct Recent {
     hashing: Hashing,
     /// This member. `None` while no member runs on the state.
     member: Option<MemberId>,
-    /// The member that the state belongs to. It travels with a snapshot, so the state is a copy from the moment of its
-    /// install, and stays one across restarts.
+    /// The member that the state belongs to. A snapshot carries its sender's id here, so an
+    /// installed state is known to be from a snapshot at once, and after restarts.
     owner: Option<MemberId>,
 }
 
@@ -132,7 +132,8 @@ impl Recent {
         let index = Applied::load(storage)?.position.index;
         let row = storage.get(Table::Raft, CHECKSUM)?.unwrap_or_default();
         let owner = row.get(CHECKSUM_BYTES..).and_then(|mut rest| rest.try_get_u64().ok());
-        // With another index, an earlier release has applied entries since.
+        // A checksum at another index is stale: an earlier release has applied entries without
+        // updating it.
         let stored = Checksum::from_bytes(&row).filter(|it| it.index == index);
         let latest = stored.unwrap_or(Checksum::empty(index));
         Ok(Recent { owner: owner.map(MemberId), ..Recent::new(latest) })
@@ -142,7 +143,8 @@ impl Recent {
         *self = Recent { member: self.member, owner: self.owner, ..Recent::new(latest) };
     }
 
-    /// Changes the progress of the hash, unless the checksum has started again since `start`. Returns whether it has.
+    /// Moves the progress of the hash from `from` to `to`, unless the checksum has restarted since
+    /// `start`. Returns whether it was moved.
     fn advance_hashing(&mut self, start: u64, from: Hashing, to: Hashing) -> bool {
         let is_current = (self.latest.start, self.hashing) == (start, from);
         if is_current {
@@ -180,8 +182,8 @@ impl RunningChecksum {
         Ok(())
     }
 
-    /// Lets a checksum that covers nothing yet cover the current state, which members have got independently of each
-    /// other. Calls `hash_state` only then.
+    /// If the checksum covers nothing yet, starts it with the result of `hash_state`. For a state
+    /// that each member has got independently, as by a restore.
     ///
     /// # Errors
     /// The result of `hash_state`.
@@ -243,23 +245,24 @@ impl RunningChecksum {
         Some(recent.at(index).unwrap_or(recent.latest)).filter(|it| it.covers == Covers::State)
     }
 
-    /// Names the member that runs on the state. A state without an owner is its own, unless it has reached the index
-    /// `copied_at` of a snapshot: a sender that has saved no checksum yet names no owner.
+    /// Sets the member that runs on the state, and makes it the owner of a state that has none. The
+    /// exception is a state that has reached the snapshot index `copied_at`: it came from a sender
+    /// that had saved no checksum, and so no owner.
     pub(crate) fn set_member(&self, member: MemberId, copied_at: Option<u64>) {
         let recent = &mut *self.0.lock();
         recent.member = Some(member);
-        let is_copy = copied_at.is_some_and(|index| index <= recent.latest.index);
-        recent.owner.get_or_insert(if is_copy { NOBODY } else { member });
+        let is_from_snapshot = copied_at.is_some_and(|index| index <= recent.latest.index);
+        recent.owner.get_or_insert(if is_from_snapshot { NOBODY } else { member });
     }
 
     /// Whether the state came with a snapshot, and has not been confirmed since.
-    pub(crate) fn is_copy(&self) -> bool {
+    pub(crate) fn is_from_snapshot(&self) -> bool {
         let recent = self.0.lock();
         recent.owner != recent.member
     }
 
-    /// Makes a copy this member's own state, since the voters have confirmed `own`. A checksum that came with the
-    /// snapshot does not count: this member has not computed any of it.
+    /// Makes a state from a snapshot this member's own, since the voters have confirmed `own`. A
+    /// checksum that came with the snapshot does not count: this member has not computed any of it.
     pub(crate) fn confirm(&self, own: Checksum) {
         let recent = &mut *self.0.lock();
         let is_computed = own.index == own.start || recent.at(own.index - 1).is_some();
@@ -268,7 +271,8 @@ impl RunningChecksum {
         }
     }
 
-    /// Whether the checksum covers the state only if it starts again.
+    /// Whether the checksum does not cover the state, and no hash of the state is running or
+    /// paused.
     pub(crate) fn needs_restart(&self) -> bool {
         let recent = self.0.lock();
         (recent.latest.covers, recent.hashing) == (Covers::OnlyEntries, Hashing::None)

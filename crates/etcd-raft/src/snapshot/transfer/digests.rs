@@ -33,7 +33,8 @@ pub(super) fn compute(
                 count => digest.update(&buffer[..count]),
             }
         }
-        // The transfer has ended. An error would discard the files.
+        // The transfer was cancelled. Return no error, which would discard the files that the next
+        // attempt can reuse.
         Ok(Bytes::new())
     });
     digests.collect()
