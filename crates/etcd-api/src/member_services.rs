@@ -133,7 +133,8 @@ fn components(
     views: Views,
     options: &ApiOptions,
 ) -> Components {
-    let headers = ResponseHeaders::new(identity, &raft, &views, options.health.extends_headers);
+    let extended_headers = options.extended_headers && options.health.extends_headers;
+    let headers = ResponseHeaders::new(identity, &raft, &views, extended_headers);
     let leader_link =
         LeaderLink::new(identity, &raft, &views, options.leases.connect(), &options.stopping);
     let member_id = identity.member;

@@ -28,6 +28,9 @@ pub struct ApiOptions {
     pub limits: Limits,
     /// The status of the health service.
     pub health: Health,
+    /// Whether all responses have a header, and headers name the leader; by default they do.
+    /// Otherwise responses have exactly the headers of etcd 3.7.
+    pub extended_headers: bool,
     /// Signals that the member stops.
     pub stopping: Stopping,
     /// Traces requests.
@@ -57,6 +60,7 @@ impl ApiOptions {
             metrics,
             limits: Limits::default(),
             health: Health::new(Defragmenting::Serving),
+            extended_headers: true,
             stopping: Stopping::default(),
             spans: None,
             audit: None,

@@ -89,6 +89,7 @@ impl Api {
             metrics: self.metrics,
             limits: self.limits,
             health: self.health,
+            extended_headers: true,
             stopping: self.stopping,
             spans: self.spans,
             audit: more.audit,

@@ -20,7 +20,7 @@ pub enum Defragmenting {
 pub struct Health {
     status: Arc<watch::Sender<ServingStatus>>,
     defragmenting: Defragmenting,
-    /// Whether all responses have a header, and headers name the leader.
+    /// Exists only for the deprecated `without_extended_headers`, which clears it.
     pub(crate) extends_headers: bool,
 }
 
@@ -36,6 +36,7 @@ impl Health {
 
     /// Gives responses exactly the headers of etcd 3.7.
     #[must_use]
+    #[deprecated(note = "use `ApiOptions::extended_headers`")]
     pub fn without_extended_headers(self) -> Health {
         Health { extends_headers: false, ..self }
     }
