@@ -11,7 +11,8 @@ use etcd_journal::Journal;
 
 use crate::Error;
 
-/// The backup of a member, as far as its start has come. Without `--backup-url` it does nothing.
+/// The backup of a member. Its parts are set one by one while the member starts. Without
+/// `--backup-url` it does nothing.
 #[derive(Clone, Default)]
 pub(crate) struct MemberBackup {
     archive: Option<(Archive, Schedule)>,

@@ -63,7 +63,7 @@ impl Server {
     }
 }
 
-/// A member in another program that has its ports, and has not read its data.
+/// An embedded member that has bound its ports, and has not read its data yet.
 pub(crate) struct Embedded {
     bound: Bound,
     runtime: Arc<OwnRuntime>,

@@ -2,14 +2,16 @@
 
 use std::process::ExitCode;
 
-/// Linking jemalloc also replaces `malloc`, so RocksDB uses the same heap. That is why the library must not name it.
+/// Linking jemalloc also replaces `malloc`, so RocksDB uses the same heap. Only the binary may link
+/// it: the library would replace the allocator of a program that embeds a member.
 #[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// jemalloc's settings, as a C string; `MALLOC_CONF` overrides them. A range of a million keys can
 /// run on any thread. With one arena per thread and ten seconds before freed memory is returned, a
-/// few such ranges would hold gigabytes. After only one second, pages that the next writes need are returned too.
+/// few such ranges would hold gigabytes. One second would be too short: it would also return pages
+/// that the next writes need.
 #[cfg(feature = "jemalloc")]
 #[allow(unsafe_code, reason = "jemalloc reads a pointer of this name before `main` runs")]
 #[unsafe(export_name = "malloc_conf")]

@@ -57,7 +57,7 @@ pub struct Server {
     /// Makes pending requests fail when the member stops.
     stopping: Stopping,
     tasks: Tasks,
-    /// `None` in the program, whose process ends with the member.
+    /// The runtime of an embedded member. `None` in the binary, whose process ends with the member.
     runtime: Option<Arc<OwnRuntime>>,
 }
 
@@ -100,7 +100,8 @@ impl Server {
         tracing::warn!("data-dir used by this member must be removed");
     }
 
-    /// Keeps what `work` spawns off the runtime of a host, where it could outlive the member.
+    /// Runs `work` so that its tasks are spawned on the member's runtime. On that of an embedding
+    /// program they could outlive the member.
     async fn on_runtime<T>(&self, work: impl Future<Output = T>) -> T {
         match &self.runtime {
             Some(runtime) => runtime.enter(work).await,

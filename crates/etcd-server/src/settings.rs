@@ -119,7 +119,8 @@ pub(crate) fn api_options(
     let mut options =
         ApiOptions::new(ETCD_VERSION, authentication, leases, reconfiguration, metrics);
     options.limits = request_limits(config);
-    options.health = health(&config.member);
+    options.health = etcd_api::Health::new(defragmenting(&config.member));
+    options.extended_headers = config.member.feature_gates.extended_response_headers;
     options
 }
 
@@ -187,14 +188,6 @@ fn defragmenting(member: &Member) -> Defragmenting {
     match member.feature_gates.stop_grpc_service_on_defrag {
         true => Defragmenting::NotServing,
         false => Defragmenting::Serving,
-    }
-}
-
-fn health(member: &Member) -> etcd_api::Health {
-    let health = etcd_api::Health::new(defragmenting(member));
-    match member.feature_gates.extended_response_headers {
-        true => health,
-        false => health.without_extended_headers(),
     }
 }
 

@@ -43,7 +43,7 @@ impl Server {
             .await;
             publish::wait_until_voter(&self.raft).await;
             if self.raft.compare_checksums().await == Agreement::Outvoted {
-                // `failed` has the error.
+                // An outvoted member fails, so the branch for `failed` below returns the error.
                 std::future::pending::<()>().await;
             }
             self.founders.check(&self.views).await

@@ -30,11 +30,11 @@ use crate::client_listeners::ClientListeners;
 use crate::spans::Tracers;
 use crate::{Error, authentication, memory_lock, settings, spans, start_log, tls};
 
-/// A member that has its ports, and has not read its data.
+/// A member that has bound its ports, and has not read its data yet.
 pub(crate) struct Bound {
     pub(crate) config: ServerConfig,
     pub(crate) listeners: Listeners,
-    /// `None` unless the program has named its allocator.
+    /// Reports the allocated bytes for the metrics, if the program has supplied such a function.
     pub(crate) allocator: Option<AllocatedBytes>,
     parts: Parts,
     tenant_limits: TenantLimits,

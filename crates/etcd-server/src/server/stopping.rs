@@ -62,7 +62,7 @@ impl Server {
 
     async fn transfer_leadership(&self) {
         if let Some(successor) = self.raft.successor() {
-            // The successor may be stopping too.
+            // Upload the backup's pending changes first, since the successor may be stopping too.
             self.backup.flush().await;
             let responses = self.raft.response_time(successor) * TRANSFER_ROUND_TRIPS;
             let limit = self.raft.election_timeout() / 2 + responses.min(BASE_REQUEST_TIMEOUT * 2);
@@ -78,8 +78,8 @@ impl Server {
         }
     }
 
-    /// Transfers leadership, sends GOAWAY, ends the streams, and serves all requests that clients have sent before they
-    /// knew.
+    /// Transfers leadership, sends GOAWAY, ends the streams, and serves the requests that clients
+    /// have sent before the GOAWAY reached them.
     pub(crate) async fn drain(&self) {
         // Only a leader expires leases, and that ends with the background tasks.
         self.transfer_leadership().await;
@@ -99,10 +99,11 @@ impl Server {
     }
 }
 
-/// Ends what [`Server::stop`] has not. It does not flush the state, since the disk may have failed.
+/// Stops whatever still runs of an embedded member. It does not flush the state, since the disk may
+/// have failed.
 impl Drop for Server {
     fn drop(&mut self) {
-        // The program exits instead, even if its disk hangs.
+        // The binary waits for nothing here, so that it exits even if its disk hangs.
         let Some(runtime) = &self.runtime else { return };
         self.tasks.listeners.shutdown.cancel();
         self.tasks.listeners.disconnect.cancel();
