@@ -100,10 +100,9 @@ impl Import {
     pub fn routes(&self) -> Router {
         let (own, members, callers) = (self.own, self.members.clone(), self.callers.clone());
         Router::new().fallback(move |uri: Uri, headers: HeaderMap| async move {
-            let prober = members
-                .iter()
-                .map(|it| it.id)
-                .find(|id| uri.query() == Some(&probe_query(*id, own.member)));
+            let (from, to) = parse_probe_query(uri.query().unwrap_or_default());
+            let is_addressed_here = to == Some(own.member);
+            let prober = from.filter(|id| is_addressed_here && members.get(*id).is_some());
             if let Some(caller) =
                 prober.or(calling_member(&headers, own)).and_then(|id| members.get(id))
             {
@@ -111,10 +110,7 @@ impl Import {
             }
             match uri.path() == ETCD_PROBE_PATH {
                 // The stored URL of a peer may lead here, as one on `localhost` does.
-                true if uri
-                    .query()
-                    .is_some_and(|it| !it.ends_with(&format!("to={}", own.member))) =>
-                {
+                true if uri.query().is_some() && !is_addressed_here => {
                     StatusCode::MISDIRECTED_REQUEST
                 }
                 true => StatusCode::NOT_FOUND,
@@ -225,6 +221,14 @@ impl Import {
 
 fn probe_query(from: MemberId, to: MemberId) -> String {
     format!("from={from}&to={to}")
+}
+
+/// The ids `from` and `to` of a [`probe_query`].
+fn parse_probe_query(query: &str) -> (Option<MemberId>, Option<MemberId>) {
+    let id = |prefix: &str| -> Option<MemberId> {
+        query.split('&').find_map(|pair| pair.strip_prefix(prefix))?.parse().ok()
+    };
+    (id("from="), id("to="))
 }
 
 fn others(members: &Members, own: MemberId) -> Vec<&Member> {
