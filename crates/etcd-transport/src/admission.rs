@@ -56,7 +56,7 @@ const SPARE_TIME: Duration = Duration::from_secs(5);
 /// The grace period for the open requests of a spare connection that is closed.
 const SPARE_DRAIN_TIME: Duration = Duration::from_secs(2);
 
-/// What a connection counts against.
+/// Where a connection is counted: in the memory pool, or among the spare connections.
 enum Place {
     Pool { _memory: Charge },
     Spare { until: Instant, _permit: OwnedSemaphorePermit },
@@ -153,7 +153,8 @@ pub(crate) struct Account {
     is_http1: AtomicBool,
     had_large_headers: AtomicBool,
     no_room: watch::Receiver<()>,
-    /// Cancelled when its client has stalled, and must make way.
+    /// Cancelled to close the connection when its client has stopped reading, and others need the
+    /// memory.
     cut_off: CancellationToken,
     place: Mutex<Place>,
 }

@@ -255,7 +255,8 @@ impl Dialer {
     ) -> BoxFuture<'a, Result<Stream, Error>> {
         Box::pin(async move {
             let stream = match self.proxies.choose(target) {
-                // The prefix also keeps a dead proxy from counting as a member that refuses connections.
+                // With the prefix in the error, a proxy that refuses connections is not mistaken
+                // for a member that does.
                 Some(proxy) => self
                     .open_tunnel(proxy, target)
                     .await

@@ -132,7 +132,7 @@ where
                 (&self.new_requests.1.read_batch, self.time_slice.is_used_up());
             read_batch.start();
             if is_used_up || self.has_deferred {
-                // The connection only sends, since it has read enough.
+                // Let this poll write, but read no further requests.
                 read_batch.end();
             }
             if let Poll::Ready(result) = self.connection.as_mut().poll(cx) {
@@ -141,7 +141,8 @@ where
             if is_used_up {
                 break;
             }
-            // All requests would share the task's budget, which tokio sizes for one.
+            // Poll without tokio's cooperative budget: it is sized for one task, and all requests
+            // would share it.
             let requests = std::future::poll_fn(|_| {
                 self.poll_requests();
                 Poll::Ready(())

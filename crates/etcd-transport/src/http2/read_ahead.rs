@@ -118,7 +118,7 @@ enum Source<B> {
 }
 
 impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Queue<B> {
-    /// The next data of an open source; empty if there is something else.
+    /// The next data of the body. Empty for trailers, after an error, and at the end.
     fn poll_source(&mut self, cx: &mut Context<'_>) -> Poll<Bytes> {
         if let Source::Open(body) = &mut self.source {
             self.source = match ready!(Pin::new(body).poll_frame(cx)) {

@@ -27,7 +27,8 @@ pub(crate) async fn explained<T>(
 /// The error with which a verifier ends the handshake. [`explained`] then returns `reason`.
 pub(crate) fn refuse(alert: CertificateError, reason: &str) -> rustls::Error {
     let reason = reason.chars().filter(|c| !c.is_control()).take(MAX_REASON).collect();
-    // Other programs use `AnyServer` in handshakes of their own.
+    // This fails outside `explained`, as when another program uses `AnyServer` in its own
+    // handshakes.
     let _ = REFUSAL.try_with(|refusal| refusal.set(Some(reason)));
     alert.into()
 }

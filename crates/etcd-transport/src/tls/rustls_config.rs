@@ -29,7 +29,8 @@ pub(crate) struct ClientConfigs {
 }
 
 impl ClientConfigs {
-    /// Must complete before a handshake.
+    /// Loads the system's root certificates if the verifier uses them. Must complete before a
+    /// handshake.
     pub(crate) async fn load_roots(&self) {
         if let Some(verifier) = &self.verifier {
             verifier.trusted.load().await;
@@ -121,7 +122,7 @@ fn client_verifier(
     provider: &CryptoProvider,
 ) -> Result<Arc<dyn ClientCertVerifier>, Error> {
     let trusted = paths.trusted(contents)?;
-    // Every handshake needs them, and none should have to read the system roots.
+    // Load the trusted certificates now, so that no handshake has to read the system roots.
     trusted.certificates();
     let hints = trusted.hints();
     Ok(Arc::new(Verifier {

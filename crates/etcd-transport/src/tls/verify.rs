@@ -210,7 +210,8 @@ fn parse(der: &CertificateDer<'_>) -> Result<Certificate, Error> {
     })
 }
 
-/// Refuses a certificate with the alert that Go sends. Its clients send `bad_certificate` for all.
+/// Refuses a certificate with the alert that Go sends. Go's clients send `bad_certificate` whatever
+/// the error.
 fn refusal(error: &etcd_x509::Error, role: Role) -> Error {
     let alert = match (role, error) {
         (Role::Client, etcd_x509::Error::UnknownAuthority(_)) => CertificateError::UnknownIssuer,
