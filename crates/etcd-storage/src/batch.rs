@@ -144,7 +144,8 @@ impl Batch {
         crc32c::crc32c(&self.rows[position.row_bytes..])
     }
 
-    /// The table, key and new value of each single row that changes in the other tables after it.
+    /// The table, key and new value of each put and single deletion after `position`, in all tables
+    /// but [`Table::Key`](crate::Table::Key). Deleted ranges are left out.
     pub fn other_changes_since(
         &self,
         position: BatchPosition,

@@ -250,7 +250,7 @@ impl Generation {
         })
     }
 
-    /// Replaces a closed file by its other form.
+    /// Replaces a closed file by its compressed or decompressed form.
     pub(crate) fn replace_file(&self, file: &IndexedFile, new: Replacement) -> Result<(), Error> {
         self.unless_obsolete(file, || {
             let new = Arc::new(new.install(&file.file)?);

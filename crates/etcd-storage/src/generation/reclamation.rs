@@ -58,8 +58,8 @@ impl Generation {
         self.rewriting_bytes.load(Ordering::Relaxed) + self.revisions.appender().replaced_bytes()
     }
 
-    /// Takes one step, and returns whether another may follow. The caller must hold the lock for
-    /// deletions.
+    /// Rewrites one group of files, or removes obsolete ones. Returns whether to call it again. The
+    /// caller must hold the lock for deletions.
     pub(crate) fn reclaim_next(&self, mut policy: ReclaimPolicy) -> Result<bool, Error> {
         let (borrowed, disk) = (self.borrowed_bytes(), free_space::disk(&self.path)?);
         let is_short = disk.free < SHORT_BYTES;
@@ -90,7 +90,7 @@ impl Generation {
     fn rewrite(&self, files: Vec<IndexedFile>, is_short: bool) -> Result<bool, Error> {
         let rewritten = self.revisions.replace(&files);
         let is_damaged = files.iter().any(IndexedFile::is_damaged);
-        // Also closes the files, without which their removal would free nothing.
+        // `into_iter` drops the handles: removing a file that is still open would free no space.
         let has_losses = files.into_iter().any(|file| file.has_losses());
         let is_due = self.revisions.appender().obsolete_files() >= OBSOLETE_FILES_MAX;
         if is_due || is_short || is_damaged || rewritten.is_err() {

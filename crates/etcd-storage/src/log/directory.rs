@@ -264,7 +264,8 @@ fn lock(directory: &Path) -> Result<File, Error> {
     Ok(file)
 }
 
-/// Keeps a member from starting, and creates no file.
+/// Takes a shared lock, which keeps a member from starting. `None` if the lock file cannot be
+/// opened; it is not created.
 pub(crate) fn lock_to_read(directory: &Path) -> Result<Option<File>, Error> {
     let file = File::open(directory.join(LOCK)).ok();
     match file.as_ref().map(File::try_lock_shared) {

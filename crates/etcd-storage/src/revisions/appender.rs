@@ -252,7 +252,8 @@ impl Appender {
         self.newest_key = self.newest_key.filter(|_| contents.files().next().is_some());
     }
 
-    /// Makes readers use the other form of a closed file, unless the file is obsolete.
+    /// Makes readers use the compressed or decompressed form of a closed file, unless the file is
+    /// obsolete.
     pub(crate) fn replace_form(&mut self, new: &Arc<RowFile>) {
         let mut contents = self.contents.write();
         let mut closed = Arc::make_mut(&mut contents.closed).iter_mut();
@@ -267,7 +268,8 @@ impl Appender {
         open.map(|(_, bytes, _)| u64::from(*bytes)).sum()
     }
 
-    /// The numbers of the files whose earlier copies a reader keeps on disk.
+    /// The numbers of the rewritten files whose predecessors still take disk space, since a reader
+    /// holds them open.
     pub(super) fn files_with_pinned_copies(&mut self) -> Vec<u64> {
         self.replaced.retain(|(old, ..)| old.strong_count() > 0);
         let own = |old: &Weak<RowFile>| {

@@ -171,7 +171,7 @@ impl Compressed {
         }
     }
 
-    /// A damaged trailer is owned by the caller, since the next read may succeed.
+    /// Reads the trailer, and caches it unless it is damaged: the next read may succeed.
     fn trailer(&self, file: &File) -> io::Result<Cow<'_, Trailer>> {
         if let Some(trailer) = self.trailer.get() {
             return Ok(Cow::Borrowed(trailer));

@@ -78,7 +78,7 @@ impl Replacement {
         Ok(Replacement { file: file.map_err(|error| Error::from_io(&path, &error))?, path })
     }
 
-    /// Takes the name of `original`, whose readers are not affected.
+    /// Renames the file over `original`. Readers that have the original open are not affected.
     pub(crate) fn install(self, original: &RowFile) -> Result<RowFile, Error> {
         let failed = |error| Error::from_io(&self.path, &error);
         let file = self.file.try_clone().map_err(failed)?;
@@ -94,7 +94,7 @@ impl Replacement {
 fn sample(file: &IndexedFile) -> Result<Option<(Compressor, u64)>, Error> {
     let (mut reader, mut dictionary) = (BlockReader::default(), Vec::new());
     let block = |half_steps: usize| half_steps * file.blocks.len() / (2 * SAMPLES);
-    // In this order the first few are spread over the file too.
+    // The stride spreads the samples over the file, even if the first few fill the dictionary.
     for sample in (0..SAMPLES).map(|sample| sample * 5 % SAMPLES) {
         // Rows start with the length of a short key, and so not with the magic number of zstd's
         // structured dictionaries.

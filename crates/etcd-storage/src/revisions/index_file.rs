@@ -54,7 +54,7 @@ pub(crate) struct IndexPart {
     pub(crate) encoded: Vec<u8>,
 }
 
-/// Another format of a section needs another number.
+/// The kind of a section. If its format changes, it must get a new number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Section {
     Blocks = 1,
@@ -162,7 +162,7 @@ impl IndexFile<'_> {
         }
         let (path, is_first) = (self.file.path_of(FileKind::Index), part.before.bytes == 0);
         if is_first {
-            // A checkpoint may have a link to an earlier one, which must not change.
+            // Do not overwrite an earlier index file: a checkpoint may have a hard link to it.
             file_names::remove(&path);
         }
         let file = File::options().write(true).create_new(is_first).open(&path);

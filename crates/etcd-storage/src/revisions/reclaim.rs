@@ -19,9 +19,9 @@ const WRITE_BYTES: usize = 1 << 20;
 /// Deleted rows may take this many percent of what the live ones take. To reclaim less would copy
 /// more than three bytes for each one that it frees.
 const DELETED_PERCENT_MAX: u64 = 30;
-/// What [`ReclaimPolicy::ShortOfSpace`] accepts, for each file.
+/// The percentage of deleted bytes that [`ReclaimPolicy::ShortOfSpace`] tolerates in a file.
 const DELETED_PERCENT_SHORT: u64 = 10;
-/// What [`ReclaimPolicy::NearlyFull`] accepts.
+/// The percentage of deleted bytes that [`ReclaimPolicy::NearlyFull`] tolerates in a file.
 const DELETED_PERCENT_FULL: u64 = 2;
 
 /// Which files are rewritten. Two neighbours that fit into one file are joined in any case, and

@@ -87,7 +87,7 @@ impl RowFile {
         Ok(RowFile { compressed, ..RowFile::plain(number, path, file) })
     }
 
-    /// The same file, without anything that was remembered of it.
+    /// A new handle to the same file, without its cached trailer, index coverage and known damage.
     pub(super) fn reopen(&self) -> Result<RowFile, Error> {
         let file = self.file.try_clone().map_err(|error| Error::from_io(&self.path, &error))?;
         RowFile::new(self.number, self.path.clone(), file)

@@ -27,7 +27,8 @@ impl RowKey {
     }
 }
 
-/// Compares keys as bytes. Most differ in their revision, the first eight, which takes no `memcmp`.
+/// Compares keys as bytes. Most differ in the first eight, their revision, which are compared as
+/// one integer to avoid `memcmp`.
 #[inline]
 pub(super) fn compare_keys(one: &[u8], other: &[u8]) -> Ordering {
     let revision = |key: &[u8]| key.first_chunk().copied().map(u64::from_be_bytes);

@@ -35,7 +35,7 @@ pub(super) fn correct(directory: &Path, error: &str) -> Option<String> {
     } else {
         flip_to_match(block, expected)?;
     }
-    // It is a link to the member's file.
+    // Remove the link first: writing through it would change the member's own file.
     fs::remove_file(&path).and_then(|()| fs::write(&path, bytes)).ok()?;
     Some(name)
 }

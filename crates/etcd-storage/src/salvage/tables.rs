@@ -54,7 +54,8 @@ impl Tables {
         Some(Tables { db, _copy: Some(copy) })
     }
 
-    /// Passes the rows before the first damaged block and after the last to `visit`. Returns whether there is none.
+    /// Passes the rows before the first damaged block and after the last to `visit`. Returns
+    /// whether the table is intact.
     pub(super) fn read(&self, table: Table, visit: &mut dyn FnMut(Salvaged<'_>)) -> bool {
         let open = |start: Vec<u8>| {
             let mut options = ReadOptions::default();

@@ -44,8 +44,8 @@ impl ReserveFile {
         Ok(Disk { free: disk.free + held_bytes(&file), ..disk })
     }
 
-    /// Gives up as much as a write of `bytes` in `directory` needs, if it has that much. Returns whether
-    /// the write fits.
+    /// Shrinks the reserve file so that a write of `bytes` in `directory` fits, if the reserve is
+    /// large enough for that. Returns whether the write fits.
     pub(crate) fn make_room(&self, directory: &Path, bytes: u64) -> bool {
         let file = self.lock_on_disk_of(directory);
         let Ok(Disk { free, .. }) = Disk::measure(directory) else { return false };
