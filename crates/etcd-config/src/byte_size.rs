@@ -29,7 +29,8 @@ fn factor(unit: &str) -> Option<u128> {
     Some(match lowercase.strip_suffix('b').unwrap_or(&lowercase) {
         "" => 1,
         "k" => 1_000,
-        // As in Docker. No size is a thousandth of a byte, as it would be in Kubernetes.
+        // A bare `m` means MiB, as in Docker. Kubernetes reads it as a thousandth of a byte, which
+        // nobody means.
         "m" if unit == "m" => 1 << 20,
         "m" => 1_000_000,
         "g" => 1_000_000_000,

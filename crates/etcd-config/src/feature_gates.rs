@@ -31,7 +31,8 @@ pub struct FeatureGates {
     pub stop_grpc_service_on_defrag: bool,
     /// Write transactions read through a shared buffer.
     pub txn_mode_write_with_shared_buffer: bool,
-    /// A watch stream that asks for progress gets more of it for a moment. etcd has no such gate.
+    /// After a progress request, a watch stream gets further progress notifications for a moment
+    /// without asking. etcd has no such gate.
     pub watch_progress_push: bool,
     /// The values of `AllAlpha` and `AllBeta`.
     #[serde(skip)]
@@ -42,7 +43,7 @@ pub struct FeatureGates {
 enum Stage {
     Alpha,
     Beta,
-    /// Only its own name switches it.
+    /// Neither `AllAlpha` nor `AllBeta` affects such a gate.
     Stable,
 }
 

@@ -10,7 +10,7 @@ use crate::file::config_file;
 use crate::file::yaml_merge::unique_keys;
 use crate::limits_file::entry::LimitsEntry;
 
-/// Every write is compared with every prefix.
+/// The most prefixes in a file. They are limited because every write is compared with each.
 const MAX_PREFIXES: usize = 1024;
 
 /// Limits of single users and key prefixes. A limit that is left out or zero does not apply.
@@ -18,10 +18,10 @@ const MAX_PREFIXES: usize = 1024;
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct LimitsFile {
-    /// These replace the rates of the flags.
+    /// Rates by user name. They replace those of the flags.
     #[serde(deserialize_with = "unique_keys")]
     pub users: BTreeMap<String, UserLimits>,
-    /// These apply in addition to those of users.
+    /// Limits by key prefix. They apply in addition to those of users.
     #[serde(deserialize_with = "unique_keys")]
     pub prefixes: BTreeMap<String, PrefixLimits>,
 }

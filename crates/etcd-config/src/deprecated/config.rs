@@ -156,7 +156,7 @@ impl Default for ResourceLimits {
 
 impl From<(Config, ResourceLimits)> for ServerConfig {
     fn from((config, more): (Config, ResourceLimits)) -> ServerConfig {
-        // Later flags keep their defaults.
+        // Limits that `ResourceLimits` lacks keep their defaults.
         let mut limits = ServerConfig::default().limits;
         limits.memory_limit = more.memory_limit;
         limits.max_client_connections = more.max_client_connections;

@@ -35,7 +35,7 @@ pub(crate) struct BadLine {
 #[derive(Clone, Copy, PartialEq)]
 enum Dialect {
     Systemd,
-    /// It also has a shell's `export`, and comments after quoted values.
+    /// systemd's syntax, plus a shell's `export` and comments after quoted values.
     Lenient,
 }
 

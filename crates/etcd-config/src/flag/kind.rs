@@ -94,8 +94,9 @@ impl Kind {
         Ok(Some(value))
     }
 
-    /// Parses the value of a flag that the command line has set to `earlier` before. As in etcd, the new
-    /// value replaces it, except that feature gates add up, and that one URL of the list changes nothing.
+    /// Parses the value of a flag that the command line has set to `earlier` before. As in etcd,
+    /// the new value replaces it, with two exceptions: feature gates add up, and a single URL that
+    /// is already in the list leaves the list as it is.
     pub(crate) fn parse_again(self, earlier: &Value, text: &str) -> ParseResult {
         let value = self.parse(text)?;
         Ok(match (self, earlier) {

@@ -20,7 +20,7 @@ pub struct Backup {
     // the same variable names for something else.
     backup_retention: String,
     backup_interval: String,
-    /// The keys of the archive.
+    /// The file with the archive's encryption keys.
     #[serde(deserialize_with = "field::optional_path")]
     pub backup_key_file: Option<PathBuf>,
 }
@@ -52,7 +52,8 @@ impl Backup {
         ))
     }
 
-    /// The `14d` of `--backup-retention=36h,was=14d`, with which an operator confirms a shorter one.
+    /// The previous retention, as the `14d` in `--backup-retention=36h,was=14d`. By naming it, an
+    /// operator confirms that it is to be shortened.
     ///
     /// # Errors
     /// The text names the invalid flag.

@@ -10,7 +10,7 @@ use crate::flag::kind::Kind;
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub struct Role {
-    /// Leadership moves to the healthy voter with the highest.
+    /// Leadership moves to the healthy voter with the highest priority.
     pub leader_priority: u32,
     /// Whether it serves all requests while it is a learner.
     pub read_replica: bool,
