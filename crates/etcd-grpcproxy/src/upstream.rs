@@ -23,8 +23,9 @@ use crate::upstream::connector::Connector;
 use crate::upstream::fence::Fence;
 use crate::upstream::pool::Pool;
 
-/// What limits of zero or less mean: the defaults of etcd's client.
+/// The limit of sent messages if its flag is zero or negative, as in etcd's client.
 const FALLBACK_SEND_BYTES: usize = 2 << 20;
+/// Caps both limits, and is that of received messages if its flag is zero or negative.
 const MAX_MESSAGE_BYTES: usize = i32::MAX as usize;
 
 /// The services whose calls have no effect if a fence refuses them.

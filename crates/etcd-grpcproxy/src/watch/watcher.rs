@@ -150,7 +150,8 @@ pub(crate) struct Watcher {
 }
 
 impl Watcher {
-    /// The next response. After `None` the waker announces more.
+    /// The next response, or `None` if none is ready. The watcher's waker is woken when there may
+    /// be another.
     pub(crate) fn next_response(&mut self) -> Result<Option<WatchResponse>, Status> {
         loop {
             let watch = self.subscription.watch().clone();
