@@ -35,6 +35,7 @@ impl<R: Send + 'static> Raft<R> {
     ///
     /// # Errors
     /// As there.
+    #[deprecated(note = "use `propose_after_pending`, which holds up no other proposal")]
     pub async fn propose_from_state(
         &self,
         build: impl FnOnce() -> Vec<Bytes> + Send + 'static,

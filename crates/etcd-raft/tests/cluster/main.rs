@@ -136,6 +136,7 @@ async fn each_command_before_a_built_one_is_in_the_state_or_pending() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[expect(deprecated)]
 async fn no_command_comes_between_a_state_and_the_commands_built_from_it() {
     const OTHERS: usize = 600;
     let (_cluster, members) = start_with_stable_leader().await;
