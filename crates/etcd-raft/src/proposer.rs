@@ -30,7 +30,7 @@ use crate::leader_watch::{Leader, LeaderWatch};
 use crate::openraft_types::vote_and_last_log_id;
 use crate::outbound::{Peers, Purpose};
 use crate::peer_stream::call::CallError;
-use crate::proposer::batch_window::{BatchWindow, SentBatch};
+use crate::proposer::batch_window::BatchWindow;
 use crate::proposer::commit::Commit;
 use crate::proposer::forwarding::{ForwardResult, ForwardedBatch};
 use crate::proposer::queue::ProposalQueue;
@@ -186,8 +186,7 @@ impl ProposalBatcher {
             self.propose_from_state(&leader, term).await;
             self.dispatch(&leader, term).await;
             let retry_at = self.retry_at;
-            let opens_at =
-                || self.wants_window().then(|| self.window.opens_at(self.waiting_bytes()))?;
+            let opens_at = || self.wants_window().then(|| self.window.opens_at())?;
             let wake_at = retry_at.or_else(opens_at);
             // A small command can overtake a long queue only after it has left the channel.
             let max_waiting = if self.local.is_long() { QUEUE } else { BATCH_COMMANDS * 2 };
@@ -249,10 +248,7 @@ impl ProposalBatcher {
 
     /// Proposes batches while there are commands, a leader, and room in the window.
     async fn dispatch(&mut self, leader: &Leader, term: u64) {
-        while self.wants_window()
-            && self.retry_at.is_none()
-            && self.window.is_open(self.waiting_bytes())
-        {
+        while self.wants_window() && self.retry_at.is_none() && self.window.is_open() {
             if *leader != Leader::This {
                 // A forwarded batch is never forwarded again.
                 self.forwarded.drain(..).for_each(|batch| batch.respond(ForwardResult::Refused));
@@ -277,17 +273,6 @@ impl ProposalBatcher {
             && self.state_proposal.as_ref().is_none_or(|it| it.proposal.is_relevant.is_some())
     }
 
-    fn waiting_bytes(&self) -> usize {
-        let local = if self.awaits_apply() { 0 } else { self.local.bytes() };
-        local + self.forwarded.iter().map(|batch| batch.bytes).sum::<usize>()
-    }
-
-    /// A batch with this many commands of clients, which is sent now.
-    fn sent_batch(&self, commands: usize) -> SentBatch {
-        let (at, busy) = (Instant::now(), self.tasks.busy_time());
-        SentBatch { at, busy, commands }
-    }
-
     /// Appends a batch to this member's log.
     async fn append(&mut self, term: u64) {
         if self.disk_spaces.own() != DiskSpace::Enough {
@@ -307,7 +292,7 @@ impl ProposalBatcher {
         if let Some(waiting) = &mut self.state_proposal {
             waiting.collect(&batch.proposals);
         }
-        self.window.send(self.sent_batch(batch.proposals.len()));
+        self.window.send(batch.bytes, self.tasks.busy_time());
         let commands = encode(batch.proposals, (self.machine.now_micros)());
         let commit = Commit::begin(&self.raft, commands, term).await;
         self.in_flight.push(Box::pin(async move {
@@ -395,11 +380,11 @@ impl ProposalBatcher {
         let connection = self.peers.connection(member, urls, Purpose::Propose);
         let applied = self.waiters.applied(local[0].id);
         let commands = encode(local.clone(), 0);
+        self.window.send(commands.len(), self.tasks.busy_time());
         let request = forwarding::request(commands, local.len(), is_bound.then_some(term));
         let response = connection.call(request);
         let mut watch = self.leader.clone();
         let (leader, peers) = (leader.clone(), self.peers.clone());
-        self.window.send(self.sent_batch(local.len()));
         self.in_flight.push(Box::pin(async move {
             let result = tokio::select! {
                 biased;

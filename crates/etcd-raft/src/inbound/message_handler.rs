@@ -292,7 +292,7 @@ MemberId(vote.leader_id.voted_for))))
         }
         let term = (message.r#type == MSG_BOUND_PROP).then_some(message.term);
         let (sender, result) = oneshot::channel();
-        let batch = ForwardedBatch { proposals, bytes, term, result: sender };
+        let batch = ForwardedBatch { proposals, term, result: sender };
         let queued = self.channels.forwards.send(batch).await;
         queued.map_err(|_| Status::unavailable("the member is stopping"))?;
         Ok(result.await.unwrap_or(ForwardResult::Unknown).to_wire())

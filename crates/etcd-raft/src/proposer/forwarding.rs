@@ -16,8 +16,6 @@ const NO_DISK_SPACE: &[u8] = &[1];
 /// A batch of another member, for which this one is the leader.
 pub(crate) struct ForwardedBatch {
     pub(crate) proposals: Vec<Proposal>,
-    /// Their encoded length.
-    pub(crate) bytes: usize,
     /// The only term in which it may be appended. Releases up to 0.1.1 name none.
     pub(crate) term: Option<u64>,
     pub(crate) result: oneshot::Sender<ForwardResult>,

@@ -28,11 +28,6 @@ impl ProposalQueue {
         self.proposals.len()
     }
 
-    /// The bytes of their commands.
-    pub(crate) fn bytes(&self) -> usize {
-        self.bytes
-    }
-
     /// Whether no more proposals may wait for a leader.
     pub(crate) fn is_full(&self) -> bool {
         self.proposals.len() >= PROPOSALS_MAX || self.bytes >= BYTES_MAX
