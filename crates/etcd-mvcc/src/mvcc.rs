@@ -179,6 +179,7 @@ impl Mvcc {
     ///
     /// # Errors
     /// As [`Self::changes`]. Damage still fails the read if it has cost the keys too.
+    #[deprecated(note = "use `changes_within`, which reads less")]
     pub fn changes_with_losses(
         &self,
         from: Revision,
@@ -196,10 +197,11 @@ impl Mvcc {
         )
     }
 
-    /// As [`Self::changes_with_losses`] for the keys of `range`. It reads as little as [`Self::history_within`].
+    /// As [`Self::changes`] for the keys of `range`, but a change whose record is lost to damage comes with an empty
+    /// `record`. It reads as little as [`Self::history_within`].
     ///
     /// # Errors
-    /// As [`Self::changes_with_losses`].
+    /// As [`Self::changes`]. Damage still fails the read if it has cost the keys too.
     pub fn changes_within(
         &self,
         from: Revision,
