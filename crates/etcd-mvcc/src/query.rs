@@ -155,7 +155,11 @@ impl RangeQuery {
     /// Whether the result is the first keys of the range in key order, so that nothing has to be
     /// sorted or filtered.
     pub(crate) fn is_plain(&self) -> bool {
-        self.sort_target == SortTarget::Key && self.is_default_order() && !self.is_bounded()
+        self.is_key_order() && !self.is_bounded()
+    }
+
+    pub(crate) fn is_key_order(&self) -> bool {
+        self.sort_target == SortTarget::Key && self.is_default_order()
     }
 
     /// Whether a key with these revisions is within the bounds.

@@ -13,7 +13,7 @@ use crate::record::{Record, strip_value};
 use crate::{Error, Revision, field_bytes};
 
 /// The memory that a record takes while its page is filled, in lists and their sort.
-const FILLED_KEY_BYTES: usize = 80;
+const FILLED_KEY_BYTES: usize = 90;
 /// A page may have this many key-values, however long the average one is.
 const MIN_PAGE_KEYS: usize = 4096;
 /// Several records of up to this length share a block of storage.
@@ -64,7 +64,10 @@ impl FrozenRange {
         FrozenRange {
             rows,
             query: query.clone(),
-            is_scattered: index.is_none() && jumps > keys / 4 && bytes < keys * SMALL_RECORD_BYTES,
+            is_scattered: match &index {
+                Some(index) => index.is_sorted,
+                None => jumps > keys / 4 && bytes < keys * SMALL_RECORD_BYTES,
+            },
             index,
             unread,
             field_number: KVS,
@@ -85,8 +88,8 @@ impl FrozenRange {
         (bytes / average).max(MIN_PAGE_KEYS).min(self.keys)
     }
 
-    /// Whether the records are small and far apart in storage. Then a larger page reads fewer
-    /// blocks for each key.
+    /// Whether the records are small and far apart, in storage or in the index. Then a larger page
+    /// costs less for each key.
     pub fn is_scattered(&self) -> bool {
         self.is_scattered
     }
@@ -114,15 +117,11 @@ impl FrozenRange {
     /// `Storage`, `Damaged` or `Missing`.
     pub fn fill(&mut self, page: &mut BytesMut, bytes: usize) -> Result<(), Error> {
         let mut fields = self.next_fields(page, bytes)?;
-        if let Some(mut index) = self.index.take() {
-            let mut read = 0;
-            let result = index.read(fields.len(), |record| {
-                read += usize::from(self.put(record, fields[read].1));
-            });
-            if result.is_ok() && read == fields.len() {
-                self.index = Some(index);
-                return Ok(());
-            }
+        if let Some(mut index) = self.index.take()
+            && index.read(&mut fields, |record, field| self.put(record, field))
+        {
+            self.index = Some(index);
+            return Ok(());
         }
         let part_records = match self.is_scattered {
             true => fields

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::Error;
 use crate::fields::Fields;
 use crate::large_range::frozen_range::FrozenRange;
+use crate::large_range::indexed_keys::IndexedKeys;
 use crate::large_range::record_list::RecordList;
 use crate::query::{Content, RangeQuery};
 use crate::read::cursor::Cursor;
@@ -111,7 +112,7 @@ impl RangePages {
     /// As [`RangePages::next_page`].
     pub fn next_frozen(&mut self, limit: usize) -> Result<FrozenRange, Error> {
         let reader = Reader::new(&self.store);
-        let rows = self.store.freeze();
+        let (rows, start) = (self.store.freeze(), self.cursor.clone());
         let records = reader.record_list(
             RecordList::spilling(rows.spill()),
             &mut self.cursor,
@@ -119,6 +120,7 @@ impl RangePages {
             &self.query,
         )?;
         self.left -= records.keys;
-        Ok(FrozenRange::new(rows, &self.query, None, records))
+        let index = IndexedKeys::new(&self.store, start, &self.query, (records.keys, records.keys));
+        Ok(FrozenRange::new(rows, &self.query, index, records))
     }
 }

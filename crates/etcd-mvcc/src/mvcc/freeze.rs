@@ -20,6 +20,7 @@ pub struct Selection {
     query: RangeQuery,
     /// More than the limit only if they are still to be sorted by value.
     records: RecordList,
+    index: Option<IndexedKeys>,
     more: bool,
     count: i64,
     revision: i64,
@@ -32,7 +33,7 @@ impl Selection {
     /// # Errors
     /// `Storage`, `Damaged`, or `Missing` if `rows` lack a record that has to be read.
     pub fn measure(self, rows: FrozenRevisions) -> Result<RangeResult<FrozenRange>, Error> {
-        let Selection { query, mut records, more, count, revision } = self;
+        let Selection { query, mut records, index, more, count, revision } = self;
         if query.sort_target == SortTarget::Value {
             let mut sorted = records.take_while(|_| true)?;
             sort_by_value(&rows, query.sort_order, &mut sorted)?;
@@ -45,7 +46,7 @@ impl Selection {
         }
         records.spill_to(rows.spill());
         Ok(RangeResult {
-            kvs: FrozenRange::new(rows, &query, None, records),
+            kvs: FrozenRange::new(rows, &query, index, records),
             count,
             more,
             revision,
@@ -80,33 +81,19 @@ fn record_ref(query: &RangeQuery, key: &[u8], state: &KeyState) -> RecordRef {
 }
 
 impl Mvcc {
-    /// Like [`Reader::frozen_range`] at the current revision. A range in key order without values
-    /// reads no record, unless a compaction overtakes it.
+    /// Like [`Reader::frozen_range`] at the current revision.
     ///
     /// # Errors
     /// As [`Reader::range`].
     pub fn frozen_range(&self, query: &RangeQuery) -> Result<RangeResult<FrozenRange>, Error> {
-        let reader = self.reader();
-        if !(query.is_plain() && query.is_index_only()) {
-            return reader.frozen_range(query);
-        }
-        let (rows, at) = (self.store.freeze(), reader.resolve(query.revision)?);
-        let Selection { records, more, count, revision, .. } =
-            reader.select_into(RecordList::spilling(rows.spill()), query)?;
-        let index =
-            IndexedKeys { store: self.store.clone(), cursor: Cursor::new(query.range(), at) };
-        Ok(RangeResult {
-            kvs: FrozenRange::new(rows, query, Some(index), records),
-            count,
-            more,
-            revision,
-        })
+        self.reader().frozen_range(query)
     }
 }
 
 impl Reader<'_> {
     /// Executes a query like [`Reader::range`], and leaves the key-values on disk. The reader must
-    /// not be that of a transaction.
+    /// not be that of a transaction. Many keys without values come from the index instead, unless a
+    /// compaction overtakes the read.
     ///
     /// # Errors
     /// As [`Reader::range`].
@@ -130,7 +117,7 @@ impl Reader<'_> {
         let mut cursor = Cursor::new(query.range(), at);
         let more = if query.content == Content::CountOnly {
             false
-        } else if query.sort_target == SortTarget::Key && query.is_default_order() {
+        } else if query.is_key_order() {
             records = self.record_list(records, &mut cursor, query.limit(), query)?;
             match query.is_bounded() {
                 true => !self.record_list(RecordList::default(), &mut cursor, 1, query)?.is_empty(),
@@ -145,7 +132,9 @@ impl Reader<'_> {
             more
         };
         records.shrink_to_fit();
-        Ok(Selection { query: query.clone(), records, more, count, revision })
+        let start = Cursor::new(query.range(), at);
+        let index = IndexedKeys::new(self.store, start, query, (records.keys, count as usize));
+        Ok(Selection { query: query.clone(), records, index, more, count, revision })
     }
 
     /// Adds the records of the next keys within the bounds to a list, until that has `limit`.

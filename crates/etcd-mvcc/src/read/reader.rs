@@ -1,5 +1,7 @@
 //! Reads at one revision: the states of keys, counts, and stored records.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use crate::fields::Fields;
@@ -17,7 +19,7 @@ use crate::{Error, KeyRange, Revision};
 /// revision fails with [`Error::Compacted`].
 #[derive(Debug, Clone, Copy)]
 pub struct Reader<'a> {
-    pub(crate) store: &'a Store,
+    pub(crate) store: &'a Arc<Store>,
     pub(crate) current: i64,
     pub(crate) compacted: i64,
     pub(crate) pending: &'a Pending,
@@ -25,7 +27,7 @@ pub struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     /// A reader of the published revisions.
-    pub(crate) fn new(store: &'a Store) -> Reader<'a> {
+    pub(crate) fn new(store: &'a Arc<Store>) -> Reader<'a> {
         // Loaded in this order, the compact revision is never greater than the current one.
         let compacted = store.compacted();
         let current = store.visible();

@@ -77,3 +77,47 @@ fn keys_come_from_the_index_and_outlive_a_compaction() {
     append_rest(&mut range, &mut pages);
     assert!(pages == expected);
 }
+
+#[test]
+fn keys_need_no_record_whether_they_are_sorted_filtered_or_read_by_a_write() {
+    let (mut store, empty) = (filled(1000, |_| 10), TestStore::new());
+    let keys = RangeQuery { content: Content::KeysOnly, ..all() };
+    let descending = RangeQuery { sort_order: SortOrder::Descend, ..keys.clone() };
+    for query in [
+        RangeQuery { min_mod_revision: 5, ..keys.clone() },
+        RangeQuery { sort_target: SortTarget::Create, limit: 600, ..descending.clone() },
+        descending,
+        keys,
+    ] {
+        let (mut selection, mut pages) = (None, BytesMut::new());
+        store.txn(|txn| {
+            txn.put(put("new", "")).unwrap();
+            selection = txn.reader().selection(&query).ok();
+        });
+        // Each read of a record from the empty store would fail.
+        let mut range = selection.unwrap().measure(empty.storage.freeze_revisions()).unwrap().kvs;
+        range.fill(&mut pages, range.bytes / 2).unwrap();
+        append_rest(&mut range, &mut pages);
+        assert!(pages == whole(&store, &query), "{query:?}");
+    }
+}
+
+#[test]
+fn the_keys_that_a_txn_has_read_do_not_show_its_later_changes() {
+    for sort_order in [SortOrder::Ascend, SortOrder::Descend] {
+        let query = RangeQuery { content: Content::KeysOnly, sort_order, ..all() };
+        let (mut store, mut unchanged) = (filled(100, |_| 10), filled(100, |_| 10));
+        unchanged.put("new", "");
+        let (mut selection, mut pages) = (None, BytesMut::new());
+        store.txn(|txn| {
+            txn.put(put("new", "")).unwrap();
+            selection = txn.reader().selection(&query).ok();
+            txn.put(put("00010+", "added")).unwrap();
+            txn.put(put("00070", "changed")).unwrap();
+        });
+        let mut range = selection.unwrap().measure(store.storage.freeze_revisions()).unwrap().kvs;
+        range.fill(&mut pages, range.bytes / 2).unwrap();
+        append_rest(&mut range, &mut pages);
+        assert!(pages == whole(&unchanged, &query));
+    }
+}
