@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use etcd_apply::{AuthResponse, CommandResponse, Reply, Views};
-use etcd_auth::{Identity, SimpleTokens, Token, TokenKind};
+use etcd_auth::{SimpleTokens, Token, TokenKind};
 use etcd_grpc::deadline::{Deadline, SetBy};
 use etcd_proto::etcdserverpb::{
     AuthenticateRequest, AuthenticateResponse, InternalAuthenticateRequest, InternalRaftRequest,
@@ -105,17 +105,8 @@ impl Login {
         };
         let token = match token {
             Some(Token(simple)) => simple,
-            None => self.sign(identity).await?,
+            None => self.authentication.sign(identity).await?,
         };
         Ok(AuthenticateResponse { header: Some(self.headers.header(revision)), token })
-    }
-
-    async fn sign(&self, identity: Identity) -> Result<String, Error> {
-        let authentication = self.authentication.clone();
-        let sign = move || match authentication.tokens() {
-            TokenKind::Jwt(jwt) => Ok(jwt.sign(&identity)?),
-            TokenKind::None | TokenKind::Simple => Err(Error::AuthFailed),
-        };
-        self.authentication.work(sign).await?
     }
 }

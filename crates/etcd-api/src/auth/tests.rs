@@ -1,10 +1,7 @@
 //! Tests of users, roles and tokens through the services.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use etcd_auth::TokenKind;
 use etcd_proto::authpb::Permission;
 use etcd_proto::authpb::permission::Type;
 use etcd_proto::etcdserverpb::request_op::Request as Operation;
@@ -15,7 +12,7 @@ use etcd_proto::v3electionpb::election_client::ElectionClient;
 use tonic::{Code, Request, Status, Streaming};
 
 use crate::harness::{Harness, Start, get, put};
-use crate::{Authentication, AuthenticationOptions, Limits, keep_tokens_fresh, reap_tokens};
+use crate::{Limits, keep_tokens_fresh, reap_tokens};
 
 const USER_EMPTY: &str = "etcdserver: user name is empty";
 const DENIED: &str = "etcdserver: permission denied";
@@ -489,29 +486,4 @@ async fn while_authentication_is_disabled_tokens_are_ignored() {
     let refused = harness.login("ann").await;
     let text = "etcdserver: authentication is not enabled";
     check(refused, Code::FailedPrecondition, text);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_number_of_passwords_hashed_at_once_is_limited() {
-    let (tokens, bcrypt_cost, by_certificate) = (TokenKind::None, 4, false);
-    let options = AuthenticationOptions { tokens, bcrypt_cost, by_certificate };
-    let authentication = Authentication::new(options);
-    let limit = std::thread::available_parallelism().map_or(1, |threads| threads.get() / 2).max(1);
-    let (running, max_running) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
-    let tasks = (0..20).map(|_| {
-        let (authentication, running, max_running) =
-            (authentication.clone(), running.clone(), max_running.clone());
-        tokio::spawn(async move {
-            let work = move || {
-                max_running.fetch_max(running.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
-                std::thread::sleep(Duration::from_millis(5));
-                running.fetch_sub(1, Ordering::SeqCst);
-            };
-            authentication.work(work).await.expect("done");
-        })
-    });
-    for work in tasks.collect::<Vec<_>>() {
-        work.await.expect("no panic");
-    }
-    assert!((1..=limit).contains(&max_running.load(Ordering::SeqCst)));
 }

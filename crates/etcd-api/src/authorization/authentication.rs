@@ -1,5 +1,6 @@
 //! Authentication of clients by tokens, certificates and passwords.
 
+use std::num::NonZero;
 use std::pin::pin;
 use std::sync::Arc;
 use std::thread::available_parallelism;
@@ -7,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_apply::Reply;
-use etcd_auth::{Auth, TokenKind, password};
+use etcd_auth::{Auth, Identity, TokenKind, password};
 use etcd_raft::{Raft, ReadError};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
@@ -44,15 +45,18 @@ struct Shared {
     options: AuthenticationOptions,
     /// Limits how many passwords are hashed at the same time.
     hashing: Arc<Semaphore>,
+    /// The same for tokens. In a shared queue, the first login of a burst would wait for the passwords of all others.
+    signing: Arc<Semaphore>,
 }
 
 impl Authentication {
-    /// Limits password hashing to half of the processors, so that many logins do not starve other
-    /// requests.
+    /// Hashes at most one password for each processor at a time, so that many logins do not starve
+    /// other requests.
     pub fn new(options: AuthenticationOptions) -> Authentication {
-        let threads = available_parallelism().map_or(1, |threads| threads.get() / 2).max(1);
-        let hashing = Arc::new(Semaphore::new(threads));
-        Authentication { shared: Arc::new(Shared { options, hashing }), records_authors: true }
+        let threads = available_parallelism().map_or(1, NonZero::get);
+        let limit = || Arc::new(Semaphore::new(threads));
+        let shared = Shared { options, hashing: limit(), signing: limit() };
+        Authentication { shared: Arc::new(shared), records_authors: true }
     }
 
     /// Sets whether the writes of this member's clients name their authors, as they do by default.
@@ -77,29 +81,40 @@ impl Authentication {
     /// Hashes a new password.
     pub(crate) async fn hash(&self, password: String) -> Result<String, Error> {
         let cost = self.shared.options.bcrypt_cost;
-        self.work(move || password::hash(&password, cost)).await?.map_err(Error::from)
+        run_limited(&self.shared.hashing, move || password::hash(&password, cost))
+            .await?
+            .map_err(Error::from)
     }
 
     /// Whether a password matches a hash.
     pub(crate) async fn verify(&self, password: String, hash: Bytes) -> Result<bool, Error> {
-        self.work(move || password::verify(&password, &hash)).await
+        run_limited(&self.shared.hashing, move || password::verify(&password, &hash)).await
     }
 
-    /// Runs long work on a blocking thread, within the limit for passwords. If the client leaves
-    /// while it waits, the work does not run.
-    pub(crate) async fn work<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, Error> {
-        let permit = Arc::clone(&self.shared.hashing).acquire_owned().await;
-        let permit = permit.expect("the semaphore is never closed");
-        let work = tokio::task::spawn_blocking(move || {
-            let _permit = permit;
-            work()
-        });
-        // The work does not panic, so an error means that the runtime shuts down.
-        work.await.map_err(|_| Error::Stopped)
+    /// Signs a JWT.
+    pub(crate) async fn sign(&self, identity: Identity) -> Result<String, Error> {
+        let this = self.clone();
+        let sign = move || match this.tokens() {
+            TokenKind::Jwt(jwt) => Ok(jwt.sign(&identity)?),
+            TokenKind::None | TokenKind::Simple => Err(Error::AuthFailed),
+        };
+        run_limited(&self.shared.signing, sign).await?
     }
+}
+
+/// Runs long work on a blocking thread, once `limit` allows it. If the client leaves while it waits,
+/// the work does not run.
+async fn run_limited<T: Send + 'static>(
+    limit: &Arc<Semaphore>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Error> {
+    let permit = Arc::clone(limit).acquire_owned().await.expect("the semaphore is never closed");
+    let work = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        work()
+    });
+    // The work does not panic, so an error means that the runtime shuts down.
+    work.await.map_err(|_| Error::Stopped)
 }
 
 /// Rejects simple tokens while this member may have missed their expiry: after it had no leader for
@@ -133,5 +148,27 @@ pub async fn reap_tokens(auth: Auth) {
     loop {
         rounds.tick().await;
         auth.tokens().reap();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The paused clock advances only while no blocking work runs, so a timeout means that the work was queued.
+    #[tokio::test(start_paused = true)]
+    async fn each_processor_checks_one_password_and_no_token_waits_for_them() {
+        let (tokens, bcrypt_cost, by_certificate) = (TokenKind::None, 4, false);
+        let options = AuthenticationOptions { tokens, bcrypt_cost, by_certificate };
+        let authentication = Authentication::new(options);
+        let patience = Duration::from_secs(1);
+        let verify = || timeout(patience, authentication.verify(String::new(), Bytes::new()));
+        let mut busy = Vec::new();
+        for _ in 0..available_parallelism().expect("a number").get() {
+            assert!(verify().await.is_ok(), "only {} at once", busy.len());
+            busy.push(authentication.shared.hashing.acquire().await);
+        }
+        assert!(verify().await.is_err());
+        assert!(timeout(patience, authentication.sign(Identity::default())).await.is_ok());
     }
 }
