@@ -24,6 +24,8 @@ fn responses(member: &Member) -> (Vec<pb::RangeResponse>, String) {
     for request in [
         everything(),
         pb::RangeRequest { sort_order: 2, sort_target: 4, limit: 550, ..everything() },
+        pb::RangeRequest { sort_order: 2, sort_target: 4, ..everything() },
+        pb::RangeRequest { keys_only: true, sort_order: 2, sort_target: 3, ..everything() },
         pb::RangeRequest { keys_only: true, revision: 9, ..everything() },
     ] {
         let response =

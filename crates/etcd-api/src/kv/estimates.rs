@@ -31,22 +31,23 @@ pub(crate) fn is_key_order(request: &RangeRequest) -> bool {
 
 /// Whether ranges have few keys and bytes together. Reads only the index.
 pub(crate) fn are_short<'r>(views: &Views, ranges: impl Iterator<Item = &'r RangeRequest>) -> bool {
-    let (reader, mut keys, mut bytes) = (views.mvcc.reader(), 0_i64, 0);
+    let (mut keys, mut bytes) = (0_i64, 0);
     ranges.filter(|range| !range.count_only).all(|range| {
-        let query = RangeQuery {
-            key: range.key.clone(),
-            range_end: range.range_end.clone(),
-            revision: range.revision,
-            limit: estimate_range_keys(views, range).max(1),
-            ..RangeQuery::default()
-        };
-        keys = keys.saturating_add(query.limit);
+        let limit = estimate_range_keys(views, range).max(1);
+        keys = keys.saturating_add(limit);
         keys <= INLINE_KEYS
-            && reader.record_bytes(&query).is_ok_and(|more| {
+            && record_bytes(views, range, limit).is_some_and(|more| {
                 bytes += more;
                 bytes <= INLINE_BYTES
             })
     })
+}
+
+/// The length of the first `limit` records of a range, or of all for zero. `None` if its revision cannot be read.
+pub(crate) fn record_bytes(views: &Views, range: &RangeRequest, limit: i64) -> Option<usize> {
+    let (key, range_end, revision) = (range.key.clone(), range.range_end.clone(), range.revision);
+    let query = RangeQuery { key, range_end, revision, limit, ..RangeQuery::default() };
+    views.mvcc.reader().record_bytes(&query).ok()
 }
 
 /// Estimates how many keys a range reads. Returns `i64::MAX` if there is no cheap estimate.

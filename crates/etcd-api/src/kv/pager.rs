@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::mem::take;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
@@ -17,12 +18,11 @@ use crate::Error;
 const PAGE_BYTES: usize = 64 << 10;
 /// The most frames that are read ahead of the transport.
 const QUEUED_FRAMES: usize = 3;
-/// While memory is spare, the scattered records of a response are read in this many pages, each of
-/// at most `SCATTERED_PAGE_BYTES`.
-const SCATTERED_PAGES: usize = 4;
-const SCATTERED_PAGE_BYTES: usize = 32 << 20;
-/// A longer response always has small pages. The more pages there are, the fewer records of one share a block.
-const MAX_SCATTERED_BYTES: usize = 8 * SCATTERED_PAGE_BYTES;
+/// The scattered records of a response are read in the first of these numbers of pages for which memory is spare. With
+/// still more pages, hardly any records of a page would share a block.
+const SCATTERED_PAGES: [usize; 2] = [4, 8];
+/// The sizes of such pages. A larger one would keep other reads from its thread for seconds.
+const SCATTERED_PAGE_BYTES: Range<usize> = QUEUED_FRAMES * PAGE_BYTES..128 << 20;
 /// The memory of a paged range beside that of its keys.
 pub(crate) const RANGE_BYTES: usize = 512;
 
@@ -101,12 +101,10 @@ impl Pages {
         let mut memory = memory.wait_for(needed).await;
         let scattered: usize =
             ranges().filter(|range| range.is_scattered()).map(|range| range.bytes).sum();
-        let large = (scattered / SCATTERED_PAGES).min(SCATTERED_PAGE_BYTES);
-        let filling = ranges().map(|range| range.filling_bytes(large)).max().unwrap_or(0);
-        let is_large = large > QUEUED_FRAMES * PAGE_BYTES
-            && len <= MAX_SCATTERED_BYTES
-            && memory.try_spare(needed + large + filling);
-        let page_bytes = if is_large { large } else { PAGE_BYTES };
+        let page_bytes = page_bytes(scattered, |large| {
+            let filling = ranges().map(|range| range.filling_bytes(large)).max().unwrap_or(0);
+            memory.try_spare(needed + large + filling)
+        });
         let (page, read_time) = (Bytes::new(), ReadTime::default());
         Pages {
             pieces,
@@ -236,5 +234,25 @@ impl Pages {
         }
         self.read_time.took += started.elapsed();
         Ok(page.freeze())
+    }
+}
+
+/// The size of the pages of a response that has so many bytes of scattered records.
+fn page_bytes(scattered: usize, mut has_room: impl FnMut(usize) -> bool) -> usize {
+    let mut sizes = SCATTERED_PAGES.into_iter().map(|pages| scattered / pages);
+    sizes.find(|size| SCATTERED_PAGE_BYTES.contains(size) && has_room(*size)).unwrap_or(PAGE_BYTES)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_longer_list_takes_no_more_passes_over_the_files_while_memory_is_spare() {
+        let passes =
+            |mib: usize, spare| (mib << 20) / page_bytes(mib << 20, |it| it >> 20 <= spare);
+        assert_eq!([passes(27, 100), passes(270, 100), passes(270, 40)], [4, 4, 8]);
+        assert_eq!(page_bytes(270 << 20, |_| false), PAGE_BYTES);
+        assert_eq!(page_bytes(8 << 30, |_| true), PAGE_BYTES);
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use etcd_apply::{FrozenTxn, Outcome, Views};
 use etcd_budget::{Pool, Reservation};
 use etcd_mvcc::{FrozenRange, KeyValues, RangeResult};
+use etcd_proto::etcdserverpb::range_request::SortTarget;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{RangeRequest, TxnRequest, TxnResponse};
 use tokio::time::Instant;
@@ -17,6 +18,7 @@ use crate::call::txn_kinds::operations;
 use crate::kv::estimates::{
     INLINE_BYTES, INLINE_KEYS, INLINE_KEYS_WITHOUT_BYTE_LIMIT, after_limit, are_short,
     estimate_range_keys, estimate_txn_keys, exact_keys, is_key_order, is_plain, max_keys,
+    record_bytes,
 };
 use crate::kv::pager::RANGE_BYTES;
 use crate::kv::range_encoder::EncodedRangeResponse;
@@ -35,6 +37,8 @@ const CLIENT_PAGE_KEYS: usize = 10_000;
 const PLAIN_KEY_BYTES: usize = 10;
 /// The memory for each key while a range is sorted.
 const SORTED_KEY_BYTES: usize = 80;
+/// The largest range that is read whole to sort it by value.
+const SORTED_VALUES_BYTES: usize = 2 * CLIENT_PAGE_BYTES;
 /// A selection that needs more memory counts as a large read of its user.
 const LARGE_SELECTION_BYTES: usize = 4000 * SORTED_KEY_BYTES;
 /// The memory that a range keeps for each key until its response is sent, if the list cannot spill to disk.
@@ -54,7 +58,7 @@ enum Place<'p> {
     /// The task of its request, which serves other clients too.
     Task(&'p RangeReader),
     /// A blocking thread, with the memory to find the keys.
-    Thread(&'p mut Reservation),
+    Thread(&'p Views, &'p mut Reservation),
 }
 
 /// How a range is read.
@@ -125,7 +129,8 @@ impl RangeReader {
         let bytes = selection_bytes(request, max_keys(&self.views, request));
         let request = request.clone();
         let read = self.read_admitted(caller, bytes, move |views, memory| {
-            let (started, method) = (Instant::now(), choose(&request, Place::Thread(memory)));
+            let (started, method) =
+                (Instant::now(), choose(&request, Place::Thread(views, memory)));
             Ok((started, timed(views, started, read_on_thread(views, &request, &method))?))
         });
         let ((started, (read, ended)), memory) = read.await?;
@@ -231,7 +236,16 @@ fn choose(request: &RangeRequest, place: Place<'_>) -> Method {
             let has_few_keys = estimate_range_keys(&reader.views, request) <= few;
             if has_few_keys { Method::Whole(INLINE_BYTES) } else { Method::Paged }
         }
-        Place::Thread(memory) => {
+        // In pages, each value would be read twice: to sort it, and to send it.
+        Place::Thread(views, memory) if is_sorted_by_value(request) => {
+            let has_few_keys = memory.bytes() <= FIRST_BYTES + CLIENT_PAGE_KEYS * SORTED_KEY_BYTES;
+            let bytes = has_few_keys.then(|| record_bytes(views, request, 0)).flatten();
+            // The buffers of the read may be half empty.
+            let mut has_room = |bytes| memory.try_spare(2 * (memory.bytes() + bytes));
+            let bytes = bytes.filter(|&bytes| bytes <= SORTED_VALUES_BYTES && has_room(bytes));
+            bytes.map_or(Method::Paged, Method::Whole)
+        }
+        Place::Thread(_, memory) => {
             // A limit of bytes applies only to values in key order.
             let is_client_page = is_plain(request)
                 && !request.keys_only
@@ -240,6 +254,11 @@ fn choose(request: &RangeRequest, place: Place<'_>) -> Method {
             if is_whole { Method::Whole(CLIENT_PAGE_BYTES) } else { Method::Paged }
         }
     }
+}
+
+/// Whether a range returns all its keys, sorted by value.
+fn is_sorted_by_value(request: &RangeRequest) -> bool {
+    request.sort_target == SortTarget::Value as i32 && request.limit <= 0 && !request.count_only
 }
 
 fn read_on_thread(
