@@ -52,8 +52,8 @@ on() {
     HOME=/root NAME=$1 IP=10.0.0.${1#m} SNAPSHOT="${SNAPSHOT-}" SOURCE="${SOURCE-}" TIME="${TIME-}" "${@:2}"
 }
 
-# printed_after WORDS: the command that was last printed below a line with these words.
-printed_after() { grep --text --after-context 1 -- "$1" $COMMANDS_LOG | tail --lines 1 | grep '^  '; }
+# printed_after WORDS: the command that was last printed below a line with these words. apt ends lines as a terminal does.
+printed_after() { grep --text --after-context 1 -- "$1" $COMMANDS_LOG | tail --lines 1 | tr --delete '\r' | grep '^  '; }
 # paste_on HOST LINE
 paste_on() { say "$1: ${2:?}"; on $1 bash -euc "$2"; }
 

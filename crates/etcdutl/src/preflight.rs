@@ -121,6 +121,9 @@ impl Checks {
     fn data(&mut self, ServerConfig { member, clustering, tuning, .. }: &ServerConfig) {
         let paths =
             DataPaths { data_dir: member.data_dir.clone(), wal_dir: member.wal_dir.clone() };
+        // The package's postinst reads this line.
+        let directory = std::path::absolute(&paths.data_dir).unwrap_or(paths.data_dir.clone());
+        self.note(&format!("the data directory is {}", directory.display()));
         let started = Instant::now();
         let found = match Inspection::of(&paths, tuning.max_learners) {
             Ok(found) => found,
