@@ -53,6 +53,7 @@
     - "etcdctl::scenarios::check_perf_reports_and_leaves_no_keys"
     - "foreign_peers::a_member_with_another_cluster_token_is_rejected_on_both_sides"
     - "foreign_peers::a_member_with_another_initial_cluster_is_rejected_on_both_sides"
+    - "in_place::advice::a_comparison_leads_to_the_copy_"
     - "in_place::kills::"
     - "interrupted::rewrite::kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file"
     - "interrupted::transaction::"

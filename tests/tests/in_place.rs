@@ -2,6 +2,7 @@
 
 pub(crate) mod steps;
 pub(crate) mod terminal;
+mod advice;
 mod commands;
 mod kills;
 mod restores;

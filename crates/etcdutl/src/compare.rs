@@ -1,5 +1,6 @@
 //! Which of the copies that are left has the most writes: the command `compare`, and the last step of a recovery.
 
+pub(crate) mod remedy;
 pub(crate) mod source;
 
 use std::fmt::Display;
@@ -12,6 +13,7 @@ use etcd_migration::DataPaths;
 
 use self::source::{Kind, Source, data_directories, is_replaced, replaced_directories};
 use crate::report::Recovered;
+use crate::settings::Settings;
 use crate::{arguments, backup};
 
 /// How long a recovery waits for a backup that it only compares with.
@@ -24,7 +26,7 @@ const DIFFERENT_DATA: &str = "Data that differed are listed first, whatever thei
     `etcdutl salvage` makes a snapshot of them, from which `etcdctl undo` can take keys.\n";
 
 /// Lists the sources by their pasts and revisions. Fails if it cannot read one, since that may be the best.
-pub(crate) fn compare(parsed: &ParsedArgs) -> Result<String, Failure> {
+pub(crate) fn compare(parsed: &ParsedArgs, member: Option<&Settings>) -> Result<String, Failure> {
     if parsed.arguments.is_empty() {
         return Err(Failure::bad_arguments("name data directories, snapshot files or backup URLs"));
     }
@@ -35,9 +37,6 @@ pub(crate) fn compare(parsed: &ParsedArgs) -> Result<String, Failure> {
             Err(failure) => failures.push(format!("cannot read {argument}: {}", failure.message)),
         }
     }
-    if let Some(flag) = arguments::member_flag(parsed) {
-        sources.iter_mut().for_each(|source| source.add_to_command(&flag));
-    }
     let (different, mut pasts) = group(sources);
     for past in &mut pasts {
         failures.extend(sort_and_verify(parsed, past).err());
@@ -47,16 +46,20 @@ pub(crate) fn compare(parsed: &ParsedArgs) -> Result<String, Failure> {
     let mut text = String::from_iter(different.iter().map(line));
     match &pasts[..] {
         [only] => text.extend(only.iter().map(line)),
-        several => text.extend((1..).zip(several).map(|(number, past)| describe(number, past))),
+        several => {
+            text.extend((1..).zip(several).map(|(number, past)| describe(number, past, member)))
+        }
     }
     if !different.is_empty() {
         text += DIFFERENT_DATA;
     }
     match pasts.last().unwrap_or(&different).last() {
         Some(_) if failures.is_empty() && pasts.len() > 1 => Ok(text + SEVERAL_PASTS),
-        Some(Source { revision, advice, .. }) if failures.is_empty() => {
-            Ok(format!("{text}The most is revision {revision}: {advice}\n"))
-        }
+        Some(best) if failures.is_empty() => Ok(format!(
+            "{text}The most is revision {}: {}\n",
+            best.revision,
+            best.advice_for(member)
+        )),
         _ => Err(Failure::error(format!(
             "{}\n{text}Nothing is advised, since a copy that cannot be read may have the most. Mend it, or leave it out.",
             failures.join("\n")
@@ -83,9 +86,10 @@ fn group(mut sources: Vec<Source>) -> (Vec<Source>, Vec<Vec<Source>>) {
 }
 
 /// One of several pasts, whose best source is the last.
-fn describe(number: usize, past: &[Source]) -> String {
+fn describe(number: usize, past: &[Source], member: Option<&Settings>) -> String {
     let lines = String::from_iter(past.iter().map(Source::dated_line));
-    let advice = past.last().map_or("", |best| &best.advice);
+    let advice = past.last().map(|best| best.advice_for(member)).unwrap_or_default();
+    let advice = advice.replace('\n', "\n  ");
     format!("Past {number}:\n{lines}  For this past, {advice}\n")
 }
 

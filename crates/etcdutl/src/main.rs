@@ -55,9 +55,9 @@ fn run(args: &[String]) -> Result<String, Failure> {
         Dispatch::Run(task, parsed) => (task, parsed),
     };
     exit_at_signals(task)?;
-    let parsed = match task {
+    let (parsed, member) = match task {
         Task::Compare | Task::Salvage | Task::Verify => settings::with_copies(task, parsed)?,
-        _ => parsed,
+        _ => (parsed, None),
     };
     match task {
         Task::SnapshotRestore => compare::after(snapshot::restore, &parsed),
@@ -66,7 +66,7 @@ fn run(args: &[String]) -> Result<String, Failure> {
         Task::BackupVerify => backup::verify(&parsed),
         Task::BackupRestore => compare::after(backup::restore, &parsed),
         Task::BackupRun => backup::run(&parsed),
-        Task::Compare => compare::compare(&parsed),
+        Task::Compare => compare::compare(&parsed, member.as_ref()),
         Task::HashKv => hash_kv::hash_kv(&parsed),
         Task::Salvage => compare::after(salvage::salvage, &parsed),
         Task::Verify => salvage::verify(&parsed),

@@ -24,7 +24,7 @@ pub(crate) fn force_new_cluster(parsed: &ParsedArgs) -> Result<String, Failure> 
     let (_, settings) = Settings::after_arguments(parsed, 0)?;
     let recovery = settings.begin_recovery(parsed)?;
     confirm_own_url(&settings, || urls_of(Earlier::read(&settings.paths).members(&settings)))?;
-    leader::ensure_none(&settings, &[last_peers(&settings)], None)?;
+    leader::ensure_none(&settings, &[last_peers(&settings, &known_peers(&settings.paths))], None)?;
     let outcome = match backup::block_on(recovery.prepare_new_cluster())? {
         true => "is now a cluster of one",
         false => "is a cluster of one already",

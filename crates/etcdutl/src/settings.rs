@@ -32,7 +32,7 @@ pub(crate) struct Settings {
     /// Whether the unit hides the peer URL, so that `config` has the default.
     pub(crate) is_peer_url_guessed: bool,
     /// The `--unit` or `--manifest` of this command.
-    member_flag: Option<String>,
+    pub(crate) member_flag: Option<String>,
     /// The flags that this command has after `--`.
     flags: Vec<String>,
 }
@@ -166,24 +166,29 @@ impl Settings {
     }
 }
 
-/// Gives `compare`, `salvage` or `verify` the copies of the member that `--unit` or `--manifest` names.
-pub(crate) fn with_copies(task: Task, mut parsed: ParsedArgs) -> Result<ParsedArgs, Failure> {
+/// Gives `compare`, `salvage` or `verify` the copies of the member that `--unit` or `--manifest` names. Also returns
+/// its settings.
+pub(crate) fn with_copies(
+    task: Task,
+    mut parsed: ParsedArgs,
+) -> Result<(ParsedArgs, Option<Settings>), Failure> {
+    let mut member = None;
     if names_member(&parsed) {
         // `--` may also stand before a source.
         let has_flags =
             |at: &usize| parsed.arguments.get(*at).is_some_and(|it| it.starts_with("--"));
         let end = parsed.separator.filter(has_flags).unwrap_or(parsed.arguments.len());
         let flags = parsed.arguments.split_off(end);
-        let Settings { config, paths, .. } = Settings::adopt(&parsed, &flags)?;
-        let url =
-            Some(config.backup.backup_url).filter(|it| task == Task::Compare && !it.is_empty());
+        let Settings { config, paths, .. } = member.insert(Settings::adopt(&parsed, &flags)?);
+        let url = Some(config.backup.backup_url.clone())
+            .filter(|it| task == Task::Compare && !it.is_empty());
         parsed.arguments.splice(..0, [paths.data_dir.display().to_string()].into_iter().chain(url));
-        if let Some(wal_dir) = paths.wal_dir.filter(|_| !parsed.is_set("wal-dir")) {
+        if let Some(wal_dir) = paths.wal_dir.as_ref().filter(|_| !parsed.is_set("wal-dir")) {
             parsed.set(&MEMBER_WAL_DIR, &wal_dir.to_string_lossy()).map_err(Failure::error)?;
         }
     }
     match (task, parsed.arguments.len()) {
-        (Task::Compare, _) | (_, 1) => Ok(parsed),
+        (Task::Compare, _) | (_, 1) => Ok((parsed, member)),
         _ => Err(Failure::error("name one data directory, or give --unit or --manifest")),
     }
 }

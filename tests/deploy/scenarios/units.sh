@@ -26,8 +26,10 @@ is_restored() {
 
 has_run shell Environment=ETCD_DATA_DIR=/srv/shell "ExecStart=/bin/bash -c \"GOMAXPROCS=\$(nproc) $etcd\""
 is_restored
-advice=$(on m1 etcdutl compare --unit $unit | tail --lines 1 | cut --delimiter '`' --fields 2)
-paste_on m1 "$advice"
+on m1 etcdutl compare --unit $unit
+paste_on m1 "$(printed_after 'To do that')"
+prints saved ctl get greeting --print-value-only
+on m1 systemctl stop $unit
 advice=$(on m1 etcdutl salvage --to salvaged.db --unit $unit | grep ^Snapshot | cut --delimiter '`' --fields 2)
 paste_on m1 "$advice"
 

@@ -9,9 +9,9 @@ use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Fixture, Member, Release, Signal};
 use std::fs;
 
-const RESTORE: &str = "etcdutl member restore backup.db";
+pub(super) const RESTORE: &str = "etcdutl member restore backup.db";
 
-fn save(member: &Member) {
+pub(super) fn save(member: &Member) {
     member.client().save_snapshot(&home(member).join("backup.db")).expect("a snapshot");
 }
 
@@ -30,7 +30,7 @@ fn restore_both(cluster: &Cluster, line: &str) {
     follow(&first, &cluster.members[0], &cluster.members[1]).expect("a restore");
 }
 
-fn pair() -> Cluster {
+pub(super) fn pair() -> Cluster {
     Cluster::prepare(&ClusterConfig::loopback(2).default_timeouts())
 }
 
@@ -59,6 +59,10 @@ fn no_revision_and_no_token_is_used_twice() {
     };
     paste(&member, &format!("{RESTORE} --initial-cluster-token=a")).expect("a restore");
     write(&mut member);
+    for token in ["a", "b"] {
+        let again = paste(&member, &format!("{RESTORE} --initial-cluster-token={token}"));
+        assert!(again.expect_err("a refusal of the same restore").contains("has served"));
+    }
     // The second time, the data that have served are no longer the member's.
     for _ in 0..2 {
         paste(&member, RESTORE).expect("a restore");
@@ -225,6 +229,8 @@ fn replaced_data_do_not_stand_in_for_unreadable_ones() {
     let two = format!("{}={},b=http://127.0.0.1:1", member.name, member.peer_url);
     let printed = paste(&member, &format!("{RESTORE} --initial-cluster={two}")).expect("a restore");
     assert!(!printed.contains("take the restore back"), "{printed}");
+    // The unreadable data are replaced now, and the settings still list only this member.
+    assert!(paste(&member, RESTORE).expect_err("a refusal").contains("has peers"));
 }
 
 #[test]

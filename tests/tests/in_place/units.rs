@@ -7,7 +7,7 @@ use etcd_tests::{Cluster, ClusterConfig, Fixture, Member, Signal};
 use std::path::Path;
 
 /// Runs `etcdutl` beside a stopped unit that starts `program`, and has this further property.
-fn with_unit(
+pub(super) fn with_unit(
     member: &Member,
     program: &str,
     property: &str,

@@ -10,7 +10,9 @@ use etcd_membership::Member;
 use etcd_migration::{DataPaths, SnapshotRestore};
 use etcd_storage::{KeepReason, KeptCopy};
 
+use super::remedy::Remedy;
 use crate::past::Past;
+use crate::settings::Settings;
 use crate::{backup, snapshot};
 
 /// The file in which a member notes why it must not use its data again.
@@ -46,6 +48,7 @@ pub(crate) struct Source {
     pub(crate) written: String,
     /// What to do with it.
     pub(crate) advice: String,
+    pub(crate) remedy: Remedy,
     /// The URL and the id of a timeline whose objects were only listed.
     pub(crate) unverified: Option<(String, TimelineId)>,
 }
@@ -66,12 +69,12 @@ impl Source {
         let (id, Moment { revision, time_micros, .. }) = (timeline.id, timeline.end()?);
         let (past, written) = (Past::of_timeline(timeline), last_write(time_micros));
         let mut name = format!("timeline {id} of the backup {url}");
-        let mut advice = format!("restore the backup {url} with --timeline={id}");
+        let mut flags = vec![format!("--timeline={id}")];
         if timeline.problems.is_empty() {
             name += &format!(", complete until {}", time::format(timeline.complete_micros));
         } else {
             name += ", which has problems: see `etcdutl backup verify`";
-            advice += &format!(" --to-revision={revision}");
+            flags.push(format!("--to-revision={revision}"));
         }
         Some(Source {
             revision,
@@ -80,7 +83,8 @@ impl Source {
             past,
             members: Vec::new(),
             written,
-            advice,
+            advice: format!("restore the backup {url} with {}", flags.join(" ")),
+            remedy: Remedy::Restore([vec![url.to_owned()], flags].concat()),
             unverified: None,
         })
     }
@@ -102,6 +106,7 @@ impl Source {
             kind: Kind::Snapshot,
             name: format!("the snapshot {}", path.display()),
             advice: format!("restore the snapshot {}", path.display()),
+            remedy: Remedy::restore(path),
             unverified: None,
         })
     }
@@ -134,6 +139,11 @@ impl Source {
                 format!("start the member of {path} after `etcdutl member force-new-cluster`");
             (Kind::IntactData, format!("the intact data in {path}"), advice)
         };
+        let remedy = match kind {
+            Kind::IntactData => Remedy::restore(&paths.data_dir),
+            Kind::KeptData if is_replaced(&paths.data_dir) => Remedy::restore(&paths.data_dir),
+            _ => Remedy::Salvage(paths.clone()),
+        };
         let (revision, provenance) = (report.revision, report.provenance);
         let log = paths.wal_dir.clone().unwrap_or_else(|| member.join("log"));
         let changed = || last_change(if log.exists() { &log } else { &member });
@@ -147,15 +157,28 @@ impl Source {
             members: provenance.current_members,
             written,
             advice,
+            remedy,
             unverified: None,
         })
     }
 
-    /// Completes the command with which the advice ends, if it has one.
-    pub(super) fn add_to_command(&mut self, flag: &str) {
-        if let Some(start) = self.advice.strip_suffix('`') {
-            self.advice = format!("{start} {flag}`");
-        }
+    /// What to do with it. If the member is known, that ends with the commands to paste.
+    pub(super) fn advice_for(&self, member: Option<&Settings>) -> String {
+        let Some(settings) = member else { return self.advice.clone() };
+        let own = settings.paths.data_dir.canonicalize().ok();
+        let (advice, remedy) = match (self.kind, &self.remedy) {
+            (Kind::IntactData, Remedy::Restore(path)) if fs::canonicalize(&path[0]).ok() == own => {
+                (self.advice.clone(), &Remedy::Force)
+            }
+            // Forcing the member would serve its own data instead of these.
+            (Kind::IntactData, remedy) => (format!("restore {}", self.name), remedy),
+            (_, remedy) => (self.advice.clone(), remedy),
+        };
+        let advice = match advice.strip_suffix('`').zip(settings.member_flag.as_ref()) {
+            Some((start, flag)) => format!("{start} {flag}`"),
+            None => advice,
+        };
+        format!("{advice}\nTo do that, {}", remedy.steps(settings, &[]))
     }
 
     /// Its line in a list of several pasts.

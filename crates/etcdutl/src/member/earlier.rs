@@ -19,6 +19,8 @@ pub(super) struct Earlier {
     pub(super) copies: Vec<(PathBuf, Source)>,
     /// Whether the member has had later data than these, which are unreadable.
     pub(super) is_outdated: bool,
+    /// The peer URLs that the member has last noted beside its data. They outlast damage to the data.
+    pub(super) peers: Vec<String>,
 }
 
 impl Earlier {
@@ -26,9 +28,19 @@ impl Earlier {
     pub(super) fn read(paths: &DataPaths) -> Earlier {
         let replaced = replaced_directories(&paths.data_dir).into_iter().rev();
         let replaced = replaced.map(|data_dir| DataPaths { data_dir, wal_dir: None });
-        let mut earlier = Earlier { copies: Vec::new(), is_outdated: false };
+        let mut earlier =
+            Earlier { copies: Vec::new(), is_outdated: false, peers: known_peers(paths) };
         for paths in [paths.clone()].into_iter().chain(replaced) {
-            match read(&paths) {
+            let copy = read(&paths);
+            // Restored data have no such note before their first start.
+            let is_latest = earlier.copies.is_empty() && !earlier.is_outdated;
+            if is_latest
+                && earlier.peers.is_empty()
+                && copy.as_ref().is_none_or(|it| it.members.is_empty())
+            {
+                earlier.peers = known_peers(&paths);
+            }
+            match copy {
                 Some(copy) if may_have_served(&copy) => earlier.copies.push((paths.data_dir, copy)),
                 // These are restored, and have yet to serve.
                 Some(copy) if !copy.members.is_empty() => {}
@@ -50,10 +62,9 @@ impl Earlier {
     pub(super) fn members(&self, settings: &Settings) -> &[Member] {
         let Some((path, copy)) = self.copies.first() else { return &[] };
         // The members may have changed since a recovery has replaced this copy.
-        let known = known_peers(&settings.paths);
         let is_current = *path == settings.paths.data_dir
-            || known.is_empty() && !self.is_outdated
-            || have_same_others(settings, [known, urls_of(&copy.members)]);
+            || self.peers.is_empty() && !self.is_outdated
+            || have_same_others(settings, [self.peers.clone(), urls_of(&copy.members)]);
         if is_current { &copy.members } else { &[] }
     }
 

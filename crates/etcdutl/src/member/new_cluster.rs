@@ -5,6 +5,7 @@ use etcd_cli::{Failure, ParsedArgs, print_error};
 use etcd_config::InitialClusterState;
 use etcd_membership::{ClusterId, InitialCluster, Member, Members, cluster_id};
 
+use super::earlier::Earlier;
 use super::peers::{configured_peers, has_own, have_same_others, last_peers, others, own_urls};
 use crate::settings::Settings;
 
@@ -20,11 +21,11 @@ pub(super) struct NewCluster {
 }
 
 impl NewCluster {
-    /// `stored` are the members in this host's data. Those in the source never count: it may be another cluster's.
+    /// The members come from this host's data. Those in the source never count: it may be another cluster's.
     pub(super) fn plan(
         parsed: &ParsedArgs,
         settings: &Settings,
-        stored: &[Member],
+        earlier: &Earlier,
     ) -> Result<NewCluster, Failure> {
         let mut token = parsed.text("initial-cluster-token");
         let is_first_host = token.is_empty();
@@ -35,11 +36,11 @@ impl NewCluster {
         let alone = entries(own_name, &own_urls(settings));
         let list = if parsed.is_set("initial-cluster") {
             parsed.text("initial-cluster")
-        } else if is_alone(settings, stored) {
+        } else if is_alone(settings, earlier) {
             alone
         } else {
             // Hosts can find different lists, which would make different clusters.
-            is_first_host.then(|| find(settings, stored)).flatten().ok_or_else(|| {
+            is_first_host.then(|| find(settings, earlier)).flatten().ok_or_else(|| {
                 Failure::bad_arguments(format!(
                     "this member has peers: list all members that you restore with --initial-cluster. To \
                      restore only this one, and add the others later, give --initial-cluster {alone}"
@@ -71,11 +72,11 @@ impl NewCluster {
     }
 }
 
-fn is_alone(settings: &Settings, stored: &[Member]) -> bool {
-    match stored {
+fn is_alone(settings: &Settings, earlier: &Earlier) -> bool {
+    match earlier.members(settings) {
         // With discovery, the settings have no list.
         [] => {
-            others(settings, last_peers(settings)).is_empty()
+            others(settings, last_peers(settings, &earlier.peers)).is_empty()
                 && !settings.config.clustering.initial_cluster.is_empty()
         }
         stored => stored.len() == 1,
@@ -83,13 +84,17 @@ fn is_alone(settings: &Settings, stored: &[Member]) -> bool {
 }
 
 /// The voters in the data, or without data the members in the settings. `None` if this host is not one of them.
-fn find(settings: &Settings, stored: &[Member]) -> Option<String> {
+fn find(settings: &Settings, earlier: &Earlier) -> Option<String> {
+    let stored = earlier.members(settings);
     if stored.is_empty() {
         let clustering = &settings.config.clustering;
         // A member that has joined lists only the members of that day.
         let is_complete = clustering.initial_cluster_state != InitialClusterState::Existing
             && !clustering.initial_cluster.is_empty()
-            && have_same_others(settings, [last_peers(settings), configured_peers(settings)]);
+            && have_same_others(
+                settings,
+                [last_peers(settings, &earlier.peers), configured_peers(settings)],
+            );
         return is_complete.then(|| clustering.initial_cluster.clone());
     }
     let list = voter_list(settings, stored)?;

@@ -1,15 +1,17 @@
 //! What the operator can do once a member's data are replaced. A command to paste has a line of its own.
 
 use std::os::unix::ffi::OsStrExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use etcd_cli::shell_word;
+use etcd_migration::DataPaths;
 
 use super::earlier::Earlier;
 use super::new_cluster::{NewCluster, voter_list};
 use super::peers::{have_same_others, others, urls_of};
 use super::source::RestoreSource;
 use crate::compare;
+use crate::compare::remedy::Remedy;
 use crate::compare::source::{Kind, Source};
 use crate::report::Recovered;
 use crate::settings::Settings;
@@ -23,7 +25,7 @@ pub(super) fn kept(directories: &[PathBuf]) -> String {
 pub(super) fn way_back(settings: &Settings, earlier: &Earlier, cluster: &NewCluster) -> String {
     let last = earlier.copies.first().filter(|(_, copy)| copy.kind > Kind::DamagedData);
     let Some((path, copy)) = last.filter(|_| !earlier.is_outdated) else { return String::new() };
-    let mut words = restore_directory(path);
+    let mut words = format!("member restore {}", shell_word(path.as_os_str().as_bytes()));
     // Without the list, that restore would take the members of this one.
     let is_same =
         have_same_others(settings, [urls_of(&copy.members), urls_of(cluster.members.iter())]);
@@ -55,24 +57,23 @@ pub(super) fn join_instead(settings: &Settings, cluster: &NewCluster) -> String 
 /// Says on stderr whether the earlier data or the backup have writes that the restored data lack.
 pub(super) fn report_other_copies(
     settings: &Settings,
+    source: &RestoreSource<'_>,
     restored: &Recovered,
     earlier: Earlier,
     mut copies: Vec<Source>,
 ) {
-    let advice = |command: String| format!("stop all members, and run here:\n  {command}");
-    for timeline in &mut copies {
-        if let Some((_, id)) = timeline.unverified {
-            timeline.advice =
-                advice(settings.command_and_start(&format!("member restore --timeline={id}")));
-        }
-    }
-    for (path, copy) in earlier.copies {
-        let name = format!("the earlier data of this member, in {}", path.display());
-        let advice = match copy.kind {
-            Kind::DamagedData => format!("salvage {} and restore the result", path.display()),
-            _ => advice(settings.command_and_start(&restore_directory(&path))),
+    for (data_dir, copy) in earlier.copies {
+        let name = format!("the earlier data of this member, in {}", data_dir.display());
+        let remedy = match copy.kind {
+            Kind::DamagedData => Remedy::Salvage(DataPaths { data_dir, wal_dir: None }),
+            _ => Remedy::restore(&data_dir),
         };
-        copies.push(Source { name, advice, ..copy });
+        copies.push(Source { name, remedy, ..copy });
+    }
+    // Only the source changes: the hosts that this restore leaves out may be gone.
+    let members = Vec::from_iter(source.given(&["initial-cluster"]));
+    for copy in &mut copies {
+        copy.advice = copy.remedy.steps(settings, &members);
     }
     compare::report(restored, copies);
 }
@@ -104,8 +105,4 @@ pub(super) fn onward(
     let command = settings
         .command_for_others(&source.words(flags.chain(cluster.flags())), &settings.and_start());
     format!("{done}\nOn {}{copy}, {command}\n", others.join(" and "))
-}
-
-fn restore_directory(path: &Path) -> String {
-    format!("member restore {}", shell_word(path.as_os_str().as_bytes()))
 }

@@ -54,9 +54,9 @@ pub(super) fn configured_peers(settings: &Settings) -> Vec<String> {
     others.flat_map(|(_, urls)| urls.clone().into_vec()).collect()
 }
 
-/// Those of the cluster in which the data have last run, or else of the one in the settings.
-pub(super) fn last_peers(settings: &Settings) -> Vec<String> {
-    let known = Some(known_peers(&settings.paths)).filter(|it| !it.is_empty());
+/// Those of the cluster in which the data have last run, if they are `known`, or else of the one in the settings.
+pub(super) fn last_peers(settings: &Settings, known: &[String]) -> Vec<String> {
+    let known = Some(known.to_vec()).filter(|it| !it.is_empty());
     known.unwrap_or_else(|| [own_urls(settings), configured_peers(settings)].concat())
 }
 

@@ -4,7 +4,6 @@
 //! them as the command for the other hosts. With a token, the flags alone decide, so all hosts get the same data.
 
 use etcd_cli::{Failure, ParsedArgs, print_error};
-use etcd_migration::known_peers;
 
 use super::earlier::Earlier;
 use super::new_cluster::NewCluster;
@@ -23,14 +22,14 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
     let mut earlier = Earlier::read(&settings.paths);
     let stored = earlier.members(&settings);
     confirm_own_url(&settings, || urls_of(stored))?;
-    let cluster = NewCluster::plan(parsed, &settings, stored)?;
+    let cluster = NewCluster::plan(parsed, &settings, &earlier)?;
     if earlier.shares_ids_with(&cluster.members) {
         return Err(source.refusal(&format!(
             "this member has served under the token {} before. If that was this restore, just start it",
             cluster.token
         )));
     }
-    let peers = [known_peers(&settings.paths), urls_of(stored), urls_of(cluster.members.iter())];
+    let peers = [earlier.peers.clone(), urls_of(stored), urls_of(cluster.members.iter())];
     leader::ensure_none(&settings, &peers, Some(cluster.id()))?;
     if cluster.members.len() > 1 {
         source.share(&cluster)?;
@@ -55,7 +54,7 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
         path.clone_from(now);
     }
     let way_back = next_steps::way_back(&settings, &earlier, &cluster);
-    next_steps::report_other_copies(&settings, &restored, earlier, timelines);
+    next_steps::report_other_copies(&settings, &source, &restored, earlier, timelines);
     let onward = next_steps::onward(&settings, &source, &cluster, &restored);
     Ok(restored.output + &next_steps::kept(&kept) + &way_back + &onward)
 }

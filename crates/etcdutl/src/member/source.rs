@@ -164,7 +164,8 @@ impl<'a> RestoreSource<'a> {
         path.canonicalize().ok() == snapshot_source(&self.location).canonicalize().ok()
     }
 
-    fn given(&self, flags: &[&str]) -> impl Iterator<Item = String> {
+    /// Those of these flags that the command has, with their values.
+    pub(super) fn given(&self, flags: &[&str]) -> impl Iterator<Item = String> {
         let given = flags.iter().filter(|flag| self.parsed.is_set(flag));
         given.map(|flag| format!("--{flag}={}", self.parsed.display(flag)))
     }
