@@ -5,7 +5,7 @@ use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, CompactionRequest};
 use etcd_tests::client::Consistency;
 use etcd_tests::operator::{command, succeed};
-use etcd_tests::process::server_is_ours;
+use etcd_tests::process::{command_without_etcd_env, server_is_ours};
 use etcd_tests::torture::preload;
 use etcd_tests::wait::eventually;
 use etcd_tests::{
@@ -101,6 +101,15 @@ fn a_damaged_value_is_taken_from_the_log() {
     bytes[6000..6100].fill(0);
     fs::write(file, bytes).expect("it is writable");
     member.start_serving().get("victim", Consistency::Serializable).expect_err("it is damaged");
+
+    let mut in_pod = command_without_etcd_env(doctor.etcdctl.program());
+    in_pod.args(["doctor", "--endpoints", &member.client_url]).args(&doctor.flags);
+    in_pod.env("POD_GRACE_SECONDS", "300");
+    let said = eventually("the advice in a pod of the chart", || {
+        let said = String::from_utf8(in_pod.output().ok()?.stdout).ok()?;
+        said.contains("etcdutl salvage").then_some(said)
+    });
+    assert!(said.contains("StatefulSet") && !said.contains("systemctl"), "{said}");
 
     let advised = advice(&doctor.finds(&["damaged m1"]))
         .replace("KEY", "victim")

@@ -224,16 +224,27 @@ fn damage(survey: &Survey, member: &Member) -> Option<Finding> {
         false if member.last.is_set("etcd_backup_info") => finding
             .note("The continuous backup has the very values:")
             .run(format!("etcdctl undo KEY --to-revision {}", revision(survey))),
-        false => finding
-            .note("Its Raft log may still have the very values. On its host:")
-            .run("systemctl stop etcd")
-            .run("etcdutl salvage DATA_DIR --to salvaged.db")
-            .run("systemctl start etcd")
-            .note("For each key that salvage does not call lost:")
-            .run("etcdctl undo KEY --from-snapshot salvaged.db")
+        false => with_salvage(finding)
             .note("Only for the others use an earlier snapshot, which may have an older value. Delete only keys of which no copy is left."),
     };
     Some(finding.note("Then run this command again, for the compaction that ends the damage."))
+}
+
+fn with_salvage(finding: Finding) -> Finding {
+    if is_in_chart() {
+        return finding
+            .note("Its Raft log may still have the very values. Scale the StatefulSet to 0. In a pod of your own with the member's image, user and volume:")
+            .run("etcdutl salvage /var/lib/etcd/data --to /var/lib/etcd/salvaged.db")
+            .note("Delete that pod, and scale the StatefulSet back. For each key that salvage does not call lost:")
+            .run("etcdctl undo KEY --from-snapshot /var/lib/etcd/salvaged.db");
+    }
+    finding
+        .note("Its Raft log may still have the very values. On its host:")
+        .run("systemctl stop etcd")
+        .run("etcdutl salvage DATA_DIR --to salvaged.db")
+        .run("systemctl start etcd")
+        .note("For each key that salvage does not call lost:")
+        .run("etcdctl undo KEY --from-snapshot salvaged.db")
 }
 
 fn full_disk(member: &Member) -> Option<Finding> {
