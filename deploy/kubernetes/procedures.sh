@@ -13,6 +13,13 @@ replicas() { kubectl get statefulset "$STATEFULSET" --output jsonpath='{.spec.re
 scale() { kubectl scale statefulset "$STATEFULSET" --replicas "$1"; }
 serves() { kubectl exec "$1" -- etcdctl get health; }
 refuse() { echo "changed nothing: $*" >&2; return 1; }
+# lookup JSONPATH KIND NAME...: prints nothing for a missing object.
+lookup() { kubectl get "${@:2}" --ignore-not-found --output "jsonpath=$1"; }
+recorded() { lookup "$1" configmap "$STATEFULSET-members"; }
+readiness() { lookup '{..conditions[?(.type=="Ready")].status}' "$@"; }
+patched() { kubectl patch --local --filename - --output yaml --patch "$@"; }
+with_pod() { patched "spec: {template: {spec: {$1}}}"; }
+with_variable() { kubectl set env --local --filename - --output yaml "$1"; }
 
 # Repeats a command until it succeeds, and prints each new error.
 retry() {
@@ -33,7 +40,7 @@ all_serve() {
   count=$(replicas) || return
   for ((n = 0; n < count; n++)); do
     serves "$STATEFULSET-$n" && continue
-    [ "$(kubectl get pod "$STATEFULSET-$n" --output jsonpath='{.status.phase}')" != Pending ] ||
+    [ "$(lookup '{.status.phase}' pod "$STATEFULSET-$n")" != Pending ] ||
       echo "$STATEFULSET-$n is pending; if its volume is lost for good, delete the claim data-$STATEFULSET-$n and the pod" >&2
     return 1
   done
@@ -42,22 +49,19 @@ all_serve() {
 # have_ended FILTER POD...: none of these pods exists and passes the JSONPath filter.
 have_ended() {
   local left
-  left=$(kubectl get pod "${@:2}" --ignore-not-found --output jsonpath="{range .items[$1]}{.metadata.name} on {.spec.nodeName}, {end}") || return
+  left=$(lookup "{range .items[$1]}{.metadata.name} on {.spec.nodeName}, {end}" pod "${@:2}") || return
   [ -z "$left" ] || { echo "${left%, }; if a node is dead, make sure that it is off, and run: kubectl delete node NAME" >&2; return 1; }
 }
 
-# replace_pods POD...: they do not wait for the quorum.
-replace_pods() {
-  kubectl delete pod "$@" --ignore-not-found --grace-period 30 --wait=false && retry have_ended '?(.metadata.deletionTimestamp)' "$@"
-}
-
+# These do not wait for the quorum.
+end_pods() { kubectl delete pod "$@" --ignore-not-found --grace-period 30 --wait=false; }
+replace_pods() { end_pods "$@" && retry have_ended '?(.metadata.deletionTimestamp)' "$@"; }
 stop_members() { scale 0 && retry have_ended '*' "$STATEFULSET-"{0..6}; }
 
 # peer_url POD
 peer_url() {
-  local urls
-  urls=$(kubectl get configmap "$STATEFULSET-bootstrap" --output jsonpath='{.data.ETCD_INITIAL_CLUSTER}') &&
-    sed "s/,.*//; s/.*=//; s|//[^.]*\.$STATEFULSET|//$1.${1%-*}|" <<<"$urls"
+  kubectl get configmap "$STATEFULSET-bootstrap" --output jsonpath='{.data.ETCD_INITIAL_CLUSTER}' |
+    sed "s/,.*//; s/.*=//; s|//[^.]*\.$STATEFULSET|//$1.${1%-*}|" | grep .
 }
 
 # set_members INITIAL_CLUSTER [VARIABLE=VALUE...]: what a pod reads at its next start. The last recovery stays in force.
@@ -68,13 +72,11 @@ set_members() {
   set -- ETCD_INITIAL_CLUSTER_STATE=existing "ETCD_INITIAL_CLUSTER=$1" "${@:2}" ${kept:+"POD_RECOVERY=$kept"} ${empty:+"POD_EMPTY=$empty"}
   kubectl create configmap "$STATEFULSET-members" "${@/#/--from-literal=}" --dry-run=client --output yaml | kubectl apply --filename -
 }
-recorded() { kubectl get configmap "$STATEFULSET-members" --ignore-not-found --output "jsonpath=$1"; }
 
 # record_members [VARIABLE=VALUE]: writes the current members to the ConfigMap, so that a member without data joins them.
 record_members() {
   local list
-  list=$(ctl member list) &&
-    set_members "$(sed -E 's|.* (https?://([^.]+)[^,]+:2380).*|\2=\1|' <<<"$list" | paste -s -d , -)" "$@"
+  list=$(ctl member list) && set_members "$(sed -E 's|.* (https?://([^.]+)[^,]+:2380).*|\2=\1|' <<<"$list" | paste -s -d , -)" "$@"
 }
 
 # metrics POD: this needs no quorum, password or DNS, and passes the NetworkPolicy.
@@ -88,112 +90,96 @@ metrics() (
 # Prints for each pod: its name, commit index, last index, revision, the backup's revision, its size and free space.
 # A pod whose data are unknown has only its name, and is left out if its node is dead.
 survey_pods() {
-  local node pod pods text
-  pods=$(kubectl get pod "$STATEFULSET-"{{0..6},replica-{0..9}} --ignore-not-found --output jsonpath='{.items[*].metadata.name}') || return
+  local pod pods text
+  pods=$(lookup '{range .items[*]}{.metadata.name}/{.spec.nodeName} {end}' pod "$STATEFULSET-"{{0..6},replica-{0..9}}) || return
   for pod in $pods; do
-    if ! text=$(metrics "$pod") || [[ $text != *etcd_raft_log_last_index* && $text != "this pod has no data"* ]]; then
-      node=$(kubectl get pod "$pod" --output jsonpath='{.spec.nodeName}') &&
-        [ "$(kubectl get "node/$node" --output jsonpath='{..conditions[?(.type=="Ready")].status}' 2>/dev/null)" = Unknown ] || echo "$pod"
-      continue
-    fi
-    awk -v pod="$pod" '{ m[$1] = $2 } END { printf "%s %.0f %.0f %.0f %.0f %.0f %s\n", pod, m["etcd_server_proposals_committed_total"],
-      m["etcd_raft_log_last_index"], m["etcd_debugging_mvcc_current_revision"], m["etcd_backup_newest_revision"],
-      m["etcd_mvcc_db_total_size_in_use_in_bytes"], m["etcd_member_disk_free_bytes"] }' <<<"$text"
+    text=$(metrics "${pod%/*}") && awk -v pod="${pod%/*}" '{ m[$1] = $2 } /^(etcd_raft_log_last_index|this pod has no data)/ { known = 1 }
+      END { if (!known) exit 1; printf "%s %.0f %.0f %.0f %.0f %.0f %s\n", pod, m["etcd_server_proposals_committed_total"],
+        m["etcd_raft_log_last_index"], m["etcd_debugging_mvcc_current_revision"], m["etcd_backup_newest_revision"],
+        m["etcd_mvcc_db_total_size_in_use_in_bytes"], m["etcd_member_disk_free_bytes"] }' <<<"$text" ||
+      [ "$(readiness "node/${pod#*/}" 2>/dev/null)" = Unknown ] || echo "${pod%/*}"
   done
 }
 
 # has_most POD SURVEY: a longer log counts only among equal commits, since a later leader may have replaced its end.
 has_most() {
-  local reason
-  reason=$(sort -k 2,2nr -k 3,3nr <<<"$2" | awk -v pod="$1" 'NF == 1 { unknown = unknown " " $1; next }
-    !top { top = $2 " " $3; first = $1 } !best && $1 !~ /-replica-[0-9]$/ { best = $1 " (revision " $4 ")"; most = $2 " " $3 }
-    $5 > backup { backup = $5 } $1 == pod { own = $2 " " $3; has = $4 }
-    END { more = " has more writes than " pod
-      if (own && own != most) print best more "; recover from that, or"
-      else if (unknown || !own)
-        print "the data of" (unknown ? unknown : " " pod) " cannot be compared, so a copy may have more writes than " pod "; mend those pods, or"
-      else if (backup > has) print "the continuous backup" more "; recover from that, or"
-      else if (own != top) print first more ", but is no voter; to take them from its replaced-N afterwards," }')
-  [ -z "$reason" ] || refuse "$reason add --accept-loss"
+  ! sort -k 2,2nr -k 3,3nr <<<"$2" | awk -v pod="$1" -v line="$(grep "^$1 " <<<"$2")" -v more="more writes than $1" '
+    !split(line, own) || NF == 1 { print "the data of " (line ? $1 : pod) " cannot be compared, so a copy may have " more; next }
+    $2 > own[2] || $2 == own[2] && $3 > own[3] { print $1 " (revision " $4 ") has " more (/-replica-. / ? ", but is no voter" : "") }
+    $5 > own[4] { print "the continuous backup (revision " $5 ") has " more }' | uniq | grep . >&2 ||
+    refuse "recover from the best copy, mend the pods that cannot be compared, or add --accept-loss"
 }
 
 # An earlier image would ignore a recovery, and its successor follow it on live data. A job asks it, since no pod may run.
 check_image() {
-  local help job pod=.spec.template.spec
-  kubectl get statefulset "$STATEFULSET" --output yaml | grep POD_GRACE_SECONDS >/dev/null ||
+  [[ $(lookup '{..env}' statefulset "$STATEFULSET") = *POD_GRACE_SECONDS* ]] ||
     refuse "this needs chart 0.4: upgrade with --no-hooks first, or use the procedures of your release" || return
-  # Prints the fields of the StatefulSet at this path, as entries of a YAML map.
-  fields_at() { kubectl get statefulset "$STATEFULSET" --output "jsonpath=$(for key in "${@:2}"; do printf %s "$key: {$1.$key} , "; done)"; }
-  job="apiVersion: batch/v1
-kind: Job
-metadata: {name: $STATEFULSET-image}
-spec: {backoffLimit: 0, template: {metadata: {$(fields_at .spec.template.metadata annotations)}, spec: {
-  $(fields_at $pod serviceAccountName imagePullSecrets securityContext nodeSelector tolerations) restartPolicy: Never,
-  containers: [{$(fields_at "$pod.containers[0]" name image imagePullPolicy securityContext)
-    command: [/usr/local/bin/etcdctl, pod, --help], resources: {limits: {cpu: 100m, memory: 128Mi}}}]}}}"
-  help=$(WAIT_SECONDS=$((WAIT_SECONDS + 60)) run_job "$STATEFULSET-image" <<<"$job") && [[ $help = *POD_RECOVERY* ]] ||
+  # Prints the fields of the pods' template at this path, as entries of a YAML map.
+  fields_at() { lookup "$(for key in "${@:2}"; do printf %s "$key: {.spec.template.$1.$key} , "; done)" statefulset "$STATEFULSET"; }
+  kubectl create job "$STATEFULSET-image" --image none --dry-run=client --output yaml |
+    patched "spec: {backoffLimit: 0, template: {metadata: {$(fields_at metadata annotations)},
+      spec: {$(fields_at spec serviceAccountName imagePullSecrets securityContext nodeSelector tolerations)
+        containers: [{$(fields_at 'spec.containers[0]' name image imagePullPolicy securityContext)
+          command: [/usr/local/bin/etcdctl, pod, --help], resources: {limits: {cpu: 100m, memory: 128Mi}}}]}}}" --type merge |
+    run_job "$STATEFULSET-image" | grep POD_RECOVERY >/dev/null ||
     refuse "the image does not start, or is older than the chart: correct it first"
 }
 
-# begin_recovery POD SURVEY [EXEMPT]: checks that the pods can keep their data beside new ones, and prints the recovery's id.
+# begin_recovery POD [EXEMPT]: checks that the pods can keep their data beside new ones. Sets the caller's `id` and `survey`.
 begin_recovery() {
   local full
-  full=$(sort -k 6,6nr <<<"$2" | awk -v exempt="${3-}" 'NR == 1 { size = $6 } $1 != exempt && NF == 7 && $7 < 2 * size { print $1 }' | sort | xargs)
-  [ -z "$full" ] || refuse "no room for twice the data in $full: delete earlier replaced-N there, or run grow_volumes" || return
-  echo "$1.$(date -u +%Y%m%d-%H%M%S)"
+  check_image && survey=$(survey_pods) && id=$1.$(date -u +%Y%m%d-%H%M%S) || return
+  full=$(sort -k 6,6nr <<<"$survey" | awk -v exempt="${2-}" 'NR == 1 { size = $6 } $1 != exempt && NF == 7 && $7 < 2 * size { print $1 }')
+  [ -z "$full" ] || refuse "no room for twice the data in $(sort <<<"$full" | xargs): delete earlier replaced-N there, or run grow_volumes"
 }
 
 # follows ID: its pod has taken that step.
-follows() { kubectl logs "${1%.*}" | grep -F "$1" || { echo "${1%.*} has not started" >&2; return 1; }; }
+follows() { kubectl logs "${1%.*}" | grep -F "$1" || { echo "${1%.*} has not restarted: see kubectl describe pod" >&2; return 1; }; }
 
-# any_serves POD...: a member serves without being ready after an alarm, and is ready without serving etcdctl after a
-# change of the password. This also succeeds if the pods cannot be read.
-any_serves() {
-  local pod pods
-  pods=$(kubectl get pod "$@" --ignore-not-found \
-    --output jsonpath='{range .items[*]}{.metadata.name}={.status.conditions[?(.type=="Ready")].status} {end}') || return 0
-  [[ $pods != *=True* ]] || return 0
-  for pod in $pods; do [[ $(metrics "${pod%=*}") = *etcd_raft* ]] && serves "${pod%=*}" && return; done &>/dev/null
-  return 1
+# none_serves POD...: a member serves without being ready after an alarm, and is ready but refuses etcdctl after a new password.
+none_serves() {
+  local pod ready
+  ready=$(readiness pod "$@") && [[ $ready != *True* ]] || return
+  for pod; do [[ $(metrics "$pod") != *etcd_raft* ]] || ! serves "$pod" || return; done &>/dev/null
 }
 
 # force_new_cluster POD [--accept-loss]: makes a cluster of that pod's data. Once that serves, the others set theirs aside.
 force_new_cluster() {
-  local forced id others survey url VIA=$1
-  kubectl get "pod/$1" "pvc/data-$1" >/dev/null && url=$(peer_url "$1") && id=$(recorded '{.data.POD_RECOVERY}') &&
-    forced=$(recorded '{.data.ETCD_FORCE_NEW_CLUSTER}') || return
-  [[ $1 = "$STATEFULSET"-[0-6] ]] || refuse "$1 is no voter" || return
+  local id others survey url VIA=$1
+  [[ $1 = "$STATEFULSET"-[0-6] ]] || refuse "$1 is no voter of the StatefulSet $STATEFULSET" || return
+  kubectl get "pod/$1" "pvc/data-$1" >/dev/null && id=$(recorded '{.data.ETCD_FORCE_NEW_CLUSTER} {.data.POD_RECOVERY}') || return
   others=$(printf '%s\n' "$STATEFULSET-"{0..6} | grep -vx "$1")
-  if [ "$forced ${id%.*}" = "true $1" ]; then
-    ! any_serves $others || refuse "another voter serves, so call the interrupted recovery off: see runbook-lost-quorum.md" || return
+  if [[ $id = "true $1".* ]]; then
+    none_serves $others || refuse "another voter serves, so call the interrupted recovery off: see runbook-lost-quorum.md" || return
   else
-    check_image && retry kubectl wait --for jsonpath='{.status.phase}'=Running "pod/$1" --timeout 5s &&
-      { WAIT_SECONDS=20 retry metrics "$1" 2>/dev/null || true; } && survey=$(survey_pods) || return
-    ! any_serves "$1" $others || refuse "a member is ready or serves, so the cluster has a quorum" || return
-    { [ "${2-}" = --accept-loss ] || has_most "$1" "$survey"; } && id=$(begin_recovery "$1" "$survey" "$1") &&
-      set_members "$1=$url" ETCD_FORCE_NEW_CLUSTER=true "POD_RECOVERY=$id" || return
+    retry kubectl wait --for jsonpath='{.status.phase}'=Running "pod/$1" --timeout 5s &&
+      { WAIT_SECONDS=20 retry metrics "$1" 2>/dev/null || true; } && url=$(peer_url "$1") && begin_recovery "$1" "$1" || return
+    none_serves "$1" $others || refuse "a member is ready or serves, so the cluster has a quorum" || return
+    [ "${2-}" = --accept-loss ] || has_most "$1" "$survey" || return
+    set_members "$1=$url" ETCD_FORCE_NEW_CLUSTER=true "POD_RECOVERY=$id" || return
   fi
   # No other member may run when the survivor restarts. Recording the members removes the flag.
   set -- $others "$STATEFULSET-replica-"{0..9}
-  replace_pods "$@" && kubectl delete pod "$VIA" --grace-period 30 --wait=false && retry follows "$id" && retry serves "$VIA" &&
+  replace_pods "$@" && end_pods "$VIA" && retry follows "${id#true }" && retry serves "$VIA" &&
     retry record_members && replace_pods "$@" && retry all_serve
 }
 
 # empty_member POD: it sets its data aside, and copies those of the leader. Another member must serve.
 empty_member() {
-  local id survey VIA=$STATEFULSET-$((${1##*-} == 0))
-  id=$(recorded '{.data.POD_EMPTY}') || return
+  local id survey VIA=$STATEFULSET-0
+  [ "$1" != "$VIA" ] || VIA=$STATEFULSET-1
+  kubectl get "pod/$1" >/dev/null && id=$(recorded '{.data.POD_EMPTY}') || return
   [[ -z $id || $id = "$1".* ]] || refuse "empty_member ${id%.*} has not finished: run that again first" || return
-  check_image && survey=$(survey_pods) && id=$(begin_recovery "$1" "$survey") && record_members "POD_EMPTY=$id" &&
-    kubectl delete pod "$1" && retry follows "$id" && retry record_members POD_EMPTY= && retry serves "$1"
+  begin_recovery "$1" && record_members "POD_EMPTY=$id" && kubectl delete pod "$1" --wait=false &&
+    retry follows "$id" && retry record_members POD_EMPTY= && retry serves "$1"
 }
 
 # grow_volumes SIZE: grows the claims. A StatefulSet's size cannot change, so it is created anew around its pods.
 grow_volumes() {
   local name names new owners
-  names=$(kubectl get pvc "data-$STATEFULSET-"{{0..6},replica-{0..9}} --ignore-not-found --output name) || return
-  for name in $names; do kubectl patch "$name" --patch "spec: {resources: {requests: {storage: $1}}}" || return; done
-  names=$(kubectl get statefulset "$STATEFULSET"{,-replica} --ignore-not-found --output name) || return
+  names=$(kubectl get pvc "data-$STATEFULSET-"{{0..6},replica-{0..9}} --ignore-not-found --output name) &&
+    kubectl patch $names --patch "spec: {resources: {requests: {storage: $1}}}" &&
+    names=$(kubectl get statefulset "$STATEFULSET"{,-replica} --ignore-not-found --output name) || return
   for name in $names; do
     # The fields keep their owners, or the next server-side apply would conflict.
     owners=$(kubectl get "$name" --output jsonpath='{.metadata.managedFields}') &&
@@ -213,69 +199,46 @@ suspend_snapshots() {
 # Runs the job NAME that is on standard input. It is kept only if it fails.
 run_job() {
   kubectl delete job "$1" --ignore-not-found --cascade=foreground && kubectl create --filename - &&
-    kubectl wait --for jsonpath='{.status.conditions[0].type}' "job/$1" --timeout "${WAIT_SECONDS}s" || return
+    retry kubectl wait --for jsonpath='{.status.conditions[0].type}' "job/$1" --timeout 60s || return
   kubectl logs "job/$1" || true
-  [ "$(kubectl get job "$1" --output jsonpath='{.status.succeeded}')" = 1 ] ||
-    { echo "the job failed: see kubectl logs job/$1" >&2; return 1; }
+  [ "$(lookup '{.status.succeeded}' job "$1")" = 1 ] || { echo "the job failed: see kubectl logs job/$1" >&2; return 1; }
   kubectl delete job "$1" --cascade=foreground
 }
 
-# Prints the job that restores FILE.
-restore_job() {
-  kubectl create job "$STATEFULSET-restore" --from "cronjob/$STATEFULSET-restore" --dry-run=client --output yaml |
-    kubectl set env --local --filename - "SNAPSHOT=$1" --output yaml
-}
+# These print the job that restores FILE, or the continuous backup with further flags of etcdutl.
+job_from() { kubectl create job "$STATEFULSET-restore" --from "cronjob/$STATEFULSET-$1" --dry-run=client --output yaml; }
+restore_job() { job_from restore | with_variable "SNAPSHOT=$1"; }
+backup_job() { job_from restore-backup | with_pod "containers: [{name: restore, args: [${1+$(printf '"%s",' "$@")}]}]"; }
 
-# Prints the job that restores the continuous backup, with these further flags of etcdutl.
-backup_job() {
-  local flags=
-  (($# == 0)) || printf -v flags '"%s",' "$@"
-  kubectl create job "$STATEFULSET-restore" --from "cronjob/$STATEFULSET-restore-backup" --dry-run=client --output yaml |
-    kubectl patch --local --filename - --output yaml --type json --patch \
-      "[{\"op\": \"add\", \"path\": \"/spec/template/spec/containers/0/args\", \"value\": [${flags%,}]}]"
-}
-
+# try_restore COMMAND...: runs the job that it prints on a temporary directory.
+try_restore() { "$@" | with_pod 'volumes: [{name: data, persistentVolumeClaim: null, emptyDir: {}}]' | run_job "$STATEFULSET-restore"; }
 check_snapshot() { try_restore restore_job "$1"; }
 restore_snapshot() { check_snapshot "$1" && replace_volumes restore_job "$1"; }
 
 # restore_backup [FLAG...]: without a target, it goes on only if the backup has all that the volumes may have.
 restore_backup() {
-  local check= output target volumes
-  if [[ $* != *--to-* ]]; then
-    volumes=$(kubectl get pvc "data-$STATEFULSET-"{0..6} --ignore-not-found --output name) || return
-    check=${volumes:+--to-time=0s}
-  fi
-  output=$(try_restore backup_job "$@" $check) || { echo "$output"; return 1; }
+  local output target= volumes=
+  [[ $* = *--to-* ]] || volumes=$(lookup '{..uid}' pvc "data-$STATEFULSET-"{0..6}) || return
+  output=$(try_restore backup_job "$@") || { echo "$output"; return 1; }
   echo "$output"
-  # The second job must restore what the first has read, although an age means a later time by then.
-  target=$(sed -n 's/^ *etcdutl backup restore .* --timeline=/--timeline=/p' <<<"$output")
-  if [[ $* = *--to-* && $target ]]; then
-    set -- $target
-  elif [[ $* = *--to-time* ]]; then
-    refuse "without the job's log, the target must be a --to-revision" || return
-  fi
-  replace_volumes backup_job "$@"
-}
-
-# try_restore COMMAND...: runs the job that it prints on a temporary directory.
-try_restore() {
-  "$@" | kubectl patch --local --filename - --output yaml --patch \
-    '{"spec": {"template": {"spec": {"volumes": [{"name": "data", "persistentVolumeClaim": null, "emptyDir": {}}]}}}}' |
-    run_job "$STATEFULSET-restore"
+  [ -z "$volumes" ] || try_restore backup_job "$@" --to-time=0s || return
+  # The last job must restore what the first has read, although an age means a later time by then.
+  [[ $* != *--to-* ]] || target=$(sed -n 's/^ *etcdutl backup restore .* --timeline=/--timeline=/p' <<<"$output")
+  [[ $target || $* != *--to-time* ]] || refuse "without the job's log, the target must be a --to-revision" || return
+  replace_volumes backup_job ${target:-"$@"}
 }
 
 # replace_volumes COMMAND...: the job that it prints restores beside the first member's data. Only then do all set theirs aside.
 replace_volumes() {
   local id survey url
-  VIA=$STATEFULSET-0 && url=$(peer_url "$VIA") && check_image && survey=$(survey_pods) && id=$(begin_recovery "$VIA" "$survey") || return
+  VIA=$STATEFULSET-0 && url=$(peer_url "$VIA") && begin_recovery "$VIA" || return
   awk '$4 { print $1 " has revision " $4 ", which is set aside" }' <<<"$survey"
   # If this is interrupted, the pods must not found an empty cluster.
   { [ "$(recorded '{.data}')" ] || set_members "$VIA=$url"; } && stop_members || return
-  kubectl get pvc "data-$VIA" >/dev/null ||
-    kubectl get statefulset "$STATEFULSET" --output jsonpath='{.spec.volumeClaimTemplates[0]}' |
-    kubectl patch --local --filename - --patch "metadata: {name: data-$VIA}" --output yaml | kubectl create --filename - || return
+  kubectl get pvc "data-$VIA" >/dev/null || lookup '{.spec.volumeClaimTemplates[0]}' statefulset "$STATEFULSET" |
+    patched "metadata: {name: data-$VIA}" | kubectl create --filename - || return
   echo "restoring to the claim data-$VIA; if its volume is lost for good, delete that claim, and run this again"
-  "$@" | kubectl set env --local --filename - "DIRECTORY=restored-$id" --output yaml | run_job "$STATEFULSET-restore" &&
+  "$@" | with_variable "DIRECTORY=restored-$id" | run_job "$STATEFULSET-restore" &&
     set_members "$VIA=$url" "POD_RECOVERY=$id" && replace_pods "$STATEFULSET-replica-"{0..9} && scale 1 &&
     retry follows "$id" && retry record_members
 }

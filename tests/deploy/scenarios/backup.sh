@@ -48,7 +48,11 @@ mapfile -t restored < <(grep ^restored jobs.log)
 [ "${restored[0]}" = "${restored[1]}" ]
 
 say "a healthy backup gives the latest state, once it has only one timeline"
+has_continued() { newest=$(timeline) && [ "$newest" != "$1" ]; }
+eventually has_continued "$first"
+pods=$(uids pod etcd-{0..2})
 refuses "choose one with --timeline" restore_backup
+prints "$pods" uids pod etcd-{0..2}
 curl --fail --request DELETE "http://10.244.0.1:8888/buckets/bucket/prod/$first?recursive=true"
 volumes=$(uids pvc data-etcd-0) second=$(timeline)
 ctl put latest write
@@ -59,13 +63,12 @@ intact 1
 prints write ctl get latest --print-value-only
 
 say "a backup that has ended deletes nothing"
-has_continued() { third=$(timeline) && [ "$third" != "$second" ]; }
-eventually has_continued
+eventually has_continued "$second"
 kubectl set env statefulset/etcd ETCD_BACKUP_{URL,RETENTION,KEY_FILE}-
 eventually is_settled 1 0
 ctl put only "on the volume"
 volumes=$(uids pvc)
-if restore_backup --timeline "$third" &> refusal; then fail "restore_backup succeeded"; fi
+if restore_backup --timeline "$newest" &> refusal; then fail "restore_backup succeeded"; fi
 cat refusal
 grep "complete only until" refusal
 prints "$volumes" uids pvc
