@@ -1,5 +1,6 @@
 //! An operator follows the guide's move, its restore and the way back, with one seeded slip in each. Doing what the
-//! messages and the guide's final check say must end with the intended data on every member.
+//! messages and the guide's final check say must end with the intended data on every member. Until then, doctor
+//! must have a finding.
 
 use super::kills::Kills;
 use crate::in_place::steps::{keys, put};
@@ -7,10 +8,11 @@ use crate::in_place::terminal::{command_after, home, paste};
 use etcd_tests::http_client::request;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::eventually;
-use etcd_tests::{Cluster, ClusterConfig, Member, Release, Signal, random};
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Member, Release, Signal, random};
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use std::fs;
+use std::net::TcpStream;
 
 const HOSTS: usize = 3;
 /// Not the version of this server's snapshots, so that the way back must remember it.
@@ -90,6 +92,18 @@ impl Operator {
         for action in self.with_slip(actions.collect()) {
             self.take(action);
         }
+        // Doctor advises to start a member that is down, which may then run on its earlier data.
+        let down = Vec::from_iter((0..HOSTS).filter(|host| !runs(&self.cluster.members[*host])));
+        self.start_as_they_are(steps, &down);
+        if self.findings().is_none() {
+            return self.assert_done(steps, intended);
+        }
+        if steps.contains(&Step::Restore) && !down.is_empty() {
+            eventually("the advice", || {
+                self.findings().filter(|it| it.contains("missed a restore"))
+            });
+        }
+        down.iter().for_each(|host| stop(&mut self.cluster.members[*host]));
         // The guide says to repeat the steps on a host whose member does not serve.
         eventually("members that serve", || {
             for host in 0..HOSTS {
@@ -99,6 +113,40 @@ impl Operator {
             }
             self.cluster.members.iter().all(|it| runs(it) && it.is_ready()).then_some(())
         });
+        self.assert_done(steps, intended);
+        eventually("no findings", || self.findings().is_none().then_some(()));
+    }
+
+    /// Starts the members that are `down`, and waits until doctor can see more than a cluster that is starting.
+    fn start_as_they_are(&mut self, steps: &[Step], down: &[usize]) {
+        let members = &mut self.cluster.members;
+        // An import waits for all members, and the other starts for a majority.
+        let needed = if steps.contains(&Step::Install) { HOSTS } else { HOSTS / 2 + 1 };
+        eventually("the members that can serve", || {
+            let mut running = members.iter().filter(|it| runs(it));
+            (running.clone().count() < needed || running.all(Member::is_ready)).then_some(())
+        });
+        for host in down {
+            let member = &mut members[*host];
+            member.keep_running();
+            eventually("a member that listens or has exited", || {
+                let address = member.peer_url.trim_start_matches("http://");
+                (!runs(member) || TcpStream::connect(address).is_ok()).then_some(())
+            });
+        }
+    }
+
+    #[expect(clippy::print_stderr, reason = "the steps of a failed test are for a person")]
+    fn findings(&self) -> Option<String> {
+        let etcdctl = Etcdctl::ours().with_endpoints(&self.cluster.client_urls());
+        let doctor = ["doctor", "--interval=200ms", "--command-timeout=2s"];
+        let output = etcdctl.with_default_timeouts().run(&doctor, "");
+        let said = String::from_utf8_lossy(&output.stdout);
+        eprintln!("{said}{}", String::from_utf8_lossy(&output.stderr));
+        (!output.status.success()).then(|| said.into_owned())
+    }
+
+    fn assert_done(&self, steps: &[Step], intended: &str) {
         for member in &self.cluster.members {
             assert_eq!(keys(&member.client()), intended, "{}", member.name);
             assert_eq!(member.program.is_some(), steps.contains(&Step::InstallEtcd));

@@ -87,9 +87,13 @@ fn check_member(survey: &Survey, member: &Member) -> Option<Finding> {
         }
         Health::Down => {
             let error = sample.error.as_deref().unwrap_or("it has no client URL");
-            let finding = Finding::about(member, "down", &format!("does not answer: {error}"))
+            let mut finding = Finding::about(member, "down", &format!("does not answer: {error}"))
                 .note("On its host, read its log, and start it:")
                 .run_on_host("systemctl start etcd");
+            // It has never served in this cluster, so it may run on the data of an earlier one.
+            if member.record.client_urls.is_empty() && !is_in_chart() {
+                finding = finding.note("If it has missed a restore, stop it, and run there the command that `etcdutl member restore` has printed for the other hosts.");
+            }
             with_replacement(finding, "Or, if it is gone for good:", survey, member)
         }
         Health::OtherHistory => {
