@@ -1,5 +1,7 @@
 //! A cluster of one server program on loopback, with temporary data directories.
 
+mod delay;
+
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -9,10 +11,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
+use tokio::task::JoinSet;
 
 use crate::client::admin_client::AdminClient;
-use crate::client::kv_requests;
 use crate::client::tonic_connection::TonicConnection;
+use crate::client::{kv_requests, login};
 use crate::copies::CopyCounter;
 use crate::program::Program;
 use crate::resource_usage::{Usage, resident_bytes};
@@ -20,11 +23,13 @@ use crate::syncs;
 
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+const PROXY_TIMEOUT: Duration = Duration::from_secs(30);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What is counted in the members.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Tracing {
+    #[default]
     Off,
     /// strace logs each disk sync, which slows the syncs down.
     Syncs,
@@ -39,6 +44,16 @@ pub(crate) enum FileCache {
     Evicted,
 }
 
+/// How a cluster differs from the usual one.
+#[derive(Default)]
+pub(crate) struct Setup {
+    pub(crate) tracing: Tracing,
+    /// More flags for each member.
+    pub(crate) flags: Vec<String>,
+    /// The time from one member to another and back.
+    pub(crate) round_trip: Option<Duration>,
+}
+
 /// Running members. They are killed and their files removed when it is dropped.
 pub(crate) struct Cluster {
     members: Vec<Member>,
@@ -49,6 +64,9 @@ pub(crate) struct Cluster {
     away: Option<usize>,
     /// The CPU time of the processes that [`Cluster::kill_member`] has ended.
     killed_cpu_seconds: f64,
+    proxy: Option<Child>,
+    /// They delay the traffic between distant members.
+    _relays: JoinSet<()>,
 }
 
 struct Member {
@@ -74,31 +92,52 @@ impl Cluster {
         scratch: &Path,
         tracing: Tracing,
     ) -> Result<Cluster> {
+        Cluster::start_with(program, size, scratch, Setup { tracing, ..Setup::default() }).await
+    }
+
+    /// Like [`Cluster::start`], with any setup.
+    pub(crate) async fn start_with(
+        program: &Program,
+        size: usize,
+        scratch: &Path,
+        setup: Setup,
+    ) -> Result<Cluster> {
+        let Setup { tracing, flags, round_trip } = setup;
         fs::create_dir_all(scratch)?;
         let directory = TempDir::with_prefix_in("bench-", scratch)?;
-        let ports = free_ports(size * 2)?;
-        let peers: Vec<String> =
-            ports[size..].iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
+        let ports = free_ports(size * 3)?;
+        let address = |index: usize| SocketAddr::from((Ipv4Addr::LOCALHOST, ports[index]));
+        let (mut peers, mut relays) = (Vec::new(), JoinSet::new());
+        for index in size..2 * size {
+            let mut peer = address(index);
+            if let Some(round_trip) = round_trip {
+                peer = address(size + index);
+                let listener = tokio::net::TcpListener::bind(peer).await?;
+                relays.spawn(delay::relay(listener, address(index), round_trip / 2));
+            }
+            peers.push(format!("http://{peer}"));
+        }
         let names = peers.iter().enumerate().map(|(index, url)| format!("m{index}={url}"));
         let initial = names.collect::<Vec<_>>().join(",");
         let copies = (tracing == Tracing::Copies).then(|| CopyCounter::create(directory.path()));
         let copies = copies.transpose()?;
         let mut members = Vec::with_capacity(size);
         for (index, peer) in peers.iter().enumerate() {
-            let client = SocketAddr::from((Ipv4Addr::LOCALHOST, ports[index]));
+            let client = address(index);
             let (data, log) =
                 (directory.path().join(format!("m{index}")), directory.path().join("log"));
-            let arguments = vec![
+            let mut arguments = vec![
                 format!("--name=m{index}"),
                 format!("--data-dir={}", data.display()),
                 format!("--listen-client-urls=http://{client}"),
                 format!("--advertise-client-urls=http://{client}"),
-                format!("--listen-peer-urls={peer}"),
+                format!("--listen-peer-urls=http://{}", address(size + index)),
                 format!("--initial-advertise-peer-urls={peer}"),
                 format!("--initial-cluster={initial}"),
                 "--log-level=warn".to_owned(),
                 "--quota-backend-bytes=274877906944".to_owned(),
             ];
+            arguments.extend_from_slice(&flags);
             let trace = match tracing {
                 Tracing::Off | Tracing::Copies => None,
                 Tracing::Syncs => Some(directory.path().join(format!("m{index}.trace"))),
@@ -114,6 +153,8 @@ impl Cluster {
             copies,
             away: None,
             killed_cpu_seconds: 0.0,
+            proxy: None,
+            _relays: relays,
         };
         cluster.wait_until_serving().await?;
         Ok(cluster)
@@ -211,6 +252,30 @@ impl Cluster {
         Ok(self.members[0].data.join("fixtures/client/cert.pem"))
     }
 
+    /// Starts the program's `grpc-proxy`, and returns its address. Its CPU time counts as the members'.
+    pub(crate) async fn start_proxy(&mut self) -> Result<SocketAddr> {
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_ports(1)?[0]));
+        let members: Vec<_> = self.addresses().iter().map(SocketAddr::to_string).collect();
+        let arguments = [
+            "grpc-proxy".to_owned(),
+            "start".to_owned(),
+            format!("--endpoints={}", members.join(",")),
+            format!("--listen-addr={address}"),
+            format!("--advertise-client-url={address}"),
+            format!("--data-dir={}", self.directory.path().join("proxy").display()),
+        ];
+        let log = self.directory.path().join("proxy.log");
+        let proxy = self.proxy.insert(spawn(Command::new(&self.program.path), &arguments, &log)?);
+        let deadline = Instant::now() + PROXY_TIMEOUT;
+        while !is_serving(address).await {
+            if proxy.try_wait()?.is_some() || Instant::now() > deadline {
+                bail!("the proxy does not serve:\n{}", fs::read_to_string(&log)?);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(address)
+    }
+
     /// Returns the members' client addresses.
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
         self.members.iter().map(|member| member.client).collect()
@@ -241,12 +306,21 @@ impl Cluster {
 
     /// Waits for a leader and returns its process ID.
     pub(crate) async fn leader(&self) -> Result<u32> {
+        Ok(self.leading_member().await?.process.id())
+    }
+
+    /// Waits for a leader and returns its client address.
+    pub(crate) async fn leader_address(&self) -> Result<SocketAddr> {
+        Ok(self.leading_member().await?.client)
+    }
+
+    async fn leading_member(&self) -> Result<&Member> {
         let deadline = Instant::now() + LEADER_TIMEOUT;
         loop {
             for member in &self.members {
                 let status = AdminClient::new(member.client)?.status().await?;
                 if status.header.is_some_and(|header| header.member_id == status.leader) {
-                    return Ok(member.process.id());
+                    return Ok(member);
                 }
             }
             anyhow::ensure!(Instant::now() < deadline, "no member leads within {LEADER_TIMEOUT:?}");
@@ -282,7 +356,7 @@ impl Cluster {
     }
 
     fn processes(&self) -> impl Iterator<Item = u32> {
-        self.process_of_each().flatten()
+        self.process_of_each().flatten().chain(self.proxy.as_ref().map(Child::id))
     }
 
     fn process_of_each(&self) -> impl Iterator<Item = Option<u32>> {
@@ -293,10 +367,11 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        for member in &mut self.members {
+        let members = self.members.iter_mut().map(|member| &mut member.process);
+        for process in members.chain(&mut self.proxy) {
             // The process may have exited already. Dropping `directory` removes the files.
-            let _ = member.process.kill();
-            let _ = member.process.wait();
+            let _ = process.kill();
+            let _ = process.wait();
         }
         let _ = self.directory.path();
     }
@@ -304,10 +379,17 @@ impl Drop for Cluster {
 
 async fn is_serving(address: SocketAddr) -> bool {
     let Ok(connection) = TonicConnection::open(address).await else { return false };
-    kv_requests::kv(&connection)
-        .range(kv_requests::get(b"ready", kv_requests::Consistency::Linearizable))
-        .await
-        .is_ok()
+    let get = async |connection| {
+        let request = kv_requests::get(b"ready", kv_requests::Consistency::Linearizable);
+        kv_requests::kv(&connection).range(request).await
+    };
+    match get(connection).await {
+        Err(status) if status.message().ends_with("user name is empty") => {
+            let Ok(connection) = login::connect(address).await else { return false };
+            get(connection).await.is_ok()
+        }
+        response => response.is_ok(),
+    }
 }
 
 fn command(program: &Program, trace: Option<&Path>, copies: Option<&CopyCounter>) -> Command {

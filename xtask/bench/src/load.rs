@@ -10,6 +10,8 @@ pub(crate) mod watchers;
 pub(crate) mod fill;
 pub(crate) mod pods;
 pub(crate) mod cluster_traffic;
+pub(crate) mod history;
+pub(crate) mod crowd;
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -266,8 +268,18 @@ pub(crate) async fn measure_with_phase<S: Workload>(
     phase: Phase,
     workload: S,
 ) -> Result<Figures> {
-    let running =
-        RunningLoad::start_with_phase(&cluster.addresses(), load_config, phase, workload).await?;
+    measure_at(cluster, &cluster.addresses(), load_config, phase, workload).await
+}
+
+/// Like [`measure_with_phase`], but the clients connect only to `addresses`.
+pub(crate) async fn measure_at<S: Workload>(
+    cluster: &Cluster,
+    addresses: &[SocketAddr],
+    load_config: LoadConfig,
+    phase: Phase,
+    workload: S,
+) -> Result<Figures> {
+    let running = RunningLoad::start_with_phase(addresses, load_config, phase, workload).await?;
     running.run_for(load_config.warm_up).await?;
     let (servers, own, begin) = (cluster.usage()?, Usage::own()?, Instant::now());
     running.start_counting();

@@ -9,7 +9,8 @@ mod lease_keep_alive;
 mod compaction;
 mod size;
 mod sampler;
-mod large_cluster;
+pub(crate) mod large_cluster;
+mod shapes;
 pub(crate) mod etcd_benchmark;
 
 use std::time::{Duration, Instant};
@@ -68,6 +69,8 @@ pub(crate) enum Scenario {
     LargeCluster,
     /// One member with gigabytes of pods: disk, reads, snapshot, compaction, start. Opt-in.
     Size,
+    /// Loads that strain one path: resumed watches, sorted ranges, logins, distance, a restart. Opt-in.
+    Shapes,
 }
 
 impl Scenario {
@@ -91,6 +94,7 @@ impl Scenario {
             Scenario::Kubernetes => kubernetes::run(program, config, progress).await?,
             Scenario::LargeCluster => large_cluster::run(program, config, progress).await?,
             Scenario::Size => size::run(program, config, progress).await?,
+            Scenario::Shapes => shapes::run(program, config).await?.into(),
         })
     }
 
@@ -102,7 +106,10 @@ impl Scenario {
 
     /// Whether the scenario runs without `--only`.
     pub(crate) fn runs_by_default(self) -> bool {
-        !matches!(self, Scenario::Kubernetes | Scenario::LargeCluster | Scenario::Size)
+        !matches!(
+            self,
+            Scenario::Kubernetes | Scenario::LargeCluster | Scenario::Size | Scenario::Shapes
+        )
     }
 
     pub(crate) fn default_runs(self) -> usize {
@@ -118,6 +125,7 @@ impl Scenario {
             Scenario::Kubernetes => kubernetes::LOADS.to_vec(),
             Scenario::LargeCluster => large_cluster::LOADS.to_vec(),
             Scenario::Size => size::LOADS.to_vec(),
+            Scenario::Shapes => shapes::loads(),
             Scenario::EtcdsTool => etcd_benchmark::LOADS.to_vec(),
             Scenario::Idle
             | Scenario::Leases
@@ -138,11 +146,13 @@ impl Scenario {
         let fill = |keys: u64| Duration::from_secs(keys / FILL_KEYS_PER_SECOND);
         let work = match self {
             Scenario::Idle => config.duration,
-            Scenario::OrdinaryDay => {
+            Scenario::OrdinaryDay if config.selects(ordinary_day::IDLE) => {
                 config.load_duration() * loads
                     + config.duration * (ordinary_day::IDLE_DURATIONS - 1)
             }
-            Scenario::Requests | Scenario::EtcdsTool => config.load_duration() * loads,
+            Scenario::OrdinaryDay | Scenario::Requests | Scenario::EtcdsTool => {
+                config.load_duration() * loads
+            }
             Scenario::Kubernetes => kubernetes::SAMPLING_TIME + config.load_duration() * loads,
             Scenario::LargeCluster => {
                 let filled = |nodes: &u64| fill(10 * nodes * (1 + config.pods_per_node));
@@ -153,6 +163,7 @@ impl Scenario {
             Scenario::Leases | Scenario::Watch | Scenario::ControlPlane => config.load_duration(),
             Scenario::Compaction => fill(config.keys) + config.load_duration() * 2,
             Scenario::Size => fill(config.pods.count) * (8 + 3 * loads),
+            Scenario::Shapes => (fill(config.keys / 2) + config.load_duration()) * loads,
         };
         SETUP_TIME + work
     }

@@ -9,6 +9,7 @@ use std::task::{Context, Poll};
 use anyhow::Result;
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
+use hyper::header::HeaderValue;
 use hyper::{Request, Response, Uri};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpStream;
@@ -23,6 +24,7 @@ const WINDOW_BYTES: u32 = 8 << 20;
 pub(crate) struct TonicConnection {
     sender: SendRequest<Body>,
     origin: Uri,
+    token: Option<HeaderValue>,
 }
 
 impl TonicConnection {
@@ -38,7 +40,12 @@ impl TonicConnection {
             // Senders get the error when the connection closes.
             let _ = connection.await;
         });
-        Ok(TonicConnection { sender, origin: format!("http://{address}").parse()? })
+        Ok(TonicConnection { sender, origin: format!("http://{address}").parse()?, token: None })
+    }
+
+    /// Sends this token of a login with each request.
+    pub(crate) fn with_token(self, token: HeaderValue) -> TonicConnection {
+        TonicConnection { token: Some(token), ..self }
     }
 
     /// Opens `count` connections, round-robin over the addresses.
@@ -68,7 +75,10 @@ impl Service<Request<Body>> for TonicConnection {
         self.sender.poll_ready(context)
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        if let Some(token) = &self.token {
+            request.headers_mut().insert("token", token.clone());
+        }
         Box::pin(self.sender.send_request(request))
     }
 }

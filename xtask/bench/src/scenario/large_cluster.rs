@@ -44,16 +44,14 @@ pub(crate) async fn run(
 ) -> Result<Outcome> {
     let mut outcome = Outcome::default();
     let counts_copies = config.purpose == Purpose::CountCopies;
-    let release = config.kubernetes.to_possible_value().expect("each release has a name");
-    let client = if config.go_client { ", Go client" } else { "" };
     for (name, members) in LOADS.into_iter().zip(MEMBERS) {
         if !config.selects(name) || (counts_copies && name == ONE_AWAY) {
             continue;
         }
-        let curve = format!("{name}, {}{client}", release.get_name());
+        let curve = curve_name(name, config);
         let (mut carried, mut summary) = (0, Figures::default());
         for &nodes in &config.nodes {
-            let load = format!("{curve}, {nodes} nodes");
+            let load = load_name(name, nodes, config);
             progress.set_message(load.clone());
             let mut cluster =
                 Cluster::start_with_tracing(program, members, &config.scratch, config.tracing())
@@ -86,6 +84,17 @@ pub(crate) async fn run(
         }
     }
     Ok(outcome)
+}
+
+fn curve_name(name: &str, config: &RunConfig) -> String {
+    let release = config.kubernetes.to_possible_value().expect("each release has a name");
+    let client = if config.go_client { ", Go client" } else { "" };
+    format!("{name}, {}{client}", release.get_name())
+}
+
+/// The name in the results of one of the [`LOADS`] at one size.
+pub(crate) fn load_name(name: &str, nodes: u64, config: &RunConfig) -> String {
+    format!("{}, {nodes} nodes", curve_name(name, config))
 }
 
 /// Fills the store, and offers the traffic. `away` is the index of the member that will be away.

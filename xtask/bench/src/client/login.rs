@@ -1,0 +1,45 @@
+//! An ordinary user, whose permissions the members must check.
+
+use std::net::SocketAddr;
+
+use anyhow::Result;
+use etcd_proto::authpb::{Permission, permission};
+use etcd_proto::etcdserverpb::auth_client::AuthClient;
+use etcd_proto::etcdserverpb::{
+    AuthRoleAddRequest, AuthRoleGrantPermissionRequest, AuthUserAddRequest,
+    AuthUserGrantRoleRequest, AuthenticateRequest,
+};
+
+use crate::client::admin_client::AdminClient;
+use crate::client::tonic_connection::TonicConnection;
+
+/// The name of the user and of its role.
+const NAME: &str = "app";
+const PASSWORD: &str = "benchmark";
+
+/// Adds the user, with access to the keys from `a` up to `z`, and enables authentication.
+pub(crate) async fn require(address: SocketAddr) -> Result<()> {
+    let (mut auth, name) = (auth(&TonicConnection::open(address).await?), || NAME.to_owned());
+    let password = PASSWORD.to_owned();
+    auth.user_add(AuthUserAddRequest { name: name(), password, ..Default::default() }).await?;
+    auth.role_add(AuthRoleAddRequest { name: name() }).await?;
+    let perm_type = permission::Type::Readwrite as i32;
+    let perm = Some(Permission { perm_type, key: "a".into(), range_end: "z".into() });
+    auth.role_grant_permission(AuthRoleGrantPermissionRequest { name: name(), perm }).await?;
+    auth.user_grant_role(AuthUserGrantRoleRequest { user: name(), role: name() }).await?;
+    AdminClient::new(address)?.enable_auth(PASSWORD).await?;
+    // Later, a login that cannot work would look like a member that is still starting.
+    connect(address).await.map(drop)
+}
+
+/// Opens a connection whose requests carry a new token of the user.
+pub(crate) async fn connect(address: SocketAddr) -> Result<TonicConnection> {
+    let connection = TonicConnection::open(address).await?;
+    let request = AuthenticateRequest { name: NAME.to_owned(), password: PASSWORD.to_owned() };
+    let token = auth(&connection).authenticate(request).await?.into_inner().token;
+    Ok(connection.with_token(token.parse()?))
+}
+
+fn auth(connection: &TonicConnection) -> AuthClient<TonicConnection> {
+    AuthClient::with_origin(connection.clone(), connection.origin())
+}
