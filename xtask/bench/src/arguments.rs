@@ -7,6 +7,7 @@ use anyhow::{Result, bail, ensure};
 use clap::{Parser, ValueEnum};
 
 use crate::api_server::ApiServer;
+use crate::comparison::{self, Part};
 use crate::load::cluster_traffic::Release;
 use crate::load::pods::Pods;
 use crate::program::Program;
@@ -29,6 +30,9 @@ pub(crate) struct Arguments {
     /// Another etcd to compare with, run in turn with this one.
     #[arg(long)]
     against: Option<PathBuf>,
+    /// Say whether two builds differ beyond the noise, by 8 pairs of short runs of five loads.
+    #[arg(long, requires = "against", conflicts_with_all = ["only", "profile"])]
+    pub(crate) compare: bool,
     /// The API server of the scenario `kubernetes`.
     #[arg(long, value_name = "PATH", default_value = "kube-apiserver")]
     kube_apiserver: PathBuf,
@@ -41,7 +45,7 @@ pub(crate) struct Arguments {
     /// Run only this load of a scenario that has several, named as in the table; may be repeated.
     #[arg(long)]
     load: Vec<String>,
-    /// Number of keys in the large store.
+    /// Number of keys in the large store. The stores and histories of `shapes` grow with it.
     #[arg(long, default_value_t = 1_000_000)]
     keys: u64,
     /// Number of pods that `size` stores.
@@ -50,8 +54,8 @@ pub(crate) struct Arguments {
     /// Size of a pod in bytes.
     #[arg(long, default_value_t = 12_000)]
     pod_size: usize,
-    /// Sizes of the Kubernetes clusters of `large-cluster`.
-    #[arg(long, default_value = "5000", value_delimiter = ',', value_parser = clap::value_parser!(u64).range(100..=1_000_000))]
+    /// Sizes of the Kubernetes clusters of `large-cluster`. With `--compare`, the default is 2000.
+    #[arg(long, default_value = "5000", default_value_if("compare", "true", "2000"), value_delimiter = ',', value_parser = clap::value_parser!(u64).range(100..=1_000_000))]
     nodes: Vec<u64>,
     /// Live pods for each of these nodes.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=250))]
@@ -102,6 +106,12 @@ impl Arguments {
         let config = self.config()?;
         let programs = self.programs().len();
         let mut schedule = Schedule::default();
+        if self.compare {
+            let pairs = self.runs.map_or(comparison::PAIRS, usize::from);
+            self.parts()?.for_each(|part| part.schedule(&mut schedule, pairs, &config));
+            schedule.interleave();
+            return Ok(schedule);
+        }
         let counts_syncs = config.purpose == Purpose::Measure && syncs::can_be_counted();
         for scenario in self.scenarios()? {
             if scenario == Scenario::EtcdsTool && !etcd_benchmark::is_installed() {
@@ -114,6 +124,13 @@ impl Arguments {
                 notes.push(format!("The API server is that of {version}."));
             }
             let runs = self.runs.map_or(scenario.default_runs(), usize::from);
+            if scenario == Scenario::Shapes {
+                // A load that fails then loses no figures of the others.
+                for load in scenario.loads().into_iter().filter(|load| config.selects(load)) {
+                    schedule.add(scenario, runs, programs, &config.with_only(load));
+                }
+                continue;
+            }
             schedule.add(scenario, runs, programs, &config);
             if scenario == Scenario::LargeCluster {
                 schedule.add_count_run(Purpose::CountCopies, scenario, programs, &config);
@@ -128,6 +145,22 @@ impl Arguments {
             }
         }
         Ok(schedule)
+    }
+
+    /// The loads and figures that `--compare` judges.
+    pub(crate) fn judged(&self) -> Result<Vec<(String, &'static str)>> {
+        let config = self.config()?;
+        Ok(self.parts()?.flat_map(|part| part.judged(&config)).collect())
+    }
+
+    /// The parts of the comparison that `--load` selects.
+    fn parts(&self) -> Result<impl Iterator<Item = &'static Part>> {
+        let loads = comparison::PARTS.each_ref().map(|part| part.load);
+        for load in &self.load {
+            ensure!(loads.contains(&load.as_str()), "--compare has {loads:?}, not {load:?}");
+        }
+        let config = self.config()?;
+        Ok(comparison::PARTS.iter().filter(move |part| config.selects(part.load)))
     }
 
     fn config(&self) -> Result<RunConfig> {
@@ -230,6 +263,16 @@ mod tests {
         let defaults = parse("").scenarios().unwrap_or_default();
         assert!(defaults.contains(&Scenario::Requests) && !defaults.contains(&Scenario::Size));
         assert_eq!(parse("--only size").scenarios().unwrap_or_default(), [Scenario::Size]);
+    }
+
+    #[test]
+    fn a_comparison_is_short_and_can_be_narrowed() -> Result<()> {
+        let all = parse("--against o --compare");
+        assert!(all.schedule(&mut Vec::new())?.remaining() < Duration::from_secs(600));
+        assert!(all.judged()?.contains(&("three members, 1.34, 2000 nodes".to_owned(), "p50 ms")));
+        assert_eq!(parse("--against o --compare --load put").judged()?.len(), 2);
+        assert!(parse("--against o --compare --load page").judged().is_err());
+        Ok(())
     }
 
     #[test]

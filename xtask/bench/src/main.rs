@@ -18,6 +18,7 @@ mod outcome;
 mod profiler;
 mod scenario;
 mod schedule;
+mod comparison;
 mod progress;
 mod report;
 mod arguments;
@@ -51,7 +52,11 @@ async fn main() -> Result<()> {
     results.command = arguments::portable_command_line(std::env::args().skip(1));
     let schedule = arguments.schedule(&mut results.notes)?;
     let failed = run(schedule, &programs, &mut results).await?;
-    show(&results, baseline.as_ref())?;
+    show(&results, baseline.as_ref(), &arguments)?;
+    if arguments.compare {
+        let verdict = report::verdict::describe(&results, &arguments.judged()?);
+        writeln!(std::io::stdout(), "\n{verdict}")?;
+    }
     if let Some(path) = &arguments.json {
         results.write(path)?;
     }
@@ -105,16 +110,22 @@ fn name(step: &Step, program: &Program) -> String {
         Purpose::CountCopies => ", counting copies",
         Purpose::Profile(_) => ", with perf",
     };
-    format!("{} {} on {}{purpose}", step.scenario.name(), step.run, program.label)
+    let load = match &step.config.loads[..] {
+        [load] => format!(" ({load})"),
+        _ => String::new(),
+    };
+    format!("{}{load} {} on {}{purpose}", step.scenario.name(), step.run, program.label)
 }
 
-fn show(results: &Results, baseline: Option<&Results>) -> Result<()> {
+fn show(results: &Results, baseline: Option<&Results>, arguments: &Arguments) -> Result<()> {
     let mut out = std::io::stdout();
     writeln!(out, "{}", results.machine)?;
     for program in &results.programs {
         writeln!(out, "{}: {}", program.label, program.version)?;
     }
-    let targets = report::table::targets(results).map(|(_, table)| table);
+    // The targets are relative to etcd, not to another build.
+    let targets =
+        report::table::targets(results).filter(|_| !arguments.compare).map(|(_, table)| table);
     for table in
         targets.chain([report::table::all_loads(results)]).chain(report::table::others(results))
     {

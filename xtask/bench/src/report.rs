@@ -4,6 +4,8 @@ mod targets;
 pub(crate) mod results;
 mod baseline;
 pub(crate) mod table;
+mod paired_test;
+pub(crate) mod verdict;
 
 use std::fmt::Write;
 use std::fs;

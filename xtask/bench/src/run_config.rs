@@ -64,6 +64,11 @@ impl RunConfig {
         self.loads.is_empty() || self.loads.iter().any(|wanted| wanted == load)
     }
 
+    /// Returns a copy that selects only this load.
+    pub(crate) fn with_only(&self, load: &str) -> RunConfig {
+        RunConfig { loads: vec![load.to_owned()], ..self.clone() }
+    }
+
     pub(crate) fn load_config(&self, clients: usize) -> LoadConfig {
         LoadConfig {
             connections: self.connections.min(clients),

@@ -59,6 +59,11 @@ impl Schedule {
         self.add(scenario, 1, programs, &config);
     }
 
+    /// Puts all first runs first, and so on. A passing disturbance then hits few pairs of one load.
+    pub(crate) fn interleave(&mut self) {
+        self.0.make_contiguous().sort_by_key(|step| step.run);
+    }
+
     pub(crate) fn next(&mut self) -> Option<Step> {
         self.0.pop_front()
     }
@@ -74,6 +79,7 @@ impl Schedule {
             step.scenario == done.scenario
                 && step.program == done.program
                 && step.config.purpose == done.config.purpose
+                && step.config.loads == done.config.loads
         };
         self.0.iter_mut().filter(same).for_each(|step| step.estimate = took);
     }

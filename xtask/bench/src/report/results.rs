@@ -96,6 +96,15 @@ impl Results {
         Ratio::of(&ours, &theirs)
     }
 
+    /// Returns `None` if a run lacks its partner or the figure.
+    pub(crate) fn ratio_of_each_pair(&self, load: &str, figure: &str) -> Option<Vec<f64>> {
+        let (ours, theirs) = (self.numbers(0, load, figure), self.numbers(1, load, figure));
+        if ours.len() != theirs.len() {
+            return None;
+        }
+        ours.into_iter().zip(theirs).map(|(ours, theirs)| Some(ours? / theirs?)).collect()
+    }
+
     /// A figure of a load in each run of a program.
     fn numbers(&self, program: usize, load: &str, figure: &str) -> Vec<Option<f64>> {
         self.runs(program, load).iter().map(|figures| figures.get(figure)).collect()

@@ -134,7 +134,7 @@ pub(crate) fn baseline(then: &Results, now: &Results) -> Option<Table> {
     (!table.is_empty()).then_some(table)
 }
 
-fn new() -> Table {
+pub(super) fn new() -> Table {
     let mut table = Table::new();
     table.load_style(presets::ASCII_MARKDOWN);
     table
@@ -152,7 +152,7 @@ fn has(results: &Results, load: &str, figure: &str) -> bool {
     (0..results.programs.len()).any(|program| results.spread(program, load, figure).is_some())
 }
 
-fn median(spread: Option<Spread>) -> Cell {
+pub(super) fn median(spread: Option<Spread>) -> Cell {
     value(spread.map(|spread| spread.median))
 }
 
@@ -166,7 +166,7 @@ fn ratio(ratio: Option<Ratio>) -> Cell {
     Cell::new(text).set_alignment(CellAlignment::Right)
 }
 
-fn value(value: Option<f64>) -> Cell {
+pub(super) fn value(value: Option<f64>) -> Cell {
     Cell::new(value.map_or_else(String::new, digits)).set_alignment(CellAlignment::Right)
 }
 
