@@ -7,7 +7,7 @@ use etcd_migration::KeyHistory;
 use serde::Serialize;
 
 use crate::arguments::{snapshot_source, warn_without_log};
-use crate::report::{Report, print};
+use crate::report::{Report, render};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -51,5 +51,5 @@ pub(crate) fn hash_kv(parsed: &ParsedArgs) -> Result<String, Failure> {
     }
     let hash_revision = if requested == 0 { history.revision } else { requested };
     let hash = history.hash(hash_revision)?;
-    print(format, &HashKv { hash, hash_revision, compact_revision: history.compact_revision })
+    render(format, &HashKv { hash, hash_revision, compact_revision: history.compact_revision })
 }

@@ -27,7 +27,7 @@ pub(crate) trait Report: Serialize {
 }
 
 /// Formats a result, with a trailing newline.
-pub(crate) fn print(format: Format, report: &impl Report) -> Result<String, Failure> {
+pub(crate) fn render(format: Format, report: &impl Report) -> Result<String, Failure> {
     Ok(match format {
         Format::Simple => {
             let cells = report.columns().into_iter().map(|(_, cell)| cell);

@@ -12,7 +12,7 @@ use serde_json::json;
 use crate::arguments::{snapshot_source, warn_without_log};
 use crate::log;
 use crate::past::Past;
-use crate::report::{Recovered, Report, print};
+use crate::report::{Recovered, Report, render};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -56,7 +56,7 @@ pub(crate) fn status(parsed: &ParsedArgs) -> Result<String, Failure> {
     let format = Format::parse(&parsed.text("write-out"))?;
     warn_without_log(path);
     let status = SnapshotStatus::read(path, parsed.time_limit("timeout"))?;
-    print(
+    render(
         format,
         &Status {
             hash: status.hash,
