@@ -24,6 +24,7 @@ serves() {
 has_logged() { [[ $(journal $host) = *"$1"* ]]; }
 serves_after_advice() {
   on $host documented guide/install-the-package-1 <<< y
+  on $host sed --in-place /ETCD_HEARTBEAT_INTERVAL=soon/d /etc/default/etcd
   refuses "failed" on $host systemctl start etcd
   eventually has_logged "etcd last ran on /data/etcd"
   paste_on $host "$(printed_after 'Then run:')"
@@ -38,9 +39,10 @@ on m1 sh -ec 'echo ETCD_DATA_DIR=/data/other >> /etc/default/etcd; systemctl sta
 on m1 dpkg --remove etcd-rust
 [ ! -e $ROOTS/m1/etc/systemd/system/etcd.service.d ]
 
-say "the directory is in DAEMON_ARGS, and the journal has forgotten the start"
+say "the directory is in DAEMON_ARGS, the journal has forgotten the start, and a setting is wrong at first"
 has_run m2 sh -ec 'sed -i /ETCD_DATA_DIR/d /lib/systemd/system/etcd.service
   echo DAEMON_ARGS=--data-dir=/data/etcd >> /etc/default/etcd'
+on m2 sh -ec 'echo ETCD_HEARTBEAT_INTERVAL=soon >> /etc/default/etcd'
 on m2 journalctl --rotate --vacuum-size 1
 prints "" journal m2
 serves_after_advice
