@@ -64,7 +64,7 @@ enum Place<'p> {
 /// How a range is read.
 enum Method {
     OneKey,
-    /// At once, unless it has more than this many bytes. Then it is paged.
+    /// At once, unless it has more than this many bytes of values in key order. Then it is paged.
     Whole(usize),
     /// It is measured in the index, and read as its client takes it. That needs a thread.
     Paged,

@@ -117,11 +117,13 @@ impl FrozenRange {
     /// `Storage`, `Damaged` or `Missing`.
     pub fn fill(&mut self, page: &mut BytesMut, bytes: usize) -> Result<(), Error> {
         let mut fields = self.next_fields(page, bytes)?;
-        if let Some(mut index) = self.index.take()
-            && index.read(&mut fields, |record, field| self.put(record, field))
-        {
-            self.index = Some(index);
-            return Ok(());
+        if let Some(mut index) = self.index.take() {
+            let is_filled = index.read(&mut fields, |record, field| self.put(record, field));
+            // A walk in key order that has missed a key has passed all later ones.
+            self.index = (is_filled || index.is_sorted).then_some(index);
+            if is_filled {
+                return Ok(());
+            }
         }
         let part_records = match self.is_scattered {
             true => fields
