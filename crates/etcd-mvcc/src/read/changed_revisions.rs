@@ -9,6 +9,8 @@ use crate::store::Store;
 
 /// If the keys have a change in one of this many revisions, a scan fills its page sooner than the index is walked.
 const DENSE: u64 = 4;
+/// A walk over this many keys of the index costs about as much as a scan of one row.
+const KEYS_PER_ROW: u64 = 8;
 
 /// The main revisions before `end` at which the keys have changed.
 pub(crate) struct ChangedRevisions {
@@ -17,20 +19,21 @@ pub(crate) struct ChangedRevisions {
 }
 
 impl ChangedRevisions {
-    /// Finds the first `limit` of them `within` these revisions. Returns `None` if a scan of all rows costs less.
+    /// Finds the first `limit` of them `within` these revisions. Returns `None` if a scan of all rows costs less
+    /// than a walk for each page, which has up to `limit` revisions and `page_bytes`.
     /// A compaction may remove some meanwhile, so the caller must check afterwards that the start is still readable.
     pub(crate) fn find(
         store: &Store,
         ranges: &[&KeyRange],
         within: Range<i64>,
-        limit: usize,
+        (limit, page_bytes): (usize, usize),
     ) -> Option<ChangedRevisions> {
         let to_scan = (within.end - within.start) as u64;
         let count = |range: &&KeyRange| store.index.read().count(range, within.end - 1);
         let live = ranges.iter().map(count).sum::<Option<u64>>().filter(|live| *live < to_scan)?;
         let mut found = ChangedRevisions { revisions: BTreeSet::new(), end: within.end };
         // Deleted keys are visited too.
-        let (mut visited, mut changes) = (0, 0);
+        let (mut visited, mut changes, mut bytes) = (0, 0, 0);
         for range in ranges {
             let mut next = Some(range.start().to_vec());
             while let Some(from) = next.take() {
@@ -40,13 +43,21 @@ impl ChangedRevisions {
                         next = Some(key.to_vec());
                         return ControlFlow::Break(());
                     }
-                    let revisions = history.revisions_from(within.start);
-                    (visited, changes) = (visited + 1, changes + revisions.size_hint().0 as u64);
+                    let mut revisions = history.revisions_from(within.start).peekable();
+                    let count = revisions.size_hint().0 as u64;
+                    let sample = revisions.peek().and_then(|first| history.at(*first));
+                    (visited, changes) = (visited + 1, changes + count);
+                    bytes += count * sample.map_or(0, |state| u64::from(state.record_bytes));
                     found.add(revisions, limit.max(1));
                     ControlFlow::Continue(())
                 });
-                let expected = changes * live.max(visited) / visited.max(1);
-                if visited >= to_scan || visited >= STEP_KEYS as u64 && expected * DENSE > to_scan {
+                let keys = live.max(visited);
+                let expected = |seen: u64| seen.saturating_mul(keys) / visited.max(1);
+                let pages = (expected(changes) / limit.max(1) as u64)
+                    .max(expected(bytes) / page_bytes.max(1) as u64);
+                let cost =
+                    (expected(changes) * DENSE).max(pages.saturating_mul(keys) / KEYS_PER_ROW);
+                if visited >= to_scan || visited >= STEP_KEYS as u64 && cost > to_scan {
                     return None;
                 }
             }

@@ -87,8 +87,8 @@ pub(crate) fn history(
     }
     let (events, revisions, bytes, looked_at) = (Vec::new(), 0, 0, 0);
     let mut start = Revision { main: from.max(0), sub: start.sub.max(0) };
-    let find =
-        |ranges| ChangedRevisions::find(store, ranges, start.main..current + 1, limits.revisions);
+    let page_size = (limits.revisions, limits.bytes);
+    let find = |ranges| ChangedRevisions::find(store, ranges, start.main..current + 1, page_size);
     let changed = ranges.and_then(find);
     let scan_end = changed.as_ref().map_or(current + 1, |changed| changed.end);
     let mut page =

@@ -96,6 +96,29 @@ fn a_quiet_range_costs_only_its_own_changes() {
     }
 }
 
+#[test]
+fn many_small_pages_are_scanned_since_each_would_walk_all_keys() {
+    let mut store = TestStore::new();
+    store
+        .txn(|txn| (0..300).for_each(|key| drop(txn.put(put(&format!("q{key:03}"), "")).unwrap())));
+    for round in 0..400 {
+        store.put(if round % 10 == 9 { "q000" } else { "busy" }, &"v".repeat(100));
+    }
+    let scans = |limits| {
+        let has_scanned = std::cell::Cell::new(false);
+        let wanted = |key: &[u8]| {
+            has_scanned.update(|it| it || key == b"busy");
+            key != b"busy"
+        };
+        store.mvcc.history_within(3, &[&span("q", "r")], &wanted, limits).unwrap();
+        has_scanned.get()
+    };
+    let large = HistoryLimits::default();
+    assert!(!scans(large));
+    assert!(scans(HistoryLimits { bytes: 200, ..large }));
+    assert!(scans(HistoryLimits { revisions: 2, ..large }));
+}
+
 /// Reads all pages in both ways that use the index, and compares them with one scan.
 fn compare_with_scan(store: &TestStore, from: i64, ranges: &[&KeyRange], limits: HistoryLimits) {
     let (mvcc, end) = (&store.mvcc, store.mvcc.revision() + 1);
