@@ -154,6 +154,8 @@ pub(crate) fn dev_build(root: &Path) -> Command {
     let mut build = command(root);
     // jemalloc's makefile ignores the profile, but reads this variable.
     build.args(xtask_launcher::DEV_BUILD).env("EXTRA_CFLAGS", "-Og -g0");
+    // It would also compile each file for a library without PIC, which nothing links, and list its headers.
+    build.env("MAKEFLAGS", "C_OBJS= CC_MM=");
     build
 }
 
