@@ -8,8 +8,6 @@ use std::process::Command;
 use crate::programs::golang::target_folder;
 use crate::tier::Tier;
 
-const UNPACK: &str = include_str!("../../scripts/unpack_debian.sh");
-
 /// Returns the path of a package's program, which is unpacked once into this folder of the target
 /// directory.
 pub(crate) fn unpack(package: &str, name: &str, folder: &str) -> PathBuf {
@@ -21,8 +19,10 @@ pub(crate) fn unpack(package: &str, name: &str, folder: &str) -> PathBuf {
     }
     fs::create_dir_all(&directory).expect("the target directory can be written");
     let scratch = tempfile::tempdir_in(&directory).expect("a temporary directory");
-    let output =
-        Command::new("sh").args(["-ec", UNPACK, "sh", package]).current_dir(&scratch).output();
+    let output = Command::new("sh")
+        .args(["-ec", xtask_launcher::UNPACK_DEBIAN, "sh", package])
+        .current_dir(&scratch)
+        .output();
     let reason = String::from_utf8_lossy(&output.expect("sh runs").stderr).into_owned();
     assert!(
         fs::rename(scratch.path().join("usr/bin").join(name), &program).is_ok(),

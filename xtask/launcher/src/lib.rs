@@ -15,6 +15,9 @@ pub mod host;
 /// that they have in the tests, and compiles each once.
 pub const DEV_BUILD: [&str; 2] = ["build", "--workspace"];
 
+/// A script that unpacks a package of Debian 12, for the programs that the tests fetch.
+pub const UNPACK_DEBIAN: &str = include_str!("unpack_debian.sh");
+
 /// Returns a cargo command without the variables in which `cargo run` describes this program.
 ///
 /// Some build scripts depend on them, and would rerun whenever the user switches between

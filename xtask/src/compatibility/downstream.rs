@@ -16,10 +16,7 @@ const PROGRAM: &str = "crates/etcd-server/examples/six_crates.rs";
 /// Runs [`PROGRAM`] against the last commit, outside of the reach of `.cargo/config.toml`.
 pub(super) fn run(checkout: &Checkout) -> Result<()> {
     say!("Packaging the crates");
-    let unpublished = ["xtask*", "etcd-tests", "etcd-fuzz"].map(|it| format!("--exclude={it}"));
-    let mut package = vec!["package", "--workspace", "--no-verify", "--quiet"];
-    package.extend(unpublished.iter().map(String::as_str));
-    cargo::run(&checkout.root, &package)?;
+    cargo::run(&checkout.root, &["package", "--workspace", "--no-verify", "--quiet"])?;
 
     say!("Running a program of another workspace");
     let workspace = tempfile::tempdir()?;

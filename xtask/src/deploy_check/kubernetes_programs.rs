@@ -20,7 +20,6 @@ const KUBERNETES: &[&str] = &[
 ];
 /// Packages of Debian 12.
 const RUNTIME: &[&str] = &["containerd", "runc", "containernetworking-plugins"];
-const UNPACK: &str = include_str!("../../../tests/scripts/unpack_debian.sh");
 
 pub(crate) fn helm(checkout: &Checkout) -> Result<PathBuf> {
     Ok(conda(checkout, "helm", HELM)?.join("bin/helm"))
@@ -59,7 +58,11 @@ fn debian(checkout: &Checkout, name: &str, packages: &[&str]) -> Result<PathBuf>
     fetch_once(checkout, name, packages, |prefix| {
         clear(prefix)?;
         packages.iter().try_for_each(|package| {
-            run_checked(Command::new("sh").args(["-ec", UNPACK, "sh", package]).current_dir(prefix))
+            run_checked(
+                Command::new("sh")
+                    .args(["-ec", xtask_launcher::UNPACK_DEBIAN, "sh", package])
+                    .current_dir(prefix),
+            )
         })
     })
 }

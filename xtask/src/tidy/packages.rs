@@ -7,8 +7,7 @@ const TESTED: &str = "crates/etcd-server/README.md";
 
 pub(super) fn check(tree: &Tree) -> Vec<String> {
     let packages = tree.iter().filter_map(|(path, _)| path.strip_suffix("/Cargo.toml"));
-    let licences =
-        packages.filter(|it| it.starts_with("crates/")).map(|it| format!("{it}/LICENSE"));
+    let licences = packages.map(|it| format!("{it}/LICENSE"));
     let missing = licences.filter(|path| tree.get(path) != tree.get("LICENSE"));
     let mut problems =
         Vec::from_iter(missing.map(|it| format!("{it}: link the root's licence here")));
