@@ -21,9 +21,14 @@ members=$(ctl member list)
 refuses "needs chart 0.4" empty_member etcd-1
 say "the upgrade"
 helm upgrade etcd deploy/helm --reuse-values --wait --timeout 10m
-is_settled 3 0
+# DNS may still have the earlier address of etcd-0, so these checks dial the pod's own.
+without_dns() (
+  ctl() { etcdctl --endpoints "$(lookup '{.status.podIP}' pod "$VIA"):2379" "$@"; }
+  "$@"
+)
+without_dns is_settled 3 0
+without_dns prints "$members" ctl member list
 prints "300 etcd" kubectl get pod etcd-0 --output jsonpath='{.spec.terminationGracePeriodSeconds} {.spec.serviceAccountName}'
-prints "$members" ctl member list
 helm upgrade etcd deploy/helm --reuse-values --set replicaCount=1
 settled 1
 
