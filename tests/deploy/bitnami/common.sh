@@ -41,9 +41,14 @@ install_bitnami() {
   fill_bitnami
 }
 fill_bitnami() {
+  local n
   address=$(kubectl get service etcd --output jsonpath='{.spec.clusterIP}')
   password=$(kubectl get secret etcd --output jsonpath='{.data.etcd-root-password}' | base64 --decode)
   retry all_ready
+  # DNS caches that a name did not exist, and the jobs of a move dial each member by its name.
+  for ((n = $(replicas) - 1; n >= 0; n--)); do
+    eventually kubectl exec etcd-0 -- bash -c ": < /dev/tcp/etcd-$n.etcd-headless/2379"
+  done
   eventually client endpoint health
   lease=$(client lease grant 7200 | cut --delimiter ' ' --fields 2)
   client put leased value --lease "$lease"
