@@ -135,7 +135,7 @@ impl Mvcc {
         Ok(History { events, next_revision: next.main })
     }
 
-    /// As [`Self::history`], if all wanted keys are in `ranges`. Unless those have many keys or changes, it reads only
+    /// As [`Self::history`], if all wanted keys are in `ranges`. Unless those have many changes, it reads only
     /// the revisions at which they have changed.
     ///
     /// # Errors

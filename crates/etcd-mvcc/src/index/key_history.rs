@@ -227,6 +227,14 @@ impl KeyHistory {
         only.into_iter().chain(later.iter().map(|change| change.main))
     }
 
+    /// The main revision of the newest change.
+    pub(super) fn last_main(&self) -> i64 {
+        match self {
+            KeyHistory::One { main, .. } => *main,
+            KeyHistory::Many(changes) => changes.last().main,
+        }
+    }
+
     /// Whether the newest change is a put.
     pub(crate) fn is_live(&self) -> bool {
         match self {

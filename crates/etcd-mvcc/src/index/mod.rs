@@ -93,6 +93,17 @@ impl Index {
         &self,
         range: &KeyRange,
         from: &[u8],
+        visit: impl FnMut(&[u8], &KeyHistory) -> ControlFlow<()>,
+    ) {
+        self.walk_changed(range, from, i64::MIN, visit);
+    }
+
+    /// As [`Index::walk`], but skips most keys that have no change from the main revision `since` on.
+    pub(crate) fn walk_changed(
+        &self,
+        range: &KeyRange,
+        from: &[u8],
+        since: i64,
         mut visit: impl FnMut(&[u8], &KeyHistory) -> ControlFlow<()>,
     ) {
         if let KeyRange::One(key) = range {
@@ -103,7 +114,7 @@ impl Index {
             }
             return;
         }
-        self.tree.walk(from, &mut |key, history| {
+        self.tree.walk(from, since, &mut |key, history| {
             if range.ends_before(key) {
                 return ControlFlow::Break(());
             }

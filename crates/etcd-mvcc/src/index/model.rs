@@ -140,6 +140,13 @@ proptest! {
                     .collect();
                 prop_assert_eq!(index.count(range, revision), Some(expected.len() as u64));
                 prop_assert_eq!(listed(&index, range, revision), expected);
+                let mut missed = model.records.clone();
+                missed.retain(|key, all| range.contains(key) && all[all.len() - 1].0 >= revision);
+                index.walk_changed(range, range.start(), revision, |key, _| {
+                    missed.remove(key);
+                    ControlFlow::Continue(())
+                });
+                prop_assert!(missed.is_empty(), "{:?}", missed);
             }
         }
     }

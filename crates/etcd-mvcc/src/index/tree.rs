@@ -1,7 +1,7 @@
 //! A B+ tree from keys to their histories that also counts live keys.
 //!
 //! Leaves hold keys and histories. Branches hold separators, children, and the number of live keys
-//! below each child. All leaves have the same depth. Nodes split when they outgrow [`FANOUT`] and
+//! and the newest change below each child. All leaves have the same depth. Nodes split when they outgrow [`FANOUT`] and
 //! merge with a neighbour when compaction leaves little in them.
 
 use std::ops::ControlFlow;
@@ -56,6 +56,8 @@ struct Branch {
     children: Vec<Node>,
     /// The number of live keys below each child.
     live: Vec<u64>,
+    /// For each child, a main revision after which no key below it has changed.
+    newest: Vec<i64>,
 }
 
 /// The upper half of a node that was split.
@@ -91,10 +93,9 @@ impl Tree {
         let (changed, split) = self.root.change(key, revision, change);
         if let Some(Split { separator, right }) = split {
             let left = std::mem::replace(&mut self.root, Node::Leaf(Leaf::default()));
-            let live = vec![left.live(), right.live()];
             let mut separators = PackedKeys::default();
             separators.insert(0, &separator);
-            self.root = Node::Branch(Branch { separators, children: vec![left, right], live });
+            self.root = Node::Branch(Branch::new(separators, vec![left, right]));
         }
         changed
     }
@@ -123,9 +124,10 @@ impl Tree {
         self.root.live()
     }
 
-    /// Passes every key from `from` on to `visit`, ascending, until it breaks.
-    pub(super) fn walk(&self, from: &[u8], visit: &mut Visit<'_>) {
-        let _ = self.root.walk(from, visit);
+    /// Passes every key from `from` on to `visit`, ascending, until it breaks. It may skip those that
+    /// have no change from the main revision `since` on.
+    pub(super) fn walk(&self, from: &[u8], since: i64, visit: &mut Visit<'_>) {
+        let _ = self.root.walk(from, since, visit);
     }
 
     /// The memory below one child of the root in bytes, without the allocator's overhead; `None`
@@ -172,6 +174,14 @@ impl Node {
         }
     }
 
+    fn newest(&self) -> i64 {
+        let newest = match self {
+            Node::Leaf(leaf) => leaf.histories.iter().map(KeyHistory::last_main).max(),
+            Node::Branch(branch) => branch.newest.iter().copied().max(),
+        };
+        newest.unwrap_or(0)
+    }
+
     fn change(
         &mut self,
         key: &[u8],
@@ -184,7 +194,7 @@ impl Node {
         }
     }
 
-    fn walk(&self, from: &[u8], visit: &mut Visit<'_>) -> ControlFlow<()> {
+    fn walk(&self, from: &[u8], since: i64, visit: &mut Visit<'_>) -> ControlFlow<()> {
         match self {
             Node::Leaf(leaf) => {
                 // A search would load the keys of each leaf, which few walks look at.
@@ -198,9 +208,8 @@ impl Node {
             }
             Node::Branch(branch) => {
                 let first = branch.child_of(from);
-                branch.children[first].walk(from, visit)?;
-                for child in &branch.children[first + 1..] {
-                    child.walk(b"", visit)?;
+                for at in (first..branch.children.len()).filter(|at| branch.newest[*at] >= since) {
+                    branch.children[at].walk(if at == first { from } else { b"" }, since, visit)?;
                 }
             }
         }
@@ -242,6 +251,7 @@ impl Node {
                 left.separators.append(&right.separators);
                 left.children.append(&mut right.children);
                 left.live.append(&mut right.live);
+                left.newest.append(&mut right.newest);
             }
             _ => unreachable!("neighbours have the same height"),
         }
@@ -301,6 +311,11 @@ impl Leaf {
 }
 
 impl Branch {
+    fn new(separators: PackedKeys, children: Vec<Node>) -> Branch {
+        let (live, newest) = children.iter().map(|child| (child.live(), child.newest())).unzip();
+        Branch { separators, children, live, newest }
+    }
+
     /// The index of the child to which `key` belongs.
     fn child_of(&self, key: &[u8]) -> usize {
         match self.separators.search(key) {
@@ -317,6 +332,7 @@ impl Branch {
     ) -> (Changed, Option<Split>) {
         let at = self.child_of(key);
         let (changed, split) = self.children[at].change(key, revision, change);
+        self.newest[at] = self.newest[at].max(revision.main);
         match (changed.before.is_some(), changed.after.is_some()) {
             (false, true) => self.live[at] += 1,
             (true, false) => self.live[at] -= 1,
@@ -326,6 +342,7 @@ impl Branch {
         let right_live = right.live();
         self.live[at] -= right_live;
         self.live.insert(at + 1, right_live);
+        self.newest.insert(at + 1, self.newest[at]);
         self.separators.insert(at, &separator);
         self.children.insert(at + 1, right);
         (changed, (self.children.len() > FANOUT).then(|| self.split(at + 1)))
@@ -337,8 +354,8 @@ impl Branch {
         let separator = self.separators.get(middle - 1).to_vec();
         self.separators.remove(middle - 1);
         let children = self.children.split_off(middle);
-        let live = self.live.split_off(middle);
-        Split { separator, right: Node::Branch(Branch { separators, children, live }) }
+        let (live, newest) = (self.live.split_off(middle), self.newest.split_off(middle));
+        Split { separator, right: Node::Branch(Branch { separators, children, live, newest }) }
     }
 
     /// Removes the child at `at` if it is empty, or merges it with a neighbour if both are small.
@@ -347,6 +364,7 @@ impl Branch {
         if len == 0 {
             self.children.remove(at);
             self.live.remove(at);
+            self.newest.remove(at);
             if self.separators.len() > 0 {
                 self.separators.remove(at.saturating_sub(1));
             }
@@ -368,6 +386,7 @@ impl Branch {
     fn merge_with_next(&mut self, at: usize) {
         let right = self.children.remove(at + 1);
         self.live[at] += self.live.remove(at + 1);
+        self.newest[at] = self.newest.remove(at + 1).max(self.newest[at]);
         let separator = self.separators.get(at).to_vec();
         self.separators.remove(at);
         self.children[at].merge(&separator, right);
@@ -433,8 +452,7 @@ impl TreeBuilder {
                 let (children, mut after): (Vec<_>, Vec<_>) = nodes.by_ref().take(FANOUT).unzip();
                 let last = after.pop()?;
                 after.iter().for_each(|separator| keys.push(separator));
-                let live = children.iter().map(Node::live).collect();
-                Some((Node::Branch(Branch { separators: keys.take(), children, live }), last))
+                Some((Node::Branch(Branch::new(keys.take(), children)), last))
             });
             level = parents.collect();
         }
@@ -479,7 +497,8 @@ fn heap_bytes(node: &Node) -> usize {
         Node::Branch(branch) => {
             let children = branch.children.capacity() * size_of::<Node>();
             let below: usize = branch.children.iter().map(heap_bytes).sum();
-            branch.separators.heap_bytes() + branch.live.capacity() * 8 + children + below
+            let numbers = (branch.live.capacity() + branch.newest.capacity()) * 8;
+            branch.separators.heap_bytes() + numbers + children + below
         }
     }
 }
@@ -507,6 +526,7 @@ fn check_node(node: &Node, low: Option<&[u8]>, high: Option<&[u8]>) -> (usize, u
                 let high = if last { high } else { Some(branch.separators.get(index)) };
                 let (below, live_below, height) = check_node(child, low, high);
                 assert_eq!(live_below, branch.live[index], "the count of a child is exact");
+                assert!(branch.newest.len() == children && branch.newest[index] >= child.newest());
                 keys += below;
                 live += live_below;
                 heights.push(height);

@@ -29,16 +29,17 @@ impl ChangedRevisions {
         (limit, page_bytes): (usize, usize),
     ) -> Option<ChangedRevisions> {
         let to_scan = (within.end - within.start) as u64;
-        let count = |range: &&KeyRange| store.index.read().count(range, within.end - 1);
-        let live = ranges.iter().map(count).sum::<Option<u64>>().filter(|live| *live < to_scan)?;
+        let count = |range: &KeyRange| store.index.read().count(range, within.end - 1);
+        let counts = ranges.iter().map(|range| count(range)).collect::<Option<Vec<u64>>>()?;
+        let (live, mut in_earlier_ranges) = (counts.iter().sum::<u64>(), 0);
         let mut found = ChangedRevisions { revisions: BTreeSet::new(), end: within.end };
         // Deleted keys are visited too.
         let (mut visited, mut changes, mut bytes) = (0, 0, 0);
-        for range in ranges {
+        for (range, in_range) in ranges.iter().zip(counts) {
             let mut next = Some(range.start().to_vec());
             while let Some(from) = next.take() {
                 let step_end = visited + STEP_KEYS as u64;
-                store.index.read().walk(range, &from, |key, history| {
+                store.index.read().walk_changed(range, &from, within.start, |key, history| {
                     if visited == step_end {
                         next = Some(key.to_vec());
                         return ControlFlow::Break(());
@@ -51,16 +52,21 @@ impl ChangedRevisions {
                     found.add(revisions, limit.max(1));
                     ControlFlow::Continue(())
                 });
-                let keys = live.max(visited);
-                let expected = |seen: u64| seen.saturating_mul(keys) / visited.max(1);
+                // The keys that are left are taken to be like those that were visited or skipped.
+                let before =
+                    |key: Vec<u8>| KeyRange::Span(range.start().to_vec().into(), key.into());
+                let passed = next.clone().map_or(Some(in_range), |key| count(&before(key)))?;
+                let passed = (in_earlier_ranges + passed).max(visited).max(1);
+                let expected = |seen: u64| seen.saturating_mul(live.max(passed)) / passed;
                 let pages = (expected(changes) / limit.max(1) as u64)
                     .max(expected(bytes) / page_bytes.max(1) as u64);
-                let cost =
-                    (expected(changes) * DENSE).max(pages.saturating_mul(keys) / KEYS_PER_ROW);
-                if visited >= to_scan || visited >= STEP_KEYS as u64 && cost > to_scan {
+                let cost = (expected(changes) * DENSE)
+                    .max(pages.max(1).saturating_mul(expected(visited)) / KEYS_PER_ROW);
+                if visited >= STEP_KEYS as u64 && cost > to_scan {
                     return None;
                 }
             }
+            in_earlier_ranges += in_range;
         }
         Some(found)
     }

@@ -97,12 +97,31 @@ fn a_quiet_range_costs_only_its_own_changes() {
 }
 
 #[test]
+fn a_large_range_costs_only_its_own_changes_also_after_a_restart() {
+    let (mut store, key) = (TestStore::new(), |number| format!("q{number:04}"));
+    store.txn(|txn| (0..9000).for_each(|number| drop(txn.put(put(&key(number), "")).unwrap())));
+    for round in 0..400 {
+        store.put(&if round % 40 == 39 { key(round * 20) } else { "busy".into() }, "v");
+    }
+    let check = |store: &TestStore| {
+        let (range, limits) = (span("q", "r"), HistoryLimits::default());
+        // Every row that is read becomes an event.
+        let page = store.mvcc.history_within(3, &[&range], &|_| true, limits).unwrap();
+        assert_eq!((page.events.len(), page.next_revision), (10, 403));
+        compare_with_scan(store, 3, &[&range], limits);
+    };
+    check(&store);
+    check(&store.restarted());
+}
+
+#[test]
 fn many_small_pages_are_scanned_since_each_would_walk_all_keys() {
     let mut store = TestStore::new();
     store
         .txn(|txn| (0..300).for_each(|key| drop(txn.put(put(&format!("q{key:03}"), "")).unwrap())));
     for round in 0..400 {
-        store.put(if round % 10 == 9 { "q000" } else { "busy" }, &"v".repeat(100));
+        let key = if round % 10 == 9 { format!("q{:03}", round * 3 / 4) } else { "busy".into() };
+        store.put(&key, &"v".repeat(100));
     }
     let scans = |limits| {
         let has_scanned = std::cell::Cell::new(false);
