@@ -6,7 +6,6 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use etcd_apply::{AuthResponse, CommandResponse, Views};
-use etcd_proto::etcdserverpb::auth_server::Auth;
 use etcd_proto::etcdserverpb::{ResponseHeader, *};
 use futures_util::future::join;
 use tonic::{Request, Response, Status};
@@ -138,11 +137,8 @@ impl AuthService {
     async fn hash(&self, password: String) -> Result<String, Error> {
         Ok(BASE64_STANDARD.encode(self.authentication.hash(password).await?))
     }
-}
 
-#[tonic::async_trait]
-impl Auth for AuthService {
-    async fn auth_enable(
+    pub(crate) async fn auth_enable(
         &self,
         request: Request<AuthEnableRequest>,
     ) -> Result<Response<AuthEnableResponse>, Status> {
@@ -150,7 +146,7 @@ impl Auth for AuthService {
         Ok(Response::new(AuthEnableResponse { header }))
     }
 
-    async fn auth_disable(
+    pub(crate) async fn auth_disable(
         &self,
         request: Request<AuthDisableRequest>,
     ) -> Result<Response<AuthDisableResponse>, Status> {
@@ -158,7 +154,7 @@ impl Auth for AuthService {
         Ok(Response::new(AuthDisableResponse { header }))
     }
 
-    async fn auth_status(
+    pub(crate) async fn auth_status(
         &self,
         request: Request<AuthStatusRequest>,
     ) -> Result<Response<AuthStatusResponse>, Status> {
@@ -172,7 +168,7 @@ impl Auth for AuthService {
         Ok(Response::new(AuthStatusResponse { header, enabled, auth_revision: revision }))
     }
 
-    async fn authenticate(
+    pub(crate) async fn authenticate(
         &self,
         request: Request<AuthenticateRequest>,
     ) -> Result<Response<AuthenticateResponse>, Status> {
@@ -180,7 +176,7 @@ impl Auth for AuthService {
         Ok(Response::new(self.login.log_in(&caller, message).await?))
     }
 
-    async fn user_add(
+    pub(crate) async fn user_add(
         &self,
         mut request: Request<AuthUserAddRequest>,
     ) -> Result<Response<AuthUserAddResponse>, Status> {
@@ -193,7 +189,7 @@ impl Auth for AuthService {
         Ok(Response::new(AuthUserAddResponse { header }))
     }
 
-    async fn user_get(
+    pub(crate) async fn user_get(
         &self,
         request: Request<AuthUserGetRequest>,
     ) -> Result<Response<AuthUserGetResponse>, Status> {
@@ -201,7 +197,7 @@ impl Auth for AuthService {
         Ok(Response::new(AuthUserGetResponse { header, roles }))
     }
 
-    async fn user_list(
+    pub(crate) async fn user_list(
         &self,
         request: Request<AuthUserListRequest>,
     ) -> Result<Response<AuthUserListResponse>, Status> {
@@ -209,7 +205,7 @@ impl Auth for AuthService {
         Ok(Response::new(AuthUserListResponse { header, users }))
     }
 
-    async fn user_delete(
+    pub(crate) async fn user_delete(
         &self,
         request: Request<AuthUserDeleteRequest>,
     ) -> Result<Response<AuthUserDeleteResponse>, Status> {
@@ -219,7 +215,7 @@ impl Auth for AuthService {
 
     /// Without a password the hash of the request is stored, as in etcd. If that is empty, the user
     /// has no valid password.
-    async fn user_change_password(
+    pub(crate) async fn user_change_password(
         &self,
         mut request: Request<AuthUserChangePasswordRequest>,
     ) -> Result<Response<AuthUserChangePasswordResponse>, Status> {
@@ -233,7 +229,7 @@ impl Auth for AuthService {
         Ok(Response::new(AuthUserChangePasswordResponse { header }))
     }
 
-    async fn user_grant_role(
+    pub(crate) async fn user_grant_role(
         &self,
         request: Request<AuthUserGrantRoleRequest>,
     ) -> Result<Response<AuthUserGrantRoleResponse>, Status> {
@@ -241,7 +237,7 @@ impl Auth for AuthService {
         Ok(Response::new(AuthUserGrantRoleResponse { header }))
     }
 
-    async fn user_revoke_role(
+    pub(crate) async fn user_revoke_role(
         &self,
         request: Request<AuthUserRevokeRoleRequest>,
     ) -> Result<Response<AuthUserRevokeRoleResponse>, Status> {
@@ -250,7 +246,7 @@ impl Auth for AuthService {
         Ok(Response::new(AuthUserRevokeRoleResponse { header }))
     }
 
-    async fn role_add(
+    pub(crate) async fn role_add(
         &self,
         request: Request<AuthRoleAddRequest>,
     ) -> Result<Response<AuthRoleAddResponse>, Status> {
@@ -258,7 +254,7 @@ impl Auth for AuthService {
         Ok(Response::new(AuthRoleAddResponse { header }))
     }
 
-    async fn role_get(
+    pub(crate) async fn role_get(
         &self,
         request: Request<AuthRoleGetRequest>,
     ) -> Result<Response<AuthRoleGetResponse>, Status> {
@@ -271,7 +267,7 @@ impl Auth for AuthService {
         Ok(Response::new(AuthRoleGetResponse { header, perm }))
     }
 
-    async fn role_list(
+    pub(crate) async fn role_list(
         &self,
         request: Request<AuthRoleListRequest>,
     ) -> Result<Response<AuthRoleListResponse>, Status> {
@@ -279,7 +275,7 @@ impl Auth for AuthService {
         Ok(Response::new(AuthRoleListResponse { header, roles }))
     }
 
-    async fn role_delete(
+    pub(crate) async fn role_delete(
         &self,
         request: Request<AuthRoleDeleteRequest>,
     ) -> Result<Response<AuthRoleDeleteResponse>, Status> {
@@ -287,7 +283,7 @@ impl Auth for AuthService {
         Ok(Response::new(AuthRoleDeleteResponse { header }))
     }
 
-    async fn role_grant_permission(
+    pub(crate) async fn role_grant_permission(
         &self,
         request: Request<AuthRoleGrantPermissionRequest>,
     ) -> Result<Response<AuthRoleGrantPermissionResponse>, Status> {
@@ -297,7 +293,7 @@ impl Auth for AuthService {
         Ok(Response::new(AuthRoleGrantPermissionResponse { header }))
     }
 
-    async fn role_revoke_permission(
+    pub(crate) async fn role_revoke_permission(
         &self,
         request: Request<AuthRoleRevokePermissionRequest>,
     ) -> Result<Response<AuthRoleRevokePermissionResponse>, Status> {

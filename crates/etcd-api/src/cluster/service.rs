@@ -5,8 +5,6 @@ use std::sync::Arc;
 use etcd_apply::{Reply, Views};
 use etcd_grpc::deadline::Deadline;
 use etcd_membership::{Change, MemberId};
-use etcd_proto::etcdserverpb::cluster_server::Cluster;
-use etcd_proto::etcdserverpb::learners_server::Learners;
 use etcd_proto::etcdserverpb::{
     Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse,
     MemberPromoteRequest, MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse,
@@ -44,11 +42,8 @@ impl ClusterService {
         let cluster = self.views.cluster();
         (Some(self.headers.header(NO_REVISION)), cluster.members.iter().map(to_proto).collect())
     }
-}
 
-#[tonic::async_trait]
-impl Cluster for ClusterService {
-    async fn member_list(
+    pub(crate) async fn member_list(
         &self,
         request: Request<MemberListRequest>,
     ) -> Result<Response<MemberListResponse>, Status> {
@@ -62,7 +57,7 @@ impl Cluster for ClusterService {
         Ok(Response::new(MemberListResponse { header, members }))
     }
 
-    async fn member_add(
+    pub(crate) async fn member_add(
         &self,
         request: Request<MemberAddRequest>,
     ) -> Result<Response<MemberAddResponse>, Status> {
@@ -76,7 +71,7 @@ impl Cluster for ClusterService {
         Ok(Response::new(MemberAddResponse { header, member: Some(to_proto(&member)), members }))
     }
 
-    async fn member_remove(
+    pub(crate) async fn member_remove(
         &self,
         request: Request<MemberRemoveRequest>,
     ) -> Result<Response<MemberRemoveResponse>, Status> {
@@ -92,7 +87,7 @@ impl Cluster for ClusterService {
         Ok(Response::new(MemberRemoveResponse { header, members }))
     }
 
-    async fn member_update(
+    pub(crate) async fn member_update(
         &self,
         request: Request<MemberUpdateRequest>,
     ) -> Result<Response<MemberUpdateResponse>, Status> {
@@ -108,7 +103,7 @@ impl Cluster for ClusterService {
         Ok(Response::new(MemberUpdateResponse { header, members }))
     }
 
-    async fn member_promote(
+    pub(crate) async fn member_promote(
         &self,
         request: Request<MemberPromoteRequest>,
     ) -> Result<Response<MemberPromoteResponse>, Status> {
@@ -118,11 +113,8 @@ impl Cluster for ClusterService {
         let (header, members) = self.header_and_members();
         Ok(Response::new(MemberPromoteResponse { header, members }))
     }
-}
 
-#[tonic::async_trait]
-impl Learners for ClusterService {
-    async fn member_add_auto_promote(
+    pub(crate) async fn member_add_auto_promote(
         &self,
         request: Request<MemberAddRequest>,
     ) -> Result<Response<MemberAddResponse>, Status> {

@@ -9,12 +9,12 @@ use etcd_apply::Views;
 use etcd_grpc::deadline::Deadline;
 use etcd_mvcc::KeyRange;
 use etcd_nesting::Deep;
-use etcd_proto::etcdserverpb::lease_server::Lease as _;
 use etcd_proto::etcdserverpb::{
     DeleteRangeRequest, DeleteRangeResponse, LeaseGrantRequest, RangeRequest, RangeResponse,
     TxnRequest, TxnResponse,
 };
 use etcd_watch::{Filter, Interest, Notification, WatchStream};
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Extensions, Request, Status};
@@ -101,45 +101,54 @@ impl Client {
 
     /// The lease of the caller's session: the given one, which is not checked, or for zero a new
     /// one, which the caller has to keep alive.
-    pub(crate) async fn session_lease(&self, lease: i64) -> Result<i64, Status> {
-        if lease != 0 {
-            return Ok(lease);
-        }
-        let request = LeaseGrantRequest { ttl: SESSION_TTL_SECONDS, id: 0 };
-        let granted = self
-            .services
-            .lease_service
-            .lease_grant(self.request(request))
-            .await
-            .map_err(without_code)?;
-        Ok(granted.into_inner().id)
+    pub(crate) fn session_lease(&self, lease: i64) -> BoxFuture<'_, Result<i64, Status>> {
+        Box::pin(async move {
+            if lease != 0 {
+                return Ok(lease);
+            }
+            let request = LeaseGrantRequest { ttl: SESSION_TTL_SECONDS, id: 0 };
+            let granted = self
+                .services
+                .lease_service
+                .lease_grant(self.request(request))
+                .await
+                .map_err(without_code)?;
+            Ok(granted.into_inner().id)
+        })
     }
 
-    pub(crate) async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Status> {
-        match self
-            .services
-            .ranges
-            .execute_range(&self.caller(), &request)
-            .await
-            .map_err(without_code)?
-        {
-            ReadResponse::Short(response) => Ok(response.decode()?),
-            ReadResponse::Long(response) => response.decode().await.map_err(without_code),
-        }
+    pub(crate) fn range(
+        &self,
+        request: RangeRequest,
+    ) -> BoxFuture<'_, Result<RangeResponse, Status>> {
+        Box::pin(async move {
+            match self
+                .services
+                .ranges
+                .execute_range(&self.caller(), &request)
+                .await
+                .map_err(without_code)?
+            {
+                ReadResponse::Short(response) => Ok(response.decode()?),
+                ReadResponse::Long(response) => response.decode().await.map_err(without_code),
+            }
+        })
     }
 
-    pub(crate) async fn delete(&self, key: Bytes) -> Result<DeleteRangeResponse, Status> {
-        let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
-        match self
-            .services
-            .deletes
-            .execute_delete(&self.caller(), request)
-            .await
-            .map_err(without_code)?
-        {
-            ReadResponse::Short(response) => Ok(response.into_inner()),
-            ReadResponse::Long(response) => response.decode().await.map_err(without_code),
-        }
+    pub(crate) fn delete(&self, key: Bytes) -> BoxFuture<'_, Result<DeleteRangeResponse, Status>> {
+        Box::pin(async move {
+            let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
+            match self
+                .services
+                .deletes
+                .execute_delete(&self.caller(), request)
+                .await
+                .map_err(without_code)?
+            {
+                ReadResponse::Short(response) => Ok(response.into_inner()),
+                ReadResponse::Long(response) => response.decode().await.map_err(without_code),
+            }
+        })
     }
 
     pub(crate) async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, Status> {
@@ -151,15 +160,21 @@ impl Client {
         self.execute(&self.services.patient_txns, request).await
     }
 
-    async fn execute(
-        &self,
-        txns: &Arc<TxnHandler>,
+    fn execute<'a>(
+        &'a self,
+        txns: &'a Arc<TxnHandler>,
         request: TxnRequest,
-    ) -> Result<TxnResponse, Status> {
-        match txns.execute_txn(&self.caller(), Deep::new(request)).await.map_err(without_code)? {
-            ReadResponse::Short(response) => Ok(response.into_inner().into_inner()),
-            ReadResponse::Long(response) => response.decode().await.map_err(without_code),
-        }
+    ) -> BoxFuture<'a, Result<TxnResponse, Status>> {
+        Box::pin(async move {
+            match txns
+                .execute_txn(&self.caller(), Deep::new(request))
+                .await
+                .map_err(without_code)?
+            {
+                ReadResponse::Short(response) => Ok(response.into_inner().into_inner()),
+                ReadResponse::Long(response) => response.decode().await.map_err(without_code),
+            }
+        })
     }
 
     /// Waits until all keys with this prefix that were created up to a revision are deleted. It

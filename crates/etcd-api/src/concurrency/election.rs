@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_proto::etcdserverpb::ResponseHeader;
-use etcd_proto::v3electionpb::election_server::Election;
 use etcd_proto::v3electionpb::{
     CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,
     ProclaimResponse, ResignRequest, ResignResponse,
@@ -98,11 +97,8 @@ async fn campaign(
     }
 }
 
-#[tonic::async_trait]
-impl Election for ElectionService {
-    type ObserveStream = Leaders;
-
-    async fn campaign(
+impl ElectionService {
+    pub(crate) async fn campaign(
         &self,
         request: Request<CampaignRequest>,
     ) -> Result<Response<CampaignResponse>, Status> {
@@ -110,7 +106,7 @@ impl Election for ElectionService {
         Ok(Response::new(client.within_deadline(campaign(&client, request)).await?))
     }
 
-    async fn proclaim(
+    pub(crate) async fn proclaim(
         &self,
         request: Request<ProclaimRequest>,
     ) -> Result<Response<ProclaimResponse>, Status> {
@@ -122,7 +118,7 @@ impl Election for ElectionService {
         Ok(Response::new(ProclaimResponse { header }))
     }
 
-    async fn leader(
+    pub(crate) async fn leader(
         &self,
         request: Request<LeaderRequest>,
     ) -> Result<Response<LeaderResponse>, Status> {
@@ -133,7 +129,10 @@ impl Election for ElectionService {
         Ok(Response::new(LeaderResponse { header: response.header, kv: Some(kv) }))
     }
 
-    async fn observe(&self, request: Request<LeaderRequest>) -> Result<Response<Leaders>, Status> {
+    pub(crate) async fn observe(
+        &self,
+        request: Request<LeaderRequest>,
+    ) -> Result<Response<Leaders>, Status> {
         let (client, LeaderRequest { name }) = Client::for_caller(&self.services, request);
         let observer = ElectionObserver::new(client, prefix_of(&name));
         let leaders = stream::unfold(Some(observer), async |observer| {
@@ -147,7 +146,7 @@ impl Election for ElectionService {
         Ok(Response::new(Box::pin(leaders)))
     }
 
-    async fn resign(
+    pub(crate) async fn resign(
         &self,
         request: Request<ResignRequest>,
     ) -> Result<Response<ResignResponse>, Status> {

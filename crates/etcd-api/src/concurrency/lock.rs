@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use etcd_proto::v3lockpb::lock_server::Lock;
 use etcd_proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 use tonic::{Request, Response, Status};
 
@@ -17,15 +16,17 @@ pub(crate) struct LockService {
     pub(super) services: Arc<LocalServices>,
 }
 
-#[tonic::async_trait]
-impl Lock for LockService {
-    async fn lock(&self, request: Request<LockRequest>) -> Result<Response<LockResponse>, Status> {
+impl LockService {
+    pub(crate) async fn lock(
+        &self,
+        request: Request<LockRequest>,
+    ) -> Result<Response<LockResponse>, Status> {
         let (client, LockRequest { name, lease }) = Client::for_caller(&self.services, request);
         let response = client.within_deadline(lock(&client, &name, lease)).await?;
         Ok(Response::new(response))
     }
 
-    async fn unlock(
+    pub(crate) async fn unlock(
         &self,
         request: Request<UnlockRequest>,
     ) -> Result<Response<UnlockResponse>, Status> {

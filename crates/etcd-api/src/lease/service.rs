@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use etcd_apply::{CommandResponse, LEASE_COST, Reply, Views};
 use etcd_grpc::deadline::Deadline;
-use etcd_proto::etcdserverpb::lease_server::Lease;
 use etcd_proto::etcdserverpb::{
     InternalRaftRequest, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest,
     LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus,
@@ -79,13 +78,8 @@ impl LeaseService {
     fn deadline<T>(&self, request: &Request<T>) -> Deadline {
         Deadline::of(request.metadata(), self.limits.request_timeout)
     }
-}
 
-#[tonic::async_trait]
-impl Lease for LeaseService {
-    type LeaseKeepAliveStream = Responses;
-
-    async fn lease_grant(
+    pub(crate) async fn lease_grant(
         &self,
         request: Request<LeaseGrantRequest>,
     ) -> Result<Response<LeaseGrantResponse>, Status> {
@@ -95,7 +89,7 @@ impl Lease for LeaseService {
         Ok(Response::new(response))
     }
 
-    async fn lease_revoke(
+    pub(crate) async fn lease_revoke(
         &self,
         request: Request<LeaseRevokeRequest>,
     ) -> Result<Response<LeaseRevokeResponse>, Status> {
@@ -115,7 +109,7 @@ impl Lease for LeaseService {
         Ok(Response::new(response))
     }
 
-    async fn lease_keep_alive(
+    pub(crate) async fn lease_keep_alive(
         &self,
         request: Request<Streaming<LeaseKeepAliveRequest>>,
     ) -> Result<Response<Responses>, Status> {
@@ -127,7 +121,7 @@ impl Lease for LeaseService {
         Ok(Response::new(responses))
     }
 
-    async fn lease_time_to_live(
+    pub(crate) async fn lease_time_to_live(
         &self,
         request: Request<LeaseTimeToLiveRequest>,
     ) -> Result<Response<LeaseTimeToLiveResponse>, Status> {
@@ -151,7 +145,7 @@ impl Lease for LeaseService {
         Ok(holding(response, memory))
     }
 
-    async fn lease_leases(
+    pub(crate) async fn lease_leases(
         &self,
         request: Request<LeaseLeasesRequest>,
     ) -> Result<Response<LeaseLeasesResponse>, Status> {

@@ -5,7 +5,6 @@ use std::future::pending;
 use std::pin::Pin;
 
 use etcd_proto::healthpb::health_check_response::ServingStatus;
-use etcd_proto::healthpb::health_server::Health;
 use etcd_proto::healthpb::{
     HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse,
 };
@@ -24,11 +23,10 @@ pub(crate) struct HealthService {
     pub(super) stopping: Stopping,
 }
 
-#[tonic::async_trait]
-impl Health for HealthService {
-    type WatchStream = Pin<Box<dyn Stream<Item = Result<HealthCheckResponse, Status>> + Send>>;
+type Statuses = Pin<Box<dyn Stream<Item = Result<HealthCheckResponse, Status>> + Send>>;
 
-    async fn check(
+impl HealthService {
+    pub(crate) async fn check(
         &self,
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Status> {
@@ -38,7 +36,7 @@ impl Health for HealthService {
         }
     }
 
-    async fn list(
+    pub(crate) async fn list(
         &self,
         _: Request<HealthListRequest>,
     ) -> Result<Response<HealthListResponse>, Status> {
@@ -49,10 +47,10 @@ impl Health for HealthService {
 
     /// Streams the current status and each change. An unknown service gets one response, and the
     /// stream stays open, as gRPC's health protocol demands.
-    async fn watch(
+    pub(crate) async fn watch(
         &self,
         request: Request<HealthCheckRequest>,
-    ) -> Result<Response<Self::WatchStream>, Status> {
+    ) -> Result<Response<Statuses>, Status> {
         let is_known = request.get_ref().service == SERVER;
         let watch = Watch {
             status: is_known.then(|| self.health.subscribe()),

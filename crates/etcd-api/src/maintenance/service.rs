@@ -8,7 +8,6 @@ use etcd_grpc::deadline::Deadline;
 use etcd_membership::MemberId;
 use etcd_metrics::Stopwatch;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
-use etcd_proto::etcdserverpb::maintenance_server::Maintenance;
 use etcd_proto::etcdserverpb::{
     AlarmRequest, AlarmResponse, DefragmentRequest, DefragmentResponse, DowngradeRequest,
     DowngradeResponse, HashKvRequest, HashKvResponse, HashRequest, HashResponse,
@@ -69,13 +68,8 @@ impl MaintenanceService {
         self.authorizer.permit_admin(&caller, deadline).await?;
         Ok((self.admission.client(&caller), message))
     }
-}
 
-#[tonic::async_trait]
-impl Maintenance for MaintenanceService {
-    type SnapshotStream = snapshot::Messages;
-
-    async fn alarm(
+    pub(crate) async fn alarm(
         &self,
         request: Request<AlarmRequest>,
     ) -> Result<Response<AlarmResponse>, Status> {
@@ -95,7 +89,7 @@ impl Maintenance for MaintenanceService {
         Ok(Response::new(response))
     }
 
-    async fn status(
+    pub(crate) async fn status(
         &self,
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
@@ -104,7 +98,7 @@ impl Maintenance for MaintenanceService {
         Ok(Response::new(status(&self.status_reporter)))
     }
 
-    async fn hash_kv(
+    pub(crate) async fn hash_kv(
         &self,
         request: Request<HashKvRequest>,
     ) -> Result<Response<HashKvResponse>, Status> {
@@ -125,7 +119,7 @@ impl Maintenance for MaintenanceService {
         }))
     }
 
-    async fn defragment(
+    pub(crate) async fn defragment(
         &self,
         request: Request<DefragmentRequest>,
     ) -> Result<Response<DefragmentResponse>, Status> {
@@ -158,7 +152,10 @@ impl Maintenance for MaintenanceService {
         Ok(Response::new(DefragmentResponse { header }))
     }
 
-    async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
+    pub(crate) async fn hash(
+        &self,
+        request: Request<HashRequest>,
+    ) -> Result<Response<HashResponse>, Status> {
         let (memory, _) = self.admit_hash(request).await?;
         let views = self.views.clone();
         let hash = move || {
@@ -175,15 +172,15 @@ impl Maintenance for MaintenanceService {
         Ok(Response::new(HashResponse { header, hash }))
     }
 
-    async fn snapshot(
+    pub(crate) async fn snapshot(
         &self,
         request: Request<SnapshotRequest>,
-    ) -> Result<Response<Self::SnapshotStream>, Status> {
+    ) -> Result<Response<snapshot::Messages>, Status> {
         let (client, _) = self.admin_client(request).await?;
         Ok(Response::new(snapshot::start(Arc::clone(&self.snapshots), client)))
     }
 
-    async fn move_leader(
+    pub(crate) async fn move_leader(
         &self,
         request: Request<MoveLeaderRequest>,
     ) -> Result<Response<MoveLeaderResponse>, Status> {
@@ -200,7 +197,7 @@ impl Maintenance for MaintenanceService {
         Ok(Response::new(MoveLeaderResponse { header }))
     }
 
-    async fn downgrade(
+    pub(crate) async fn downgrade(
         &self,
         request: Request<DowngradeRequest>,
     ) -> Result<Response<DowngradeResponse>, Status> {
