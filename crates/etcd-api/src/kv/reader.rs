@@ -237,7 +237,7 @@ fn choose(request: &RangeRequest, place: Place<'_>) -> Method {
             if has_few_keys { Method::Whole(INLINE_BYTES) } else { Method::Paged }
         }
         // In pages, each value would be read twice: to sort it, and to send it.
-        Place::Thread(views, memory) if is_sorted_by_value(request) => {
+        Place::Thread(views, memory) if returns_all_by_value(request) => {
             let has_few_keys = memory.bytes() <= FIRST_BYTES + CLIENT_PAGE_KEYS * SORTED_KEY_BYTES;
             let bytes = has_few_keys.then(|| record_bytes(views, request, 0)).flatten();
             // The buffers of the read may be half empty.
@@ -257,7 +257,7 @@ fn choose(request: &RangeRequest, place: Place<'_>) -> Method {
 }
 
 /// Whether a range returns all its keys, sorted by value.
-fn is_sorted_by_value(request: &RangeRequest) -> bool {
+fn returns_all_by_value(request: &RangeRequest) -> bool {
     request.sort_target == SortTarget::Value as i32 && request.limit <= 0 && !request.count_only
 }
 
@@ -307,4 +307,31 @@ fn timed<T>(
     let ended = Instant::now();
     views.metrics().record_range(outcome, ended.saturating_duration_since(started));
     Ok((result?, ended))
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_budget::{Budget, Client};
+    use etcd_proto::etcdserverpb::PutRequest;
+
+    use super::*;
+    use crate::harness::{Harness, get, put};
+
+    /// A frozen range reads its values again when they are sent.
+    #[tokio::test]
+    async fn a_range_that_is_sorted_by_value_is_read_once_unless_a_limit_drops_values() {
+        let harness = Harness::alone().await;
+        for key in ["a", "b", "c"] {
+            let value = key.repeat(SHORT_RESULT_BYTES).into();
+            harness.kv().put(PutRequest { value, ..put(key, "") }).await.unwrap();
+        }
+        let (budget, sort_target) = (Budget::default(), SortTarget::Value as i32);
+        for (limit, is_read_once) in [(0, true), (2, false)] {
+            let request = RangeRequest { range_end: "z".into(), sort_target, limit, ..get("a") };
+            let memory = budget.reserve(Pool::Lists, &Client::default(), FIRST_BYTES).await;
+            let method = choose(&request, Place::Thread(&harness.views, &mut memory.unwrap()));
+            let read = read_on_thread(&harness.views, &request, &method).unwrap();
+            assert_eq!(matches!(read, Read::Whole(_)), is_read_once, "limit {limit}");
+        }
+    }
 }
