@@ -18,6 +18,28 @@ pub(crate) struct ChangedRevisions {
     pub(crate) end: i64,
 }
 
+/// What a walk of the index has met.
+#[derive(Default)]
+struct Walk {
+    /// Deleted keys are visited too.
+    visited: u64,
+    changes: u64,
+    bytes: u64,
+}
+
+impl Walk {
+    /// The cost of reading all pages through the index, in rows of a scan. The walk has visited or skipped `passed` of
+    /// the `live` keys, and the others are taken to be like those.
+    fn estimate_cost(&self, passed: u64, live: u64, (limit, page_bytes): (usize, usize)) -> u64 {
+        let passed = passed.max(self.visited).max(1);
+        let expected = |seen: u64| seen.saturating_mul(live.max(passed)) / passed;
+        let pages = (expected(self.changes) / limit.max(1) as u64)
+            .max(expected(self.bytes) / page_bytes.max(1) as u64);
+        (expected(self.changes) * DENSE)
+            .max(pages.max(1).saturating_mul(expected(self.visited)) / KEYS_PER_ROW)
+    }
+}
+
 impl ChangedRevisions {
     /// Finds the first `limit` of them `within` these revisions. Returns `None` if a scan of all rows costs less
     /// than a walk for each page, which has up to `limit` revisions and `page_bytes`.
@@ -33,36 +55,31 @@ impl ChangedRevisions {
         let counts = ranges.iter().map(|range| count(range)).collect::<Option<Vec<u64>>>()?;
         let (live, mut in_earlier_ranges) = (counts.iter().sum::<u64>(), 0);
         let mut found = ChangedRevisions { revisions: BTreeSet::new(), end: within.end };
-        // Deleted keys are visited too.
-        let (mut visited, mut changes, mut bytes) = (0, 0, 0);
+        let mut walk = Walk::default();
         for (range, in_range) in ranges.iter().zip(counts) {
             let mut next = Some(range.start().to_vec());
             while let Some(from) = next.take() {
-                let step_end = visited + STEP_KEYS as u64;
+                let step_end = walk.visited + STEP_KEYS as u64;
                 store.index.read().walk_changed(range, &from, within.start, |key, history| {
-                    if visited == step_end {
+                    if walk.visited == step_end {
                         next = Some(key.to_vec());
                         return ControlFlow::Break(());
                     }
                     let mut revisions = history.revisions_from(within.start).peekable();
                     let count = revisions.size_hint().0 as u64;
                     let sample = revisions.peek().and_then(|first| history.at(*first));
-                    (visited, changes) = (visited + 1, changes + count);
-                    bytes += count * sample.map_or(0, |state| u64::from(state.record_bytes));
+                    walk.visited += 1;
+                    walk.changes += count;
+                    walk.bytes += count * sample.map_or(0, |state| u64::from(state.record_bytes));
                     found.add(revisions, limit.max(1));
                     ControlFlow::Continue(())
                 });
-                // The keys that are left are taken to be like those that were visited or skipped.
                 let before =
                     |key: Vec<u8>| KeyRange::Span(range.start().to_vec().into(), key.into());
                 let passed = next.clone().map_or(Some(in_range), |key| count(&before(key)))?;
-                let passed = (in_earlier_ranges + passed).max(visited).max(1);
-                let expected = |seen: u64| seen.saturating_mul(live.max(passed)) / passed;
-                let pages = (expected(changes) / limit.max(1) as u64)
-                    .max(expected(bytes) / page_bytes.max(1) as u64);
-                let cost = (expected(changes) * DENSE)
-                    .max(pages.max(1).saturating_mul(expected(visited)) / KEYS_PER_ROW);
-                if visited >= STEP_KEYS as u64 && cost > to_scan {
+                let cost =
+                    walk.estimate_cost(in_earlier_ranges + passed, live, (limit, page_bytes));
+                if walk.visited >= STEP_KEYS as u64 && cost > to_scan {
                     return None;
                 }
             }
