@@ -35,9 +35,8 @@ const WRITE_BUFFER_FACTOR: usize = 8;
 /// The approximate memory that a row takes in the memtable in addition to its key and value.
 const ROW_OVERHEAD: usize = 64;
 
-/// Unsynced bytes of revisions after which a sync is due. The raft log shares the disk, so a longer
-/// sync would delay the log's syncs.
-const UNSYNCED_BYTES: usize = 4 << 20;
+/// A flush blocks commits once a sync had fewer bytes than this.
+const SMALL_SYNC_BYTES: usize = 1 << 20;
 /// The maximum number of syncs that a flush makes before it blocks commits. It repeats the sync
 /// until concurrent commits have left little unsynced data.
 const SYNCS_MAX: usize = 4;
@@ -233,7 +232,7 @@ impl Generation {
         let written = self.write_batch(&mut appender, &rows, &deleted, other_changes);
         // After an error, a flush would make only a part of the batch durable.
         let bytes = written.inspect_err(|error| self.fail(error))?;
-        let unsynced = appender.unsynced_bytes();
+        let is_sync_due = appender.is_sync_due();
         drop(appender);
         let unflushed = self.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed);
         self.unflushed_appended_bytes.fetch_add(counts.uncounted_bytes, Ordering::Relaxed);
@@ -243,8 +242,8 @@ impl Generation {
             while self.reclaim_next(ReclaimPolicy::MostDeleted)? {}
         }
         Ok(match unflushed / self.unflushed_limit.max(1) {
-            0 if unsynced < UNSYNCED_BYTES => Maintenance::None,
-            0 => Maintenance::Sync,
+            0 if is_sync_due => Maintenance::Sync,
+            0 => Maintenance::None,
             1..STALL_FACTOR => Maintenance::Flush,
             STALL_FACTOR.. => Maintenance::FlushNow,
         })
@@ -300,7 +299,11 @@ impl Generation {
         let _flushing = self.flushing.lock();
         self.check_failure()?;
         let unsynced = self.revisions.appender().take_unsynced();
-        unsynced.sync().inspect_err(|error| self.fail(error))
+        let started = Stopwatch::start();
+        unsynced.sync().inspect_err(|error| self.fail(error))?;
+        let took = started.elapsed();
+        self.revisions.appender().pause_syncs(took);
+        Ok(())
     }
 
     pub(crate) fn has_unflushed_changes(&self) -> bool {
@@ -448,7 +451,7 @@ impl Generation {
         self.set_auto_compaction(flushing)?;
         for _ in 0..SYNCS_MAX {
             let unsynced = self.revisions.appender().take_unsynced();
-            let is_small = unsynced.bytes < UNSYNCED_BYTES / 4;
+            let is_small = unsynced.bytes < SMALL_SYNC_BYTES;
             unsynced.sync()?;
             if is_small {
                 break;

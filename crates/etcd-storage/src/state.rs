@@ -409,7 +409,7 @@ impl Storage {
         Guard::into_inner(self.writable()?).flush_before_stop()
     }
 
-    /// Whether a flush is in progress. If so, a commit may have to wait for a disk sync.
+    /// Whether a flush or a sync is in progress. If so, a commit may have to wait for the disk.
     pub fn is_flushing(&self) -> bool {
         self.shared.current.load().is_flushing()
     }

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
 
 use parking_lot::RwLock;
 
@@ -18,6 +19,12 @@ use crate::{Disk, Error};
 
 /// Blocks are written once they have this many bytes, while they are still in the processor's cache.
 const WRITE_BYTES: usize = 256 << 10;
+/// A sync is due at this many bytes. It must be short, because a sync of the raft log on the same disk waits for it.
+const SYNC_BYTES: usize = 256 << 10;
+/// The pause after a sync, as a multiple of its duration. A slow disk would otherwise never stop syncing.
+const SYNC_PAUSE_FACTOR: u32 = 20;
+/// At this many bytes, a sync is due in spite of the pause.
+const UNSYNCED_BYTES_MAX: usize = 4 << 20;
 
 /// The only writer of the contents, which it shares with readers.
 #[derive(Debug)]
@@ -32,6 +39,7 @@ pub(crate) struct Appender {
     newest_key: Option<RowKey>,
     builder: BlockBuilder,
     unsynced: Unsynced,
+    sync_pause_end: Instant,
     /// Files whose entries in the manifest are out of date.
     pub(super) changed_files: BTreeSet<u64>,
     /// Files that were replaced by rewritten ones. They stay until a flush has removed them from
@@ -88,6 +96,7 @@ impl Appender {
             newest_key,
             builder: BlockBuilder::default(),
             unsynced: Unsynced::default(),
+            sync_pause_end: Instant::now(),
             changed_files: BTreeSet::new(),
             obsolete_files: Vec::new(),
             changes,
@@ -299,8 +308,14 @@ impl Appender {
         self.obsolete_files.len()
     }
 
-    pub(crate) fn unsynced_bytes(&self) -> usize {
-        self.unsynced.bytes
+    pub(crate) fn is_sync_due(&self) -> bool {
+        let bytes = self.unsynced.bytes;
+        bytes >= UNSYNCED_BYTES_MAX || bytes >= SYNC_BYTES && Instant::now() >= self.sync_pause_end
+    }
+
+    /// Starts the pause after a sync that `took` so long.
+    pub(crate) fn pause_syncs(&mut self, took: Duration) {
+        self.sync_pause_end = Instant::now() + took * SYNC_PAUSE_FACTOR;
     }
 
     pub(crate) fn take_unsynced(&mut self) -> Unsynced {
@@ -327,6 +342,20 @@ fn count_rows(rows: &[u8]) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_fast_disk_gets_short_syncs_and_a_slow_one_gets_few() {
+        let root = tempfile::tempdir().unwrap();
+        let mut appender = Appender::new(root.path(), Arc::default(), 1, 0).unwrap();
+        let file = appender.create_file().unwrap().into();
+        for (took, kib_per_sync) in [(Duration::ZERO, 256), (Duration::from_secs(60), 4096)] {
+            appender.pause_syncs(took);
+            while !appender.is_sync_due() {
+                appender.unsynced.add(&file, 1 << 10);
+            }
+            assert_eq!(appender.take_unsynced().bytes >> 10, kib_per_sync);
+        }
+    }
 
     #[test]
     fn the_directory_is_synced_again_after_a_rewrite() {
