@@ -24,6 +24,8 @@ use compiler::Compiler;
 const LIBRARY: &str = "librocksdb.a";
 /// The file next to the library that records its build configuration.
 const KEY: &str = "key";
+/// Raise this with each change of the compiler's flags or of the lists of sources, so that no machine keeps its library.
+const RECIPE: u32 = 2;
 
 /// Makes sure that cargo, run in this checkout, finds the machine's RocksDB library.
 pub(crate) fn provide(checkout: &Checkout) -> Result<()> {
@@ -94,7 +96,7 @@ impl BuildConfig {
 
     fn key(&self) -> String {
         format!(
-            "librocksdb-sys {}\nfeatures {}\ntarget {}\nrustflags {}\n",
+            "librocksdb-sys {}\nfeatures {}\ntarget {}\nrustflags {}\nrecipe {RECIPE}\n",
             self.version,
             self.features.join(" "),
             self.target,

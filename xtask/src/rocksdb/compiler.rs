@@ -103,7 +103,7 @@ impl Compiler<'_> {
         let name = format!("unity{number}.cc");
         fs::write(self.work.join(&name), &file.text)?;
         let mut command = self.tool("g++");
-        command.args(FLAGS.split_whitespace()).arg(if file.is_hot { "-O3" } else { "-O0" });
+        command.args(FLAGS.split_whitespace()).arg(if file.is_hot { "-O2" } else { "-O0" });
         // The instructions for checksums. On arm64, RocksDB checks for them at run time.
         command.args(match self.target.cpu() {
             "x86_64" => &["-march=x86-64-v2", "-mpclmul"][..],
