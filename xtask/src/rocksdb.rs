@@ -24,7 +24,7 @@ use compiler::Compiler;
 const LIBRARY: &str = "librocksdb.a";
 /// The file next to the library that records its build configuration.
 const KEY: &str = "key";
-/// Raise this with each change of the compiler's flags or of the lists of sources, so that no machine keeps its library.
+/// Raise this with each change of the compiler's flags or of the lists of sources, so that cached libraries are rebuilt.
 const RECIPE: u32 = 2;
 
 /// Makes sure that cargo, run in this checkout, finds the machine's RocksDB library.

@@ -35,7 +35,7 @@ const WRITE_BUFFER_FACTOR: usize = 8;
 /// The approximate memory that a row takes in the memtable in addition to its key and value.
 const ROW_OVERHEAD: usize = 64;
 
-/// A flush blocks commits once a sync had fewer bytes than this.
+/// A flush syncs while commits go on, until a sync has fewer bytes than this. Only then does it block them.
 const SMALL_SYNC_BYTES: usize = 1 << 20;
 /// The maximum number of syncs that a flush makes before it blocks commits. It repeats the sync
 /// until concurrent commits have left little unsynced data.
