@@ -60,6 +60,15 @@ const FORMAT_5: Written = Written {
     member: 0x8e9e_05c5_2164_694d,
 };
 
+/// Written by the release of commit 495c045f, with the same files as [`FORMAT_5`]. The member has had a learner, so
+/// its log has the mark `incarnations`.
+const FORMAT_6: Written = Written {
+    fixture: "fixtures/data-format-6.tar.gz",
+    revision: 44,
+    hash: 3_619_461_303,
+    member: 0x8e9e_05c5_2164_694d,
+};
+
 /// The backup of the member of format 3, with its key file. It is not encrypted up to revision 21.
 const ARCHIVE_FORMAT_1: &str = "fixtures/archive-format-1.tar.gz";
 
@@ -140,6 +149,11 @@ fn data_of_format_5_open_whole() {
 }
 
 #[test]
+fn data_of_format_6_open_whole() {
+    check_opens_whole(&FORMAT_6);
+}
+
+#[test]
 fn an_archive_of_format_1_is_restored_and_continued() {
     let history = restore_and_continue(&FORMAT_3, ARCHIVE_FORMAT_1);
     let deletion = "42, 2026-12-30T01:42:27.911355Z, -, 127.0.0.1:34850, DELETE, k7\n";
@@ -164,6 +178,15 @@ fn an_archive_of_release_0_1_4_is_restored_and_continued() {
         restore_and_continue(&FORMAT_5, FORMAT_5.fixture),
         "8, 2027-01-01T14:16:02.421010Z, -, 127.0.0.1:51058, PUT, k7\n\
          42, 2027-01-01T14:16:03.018263Z, -, 127.0.0.1:51352, DELETE, k7\n"
+    );
+}
+
+#[test]
+fn an_archive_of_release_0_1_5_is_restored_and_continued() {
+    assert_eq!(
+        restore_and_continue(&FORMAT_6, FORMAT_6.fixture),
+        "8, 2027-01-02T18:08:58.028378Z, -, 127.0.0.1:44814, PUT, k7\n\
+         42, 2027-01-02T18:09:07.613762Z, -, 127.0.0.1:55230, DELETE, k7\n"
     );
 }
 
