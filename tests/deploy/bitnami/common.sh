@@ -35,20 +35,24 @@ identity() {
 }
 members() { root member list | cut --delimiter , --fields 1-4; }
 
+# DNS caches a pod's earlier address, or that it had none, and the jobs of a move dial each member by its name.
+wait_for_names() {
+  local n
+  for ((n = $(replicas) - 1; n >= 0; n--)); do
+    eventually kubectl exec etcd-0 -- bash -c ": < /dev/tcp/etcd-$n.etcd-headless/2379"
+  done
+}
+
 # install_bitnami COUNT [HELM_FLAG...]: starts a cluster with a lease and two users.
 install_bitnami() {
   helm install etcd $BITNAMI_CHART --values old-values.yaml --set "replicaCount=$1" "${@:2}"
   fill_bitnami
 }
 fill_bitnami() {
-  local n
   address=$(kubectl get service etcd --output jsonpath='{.spec.clusterIP}')
   password=$(kubectl get secret etcd --output jsonpath='{.data.etcd-root-password}' | base64 --decode)
   retry all_ready
-  # DNS caches that a name did not exist, and the jobs of a move dial each member by its name.
-  for ((n = $(replicas) - 1; n >= 0; n--)); do
-    eventually kubectl exec etcd-0 -- bash -c ": < /dev/tcp/etcd-$n.etcd-headless/2379"
-  done
+  wait_for_names
   eventually client endpoint health
   lease=$(client lease grant 7200 | cut --delimiter ' ' --fields 2)
   client put leased value --lease "$lease"
@@ -74,6 +78,7 @@ serves_all() {
   eventually eval 'root lease timetolive $lease --keys | grep --fixed-strings "keys([leased])"'
   refuses "permission denied" client --user shop:secret get leased
   prints "$kept" identity
+  [ "$1" != etcd ] || wait_for_names
 }
 
 uninstall() {
