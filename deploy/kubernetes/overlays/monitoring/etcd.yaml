@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5c1f12ddf2fcd016
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 55109d9c7e5a25ee
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: ccbad6473ea4ff13
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5cca26f39e11bfee
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1
