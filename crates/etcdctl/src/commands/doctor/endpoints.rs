@@ -20,7 +20,7 @@ pub(super) async fn look(client: &Client, metrics_urls: &MetricsUrls) -> Vec<End
         let sample = Sample::take(
             client,
             slice::from_ref(url),
-            &metrics_urls.of(url, url),
+            &metrics_urls.of_endpoint(url, &client.config.endpoints),
             client.config.command_timeout,
         )
         .await;

@@ -311,7 +311,8 @@ async fn look_twice(
         let endpoint = endpoints.iter().find(|Endpoint { url, sample }| {
             sample.status.is_none()
                 && record.client_urls == slice::from_ref(url)
-                && metrics_urls.of(&record.name, url) == metrics_urls.of(url, url)
+                && metrics_urls.of(&record.name, url)
+                    == metrics_urls.of_endpoint(url, &client.config.endpoints)
         })?;
         Some(endpoint.sample.clone().of(record.id))
     };

@@ -16,9 +16,9 @@ pub(super) fn failure(error: &str, endpoints: &[Endpoint], has_leader: bool) -> 
             "If authentication is on, give the --user and the password of any user".to_owned()
         }
         None => format!(
-            "A member that was started without a quorum answers only at its --listen-metrics-urls: name those \
-             with --metrics-urls\nIf the members cannot start since their data are lost or damaged, find the copy \
-             with the most writes, on each host:\n  {COMPARE}"
+            "A member that was started without a quorum answers only at its --listen-metrics-urls: name those, \
+             as in --metrics-urls http://:2381\nIf the members cannot start since their data are lost or damaged, \
+             find the copy with the most writes, on each host:\n  {COMPARE}"
         ),
     };
     let message = format!("no endpoint lists the members: {error}\n{advice}");
