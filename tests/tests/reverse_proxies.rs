@@ -92,5 +92,5 @@ fn a_dead_member_behind_a_grpc_proxy_costs_few_log_lines() {
     let lines: Vec<_> = lines.collect();
     let count = |part| lines.iter().filter(|line| line.contains(part)).count();
     assert!(count("peer became") + count("TCP streaming connection") < 30, "{lines:#?}");
-    assert!(count("a proxy responds instead of the member") > 0, "{lines:#?}");
+    assert!(count("the response is not from a running member") > 0, "{lines:#?}");
 }

@@ -65,9 +65,7 @@ pub(crate) fn preflight(parsed: &ParsedArgs) -> Result<String, Failure> {
         checks.data(&config);
     }
     match checks.has_failed {
-        true => {
-            Err(Failure::error(format!("this member cannot move yet\n{}", checks.lines.trim_end())))
-        }
+        true => Err(Failure::error(format!("a check has failed\n{}", checks.lines.trim_end()))),
         false => Ok(checks.lines),
     }
 }

@@ -128,8 +128,8 @@ impl Connector {
         let (metadata, incoming, _) = response.into_parts();
         if !Dialer::is_grpc_response(&metadata) {
             return Err(Status::unavailable(
-                "a proxy responds instead of the member: the member is down, or the proxy passes \
-                 neither upgrades nor gRPC",
+                "the response is not from a running member: the member is down or still starts, or a \
+                 proxy passes neither upgrades nor gRPC",
             ));
         }
         Ok((MessageStream::grpc(outgoing, incoming), metadata))

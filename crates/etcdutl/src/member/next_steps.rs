@@ -89,7 +89,7 @@ pub(super) fn onward(
     match cluster.members.len() {
         1 => return format!("{done}: it is a cluster of one\n"),
         size if !cluster.is_first_host => {
-            return format!("{done}, and do the same for all {size}\n");
+            return format!("{done}. Each of the {size} members needs this same restore\n");
         }
         _ => {}
     }

@@ -25,9 +25,8 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
         findings.extend(survey.silent_endpoints.iter().map(|Endpoint { url, sample }| {
             let error = sample.error.as_deref().unwrap_or_default();
             Finding::new("endpoint", format!("nothing answers at the endpoint {url}: {error}"))
-                .note(
-                    "All members answer elsewhere. Correct --endpoints, here and in your clients.",
-                )
+                .note("If a member should run there, read its log: the cluster that answers does not list it.")
+                .note("Otherwise correct --endpoints, here and in your clients.")
         }));
     }
     findings
@@ -51,7 +50,7 @@ fn copy(survey: &Survey, member: &Member) -> Option<Finding> {
             .note(&format!("The log of {witness} has the address of that process after `refused a process`."))
             .note("If it runs on a copy of the member's data, stop it for good. It could get in by restarting while the member is down.")
             .note("If it is to be the member, stop the other process, and make the peer URLs lead to this one:")
-.run(format!("etcdctl member update {id:x} --peer-urls NEW_URL")),
+            .run(format!("etcdctl member update {id:x} --peer-urls NEW_URL")),
     )
 }
 
@@ -66,7 +65,7 @@ fn peer_urls(survey: &Survey, member: &Member) -> Option<Finding> {
         Finding::about(member, "peer-urls", &predicate)
             .note("If it is about to move there, go on. Otherwise their link works in one direction only, and cannot carry a snapshot to it.")
             .note(&format!("The log of {witness} has the reason after `prober detected unhealthy status`: a firewall, a name, a proxy or a certificate."))
-.note("If the URLs are wrong, correct them:")
+            .note("If the URLs are wrong, correct them:")
             .run(format!("etcdctl member update {id:x} --peer-urls NEW_URL")),
     )
 }
@@ -82,7 +81,7 @@ fn check_member(survey: &Survey, member: &Member) -> Option<Finding> {
     Some(match health {
         Health::Unstarted => {
             Finding::about(member, "unstarted", "was added, and has not joined yet")
-                .note("Start it. If it is not wanted:")
+                .note("Start it. If it runs, read its log: it may have the settings or the data of another cluster. If it is not wanted:")
                 .run(format!("etcdctl member remove {id:x}"))
         }
         Health::Down => {
@@ -160,6 +159,7 @@ fn no_quorum(survey: &Survey) -> Finding {
         finding
             .note("Only the endpoints are compared: name every member that runs.")
             .note("Start the other members, and let all reach each other. That loses nothing.")
+            .note("If they log `cluster ID mismatch`, they were started or restored with different --initial-cluster flags.")
     } else if answering > survey.voters().1 / 2 {
         return finding.note("Most voters run, so force nothing. Mend their disks, or let them reach each other's peer URLs.")
             .note("Their logs say what fails:").run_on_host("journalctl -u etcd -n 100");
