@@ -50,7 +50,7 @@ all_serve() {
 have_ended() {
   local left
   left=$(lookup "{range .items[$1]}{.metadata.name} on {.spec.nodeName}, {end}" pod "${@:2}") || return
-  [ -z "$left" ] || { echo "${left%, }; if a node is dead, make sure that it is off, and run: kubectl delete node NAME" >&2; return 1; }
+  [ -z "$left" ] || { echo "pods can take a minute to end: ${left%, }; if a node is dead, make sure that it is off, and run: kubectl delete node NAME" >&2; return 1; }
 }
 
 # These do not wait for the quorum.
@@ -205,15 +205,28 @@ run_job() {
   kubectl delete job "$1" --cascade=foreground
 }
 
-# These print the job that restores FILE, or the continuous backup with further flags of etcdutl.
+# These print the job that restores FILE or the continuous backup, with further flags of etcdutl.
 job_from() { kubectl create job "$STATEFULSET-restore" --from "cronjob/$STATEFULSET-$1" --dry-run=client --output yaml; }
-restore_job() { job_from restore | with_variable "SNAPSHOT=$1"; }
-backup_job() { job_from restore-backup | with_pod "containers: [{name: restore, args: [${1+$(printf '"%s",' "$@")}]}]"; }
+with_flags() { with_pod "containers: [{name: restore, args: [${1+$(printf '"%s",' "$@")}]}]"; }
+restore_job() { job_from restore | with_variable "SNAPSHOT=$1" | with_flags "${@:2}"; }
+backup_job() { job_from restore-backup | with_flags "$@"; }
 
 # try_restore COMMAND...: runs the job that it prints on a temporary directory.
 try_restore() { "$@" | with_pod 'volumes: [{name: data, persistentVolumeClaim: null, emptyDir: {}}]' | run_job "$STATEFULSET-restore"; }
-check_snapshot() { try_restore restore_job "$1"; }
-restore_snapshot() { check_snapshot "$1" && replace_volumes restore_job "$1"; }
+check_snapshot() { try_restore restore_job "$1" && echo "$1 can be restored; this test has changed nothing"; }
+
+# restore_snapshot FILE: raises the revision by whole billions, to half a billion or more beyond all that clients may have seen.
+# An annotation keeps the result, since no pod may answer at the next restore.
+restore_snapshot() {
+  local bump output own used billion=1000000000 template=cronjob/$STATEFULSET-restore
+  output=$(check_snapshot "$1") || { echo "$output"; return 1; }
+  echo "$output"
+  own=$(sed -n 's/.*"latest-revision": \([0-9]*\).*/\1/p' <<<"$output")
+  used=$({ survey_pods | cut -s -d ' ' -f 4; lookup '{.metadata.annotations.etcd-rust/revision}' "$template"; } | sort -n | tail -n 1)
+  bump=$((used > own ? (used - own + billion * 3 / 2) / billion * billion : billion))
+  kubectl annotate --overwrite "$template" "etcd-rust/revision=$((own + bump))" &&
+    replace_volumes restore_job "$1" "--bump-revision=$bump"
+}
 
 # restore_backup [FLAG...]: without a target, it goes on only if the backup has all that the volumes may have.
 restore_backup() {
