@@ -12,6 +12,8 @@ documented kubernetes/snapshots-1
 say "only the secret changes"
 set_secret second
 eventually describes etcd-0 "does not have root's password"
+PASSWORD="two words" documented kubernetes/root-s-password-1
+ctl user list
 PASSWORD=third documented kubernetes/root-s-password-1
 settled 1
 
@@ -27,3 +29,13 @@ kubectl delete pod etcd-0
 wait $restoring
 keys=("${keys[0]}")
 settled 1
+
+say "a repeated restore uses no revision again, also if no member runs"
+revision() { ctl get any --write-out json | jq .header.revision; }
+kubectl annotate cronjob etcd-restore etcd-rust/revision-
+for before in : stop_members; do
+  used=$(revision)
+  $before
+  restore_snapshot hourly.db
+  prints $((used / 10 ** 9 + 1)) eval 'echo $(($(revision) / 10 ** 9))'
+done

@@ -25,6 +25,7 @@ prints 'unknown command "nope" for "etcdctl lease".*exit 1' fails etcdctl lease 
 
 prints 'surplus arguments.*SUCCESS' fails txn '' 'put a hello world' ''
 prints 'surplus arguments.*OK' fails etcdctl put a hello world
+prints 'only the first word.*created' fails etcdctl user add cut --interactive=false <<< 'two words'
 printf '\nput a cut\n\n' | prints 'empty line.*failure requests.*exit 3' fails etcdctl txn
 prints hello etcdctl get a
 

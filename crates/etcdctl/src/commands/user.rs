@@ -7,6 +7,7 @@ use etcd_proto::etcdserverpb as pb;
 use super::{AUTHENTICATION, Command, role};
 use crate::Result;
 use crate::arguments::exactly;
+use crate::log::log;
 use crate::output::lines;
 use crate::settings::{connect, send};
 use crate::terminal::{ask_password, print};
@@ -180,6 +181,9 @@ fn new_password(args: &ParsedArgs, name: &str) -> Result<String> {
     if !args.is_true("interactive") {
         let mut line = String::new();
         std::io::stdin().read_line(&mut line)?;
+        if line.split_whitespace().count() > 1 {
+            log("warn", "the password is only the first word of the input", &[]);
+        }
         return Ok(line.split_whitespace().next().unwrap_or_default().to_owned());
     }
     let password = ask_password(&format!("Password of {name}: "))?;
