@@ -204,6 +204,7 @@ impl Worktree<'_> {
     /// cargo-semver-checks would compile all dependencies again for each crate.
     fn document(&self, commit: &str) -> Result<PathBuf> {
         git(&self.checkout.root, &["checkout", "--quiet", "--force", commit])?;
+        self.take_current_profile()?;
         let rustdoc = self.checkout.target.join("rustdoc-json");
         fs::write(&rustdoc, RUSTDOC_JSON).context("writing the rustdoc wrapper")?;
         fs::set_permissions(&rustdoc, Permissions::from_mode(0o755))?;
@@ -217,6 +218,17 @@ impl Worktree<'_> {
         fs::rename(self.checkout.target.join("doc"), &directory)
             .context("moving the documentation")?;
         Ok(directory)
+    }
+
+    /// Replaces the dev profile with today's. With its own, each release would compile all dependencies again.
+    fn take_current_profile(&self) -> Result<()> {
+        let path = self.checkout.root.join("Cargo.toml");
+        let mut manifest = fs::read_to_string(&path)?;
+        let current = git(self.original, &["show", "HEAD:Cargo.toml"])?;
+        let find = |text: &str| Some(text.find("[profile.dev]")?..text.find("[profile.release]")?);
+        let (old, new) = find(&manifest).zip(find(&current)).context("a profile is missing")?;
+        manifest.replace_range(old, &current[new]);
+        Ok(fs::write(path, manifest)?)
     }
 
     /// Replaces today's examples and tests with those of the release.
