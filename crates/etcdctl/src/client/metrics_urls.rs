@@ -14,13 +14,14 @@ impl MetricsUrls {
     );
 
     /// The URL for a member. Of the plain URLs, it takes one with the host of its client URL, or else one without a
-    /// host, or else the first. So the caller must check which member answers there.
+    /// host, or else the only one. So the caller must check which member answers there.
     pub(crate) fn of(&self, name: &str, client_url: &str) -> String {
         let host = host_of(client_url);
         let own = self.0.iter().find_map(|entry| entry.strip_prefix(name)?.strip_prefix('='));
-        let mut plain = self.0.iter().map(String::as_str).filter(|entry| !entry.contains('='));
+        let plain = self.0.iter().map(String::as_str).filter(|entry| !entry.contains('='));
         let on = |host| plain.clone().find(|url| host_of(url) == host);
-        let url = own.or(on(host)).or(on("")).or(plain.next()).unwrap_or(client_url);
+        let only = plain.clone().next().filter(|_| plain.clone().count() == 1);
+        let url = own.or(on(host)).or(on("")).or(only).unwrap_or(client_url);
         match url.starts_with(':') {
             true => format!("http://{host}{url}"),
             false => url.replacen("://:", &format!("://{host}:"), 1),
@@ -66,6 +67,7 @@ mod tests {
     fn an_endpoint_gets_no_url_that_may_be_of_another_one() {
         assert_eq!(of_endpoints("a:2381", ["a:2379", "b:2379"]), ["a:2381", "b:2379"]);
         assert_eq!(of_endpoints("a:2381", ["a:2379", "a:3379"]), ["a:2379", "a:3379"]);
+        assert_eq!(of_endpoints("a:2381,c:2381", ["b:2379"]), ["b:2379"]);
         assert_eq!(of_endpoints("localhost:2381", ["a:2379"]), ["localhost:2381"]);
     }
 }
