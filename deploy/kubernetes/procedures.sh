@@ -215,14 +215,15 @@ backup_job() { job_from restore-backup | with_flags "$@"; }
 try_restore() { "$@" | with_pod 'volumes: [{name: data, persistentVolumeClaim: null, emptyDir: {}}]' | run_job "$STATEFULSET-restore"; }
 check_snapshot() { try_restore restore_job "$1" && echo "$1 can be restored; this test has changed nothing"; }
 
-# restore_snapshot FILE: raises the revision by whole billions, to half a billion or more beyond all that clients may have seen.
-# An annotation keeps the result, since no pod may answer at the next restore.
+# restore_snapshot FILE: raises the revision by whole billions, to half a billion or more beyond that of each pod.
+# In case no pod answers, it also passes the result of its last run, which it keeps in an annotation.
 restore_snapshot() {
-  local bump output own used billion=1000000000 template=cronjob/$STATEFULSET-restore
+  local bump output own survey used billion=1000000000 template=cronjob/$STATEFULSET-restore
   output=$(check_snapshot "$1") || { echo "$output"; return 1; }
   echo "$output"
   own=$(sed -n 's/.*"latest-revision": \([0-9]*\).*/\1/p' <<<"$output")
-  used=$({ survey_pods | cut -s -d ' ' -f 4; lookup '{.metadata.annotations.etcd-rust/revision}' "$template"; } | sort -n | tail -n 1)
+  survey=$(survey_pods) && used=$(lookup '{.metadata.annotations.etcd-rust/revision}' "$template") || return
+  used=$({ cut -s -d ' ' -f 4 <<<"$survey"; echo "$used"; } | sort -n | tail -n 1)
   bump=$((used > own ? (used - own + billion * 3 / 2) / billion * billion : billion))
   kubectl annotate --overwrite "$template" "etcd-rust/revision=$((own + bump))" &&
     replace_volumes restore_job "$1" "--bump-revision=$bump"
