@@ -73,7 +73,8 @@ fn routines(arguments: &Arguments) -> Vec<bool> {
     let verdicts = in_lanes(arguments.lanes, heading, pairs, |pair| {
         let (name, etcd) = (name(&pair), pair.run_on_etcd());
         if pair.is_upgrade()
-            && let Some(reason) = pair.run_on(earlier, earlier, &etcd).serves_less_than(&etcd)
+            && let Some(reason) =
+                control(pair).run_on(earlier, earlier, &etcd).serves_less_than(&etcd)
         {
             println!("{name:52} left out, since the earlier release fails on its own: {reason}");
             return None;
@@ -88,6 +89,13 @@ fn routines(arguments: &Arguments) -> Vec<bool> {
         Some(difference.is_some())
     });
     verdicts.into_iter().flatten().collect()
+}
+
+/// The pair that shows whether an earlier release bears the condition on its own. A dead proxy leaves one direction of
+/// a link. Release 0.1.0 needs both, but ignores proxies, so only a closed port can show that.
+fn control(pair: Pair) -> Pair {
+    let name = pair.name().replace("a dead proxy", "one direction refused");
+    Pair::all().find(|it| it.name() == name).expect("each routine has each condition")
 }
 
 /// Runs the points on this many threads, and returns their results in order.
