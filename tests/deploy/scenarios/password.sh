@@ -12,7 +12,7 @@ documented kubernetes/snapshots-1
 say "only the secret changes"
 set_secret second
 eventually describes etcd-0 "does not have root's password"
-PASSWORD="two words" documented kubernetes/root-s-password-1
+PASSWORD="two words" refuses "without spaces" documented kubernetes/root-s-password-1
 ctl user list
 PASSWORD=third documented kubernetes/root-s-password-1
 settled 1
