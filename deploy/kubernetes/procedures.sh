@@ -216,7 +216,7 @@ try_restore() { "$@" | with_pod 'volumes: [{name: data, persistentVolumeClaim: n
 check_snapshot() { try_restore restore_job "$1" && echo "$1 can be restored; this test has changed nothing"; }
 
 # restore_snapshot FILE: raises the revision by whole billions, to half a billion or more beyond that of each pod.
-# In case no pod answers, it also passes the result of its last run, which it keeps in an annotation.
+# In case no pod answers, the revision also exceeds that of the last restore, which an annotation records.
 restore_snapshot() {
   local bump output own survey used billion=1000000000 template=cronjob/$STATEFULSET-restore
   output=$(check_snapshot "$1") || { echo "$output"; return 1; }
