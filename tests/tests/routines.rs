@@ -7,7 +7,7 @@ fn check(name: &str) {
     let pair = Pair::all().find(|pair| pair.name() == name).expect("a routine and a condition");
     let (etcd, server) = (pair.run_on_etcd(), server_program());
     let own = pair.run_on(&server, &server, &etcd);
-    if let Some(difference) = own.serves_less_than(&etcd) {
+    if let Some(difference) = own.serves_less_than_etcd() {
         panic!("{difference}; the logs are in {}", own.keep_files().display());
     }
 }

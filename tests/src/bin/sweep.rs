@@ -74,13 +74,13 @@ fn routines(arguments: &Arguments) -> Vec<bool> {
         let (name, etcd) = (name(&pair), pair.run_on_etcd());
         if pair.is_upgrade()
             && let Some(reason) =
-                control(pair).run_on(earlier, earlier, &etcd).serves_less_than(&etcd)
+                control(pair).run_on(earlier, earlier, &etcd).serves_less_than_etcd()
         {
             println!("{name:52} left out, since the earlier release fails on its own: {reason}");
             return None;
         }
         let this = pair.run_on(&server, earlier, &etcd);
-        let difference = this.serves_less_than(&etcd).or(this.pauses_longer_than(&etcd));
+        let difference = this.serves_less_than_etcd().or(this.pauses_longer_than(&etcd));
         let row = format!("{name:52} this {this}   etcd {etcd}");
         match &difference {
             Some(reason) => println!("{row}  WORSE: {reason}; see {}", this.keep_files().display()),

@@ -21,6 +21,7 @@ const LONG_LIMIT: Duration = Duration::from_secs(PATIENCE.as_secs() / 3);
 /// A pause can be longer by chance: by one election, and one call that waits for the earlier leader.
 const CHANCE: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const QUORUM: usize = 2;
 
 /// A routine and a condition. Running one needs nftables, and root.
 #[derive(Clone, Copy)]
@@ -41,6 +42,8 @@ struct Outcome {
     step: Step,
     /// The members that serve afterwards.
     serving: usize,
+    /// How many must serve.
+    expected: usize,
     /// The longest time without a write.
     pause: Duration,
 }
@@ -104,11 +107,16 @@ impl Pair {
             if matches!(step, Step::RestartAll | Step::Restore) {
                 began = writers.now();
             }
-            let expected = etcd.map_or(0, |it| it.outcomes[number].serving);
+            let mut expected = etcd.map_or(0, |it| it.outcomes[number].serving);
+            // etcd takes this step in both trials, and chance decides whether its leader reaches all members.
+            if step == Step::Found && self.routine.start == Start::ThreeOfEtcd {
+                expected = expected.min(QUORUM);
+            }
             let serving = count_serving(&mut hosts, &writers, expected);
             trial.outcomes.push(Outcome {
                 step,
                 serving,
+                expected,
                 pause: writers.longest_pause_since(began),
             });
             if serving < expected || serving == 0 {
@@ -139,13 +147,9 @@ fn count_serving(hosts: &mut Hosts, writers: &Writers, expected: usize) -> usize
 
 impl Trial {
     /// Names the first step that has failed only here, or after which fewer members serve than of etcd.
-    pub fn serves_less_than(&self, etcd: &Trial) -> Option<String> {
-        let mut both = self.outcomes.iter().zip(&etcd.outcomes);
-        let fewer = both.find(|(own, etcd)| own.serving < etcd.serving).map(|(own, etcd)| {
-            format!(
-                "after {:?}, {} members serve instead of {}",
-                own.step, own.serving, etcd.serving
-            )
+    pub fn serves_less_than_etcd(&self) -> Option<String> {
+        let fewer = self.outcomes.iter().find(|it| it.serving < it.expected).map(|it| {
+            format!("after {:?}, {} members serve instead of {}", it.step, it.serving, it.expected)
         });
         fewer.or(self.failure.as_ref().map(|(step, failure)| format!("{step:?} fails: {failure}")))
     }
