@@ -167,8 +167,13 @@ impl Database {
     }
 
     /// Whether nothing was applied to it, as when etcd is killed before it creates its WAL.
-    pub(crate) fn is_unused(&self) -> Result<bool, Error> {
-        Ok(self.consistent_index()? == 0 && self.rows(Table::Key).next().is_none())
+    pub(crate) fn is_unused_file(path: &Path) -> Result<bool, Error> {
+        // etcd can be killed before it writes the first page.
+        if fs::metadata(path).map_err(Error::io(path))?.len() == 0 {
+            return Ok(true);
+        }
+        let database = Database::open(path)?;
+        Ok(database.consistent_index()? == 0 && database.rows(Table::Key).next().is_none())
     }
 
     fn number(&self, key: &[u8]) -> Result<Option<u64>, Error> {

@@ -76,10 +76,10 @@ impl EtcdDirectory {
             exported_wal::ensure_unused(&paths.etcd_wal())?;
             return reject_proxy(paths).map(|()| None);
         }
-        let database = Database::open(&path)?;
-        if !has_log && database.is_unused()? {
+        if !has_log && Database::is_unused_file(&path)? {
             return Ok(None);
         }
+        let database = Database::open(&path)?;
         if paths.state().exists() {
             let reason = "it holds data of this server, and there are data of an etcd beside it: move \
                           away what you do not want";

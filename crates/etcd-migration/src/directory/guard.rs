@@ -50,7 +50,7 @@ pub fn guard_against_etcd(paths: &DataPaths) -> Result<(), Error> {
 /// Removes the empty database that an etcd leaves when it fails to start without a guard.
 pub(crate) fn remove_unused_database(paths: &DataPaths) -> Result<(), Error> {
     let database = paths.etcd_database();
-    if database.is_file() && Database::open(&database)?.is_unused()? {
+    if database.is_file() && Database::is_unused_file(&database)? {
         files::remove(&database)?;
     }
     Ok(())

@@ -130,7 +130,7 @@ pub(crate) fn recover(paths: &DataPaths) -> Result<bool, Error> {
     if exists(&state)?
         && paths.original_database().is_some()
         && database.is_file()
-        && Database::open(&database)?.is_unused()?
+        && Database::is_unused_file(&database)?
     {
         // An etcd was started before the guard was in place, and has failed.
         fs::remove_file(&database).map_err(Error::io(&database))?;

@@ -156,6 +156,17 @@ fn an_empty_database_without_a_wal_is_ignored() {
 }
 
 #[test]
+fn a_database_of_no_bytes_is_ignored_only_without_a_wal() {
+    let etcd = EtcdBuilder::bootstrapped();
+    let paths = etcd.write(1);
+    fs::write(paths.etcd_snap().join("db"), "").expect("written");
+    assert!(find(&paths).is_err());
+    fs::remove_dir_all(paths.etcd_wal()).expect("removed");
+    assert!(find(&paths).expect("readable").is_none());
+    etcd_migration::guard_against_etcd(&paths).expect("the guard replaces the file");
+}
+
+#[test]
 fn unusable_data_are_rejected_with_their_path_and_left_unchanged() {
     let mut etcd = EtcdBuilder::bootstrapped();
     etcd.put("a");
