@@ -5,6 +5,7 @@ mod source_cluster;
 mod successor;
 mod killed;
 mod restored;
+mod cut_off;
 mod auth_and_alarms;
 mod force_new_cluster;
 pub(crate) mod mount_points;

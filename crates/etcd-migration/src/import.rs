@@ -229,6 +229,10 @@ impl EtcdDirectory {
         let commit = commit.min(last).max(self.applied.index);
         let commit = Position { term: term_at(commit), index: commit };
         import.finish(HardState { term, vote: MemberId(vote), commit })?;
+        // A founder that has never had a leader has the state of a restored member, but no snapshot in its WAL.
+        if self.start.index == 0 && self.applied.term == 1 {
+            log.write(vec![etcd_raft::mark_imported()])?;
+        }
         Ok(())
     }
 

@@ -62,7 +62,7 @@ pub use log::identity::Identity;
 pub use log::import::LogImport;
 pub use log::stats::LogStats;
 pub use log::status_record::{
-    history_id, is_recovering, mark_joining, mark_rejoining, mark_restored,
+    history_id, is_recovering, mark_imported, mark_joining, mark_rejoining, mark_restored,
 };
 pub use membership::{Membership, RaftMember};
 pub use metrics::{Metrics, PeerMetrics, Transfers};

@@ -39,8 +39,8 @@ fn a_directory_restored_by_etcdutl_is_taken_over() {
     }
 }
 
-/// Replaces the data of the cluster's only member with the snapshot.
-fn restore(etcdutl: &Etcdutl, cluster: &Cluster, file: &str, options: &[&str]) {
+/// Replaces the data of the cluster's first member with the snapshot.
+pub(super) fn restore(etcdutl: &Etcdutl, cluster: &Cluster, file: &str, options: &[&str]) {
     let member = &cluster.members[0];
     member.delete_data();
     let arguments = [

@@ -74,6 +74,11 @@ pub fn mark_joining(members: &[Member]) -> LogOperation {
     LogOperation::Mark { name: PEERS, value: encode(&addresses.collect::<Addresses>()) }
 }
 
+/// The operation that makes an imported log part of etcd's history. [`mark_restored`] then has no effect.
+pub fn mark_imported() -> LogOperation {
+    StatusRecord::new(MemberStatus::Active, Origin::Unknown).save()
+}
+
 /// The operations that begin a new history in the log of a member that was restored from a snapshot; none if the
 /// member has run since. `revision` identifies the snapshot: members form a cluster only if it is the same.
 pub fn mark_restored(log: &Log, revision: u64) -> Vec<LogOperation> {
