@@ -138,9 +138,9 @@ fn prepare(
         }
         None => {
             let reason = "it does not tell which etcd the data came from, since the member has joined or \
-                          lost its data after the move, or the cluster began on this server: give \
-                          --target-version, the same for all members. `etcdutl rollback --dry-run` \
-                          prints it for a member that was moved";
+                          lost its data after the move, etcd had never reached all its members, or the \
+                          cluster began on this server: give --target-version, the same for all \
+                          members. `etcdutl rollback --dry-run` prints it for a member that knows it";
             return Err(Error::data(&paths.data_dir, reason));
         }
     };
