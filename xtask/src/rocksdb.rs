@@ -25,7 +25,7 @@ const LIBRARY: &str = "librocksdb.a";
 /// The file next to the library that records its build configuration.
 const KEY: &str = "key";
 /// Raise this with each change of the compiler's flags or of the lists of sources, so that cached libraries are rebuilt.
-const RECIPE: u32 = 2;
+const RECIPE: u32 = 3;
 
 /// Makes sure that cargo, run in this checkout, finds the machine's RocksDB library.
 pub(crate) fn provide(checkout: &Checkout) -> Result<()> {
@@ -38,7 +38,7 @@ pub(crate) fn provide(checkout: &Checkout) -> Result<()> {
     }
     let graph = cargo::graph(&checkout.root)?;
     let target = Target::host()?;
-    let config = BuildConfig::read(checkout, &graph, &target)?;
+    let config = BuildConfig::read(&graph, &target)?;
     if configured.is_some_and(|directory| is_cached(&directory, &config)) {
         return Ok(());
     }
@@ -51,7 +51,7 @@ pub(crate) fn library_directory(
     graph: &Metadata,
     target: &Target,
 ) -> Result<PathBuf> {
-    let config = BuildConfig::read(checkout, graph, target)?;
+    let config = BuildConfig::read(graph, target)?;
     let directory = checkout.cache.join(format!("rocksdb-{}", config.digest()));
     fs::create_dir_all(&checkout.cache)?;
     let _lock = lock(&checkout.cache.join("rocksdb.lock"))?;
@@ -75,32 +75,28 @@ struct BuildConfig {
     version: String,
     features: Vec<String>,
     target: String,
-    rustflags: String,
 }
 
 impl BuildConfig {
-    fn read(checkout: &Checkout, graph: &Metadata, target: &Target) -> Result<BuildConfig> {
+    fn read(graph: &Metadata, target: &Target) -> Result<BuildConfig> {
         let package = graph.package("librocksdb-sys")?;
         let mut nodes = graph.resolve.iter().flat_map(|resolve| &resolve.nodes);
         let node = nodes
             .find(|node| node.id == package.id)
             .context("librocksdb-sys is not in the resolved graph")?;
-        let configuration = fs::read_to_string(checkout.root.join(".cargo/config.toml"))?;
         Ok(BuildConfig {
             version: package.version.clone(),
             features: node.features.clone(),
             target: target.triple.clone(),
-            rustflags: std::env::var("RUSTFLAGS").unwrap_or_else(|_| rustflags(&configuration)),
         })
     }
 
     fn key(&self) -> String {
         format!(
-            "librocksdb-sys {}\nfeatures {}\ntarget {}\nrustflags {}\nrecipe {RECIPE}\n",
+            "librocksdb-sys {}\nfeatures {}\ntarget {}\nrecipe {RECIPE}\n",
             self.version,
             self.features.join(" "),
-            self.target,
-            self.rustflags
+            self.target
         )
     }
 
@@ -109,12 +105,6 @@ impl BuildConfig {
         let short: String = digest.iter().take(6).map(|byte| format!("{byte:02x}")).collect();
         format!("{}-{short}", self.version)
     }
-}
-
-/// The lines of a Cargo configuration that give the compiler flags, in a canonical form.
-fn rustflags(configuration: &str) -> String {
-    let lines = configuration.lines().map(str::trim).filter(|line| line.starts_with("rustflags"));
-    lines.collect::<Vec<_>>().join("; ")
 }
 
 fn is_cached(directory: &Path, config: &BuildConfig) -> bool {
@@ -157,7 +147,6 @@ mod tests {
             version: "0.19.0+11.8.1".into(),
             features: vec!["lz4".into(), "zstd".into()],
             target: "x86_64-unknown-linux-gnu".into(),
-            rustflags: "rustflags = []".into(),
         }
     }
 
@@ -168,7 +157,7 @@ mod tests {
         other.features.pop();
         assert_ne!(other.digest(), same);
         let mut other = config();
-        other.rustflags = "rustflags = [\"-Ctarget-cpu=native\"]".into();
+        other.target = "aarch64-unknown-linux-gnu".into();
         assert_ne!(other.digest(), same);
     }
 
@@ -186,11 +175,5 @@ mod tests {
         assert!(!is_cached(&cache, &other));
         fs::remove_file(cache.join(LIBRARY)).unwrap();
         assert!(!is_cached(&cache, &config()));
-    }
-
-    #[test]
-    fn flags_are_read_without_the_rest_of_the_configuration() {
-        let text = "[alias]\nx = \"y\"\n[target.a]\n  rustflags = [\"-C1\"]\n";
-        assert_eq!(rustflags(text), "rustflags = [\"-C1\"]");
     }
 }

@@ -104,12 +104,8 @@ impl Compiler<'_> {
         fs::write(self.work.join(&name), &file.text)?;
         let mut command = self.tool("g++");
         command.args(FLAGS.split_whitespace()).arg(if file.is_hot { "-O2" } else { "-O0" });
-        // The instructions for checksums. On arm64, RocksDB checks for them at run time.
-        command.args(match self.target.cpu() {
-            "x86_64" => &["-march=x86-64-v2", "-mpclmul"][..],
-            "aarch64" => &["-march=armv8-a+crc+crypto"],
-            _ => &[],
-        });
+        // The instructions for checksums. Only on arm64 does RocksDB check for them at run time.
+        command.args((self.target.cpu() == "aarch64").then_some("-march=armv8-a+crc+crypto"));
         for (package, directory) in INCLUDES {
             command.arg("-I").arg(self.graph.package(package)?.directory().join(directory));
         }
