@@ -8,7 +8,6 @@ use std::ops::ControlFlow;
 use crc32c::crc32c_append;
 use etcd_mvcc::{Mvcc, RangePages, RangeQuery};
 use etcd_proto::authpb::User;
-use etcd_proto::leasepb::Lease;
 use etcd_storage::{Batch, BatchPosition, Storage, Table, TableId};
 use prost::Message as _;
 
@@ -27,7 +26,7 @@ pub(crate) fn of_changes(batch: &Batch, since: BatchPosition) -> u32 {
     let mut crc = batch.revisions_crc_since(since);
     for (table, key, value) in batch.other_changes_since(since) {
         if let Some(table) = TABLES.into_iter().find(|it| TableId::from(*it) == table) {
-            visit_row(table, key, value.unwrap_or_default(), |part| crc = crc32c_append(crc, part));
+            visit_row(table, key, value, |part| crc = crc32c_append(crc, part));
         }
     }
     crc
@@ -59,7 +58,7 @@ impl StateHash {
         let (pages, mut rows) = (mvcc.range_pages(&all)?, Vec::new());
         for table in TABLES {
             storage.scan(table, &[]..&[], |key, value| {
-                visit_row(table, key, value, |part| rows.extend_from_slice(part));
+                visit_row(table, key, Some(value), |part| rows.extend_from_slice(part));
                 ControlFlow::Continue(())
             })?;
         }
@@ -84,12 +83,17 @@ impl StateHash {
     }
 }
 
-/// Visits the parts of a row that count. Leaves out what healthy members of etcd may have stored differently, and so have
-/// brought along: the remaining time of a lease, a password that each has salted itself, and the revision of authentication.
-fn visit_row(table: Table, key: &[u8], value: &[u8], mut visit: impl FnMut(&[u8])) {
-    let mut add = |value: &[u8]| [&[table as u8][..], key, value].into_iter().for_each(&mut visit);
+/// Visits the parts of a row that count. A deleted row has no value.
+///
+/// Leaves out what healthy members of etcd may have stored differently, and what decides no later command: the TTL of a
+/// lease, which each has raised to its own minimum, a password that each has salted itself, and the revision of
+/// authentication.
+fn visit_row(table: Table, key: &[u8], value: Option<&[u8]>, mut visit: impl FnMut(&[u8])) {
+    let kind = [table as u8, value.is_some().into()];
+    let value = value.unwrap_or_default();
+    let mut add = |value: &[u8]| [&kind[..], key, value].into_iter().for_each(&mut visit);
     match table {
-        Table::Lease => add(&Lease::decode(value).map_or(0, |lease| lease.ttl).to_be_bytes()),
+        Table::Lease => add(&[]),
         Table::AuthUsers => {
             add(User::decode(value).unwrap_or_default().roles.join("\0").as_bytes())
         }

@@ -4,6 +4,7 @@ use etcd_proto::authpb::User;
 use etcd_proto::etcdserverpb::{
     AuthUserAddRequest, InternalRaftRequest, LeaseGrantRequest, TxnRequest,
 };
+use etcd_proto::leasepb::Lease;
 use etcd_storage::{Batch, Table};
 use prost::Message as _;
 
@@ -11,9 +12,9 @@ use crate::harness::{Harness, delete, put};
 use crate::outcome;
 
 /// The stored checksum after some commands, and the hash of the state.
-fn after(harness: &mut Harness, value: &'static str, ttl: i64, user: &str) -> (Vec<u8>, u32) {
+fn after(harness: &mut Harness, value: &'static str, id: i64, user: &str) -> (Vec<u8>, u32) {
     harness.clear();
-    let lease_grant = Some(LeaseGrantRequest { id: 7, ttl });
+    let lease_grant = Some(LeaseGrantRequest { id, ttl: 60 });
     harness.apply(InternalRaftRequest { lease_grant, ..Default::default() }).expect("a lease");
     harness.put("gone", "soon");
     harness.reopen();
@@ -34,25 +35,41 @@ fn after(harness: &mut Harness, value: &'static str, ttl: i64, user: &str) -> (V
 #[test]
 fn one_value_one_lease_or_one_user_changes_the_checksum() {
     let harness = &mut Harness::new();
-    let (checksum, state) = after(harness, "a", 60, "root");
-    for (value, ttl, user) in [("b", 60, "root"), ("a", 61, "root"), ("a", 60, "toor")] {
-        let other = after(harness, value, ttl, user);
-        assert!(other.0 != checksum && other.1 != state, "{value} {ttl} {user}");
+    let (checksum, state) = after(harness, "a", 7, "root");
+    for (value, lease, user) in [("b", 7, "root"), ("a", 8, "root"), ("a", 7, "toor")] {
+        let other = after(harness, value, lease, user);
+        assert!(other.0 != checksum && other.1 != state, "{value} {lease} {user}");
     }
     // If this changes, members of two releases would take each other for corrupt: see the module `outcome`.
     assert_eq!((&checksum[25..], state), (&0x2_c81d_5c18_u64.to_be_bytes()[..], 2_524_871_993));
 }
 
-/// Each member of etcd 3.4 salts a password itself, and counts the revision of authentication itself.
+#[test]
+fn a_grant_and_a_revocation_have_different_hashes() {
+    let hashes = [Some(Lease { id: 7, ttl: 0, remaining_ttl: 0 }), None].map(|lease| {
+        let mut batch = Batch::new();
+        let start = batch.position();
+        match lease {
+            Some(lease) => batch.put(Table::Lease, b"7", &lease.encode_to_vec()),
+            None => batch.delete(Table::Lease, b"7"),
+        }
+        outcome::of_changes(&batch, start)
+    });
+    assert_ne!(hashes[0], hashes[1]);
+}
+
+/// Each member of etcd raises a TTL to its own minimum. In 3.4 it also salts a password, and counts the revision of
+/// authentication, by itself.
 #[test]
 fn what_healthy_members_of_etcd_store_differently_does_not_count() {
     let harness = &mut Harness::new();
-    let hashes = [("salted", 3_u64), ("peppered", 4)].map(|(password, revision)| {
+    let hashes = [("salted", 3_u64, 5), ("peppered", 4, 8)].map(|(password, revision, ttl)| {
         harness.clear();
         let user = User { name: "app".into(), password: password.into(), ..User::default() };
         let (mut batch, views) = (Batch::new(), &harness.views);
         let start = batch.position();
         batch.put(Table::AuthUsers, b"app", &user.encode_to_vec());
+        batch.put(Table::Lease, b"7", &Lease { id: 7, ttl, remaining_ttl: 0 }.encode_to_vec());
         batch.put(Table::Auth, b"authRevision", &revision.to_be_bytes());
         let of_changes = outcome::of_changes(&batch, start);
         views.storage.commit(batch).expect("a commit");
