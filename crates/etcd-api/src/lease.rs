@@ -37,6 +37,7 @@ pub(crate) struct LeaseServices {
 
 impl LeaseServices {
     pub(crate) fn new(member: &Components, leases: &Leases) -> LeaseServices {
+        member.views.lessor.set_min_ttl(leases.min_ttl_seconds());
         let lease_leader = Arc::new(LeaseLeader {
             raft: member.raft.clone(),
             views: member.views.clone(),

@@ -100,6 +100,13 @@ impl Lessor {
         Ok((Lessor { shared }, writer))
     }
 
+    /// Gives each lease at least this time to live while this member leads. The stored TTLs do not change.
+    ///
+    /// The log of an etcd has the TTL that a client asked for, and not the one that the client was granted.
+    pub fn set_min_ttl(&self, seconds: i64) {
+        self.shared.state.lock().min_ttl_seconds = seconds;
+    }
+
     /// Must be called when this member becomes the leader. Leases of earlier terms then live for
     /// the extension and their time to live, or what remained of it at their last checkpoint. If
     /// there are many, their expiries are spread. Returns at once, and has no effect if this member
@@ -177,7 +184,7 @@ impl Lessor {
             return Err(Error::NotPrimary);
         }
         let lease = state.leases.get(&id).ok_or(Error::NotFound)?;
-        let ttl_seconds = lease.ttl_seconds;
+        let ttl_seconds = state.ttl_seconds(lease);
         let now = self.shared.clock.now();
         if state.expiry(lease).is_some_and(|expiry| expiry <= now) {
             return Ok(Renewal::Expired(PendingRevocation(state.wait_for_revocation(id))));
@@ -206,7 +213,7 @@ impl Lessor {
         let lease = state.leases.get(&id).ok_or(Error::NotFound)?;
         let expiry = state.expiry(lease).ok_or(Error::NotPrimary)?;
         Ok(TimeToLive {
-            granted_seconds: lease.ttl_seconds,
+            granted_seconds: state.ttl_seconds(lease),
             left_seconds: expiry.seconds_from(self.shared.clock.now()),
         })
     }

@@ -553,3 +553,18 @@ fn leases_expire_as_in_the_model() {
     });
     outcome.expect("lessor and model agree");
 }
+
+#[test]
+fn a_stored_ttl_below_the_minimum_lasts_for_the_minimum() {
+    let mut harness = Harness::new();
+    harness.lessor.set_min_ttl(8);
+    harness.grant(1, 0);
+    harness.writer.reload(&harness.storage, []).expect("the storage works");
+    harness.promote(1);
+    harness.wait(8.5);
+    assert!(matches!(harness.lessor.renew(1), Ok(Renewal::Renewed { ttl_seconds: 8 })));
+    harness.wait(7.5);
+    assert!(harness.due().is_empty());
+    harness.wait(1.0);
+    assert_eq!(harness.due(), [1]);
+}

@@ -41,15 +41,6 @@ impl Lease {
             has_pending_checkpoint: false,
         }
     }
-
-    /// The time to live after a change of the leader.
-    fn ttl_at_last_checkpoint(&self) -> Duration {
-        let seconds = match self.remaining_seconds {
-            remaining if remaining > 0 => remaining,
-            _ => self.ttl_seconds,
-        };
-        seconds_of(seconds)
-    }
 }
 
 /// Converts seconds to a duration. Negative ones are zero.
@@ -82,6 +73,8 @@ pub(crate) struct State {
     /// Ordered by id, so that it can be walked in steps. Unlike a hash table, it grows without
     /// pauses.
     pub(crate) leases: BTreeMap<i64, Lease>,
+    /// The least time to live that this member gives a lease. Not replicated.
+    pub(crate) min_ttl_seconds: i64,
     /// `None` unless this member was promoted. Only valid while its term is `term`.
     leader: Option<LeaderState>,
     /// The term of the last applied entry.
@@ -114,7 +107,21 @@ pub(crate) struct OldQueues {
 impl State {
     /// The state after all leases were replaced by a snapshot.
     pub(crate) fn reloaded(leases: BTreeMap<i64, Lease>, before: &State) -> State {
-        State { leases, term: before.term, epoch: before.epoch + 1, ..State::default() }
+        let State { term, epoch, min_ttl_seconds, .. } = *before;
+        State { leases, term, epoch: epoch + 1, min_ttl_seconds, ..State::default() }
+    }
+
+    /// The time for which this member renews a lease.
+    pub(crate) fn ttl_seconds(&self, lease: &Lease) -> i64 {
+        lease.ttl_seconds.max(self.min_ttl_seconds)
+    }
+
+    /// The time to live of a lease after a change of the leader.
+    fn ttl_at_last_checkpoint(&self, lease: &Lease) -> Duration {
+        seconds_of(match lease.remaining_seconds {
+            remaining if remaining > 0 => remaining,
+            _ => self.ttl_seconds(lease),
+        })
     }
 
     /// The state of the leader; `None` if this member was not promoted in the term of the last
@@ -216,7 +223,7 @@ impl State {
         for (id, lease) in self.leases.range_mut((from, Bound::Unbounded)).take(steps) {
             last = Some(*id);
             if lease.epoch == self.epoch {
-                let latest = base.after(seconds_of(lease.ttl_seconds));
+                let latest = base.after(seconds_of(lease.ttl_seconds.max(self.min_ttl_seconds)));
                 lease.expiry = lease.expiry.after(by).min(latest).max(lease.expiry);
                 // It was found expired, and would be looked at again only at its retry.
                 if lease.queued > lease.expiry && self.expiry_queue.remove(&(lease.queued, *id)) {
@@ -236,7 +243,7 @@ impl State {
         let leader = self.leader()?;
         Some(match lease.epoch == self.epoch {
             true => lease.expiry,
-            false => leader.base.after(lease.ttl_at_last_checkpoint()),
+            false => leader.base.after(self.ttl_at_last_checkpoint(lease)),
         })
     }
 
@@ -248,7 +255,7 @@ impl State {
     /// Sets the expiry of a lease to its whole time to live after `now`.
     pub(crate) fn refresh(&mut self, id: i64, now: Timestamp) {
         if let Some(lease) = self.leases.get(&id) {
-            let ttl = seconds_of(lease.ttl_seconds);
+            let ttl = seconds_of(self.ttl_seconds(lease));
             self.set_expiry(id, now.after(ttl));
         }
     }
@@ -342,7 +349,8 @@ impl State {
     pub(crate) fn schedule_checkpoint(&mut self, id: i64, now: Timestamp) {
         let interval = self.leader().and_then(|leader| leader.checkpoint_interval);
         let (Some(interval), Some(lease)) = (interval, self.leases.get(&id)) else { return };
-        if lease.ttl_at_last_checkpoint() > interval && !self.checkpoint_times.contains_key(&id) {
+        if self.ttl_at_last_checkpoint(lease) > interval && !self.checkpoint_times.contains_key(&id)
+        {
             let at = now.after(interval);
             self.checkpoints.insert((at, id));
             self.checkpoint_times.insert(id, at);
