@@ -10,6 +10,7 @@ pub mod cluster_version;
 pub mod corruption;
 pub mod damage;
 pub mod disk_space;
+pub mod etcd_peers;
 pub mod file_maintenance;
 pub mod kept_data;
 pub mod limits_file;

@@ -8,13 +8,15 @@ use etcd_housekeeping::{file_maintenance, flush};
 use etcd_monitors::cluster_version::VersionMonitor;
 use etcd_monitors::corruption::CorruptionChecker;
 use etcd_monitors::limits_file::TenantLimits;
-use etcd_monitors::{checksum_alarm, clock_drift, disk_space, kept_data, memory, role, slow_disk};
+use etcd_monitors::{
+    checksum_alarm, clock_drift, disk_space, etcd_peers, kept_data, memory, role, slow_disk,
+};
 use etcd_raft::Agreement;
 
 use super::Server;
 use crate::{Error, publish, settings};
 
-/// How often a member without a quorum checks whether another member runs etcd.
+/// How often a member without data and without a quorum checks whether another member runs etcd.
 const ETCD_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Whether the member has its process to itself, so that all resident memory is its own.
@@ -28,9 +30,9 @@ impl Server {
     /// Publishes the name and client URLs of this member, and waits until it is a voter and has compared its data.
     ///
     /// # Errors
-    /// `Removed` if the member was removed, `Configuration` if another member runs etcd or serves another cluster, or
-    /// any fatal error.
-    pub(super) async fn publish(self) -> Result<Server, Error> {
+    /// `Removed` if the member was removed, `Configuration` if another member serves another cluster, or runs etcd while
+    /// this one starts without data, or any fatal error.
+    pub(super) async fn publish(self, is_restart: bool) -> Result<Server, Error> {
         let (id, name) = (self.identity.member, self.config.member.name.clone());
         let publishing = async {
             publish::attributes(
@@ -55,7 +57,7 @@ impl Server {
             },
             // `stop` would flush the state to a disk that may have failed.
             error = self.failed() => return Err(error),
-            error = self.wait_for_etcd() => {
+            error = self.wait_for_etcd(), if !is_restart => {
                 self.stop().await;
                 return Err(error);
             }
@@ -135,6 +137,7 @@ impl Server {
         tasks.spawn(kept_data::monitor(&self.http, paths));
         tasks.spawn(slow_disk::monitor(raft.clone()));
         tasks.spawn(clock_drift::monitor(id, views.clone(), dialer.clone()));
+        tasks.spawn(etcd_peers::monitor(&self.http, id, dialer.clone()));
         match process {
             Process::Own => tasks.spawn(memory::monitor(views.clone())),
             Process::Shared => tasks.spawn(memory::estimate(views.clone())),

@@ -193,7 +193,7 @@ async fn serve(server: Server, listeners: Listeners, is_restart: bool) -> Result
     clients
         .serve_metrics(etcd_gateway::metrics_routes(server.http.clone()), &server.tasks.listeners);
     start_log::listening(server.identity, &server.config.member, &server.config.monitoring);
-    let server = server.publish().await?.check_corruption_once(is_restart).await?;
+    let server = server.publish(is_restart).await?.check_corruption_once(is_restart).await?;
     server.start_tasks_with_quorum();
     serve_clients(&server, clients);
     Ok(server)

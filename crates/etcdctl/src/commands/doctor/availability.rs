@@ -15,7 +15,8 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     let copies = members.clone().filter_map(|it| copy(survey, it));
     if !survey.has_quorum {
         // The refused process may be a member that the quorum lacks. Admitting it loses nothing, so that comes first.
-        return copies.chain([no_quorum(survey)]).collect();
+        let late = survey.with_health(Health::RunsEtcd).map(runs_etcd);
+        return copies.chain(late).chain([no_quorum(survey)]).collect();
     }
     let own = members.clone().filter_map(|it| check_member(survey, it));
     let mut findings: Vec<_> = copies.chain(own).collect();
@@ -100,6 +101,7 @@ fn check_member(survey: &Survey, member: &Member) -> Option<Finding> {
                 .note("It has missed a restore or a --force-new-cluster, or has had one of its own. Keep its data: they may have writes that the others lack.")
                 .note(REJOIN)
         }
+        Health::RunsEtcd => runs_etcd(member),
         Health::Unreachable => {
             let error = sample.error.as_deref().unwrap_or("it has no client URL");
             let predicate = format!("may serve, but does not answer here: {error}");
@@ -132,6 +134,14 @@ fn check_member(survey: &Survey, member: &Member) -> Option<Finding> {
         }
         Health::Serving => return None,
     })
+}
+
+fn runs_etcd(member: &Member) -> Finding {
+    let predicate = format!("runs etcd at {}", member.record.peer_urls.join(","));
+    Finding::about(member, "runs-etcd", &predicate)
+        .note("Members of etcd and of this server cannot form one cluster. If its host has missed the move, stop etcd there.")
+        .note("Then install this server, and start it on etcd's data, as on the other hosts. That loses nothing.")
+        .note("If the cluster goes back to etcd, run `etcdutl rollback` on the other hosts instead.")
 }
 
 /// While members differ, a replacement would discard one of the states, and add a copy of the leader's.

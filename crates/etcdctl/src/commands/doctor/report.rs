@@ -99,6 +99,7 @@ fn state(health: Health) -> &'static str {
         Health::Unreachable => "unreachable",
         Health::Leaderless => "no leader",
         Health::OtherHistory => "other history",
+        Health::RunsEtcd => "runs etcd",
         Health::Behind(_) => "behind",
     }
 }

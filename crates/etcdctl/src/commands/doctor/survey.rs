@@ -51,6 +51,8 @@ pub(super) enum Health {
     Leaderless,
     /// It runs, but the members of the quorum refuse it, since its data have another past.
     OtherHistory,
+    /// Its host runs etcd, which cannot reach the members that run this server.
+    RunsEtcd,
     /// It lacks so many of the entries that were committed at the first look.
     Behind(u64),
 }
@@ -146,6 +148,7 @@ impl Survey {
             self.members.iter().filter_map(|it| it.first.committed()).max().unwrap_or(0);
         match member.last.applied() {
             _ if self.is_refused(member) => Health::OtherHistory,
+            _ if self.runs_etcd(member) => Health::RunsEtcd,
             _ if member.record.name.is_empty() => Health::Unstarted,
             None if self.may_run(member) => Health::Unreachable,
             None => Health::Down,
@@ -163,6 +166,13 @@ impl Survey {
         let refusal =
             |it: &Member| it.last.metrics.of_peer("etcd_member_history_mismatch", "Remote", id);
         self.members.iter().any(|it| it.last.has_leader() && refusal(it) > Some(0.0))
+    }
+
+    /// A member of etcd that has a leader does not count: its cluster has gone back to etcd.
+    fn runs_etcd(&self, member: &Member) -> bool {
+        let id = member.record.id;
+        let report = |it: &Member| it.last.metrics.of_peer("etcd_member_runs_etcd", "Remote", id);
+        !member.last.has_leader() && self.members.iter().any(|it| report(it) > Some(0.0))
     }
 
     /// Whether a member that does not answer here runs, or may, by what the others see.
