@@ -27,6 +27,7 @@ serves_after_advice() {
   on $host sed --in-place /ETCD_HEARTBEAT_INTERVAL=soon/d /etc/default/etcd
   refuses "failed" on $host systemctl start etcd
   eventually has_logged "etcd last ran on /data/etcd"
+  eventually has_logged "/var/lib/etcd/default: written"
   paste_on $host "$(printed_after 'Then run:')"
   serves
 }
@@ -39,12 +40,10 @@ on m1 sh -ec 'echo ETCD_DATA_DIR=/data/other >> /etc/default/etcd; systemctl sta
 on m1 dpkg --remove etcd-rust
 [ ! -e $ROOTS/m1/etc/systemd/system/etcd.service.d ]
 
-say "the directory is in DAEMON_ARGS, the journal has forgotten the start, and a setting is wrong at first"
+say "the directory is in DAEMON_ARGS, and a setting is wrong at first"
 has_run m2 sh -ec 'sed -i /ETCD_DATA_DIR/d /lib/systemd/system/etcd.service
   echo DAEMON_ARGS=--data-dir=/data/etcd >> /etc/default/etcd'
 on m2 sh -ec 'echo ETCD_HEARTBEAT_INTERVAL=soon >> /etc/default/etcd'
-on m2 journalctl --rotate --vacuum-size 1
-prints "" journal m2
 serves_after_advice
 
 say "dpkg alone leaves time to keep an edited unit"
@@ -57,4 +56,11 @@ has_run m4 sh -ec 'echo "data-dir: /data/etcd" > /etc/etcd.yaml; echo ETCD_CONFI
 on m4 cp --recursive --preserve=ownership /data/etcd /data/copy
 on m4 sh -ec 'dpkg --install etcd-rust_0.deb; systemctl enable --now etcd'
 [ ! -e $ROOTS/m4/etc/systemd/system/etcd.service ]
+serves
+
+say "the journal names only the abandoned directory, since etcd has logged only warnings since"
+has_run m5 sh -ec 'printf "%s\n" ETCD_DATA_DIR=/data/etcd ETCD_LOGGER=zap ETCD_LOG_LEVEL=warn >> /etc/default/etcd'
+on m5 cp --archive /data/etcd /data/copy
+on m5 documented guide/install-the-package-1 <<< y
+on m5 systemctl start etcd
 serves
