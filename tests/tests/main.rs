@@ -42,6 +42,7 @@ mod parity;
 mod partial_failures;
 mod private_files;
 mod probes;
+mod processors;
 mod proxies;
 mod quota;
 mod reads;

@@ -21,11 +21,6 @@ use crate::settings::unit::Unit;
 const IMPORT_BYTES_PER_SECOND: u64 = 100_000_000;
 /// Room for the first segments of the log, and the reserve without which a member refuses puts.
 const SPARE_BYTES: u64 = 128 << 20;
-/// What the builds assume, by the names in `/proc/cpuinfo`.
-const PROCESSOR_FEATURES: &[&str] = match cfg!(target_arch = "x86_64") {
-    true => &["sse4_2", "popcnt", "pclmulqdq"],
-    false => &["crc32", "pmull"],
-};
 
 /// What `ProtectSystem=full` makes read-only.
 const READ_ONLY: [&str; 4] = ["/usr", "/etc", "/boot", "/efi"];
@@ -39,7 +34,6 @@ struct Checks {
 /// Prints one line for each check, and fails if any does.
 pub(crate) fn preflight(parsed: &ParsedArgs) -> Result<String, Failure> {
     let mut checks = Checks::default();
-    checks.add("processor", processor());
     let (invocation, unit) = Invocation::of(parsed, &parsed.arguments)?;
     if let Some(unit) = &unit {
         if let Some(outcome) = debian::check_installation(unit) {
@@ -229,17 +223,6 @@ fn quota(found: &Inspection, quota_bytes: i64) -> Result<String, String> {
         Ok(_) => "it is used up, and etcd's NOSPACE alarm will stay".to_owned(),
         Err(_) => "none".to_owned(),
     })
-}
-
-fn processor() -> Result<String, String> {
-    let info = fs::read_to_string("/proc/cpuinfo").map_err(|it| format!("/proc/cpuinfo: {it}"))?;
-    match PROCESSOR_FEATURES
-        .iter()
-        .find(|feature| !info.split_whitespace().any(|it| it == **feature))
-    {
-        Some(feature) => Err(format!("it lacks {feature}: choose a newer model for this machine")),
-        None => Ok(format!("it has {}", PROCESSOR_FEATURES.join(", "))),
-    }
 }
 
 fn certificates(

@@ -47,6 +47,7 @@ const MANUAL: &[Prerequisite] = &[
 const NFT: Prerequisite =
     program("nft", "nftables", "for firewalls, and the Services of a Kubernetes node");
 const NODE: &[Prerequisite] = &[AUTHORITIES, DEBIAN_KEYRING, NFT];
+const QEMU: Prerequisite = program("qemu-x86_64", "qemu-user", "to emulate a plain processor");
 const SYSUSERS: Prerequisite = program("systemd-sysusers", "systemd", "to create the unit's user");
 const SUITES: &[Prerequisite] = &[
     PYTHON,
@@ -89,7 +90,7 @@ const GO_COMMANDS: &[&str] = &[
 /// The packages that commands need beside [`BASE`].
 const PACKAGES: &[(&str, &[&[Prerequisite]])] = &[
     ("test --extended", &[CLUSTER_TESTS, MANUAL, NODE, &[PYTHON]]),
-    ("test --full", &[CLUSTER_TESTS, MANUAL, NODE, SUITES]),
+    ("test --full", &[CLUSTER_TESTS, MANUAL, NODE, SUITES, &[QEMU]]),
     ("test --full --release", &[DIST, DIST_CHECK]),
     ("parity", &[CLUSTER_TESTS]),
     ("sweep", &[CLUSTER_TESTS, &[NFT]]),
