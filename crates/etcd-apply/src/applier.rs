@@ -1,6 +1,7 @@
 //! The state machine, which executes committed commands in batches.
 
 mod slow_log;
+mod refusal_log;
 #[cfg(test)]
 mod lease_tests;
 #[cfg(test)]
@@ -278,10 +279,7 @@ impl Applier {
         match answer {
             Ok(answer) => Ok((kind, Ok(answer))),
             Err(Error::Refused(refusal)) => {
-                if refusal == Refusal::Malformed {
-                    let bytes = proposal.command.len();
-                    tracing::error!(id = proposal.id, bytes, "a malformed command was refused");
-                }
+                refusal_log::log(&refusal, proposal, self.position.index);
                 Ok((kind, Err(refusal)))
             }
             Err(error) => Err(error),

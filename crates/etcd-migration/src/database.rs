@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use etcd_bolt::{BoltReader, Bucket, Content};
+use etcd_proto::etcdserverpb::AlarmMember;
 use etcd_storage::Table;
+use prost::Message as _;
 
 use crate::Error;
 
@@ -164,6 +166,14 @@ impl Database {
     pub(crate) fn cluster_version(&self) -> Result<Option<String>, Error> {
         let version = self.get(Table::Cluster, CLUSTER_VERSION)?;
         Ok(version.map(|version| String::from_utf8_lossy(&version).into_owned()))
+    }
+
+    pub(crate) fn alarms(&self) -> Result<Vec<AlarmMember>, Error> {
+        let mut alarms = Vec::new();
+        for row in self.rows(Table::Alarm) {
+            alarms.extend(AlarmMember::decode(row?.0).ok());
+        }
+        Ok(alarms)
     }
 
     /// Whether nothing was applied to it, as when etcd is killed before it creates its WAL.

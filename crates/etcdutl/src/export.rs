@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use etcd_cli::{Failure, ParsedArgs};
+use etcd_migration::DataPaths;
 
-use crate::arguments;
+use crate::{arguments, checksum_alarm};
 
 /// Writes this server's data as an etcd data directory.
 pub(crate) fn export(parsed: &ParsedArgs) -> Result<String, Failure> {
@@ -28,5 +29,6 @@ pub(crate) fn export(parsed: &ParsedArgs) -> Result<String, Failure> {
             wal_dir.display()
         ),
     };
-    Ok(format!("{target}: {name} ({id}) up to term {term}, index {index}\n{next_step}"))
+    let alarm = checksum_alarm::advice(&DataPaths { data_dir: target.clone().into(), ..paths });
+    Ok(format!("{target}: {name} ({id}) up to term {term}, index {index}\n{next_step}{alarm}"))
 }

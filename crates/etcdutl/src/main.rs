@@ -11,6 +11,7 @@ mod snapshot;
 mod hash_kv;
 mod salvage;
 mod data_dir;
+mod checksum_alarm;
 mod export;
 mod follow;
 mod backup;

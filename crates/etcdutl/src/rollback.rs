@@ -4,7 +4,7 @@ use etcd_cli::{Failure, ParsedArgs, print_error};
 use etcd_migration::{DataPaths, EtcdVersion, Inspection, RollbackOptions, RollbackPlan};
 
 use crate::settings::Settings;
-use crate::{arguments, debian};
+use crate::{arguments, checksum_alarm, debian};
 
 /// A restore writes files of etcd, which the next start imports and keeps as the original ones.
 const ORIGINAL_DATA: &str =
@@ -23,7 +23,7 @@ pub(crate) fn rollback(parsed: &ParsedArgs) -> Result<String, Failure> {
         ));
     }
     match ["unit", "data-dir", "wal-dir"].map(|flag| parsed.is_set(flag)) {
-        [false, true, _] => return convert(&arguments::data_paths(parsed), &options, None),
+        [false, true, _] => return run(&arguments::data_paths(parsed), &options, None),
         [true, false, false] => {}
         _ => return Err(Failure::error("give either --unit, or --data-dir and any --wal-dir")),
     }
@@ -33,7 +33,15 @@ pub(crate) fn rollback(parsed: &ParsedArgs) -> Result<String, Failure> {
     if let Some(unit) = settings.unit.as_ref().filter(|_| !options.is_dry_run) {
         print_error(&debian::hand_settings_over(unit, &settings.config.member.name)?);
     }
-    convert(&settings.paths, &options, Some(&settings))
+    run(&settings.paths, &options, Some(&settings))
+}
+
+fn run(
+    paths: &DataPaths,
+    options: &RollbackOptions,
+    settings: Option<&Settings>,
+) -> Result<String, Failure> {
+    Ok(convert(paths, options, settings)? + checksum_alarm::advice(paths))
 }
 
 fn convert(

@@ -1,12 +1,14 @@
 //! Three members that stopped at different positions are rolled back, each by itself.
 
 use super::kills::Kills;
+use etcd_proto::CHECKSUM_ALARM_ID;
+use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
 use etcd_tests::client::Consistency::Linearizable;
 use etcd_tests::operator::{
     assert_fails, assert_refuses, command, etcdutl, lone_member, serve, succeed,
 };
 use etcd_tests::wait::eventually;
-use etcd_tests::{Cluster, ClusterConfig, Contents, Fixture, Member, Release, random};
+use etcd_tests::{Cluster, ClusterConfig, Contents, Etcdctl, Fixture, Member, Release, random};
 use std::process::Command;
 use std::time::Duration;
 
@@ -90,9 +92,43 @@ fn a_rollback_to_the_wrong_version_is_reported_and_can_be_corrected() {
     assert!(client.get("k", Linearizable).expect("a get").is_some());
 }
 
+#[test]
+fn the_alarm_of_the_checksums_stays_and_the_printed_commands_end_it() {
+    let fixture = Fixture::new();
+    let mut member = lone_member(&fixture);
+    serve(&mut member, None);
+    member.stop(etcd_tests::Signal::TERM);
+    let mut rollback = etcdutl("rollback --target-version 3.7", &member);
+    assert!(!succeed(&mut rollback).contains("alarm"));
+    // This server would disarm it, since a lone member agrees with itself. So etcd raises it, and the
+    // member gets no time for that.
+    let action = AlarmAction::Activate.into();
+    let alarm = AlarmType::Corrupt.into();
+    let request = AlarmRequest { action, member_id: CHECKSUM_ALARM_ID, alarm };
+    serve(&mut member, Some(Release::V3_7)).alarm(request).expect("an alarm");
+    member.stop(etcd_tests::Signal::TERM);
+    member.set_flag("--election-timeout", "50000");
+    serve(&mut member, None);
+    member.kill();
+    member.set_flag("--election-timeout", "100");
+
+    let exported =
+        succeed(etcdutl("export", &member).arg("--to").arg(fixture.home().join("export")));
+    assert!(exported.contains("etcdctl alarm disarm"), "{exported}");
+    let printed = succeed(&mut rollback);
+    let client = serve(&mut member, Some(Release::V3_7));
+    assert!(client.put("k", "v").is_err());
+    let etcdctl = Etcdctl::newest().with_endpoints(&[&member.client_url]);
+    for command in printed.lines().filter_map(|line| line.strip_prefix("  etcdctl ")) {
+        etcdctl.succeed(&Vec::from_iter(command.split(' ')));
+    }
+    client.put("k", "v").expect("a put");
+}
+
 /// Returns a cluster whose third member is refused, and the commands that the refusal prints.
 fn refused_cluster() -> (Cluster, Vec<String>) {
-    let mut cluster = uneven_cluster(|client| client.grant_role("ann", "undecided").is_ok());
+    let mut cluster =
+        uneven_cluster(|client| client.add_role("undecided", Default::default()).is_ok());
     let output = etcdutl("rollback --target-version 3.7", &cluster.members[2]).output();
     let output = output.expect("it runs");
     let refusal = String::from_utf8_lossy(&output.stderr);

@@ -48,14 +48,20 @@ impl EtcdMember {
 
     /// Creates `snap` and `wal` in `directory`, durably. The state is changed, so it must be a copy.
     pub(crate) fn write(&self, views: &Views, directory: &Path) -> Result<(), Error> {
+        self.write_state(views, directory)?;
+        self.write_log(directory)
+    }
+
+    /// Creates `snap` with the database, durably. The state is changed, so it must be a copy.
+    pub(crate) fn write_state(&self, views: &Views, directory: &Path) -> Result<(), Error> {
         adapt_state(&views.storage, self.version)?;
-        self.write_log(directory)?;
         let path = directory.join("snap").join("db");
+        files::create(files::parent(&path))?;
         write_database(views, &File::create_new(&path).map_err(Error::io(&path))?, &path)?;
         files::sync_all(files::parent(&path))
     }
 
-    /// Creates `wal`, and `snap` without the database.
+    /// Creates `wal`, and the snapshot file in `snap`.
     pub(crate) fn write_log(&self, directory: &Path) -> Result<(), Error> {
         let snap = directory.join("snap");
         files::create(&snap)?;

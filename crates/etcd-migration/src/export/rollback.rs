@@ -193,17 +193,19 @@ fn convert(
         return Err(refusal::without_data(paths, copy.identity.member));
     }
     let last = rest.last().map_or(copy.views.applied(), |entry| entry.position);
-    let entries = rest.iter().map(|entry| uncommitted::convert(entry, &copy.views));
-    let Some(entries) = entries.collect::<Option<Vec<_>>>() else {
+    let revision = copy.views.mvcc.revision();
+    let member =
+        EtcdMember::of(copy.identity, &copy.views, HardState::load(&copy.log)?, Some(version));
+    // The database comes first, since the conversion of the entries changes the copy.
+    member.write_state(&copy.views, directory)?;
+    let Some(entries) = uncommitted::convert(&rest, &mut copy.applier)? else {
         // An export has the members at the end of the log.
         copy.apply_all()?;
         let members = &copy.views.cluster().members;
         return Err(refusal::amid_requests(paths, copy.identity.member, members, last, version));
     };
-    let WorkingCopy { identity, views, log, .. } = &copy;
-    let member = EtcdMember::of(*identity, views, HardState::load(log)?, Some(version));
-    EtcdMember { entries, ..member }.write(views, directory)?;
-    Ok((views.mvcc.revision(), last))
+    EtcdMember { entries, ..member }.write_log(directory)?;
+    Ok((revision, last))
 }
 
 /// Every step can be repeated, even after etcd has run.

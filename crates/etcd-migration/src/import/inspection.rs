@@ -1,5 +1,6 @@
 //! Tells whether the directory of an etcd can be imported, while that etcd may run.
 
+use etcd_proto::CHECKSUM_ALARM_ID;
 use rustix::fs::Access;
 
 use crate::database::Database;
@@ -25,6 +26,8 @@ pub struct Inspection {
     pub log_bytes: u64,
     /// The peer URLs at which the others dial this member. Empty if the data do not list it.
     pub peer_urls: Vec<String>,
+    /// Whether the data have the alarm `CORRUPT` that this server raises when the members' checksums differ.
+    pub has_checksum_alarm: bool,
     usage: Usage,
     paths: DataPaths,
 }
@@ -53,12 +56,14 @@ impl Inspection {
             let etcd = EtcdDirectory::read(paths, max_learners, database, wal)?;
             staging::ensure_names_are_free(paths)?;
             let own = etcd.members().get(etcd.identity().member);
+            let alarms = etcd.database.alarms()?;
             Ok(Inspection {
                 cluster_version: etcd.cluster_version().map(str::to_owned),
                 members: etcd.members().len(),
                 database_bytes,
                 log_bytes: etcd.check_entries()?,
                 peer_urls: own.map(|member| member.peer_urls.clone()).unwrap_or_default(),
+                has_checksum_alarm: alarms.iter().any(|it| it.member_id == CHECKSUM_ALARM_ID),
                 usage: Usage::new(&etcd.database, database_bytes)?,
                 paths: paths.clone(),
             })

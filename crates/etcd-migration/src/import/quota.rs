@@ -2,9 +2,7 @@
 
 use std::path::PathBuf;
 
-use etcd_proto::etcdserverpb::{AlarmMember, AlarmType};
-use etcd_storage::Table;
-use prost::Message as _;
+use etcd_proto::etcdserverpb::AlarmType;
 
 use crate::Error;
 use crate::database::Database;
@@ -19,11 +17,7 @@ pub(crate) struct Usage {
 
 impl Usage {
     pub(crate) fn new(database: &Database, bytes: u64) -> Result<Usage, Error> {
-        let mut has_space_alarm = false;
-        for row in database.rows(Table::Alarm) {
-            let alarm = AlarmMember::decode(row?.0);
-            has_space_alarm |= alarm.is_ok_and(|it| it.alarm() == AlarmType::Nospace);
-        }
+        let has_space_alarm = database.alarms()?.iter().any(|it| it.alarm() == AlarmType::Nospace);
         Ok(Usage { database: database.path().to_owned(), bytes, has_space_alarm })
     }
 
