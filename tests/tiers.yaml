@@ -118,9 +118,11 @@
     - "moving::exports::"
     - "moving::guide::"
     - "moving::live::"
+    - "moving::permissions::"
     - "moving::preflight::"
     - "moving::rollback::"
     - "moving::slips::"
+    - "moving::under_load::"
     - "operations::single_member::urls_may_end_in_a_comment_and_give_etcds_member_id"
     - "overload::honest_loads::"
     - "parity::"
@@ -222,8 +224,17 @@
     - "moving::slips::from_etcd_3_4"
     - "moving::slips::from_etcd_3_5"
     - "moving::slips::from_etcd_3_6"
+    - "moving::under_load::with_a_late_host_from_etcd_3_4"
+    - "moving::under_load::with_a_late_host_from_etcd_3_5"
+    - "moving::under_load::with_a_late_host_from_etcd_3_6"
     - "takeover::killed::a_member_of_etcd_3_5"
     - "takeover::killed::a_member_of_etcd_3_6"
+
+- tier: full
+  needs: qemu-user on x86-64
+  probe: test "$(uname -m)" = x86_64 && command -v qemu-x86_64
+  tests:
+    - "processors::"
 
 - tier: full
   needs: npm, which fetches Azurite

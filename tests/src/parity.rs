@@ -3,6 +3,7 @@
 //!
 //! - [`Generator`] generates sequences of [`Operation`]s from a seed.
 //! - [`run`] sends them to pairs of servers, and shrinks each difference to a behaviour script.
+//! - [`Load`] sends them to one cluster whose members come and go, and compares no responses.
 //!
 //! These modules handle what cannot be compared directly:
 //!
@@ -47,6 +48,7 @@ mod pair;
 pub mod generate;
 mod shrink;
 mod run;
+mod load;
 
 pub use call::Call;
 pub use call_result::CallResult;
@@ -54,6 +56,7 @@ pub use caller::Caller;
 pub use counts::Counts;
 pub use difference::Difference;
 pub use generate::{Generator, SEQUENCES_PER_STORE};
+pub use load::{Acknowledged, Load};
 pub use operation::{Operation, Step};
 pub use pair::Counterexample;
 pub use reference::Program;

@@ -11,3 +11,5 @@ mod live;
 mod preflight;
 mod rollback;
 mod slips;
+mod under_load;
+mod permissions;

@@ -29,6 +29,8 @@ use etcd_proto::etcdserverpb::{CompactionRequest, PutRequest};
 use expiry::ShortLease;
 use std::time::Duration;
 
+pub(super) use finish::create_admin;
+
 /// Watch responses are read and compared after this many revisions. A backlog tests more than
 /// single events do, but a larger one would fill a watch stream's queue.
 const MAX_UNSETTLED_REVISIONS: i64 = 8;
@@ -103,7 +105,7 @@ impl Pair {
             servers,
         };
         // The put ensures that there is always an event for `Recorder::probe` to replay.
-        for operation in [initial_put()].into_iter().chain(finish::create_admin()) {
+        for operation in [initial_put()].into_iter().chain(create_admin()) {
             let step = Step { member: 0, caller: Caller::Anonymous, operation };
             pair.run(&step).await.expect("new servers are alike");
         }

@@ -80,7 +80,7 @@ impl Quirks {
     }
 }
 
-fn is_sort_known(range: &RangeRequest) -> bool {
+pub(super) fn is_sort_known(range: &RangeRequest) -> bool {
     SortOrder::try_from(range.sort_order).is_ok() && SortTarget::try_from(range.sort_target).is_ok()
 }
 

@@ -13,7 +13,7 @@ use pb::alarm_request::AlarmAction;
 const AS_ADMIN: (usize, Caller) = (0, Caller::Admin);
 
 /// The operations that create the admin user.
-pub(super) fn create_admin() -> [Operation; 2] {
+pub(crate) fn create_admin() -> [Operation; 2] {
     let (name, role) = (ADMIN.to_owned(), "root".to_owned());
     let password = ADMIN_PASSWORD.to_owned();
     let user = pb::AuthUserAddRequest { name: name.clone(), password, ..Default::default() };
