@@ -6,6 +6,7 @@
 //!   revision, and publishes them to readers once their batch is committed.
 //! * [`Compactor`] removes the records of compacted revisions in the background.
 //! * [`Replica`] writes a copy of another store.
+//! * [`TimeSearch`] decides which revision a time means.
 //!
 //! Records are stored byte for byte as etcd stores them. So hashes equal those of etcd with the
 //! same history, and responses copy stored bytes instead of encoding them again. An index in memory
@@ -18,6 +19,7 @@
 
 mod metrics;
 mod revision;
+mod time_search;
 mod error;
 mod common_prefix;
 mod key_range;
@@ -60,6 +62,7 @@ pub use read::reader::{Reader, States};
 pub use replica::Replica;
 pub use revision::{Kind, Revision};
 pub use store::hash_cache::KeyValueHash;
+pub use time_search::{TimeSearch, UnclearTime};
 pub use writer::Writer;
 pub use writer::write_txn::{
     DeleteOutcome, LeaseChange, Previous, PutArgs, PutOutcome, TxnOutcome, WriteTxn,

@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow;
 
+use etcd_mvcc::{TimeSearch, UnclearTime};
 use etcd_storage::{Storage, TableId};
 
 use crate::Error;
@@ -34,8 +35,34 @@ impl<'s> Authors<'s> {
         Ok(find(&self.row).map(|at| self.row[at].clone()))
     }
 
-    /// The newest revision up to `current` that is known to be no later than `time_micros`. It searches
-    /// from the newest one back, since a corrected clock leaves the times unsorted.
+    /// The revision up to `current` that was the newest at a time; `None` if all known times are later. It
+    /// reads all times, since a corrected clock leaves them unsorted.
+    ///
+    /// # Errors
+    /// The storage fails.
+    pub fn revision_at(
+        &self,
+        time_micros: i64,
+        current: i64,
+    ) -> Result<Result<Option<i64>, UnclearTime>, Error> {
+        let mut search = TimeSearch::new(time_micros);
+        let mut next_micros = None;
+        self.storage.scan(TableId::AUTHORS, &row::key(current)..&[], |key, value| {
+            let row = row::decode(key, value).unwrap_or_default();
+            for known in row.iter().rev().filter(|it| it.revision <= current && it.time_micros > 0)
+            {
+                match next_micros.replace(known.time_micros) {
+                    Some(next) => search.step(known.revision, known.time_micros, next, i64::MAX),
+                    None => search.last(known.revision, known.time_micros),
+                }
+            }
+            ControlFlow::Continue(())
+        })?;
+        Ok(search.finish(next_micros.unwrap_or(i64::MAX), |revision| revision))
+    }
+
+    /// The newest revision up to `current` that is dated no later than `time_micros`. After a wrong clock
+    /// that need not be [the revision at that time](Authors::revision_at).
     ///
     /// # Errors
     /// The storage fails.
