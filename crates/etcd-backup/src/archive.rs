@@ -9,6 +9,7 @@ use tokio::task::spawn_blocking;
 
 use crate::Error;
 use crate::bucket::Bucket;
+use crate::catalog::Catalog;
 use crate::format::block::Block;
 use crate::format::builder::{OBJECT_BYTES, Sealed};
 use crate::format::keys::Keys;
@@ -19,6 +20,8 @@ use crate::format::object::Object;
 const HEADER_BYTES: usize = 8 << 10;
 /// The blocks that are decoded at the same time.
 const DECODED_BLOCKS: usize = 3;
+/// How many damaged objects at the end of a timeline are skipped in search of its last point.
+const MAX_DAMAGED_HEADS: usize = 16;
 
 /// The backups under one URL. It is cheap to clone.
 #[derive(Clone)]
@@ -71,6 +74,19 @@ impl Archive {
             return Ok(object);
         }
         Object::decode(name, self.bucket.get(name, 0..end).await?.0, size)
+    }
+
+    /// The newest header of a timeline that can be read; `None` if it has neither changes nor a base.
+    pub(crate) async fn last_header(&self, catalog: &Catalog) -> Result<Option<Object>, Error> {
+        let names = [catalog.bases(), catalog.changes()].concat();
+        let mut damage = None;
+        for name in names.into_iter().rev().take(MAX_DAMAGED_HEADS) {
+            match self.fetch(name, Extent::Header).await {
+                Err(error) if error.is_damage() => damage = damage.or(Some(error)),
+                header => return header.map(Some),
+            }
+        }
+        damage.map_or(Ok(None), Err)
     }
 
     /// Fetches objects in order, and a few ahead.

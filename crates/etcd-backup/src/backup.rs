@@ -20,13 +20,14 @@ use tokio::time::{sleep, timeout};
 use crate::backoff::Backoff;
 use crate::catalog::Catalog;
 use crate::format::state::{retention_micros, retention_text};
+use crate::read::damage::Damage;
 use crate::read::time_search::{plans_for_time, state_at};
-use crate::read::timeline::{Damage, LISTINGS};
+use crate::read::timeline::LISTINGS;
 use crate::read::{history, range};
 use crate::source::{Consensus, Source, Standalone};
 use crate::status::Status;
 use crate::write::changes::{find_head, upload_changes};
-use crate::write::context::{Context, Schedule};
+use crate::write::context::{Context, Head, Schedule};
 use crate::write::maintenance::Maintenance;
 use crate::{Archive, Error, Timeline, newest, standby};
 
@@ -62,7 +63,7 @@ impl Backup {
         raft: Raft<R>,
     ) -> Backup {
         let consensus: Box<dyn Consensus> = Box::new(raft);
-        Backup::new(archive, schedule, Source { cluster_id, journal, consensus })
+        Backup::new(archive, schedule, Source::new(cluster_id, journal, consensus))
     }
 
     /// The backup of a copy that this process keeps of a cluster.
@@ -73,7 +74,7 @@ impl Backup {
         journal: Journal,
     ) -> Backup {
         let consensus = Box::new(Standalone::default());
-        Backup::new(archive, schedule, Source { cluster_id, journal, consensus })
+        Backup::new(archive, schedule, Source::new(cluster_id, journal, consensus))
     }
 
     fn new(archive: Archive, schedule: Schedule, source: Source) -> Backup {
@@ -191,7 +192,8 @@ impl Backup {
         max_bytes: usize,
     ) -> BoxFuture<'a, Result<ChangesResponse, Error>> {
         Box::pin(async move {
-            let (Context { archive, source, .. }, mut listings) = (&*self.context, 0);
+            let archive = &self.context.archive;
+            let mut listings = 0;
             let _permit = self.readers.acquire().await;
             let mut earlier = self.listing.lock().clone();
             loop {
@@ -199,7 +201,7 @@ impl Backup {
                     catalog
                 } else {
                     listings += 1;
-                    Arc::new(source.find_timeline(archive).await?.catalog)
+                    Arc::new(self.catalog().await?)
                 };
                 match history::page(archive, &catalog, request, max_bytes).await {
                     // Objects never change, so an old listing can only be wrong about what is absent.
@@ -218,7 +220,7 @@ impl Backup {
     /// The revision at a Unix time; `None` if the archive does not know it.
     ///
     /// # Errors
-    /// As [`Backup::history`].
+    /// `UnclearTime`, or as [`Backup::history`].
     pub fn revision_at(&self, time_micros: i64) -> BoxFuture<'_, Result<Option<i64>, Error>> {
         Box::pin(async move {
             let _permit = self.readers.acquire().await;
@@ -237,7 +239,8 @@ impl Backup {
         let timeline = [self.timeline().await?];
         let plan = match plans_for_time(archive, &timeline, time).await {
             Err(Error::NotRestorable(_)) => return timeline[0].check_intact().map(|()| None),
-            plans => plans?[0],
+            Ok((_, Some(found))) => return Ok(Some(found.revision)),
+            plans => plans?.0[0],
         };
         if plan.span.complete_micros < time && plan.span.end.revision < last.revision {
             return Ok(None);
@@ -272,19 +275,40 @@ impl Backup {
         Timeline::load(archive, id, &Damage::new()).await
     }
 
+    async fn catalog(&self) -> Result<Catalog, Error> {
+        let Context { archive, source, .. } = &*self.context;
+        let catalog = source.find_timeline(archive).await?.catalog;
+        if catalog.is_whole() { Ok(catalog) } else { archive.bucket.list(catalog.timeline).await }
+    }
+
     async fn upload(&self) {
         let (context, mut backoff) = (&self.context, Backoff::up_to(MAX_BACKOFF));
         loop {
-            let error = match find_head(context).await.map(watch::Sender::new) {
-                Ok(head) => tokio::select! {
-                    Err(error) = upload_changes(context, &head) => error,
-                    error = Maintenance::new(context, &head).run() => error,
-                },
+            let error = match find_head(context).await {
+                Ok((head, catalog)) => self.upload_after(head, catalog).await,
                 Err(error) => error,
             };
             context.status.set_has_base(false);
             context.status.failed(&error);
             backoff.wait().await;
+        }
+    }
+
+    async fn upload_after(&self, first: Head, catalog: Catalog) -> Error {
+        let Context { archive, source, status, .. } = &*self.context;
+        let is_new = catalog.objects.is_empty();
+        let own = catalog.timeline;
+        let comparing = async {
+            if is_new {
+                newest::warn_of_longer_timeline(archive, source, status, own, first.point()).await;
+            }
+            std::future::pending().await
+        };
+        let head = watch::Sender::new(first);
+        tokio::select! {
+            Err(error) = upload_changes(&self.context, &head) => error,
+            error = Maintenance::new(&self.context, &head, catalog).run() => error,
+            never = comparing => never,
         }
     }
 

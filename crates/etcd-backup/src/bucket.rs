@@ -2,39 +2,37 @@
 
 mod store;
 mod retries;
+mod listing;
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use object_store::list::PaginatedListOptions;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
-use tokio::task::spawn_blocking;
 use url::Url;
 
 use self::retries::{Retries, describe, within};
 use self::store::Store;
 use crate::Error;
-use crate::catalog::{Catalog, ObjectMetadata};
+use crate::error::COLD;
 use crate::format::builder::Sealed;
-use crate::format::name::{Name, TimelineId};
+use crate::format::name::Name;
 
 /// A request fails after this time without a byte of its response.
 const SILENCE: Duration = Duration::from_secs(30);
 /// The progress of an upload cannot be observed, so its timeout grows by the time that its size
 /// takes at this rate.
 const MIN_BYTES_PER_SECOND: usize = 32 << 10;
-/// For a page of a listing, and for a thousand deletions.
+/// For a thousand deletions.
 const BULK_TIMEOUT: Duration = Duration::from_secs(90);
-const MAX_FOREIGN_NAMES: usize = 100;
-/// Every name in an archive begins with this many hex digits.
-const LEADING_DIGITS: usize = 6;
+/// The codes with which S3 and Azure refuse to read an object in an archive tier.
+const COLD_CODES: [&str; 2] = ["InvalidObjectState", "BlobArchived"];
 /// The object with which a member finds out whether it may write.
 const WRITE_CHECK: &str = "write-check";
 const ADVICE: &str =
@@ -88,86 +86,14 @@ impl Bucket {
         Bucket { retries: Some(Retries::new(report).into()), ..self }
     }
 
-    pub(crate) async fn timelines(&self) -> Result<Vec<TimelineId>, Error> {
-        let mut ids = Vec::new();
-        self.visit("", |name, file| {
-            ids.extend(name.parse::<TimelineId>().ok().filter(|_| file.is_none()))
-        })
-        .await?;
-        ids.sort();
-        ids.dedup();
-        Ok(ids)
-    }
-
-    pub(crate) async fn list(&self, timeline: TimelineId) -> Result<Catalog, Error> {
-        let (mut catalog, folder) = (Catalog::new(timeline), timeline.to_string());
-        self.visit(&folder, |name, file| {
-            let text = format!("{folder}/{name}");
-            match Name::parse(&text).zip(file) {
-                Some(object) => catalog.objects.extend([object]),
-                None if catalog.foreign.len() < MAX_FOREIGN_NAMES => catalog.foreign.push(text),
-                None => {}
-            }
-        })
-        .await?;
-        Ok(catalog)
-    }
-
-    /// Passes on the name of all that is directly in `folder`, with the metadata if it is an object.
-    async fn visit(
-        &self,
-        folder: &str,
-        mut visit: impl FnMut(&str, Option<ObjectMetadata>),
-    ) -> Result<(), Error> {
-        let store = match &*self.place {
-            Place::Remote(store) => store,
-            Place::Directory(path, _) => {
-                let path = path.join(folder);
-                let entries = spawn_blocking(move || {
-                    read_directory(&path)
-                        .map_err(|error| Error::Bucket(format!("{}: {error}", path.display())))
-                });
-                entries.await??.into_iter().for_each(|(name, file)| visit(&name, file));
-                return Ok(());
-            }
-        };
-        let folder =
-            String::from_iter(self.path(folder).parts().map(|it| format!("{}/", it.as_ref())));
-        let mut pages = vec![(folder.clone(), None)];
-        while let Some((prefix, page_token)) = pages.pop() {
-            let delimiter = Some("/".into());
-            let options = PaginatedListOptions { delimiter, page_token, ..Default::default() };
-            let start = Some(&*prefix).filter(|it| !it.is_empty());
-            let request =
-                || within(BULK_TIMEOUT, store.client().list_paginated(start, options.clone()));
-            let page = match self.read(request).await {
-                // The library fails a page with a name such as `a//b`. Longer prefixes leave it out.
-                Err(object_store::Error::InvalidPath { .. })
-                    if prefix.len() < folder.len() + LEADING_DIGITS =>
-                {
-                    pages.extend((0..16).rev().map(|digit| (format!("{prefix}{digit:x}"), None)));
-                    continue;
-                }
-                page => page.map_err(failed)?,
-            };
-            let folders = page.result.common_prefixes.iter().map(|path| (path, None));
-            let objects = page.result.objects.iter().map(|object| {
-                let modified_micros = object.last_modified.timestamp_micros();
-                (&object.location, Some(ObjectMetadata { bytes: object.size, modified_micros }))
-            });
-            for (path, file) in folders.chain(objects) {
-                path.as_ref().strip_prefix(&folder).into_iter().for_each(|name| visit(name, file));
-            }
-            pages.extend(page.page_token.map(|token| (prefix, Some(token))));
-        }
-        Ok(())
-    }
-
     /// Returns what an object has of `range`, and its whole size.
     pub(crate) async fn get(&self, name: Name, range: Range<usize>) -> Result<(Bytes, u64), Error> {
         let (path, range) = (self.path(name), range.start as u64..range.end as u64);
         match self.read(|| self.get_once(&path, range.clone())).await {
             Err(object_store::Error::NotFound { .. }) => Err(Error::Missing(name.to_string())),
+            Err(error) if COLD_CODES.iter().any(|code| describe(&error).contains(code)) => {
+                Err(Error::damaged(name, COLD))
+            }
             result => result.map_err(failed),
         }
     }
@@ -276,29 +202,6 @@ impl Bucket {
 
     fn path(&self, name: impl ToString) -> Path {
         self.prefix.parts().chain(Path::from(name.to_string()).parts()).collect()
-    }
-}
-
-/// The library's listing fails on a name with a control character. Blocks.
-fn read_directory(path: &std::path::Path) -> io::Result<Vec<(String, Option<ObjectMetadata>)>> {
-    let mut entries = Vec::new();
-    for entry in unless_missing(std::fs::read_dir(path))?.into_iter().flatten() {
-        let entry = entry?;
-        let name = entry.file_name().to_string_lossy().into_owned();
-        let is_temporary = name.rsplit_once('#').is_some_and(|(_, it)| it.parse::<u64>().is_ok());
-        let Some(metadata) = unless_missing(std::fs::metadata(entry.path()))? else { continue };
-        let modified = metadata.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
-        let file =
-            ObjectMetadata { bytes: metadata.len(), modified_micros: modified.as_micros() as i64 };
-        entries.extend((!is_temporary).then(|| (name, metadata.is_file().then_some(file))));
-    }
-    Ok(entries)
-}
-
-fn unless_missing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
-    match result {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        result => result.map(Some),
     }
 }
 

@@ -7,6 +7,8 @@ use crate::format::name::{Kind, Name, Sequence, TimelineId};
 
 const LISTING_INTERVAL: Duration = Duration::from_secs(5 * 60);
 const OBJECTS_PER_INTERVAL: usize = 5000;
+/// The newest objects stay unmerged, so that the next upload of a deposed leader finds its name taken.
+pub(crate) const UNMERGED_OBJECTS: usize = 16;
 
 /// What a listing has of an object.
 #[derive(Debug, Clone, Copy)]
@@ -20,6 +22,8 @@ pub(crate) struct ObjectMetadata {
 #[derive(Debug, Clone)]
 pub(crate) struct Catalog {
     pub(crate) timeline: TimelineId,
+    /// Nothing is known of the objects before this.
+    pub(crate) from: Sequence,
     pub(crate) objects: BTreeMap<Name, ObjectMetadata>,
     /// The first of the names in its folder that no uploader writes.
     pub(crate) foreign: Vec<String>,
@@ -27,7 +31,24 @@ pub(crate) struct Catalog {
 
 impl Catalog {
     pub(crate) fn new(timeline: TimelineId) -> Catalog {
-        Catalog { timeline, objects: BTreeMap::new(), foreign: Vec::new() }
+        let from = Sequence::default();
+        Catalog { timeline, from, objects: BTreeMap::new(), foreign: Vec::new() }
+    }
+
+    pub(crate) fn is_whole(&self) -> bool {
+        self.from == Sequence::default()
+    }
+
+    /// Replaces the part that a later listing covers.
+    pub(crate) fn update(&mut self, mut later: Catalog) {
+        self.objects.retain(|name, _| name.sequence < later.from);
+        self.objects.append(&mut later.objects);
+        self.from = self.from.min(later.from);
+    }
+
+    /// Where the next listing can begin: at the newest object that may be merged already.
+    pub(crate) fn recent_start(&self) -> Sequence {
+        self.all_changes().rev().nth(UNMERGED_OBJECTS).map_or(self.from, |name| name.sequence)
     }
 
     /// The newest upload that any name refers to.

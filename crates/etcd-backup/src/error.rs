@@ -1,5 +1,8 @@
 //! Errors of the backup.
 
+/// The reason for an object that the bucket gives out only after a request to restore it.
+pub(crate) const COLD: &str = "is in an archive tier of the bucket";
+
 /// An error of reading or writing an archive.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -13,7 +16,7 @@ pub enum Error {
     /// The object with this name does not exist.
     #[error("{0} is missing")]
     Missing(String),
-    /// An object is cut, changed, or not the one that belongs there.
+    /// An object is cut, changed, in an archive tier, or not the one that belongs there.
     #[error("{name} {reason}")]
     Damaged {
         /// The object.
@@ -27,6 +30,9 @@ pub enum Error {
     /// The archive lacks the wanted state. The text says what it has.
     #[error("{0}")]
     NotRestorable(String),
+    /// A wrong clock leaves open which state a time means.
+    #[error(transparent)]
+    UnclearTime(#[from] etcd_mvcc::UnclearTime),
     /// Another process writes to the timeline.
     #[error("another process has written to the timeline")]
     Conflict,
@@ -42,6 +48,10 @@ impl Error {
     /// Whether one object is missing or damaged, so that others may still serve.
     pub fn is_damage(&self) -> bool {
         matches!(self, Error::Missing(_) | Error::Damaged { .. })
+    }
+
+    pub(crate) fn is_cold(&self) -> bool {
+        matches!(self, Error::Damaged { reason: COLD, .. })
     }
 
     /// Whether reading the object again cannot help.

@@ -2,7 +2,7 @@
 //!
 //! - [`Archive`] is a place in a bucket or a directory, with its keys.
 //! - [`Backup`] uploads a journal to it, and reads the history of keys.
-//! - [`Timeline`] says what can be restored, and [`verify`] checks every byte of it.
+//! - [`Timeline`] says what can be restored, and [`verify`] checks every byte of it. [`TimelineEnd`] only says how far it goes.
 //! - [`plans`] chooses the base for a [`Target`], and [`replay`] reads the records that lead there.
 //!
 //! Never in this crate: a proposal, anything that a request of etcd's API waits for, a data directory.
@@ -13,6 +13,7 @@ mod error;
 mod moment;
 mod format;
 mod origin;
+mod authentication;
 mod backoff;
 mod catalog;
 mod losses;
@@ -35,5 +36,6 @@ pub use origin::Origin;
 pub use read::plan::{Plan, Target};
 pub use read::replay::{Sink, plans, replay};
 pub use read::timeline::Timeline;
+pub use read::timeline_end::{TimelineEnd, UnreadableEnd};
 pub use read::verify::verify;
 pub use write::context::Schedule;

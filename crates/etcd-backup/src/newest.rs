@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use etcd_proto::backuppb::Point;
 use tokio::time::sleep;
 
-use crate::read::timeline::Damage;
+use crate::read::damage::Damage;
 use crate::source::Source;
 use crate::status::Status;
 use crate::{Archive, Error, Moment, Timeline, TimelineId, may_share_past, now_micros};
@@ -40,9 +40,10 @@ pub(crate) async fn warn_of_longer_timeline(
     archive: &Archive,
     source: &Source,
     status: &Status,
+    own: TimelineId,
     Point { index, revision, .. }: Point,
 ) {
-    let ends = ends(archive, source, |_| true).await.into_iter().flatten();
+    let ends = ends(archive, source, |id| *id != own).await.into_iter().flatten();
     // A restore raises the revision, so its timeline does not prove that this member lacks data. It
     // counts only if this member is empty.
     let later = ends.filter(|(_, end)| {

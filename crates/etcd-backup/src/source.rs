@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::archive::Extent;
 use crate::catalog::{Catalog, is_changes};
+use crate::format::name::Sequence;
 use crate::format::object::Object;
 use crate::{Archive, Error, TimelineId, now_micros};
 
@@ -24,8 +24,6 @@ const ORIGINAL_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const ORIGINAL_RUNS: &str = "another process answers as this member at its peer URLs, so this one runs on a \
     copy of its data, and backs nothing up: restore those data as a cluster of their own";
-/// How many damaged objects at the end of a timeline are skipped in search of its last point.
-const MAX_DAMAGED_HEADS: usize = 16;
 
 /// What the backup must know of the process that keeps the journal.
 pub(crate) trait Consensus: Send + Sync {
@@ -148,7 +146,7 @@ impl Consensus for Standalone {
 
 /// The timeline of a state.
 pub(crate) struct Found {
-    /// Empty if the archive has none.
+    /// Empty if the archive has none. It may have only the newest objects.
     pub(crate) catalog: Catalog,
     /// The last readable header.
     pub(crate) last: Option<Object>,
@@ -160,9 +158,15 @@ pub(crate) struct Source {
     pub(crate) cluster_id: u64,
     pub(crate) journal: Journal,
     pub(crate) consensus: Box<dyn Consensus>,
+    /// Where the next search begins, in a timeline that was too slow to list whole.
+    recent: Mutex<Option<(TimelineId, Sequence)>>,
 }
 
 impl Source {
+    pub(crate) fn new(cluster_id: u64, journal: Journal, consensus: Box<dyn Consensus>) -> Source {
+        Source { cluster_id, journal, consensus, recent: Mutex::default() }
+    }
+
     pub(crate) async fn find_timeline(&self, archive: &Archive) -> Result<Found, Error> {
         self.consensus.catch_up().await?;
         let owner = self.owner();
@@ -170,8 +174,12 @@ impl Source {
         forks.retain(|id| id.owner == owner);
         let mut after_gap = None;
         for id in forks.iter().rev() {
-            let catalog = archive.bucket.list(*id).await?;
-            let (relation, last) = self.relate(archive, &catalog).await?;
+            let mut catalog = self.list_end(archive, *id).await?;
+            let (mut relation, mut last) = self.relate(archive, &catalog).await?;
+            if last.is_none() && !catalog.is_whole() {
+                catalog = archive.bucket.list(*id).await?;
+                (relation, last) = self.relate(archive, &catalog).await?;
+            }
             let is_last = |it: &Object| is_changes(&it.name) && it.name.sequence == catalog.tail();
             let is_continuable = relation == Relation::Within && last.as_ref().is_some_and(is_last);
             let found = Found { catalog, last, is_continuable };
@@ -197,24 +205,30 @@ impl Source {
         Ok(spawn_blocking(move || journal.last_point()).await??)
     }
 
+    async fn list_end(&self, archive: &Archive, id: TimelineId) -> Result<Catalog, Error> {
+        let known = self.recent.lock().filter(|(timeline, _)| *timeline == id);
+        let from = known.map(|(_, from)| from).unwrap_or_default();
+        let catalog = archive.bucket.list_end(id, from).await?;
+        *self.recent.lock() = (!catalog.is_whole()).then(|| (id, catalog.recent_start()));
+        Ok(catalog)
+    }
+
     /// Compares the last point of a timeline with the journal.
     async fn relate(
         &self,
         archive: &Archive,
         catalog: &Catalog,
     ) -> Result<(Relation, Option<Object>), Error> {
-        let names = [catalog.bases(), catalog.changes()].concat();
-        for name in names.into_iter().rev().take(MAX_DAMAGED_HEADS) {
-            let head = match archive.fetch(name, Extent::Header).await {
-                Err(error) if error.is_damage() => continue,
-                head => head?,
-            };
-            self.consensus.catch_up().await?;
-            let (journal, point) = (self.journal.clone(), head.end_point());
-            let relation = spawn_blocking(move || journal.relate(point)).await??;
-            return Ok((relation, Some(head)));
-        }
-        Ok((if catalog.objects.is_empty() { Relation::Before } else { Relation::Diverged }, None))
+        let last = match archive.last_header(catalog).await {
+            Ok(Some(last)) => last,
+            Err(error) if !error.is_damage() => return Err(error),
+            _ if catalog.objects.is_empty() => return Ok((Relation::Before, None)),
+            _ => return Ok((Relation::Diverged, None)),
+        };
+        self.consensus.catch_up().await?;
+        let journal = self.journal.clone();
+        let point = last.end_point();
+        Ok((spawn_blocking(move || journal.relate(point)).await??, Some(last)))
     }
 
     /// Whether the disk needs the room of replaced files that are still open. May block.

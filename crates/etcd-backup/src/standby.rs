@@ -53,7 +53,9 @@ impl Standby<'_> {
         // A lag from this member's time as the leader must end soon.
         sleep(if status.restorable_until().is_some() { wait.min(UPLOAD_TIME) } else { wait }).await;
         let Found { catalog, last, .. } = source.find_timeline(archive).await?;
-        let end = last.as_ref().filter(|_| catalog.base_for(catalog.tail()).is_some());
+        // If the timeline is too slow to list whole, only the leader looks for the base.
+        let has_base = !catalog.is_whole() || catalog.base_for(catalog.tail()).is_some();
+        let end = last.as_ref().filter(|_| has_base);
         let is_reached = end.is_some_and(|end| end.end_point().revision >= revision);
         if is_reached {
             self.awaited = None;

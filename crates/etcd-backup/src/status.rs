@@ -17,6 +17,8 @@ const MICROS: i64 = 1_000_000;
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// A longer lag is logged.
 const LAG_LIMIT: Duration = Duration::from_secs(60);
+/// Each upload repeats the names of damaged objects.
+const MAX_DAMAGED_OBJECTS: usize = 16;
 
 #[derive(Debug)]
 pub(crate) struct Status {
@@ -195,6 +197,21 @@ impl Status {
     pub(crate) fn report_loss(&self) {
         self.count_gap();
         tracing::error!("objects of the backup archive were deleted: earlier states are lost");
+    }
+
+    /// Counts a damaged object as a gap, unless some leader has done so.
+    pub(crate) fn report_damage(&self, error: &Error) {
+        let Error::Damaged { name, .. } = error else { return };
+        {
+            let known = &mut self.timeline.lock().damaged_objects;
+            if known.contains(name) {
+                return;
+            }
+            known.drain(..known.len().saturating_sub(MAX_DAMAGED_OBJECTS - 1));
+            known.push(name.clone());
+        }
+        self.count_gap();
+        tracing::error!(%error, "an object of the backup archive is damaged: some states are lost");
     }
 
     pub(crate) fn count_gap(&self) {

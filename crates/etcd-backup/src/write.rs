@@ -2,6 +2,7 @@
 
 pub(crate) mod context;
 pub(crate) mod retention;
+mod inventory;
 mod rehearsal;
 pub(crate) mod changes;
 pub(crate) mod base;

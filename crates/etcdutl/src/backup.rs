@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use etcd_backup::{Archive, Moment, Schedule, Target, Timeline, TimelineId};
+use etcd_backup::{Archive, Moment, Schedule, Target, Timeline, TimelineEnd, TimelineId};
 use etcd_cli::{Failure, Format, ParsedArgs, print_error, shell_word, size, time};
 use etcd_follow::{RestoreOptions, RestoreOutput, Restored};
 use indicatif::ProgressBar;
@@ -12,6 +12,9 @@ use serde_json::{Value, json};
 use crate::past::Past;
 use crate::report::Recovered;
 use crate::{arguments, follow};
+
+/// The value of `--timeline` with which `verify` leaves out ended timelines.
+const LIVE: &str = "live";
 
 /// Says what an archive can restore.
 pub(crate) fn describe(parsed: &ParsedArgs) -> Result<String, Failure> {
@@ -26,7 +29,11 @@ pub(crate) fn timelines(url: &str, limit: Duration) -> Result<Vec<Timeline>, Fai
     let archive = with_retries(Archive::open(url, None).map_err(Failure::bad_arguments)?);
     let describing =
         async { tokio::time::timeout(limit, Timeline::describe(&archive, None)).await };
-    block_on(describing)?.map_err(Failure::error)
+    let timelines = block_on(describing)?.map_err(Failure::error)?;
+    for timeline in timelines.iter().filter(|it| it.end().is_none()) {
+        print_error(&format!("{timeline}\n"));
+    }
+    Ok(timelines)
 }
 
 /// A timeline as it is after all its objects were read.
@@ -44,14 +51,20 @@ pub(crate) fn verified(
 
 /// Reads a whole archive, and fails if it has a problem.
 pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
-    let (archive, only, is_json) = (open(parsed)?, timeline(parsed)?, is_json(parsed)?);
+    let archive = open(parsed)?;
+    let wants_live = parsed.text("timeline") == LIVE;
+    let only = if wants_live { None } else { timeline(parsed)? };
+    let is_json = is_json(parsed)?;
     if parsed.is_set("max-age") && parsed.time_limit("max-age").is_none() {
         return Err(Failure::bad_arguments("--max-age must be positive, such as 10m"));
     }
     let archive = with_retries(archive);
     let mut failures = Vec::new();
     let timelines = block_on(async {
-        let mut timelines = Timeline::describe(&archive, only).await?;
+        let mut timelines = match wants_live {
+            true => live_timelines(&archive).await?,
+            false => Timeline::describe(&archive, only).await?,
+        };
         // Check the age first, because the verification takes long and would add to it.
         let newest = timelines.iter().max_by_key(|timeline| timeline.complete_micros);
         if let Some((timeline, max_age)) = newest.zip(parsed.time_limit("max-age")) {
@@ -77,6 +90,28 @@ pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
     // The exit status tells of the problems even if stdout is closed.
     let _ = std::io::Write::write_all(&mut std::io::stdout(), report.as_bytes());
     Err(Failure::error(failures.join("; ")))
+}
+
+/// The timeline that was written last, and any other that a cluster still writes. Of the rest, only the last
+/// upload is read.
+async fn live_timelines(archive: &Archive) -> Result<Vec<Timeline>, etcd_backup::Error> {
+    let (mut ends, _) = TimelineEnd::all(archive).await?;
+    let newest = ends.iter().map(|it| it.complete_micros).max();
+    ends.retain(|it| it.is_live() || Some(it.complete_micros) == newest);
+    if ends.is_empty() {
+        // This says what is wrong.
+        return Timeline::describe(archive, None).await;
+    }
+    let mut timelines = Vec::new();
+    for end in &ends {
+        let is_succeeded = |it: &TimelineEnd| {
+            it.cluster_id == end.cluster_id && it.complete_micros > end.complete_micros
+        };
+        if !ends.iter().any(is_succeeded) {
+            timelines.extend(Timeline::describe(archive, Some(end.id)).await?);
+        }
+    }
+    Ok(timelines)
 }
 
 /// Restores a state of an archive.

@@ -197,7 +197,12 @@ const BACKUP: Command<Task> = Command {
                     "0s",
                     "Also fail if the backup lacks more than this time, has a new gap, or is about to shrink",
                 ),
-                TIMELINE,
+                Flag::new(
+                    "timeline",
+                    Kind::Text,
+                    "",
+                    "The only timeline to read; 'live' leaves out those that have ended",
+                ),
             ],
             ..Command::EMPTY
         },

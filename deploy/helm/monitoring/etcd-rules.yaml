@@ -308,7 +308,7 @@ groups:
           severity: warning
         annotations:
           summary: 'The backup of {{ $labels.instance }} has a new gap'
-          description: 'Uploads have failed for too long, or objects were deleted. The states in the gap cannot be restored.'
+          description: 'Uploads have failed for too long, or objects were deleted or damaged. The states in the gap cannot be restored.'
           runbook_url: 'deploy/manual/continuous-backup.md#when-the-bucket-fails'
       - alert: EtcdBackupHasOldGap
         expr: 'time() - (etcd_backup_gap_timestamp_seconds > 0) >= 86400'

@@ -73,3 +73,29 @@ fn a_lost_directory_is_reported_and_an_empty_one_is_filled_again() {
     assert_eq!(setup.metric("etcd_backup_gaps_total"), 1.0);
     assert_fails(setup.archive.run(&["verify", "--max-age=1h"]), &["has a gap"]);
 }
+
+#[test]
+fn damage_that_a_merge_meets_is_a_gap_which_counts_once() {
+    let mut setup = Setup::start(1);
+    let revision = setup.upload(3);
+    let damaged = setup.objects("changes").pop().expect("an object");
+    let whole = fs::read(&damaged).expect("a file");
+    let (last, cut) = whole.split_last().expect("some bytes");
+    fs::write(&damaged, [cut, &[!last]].concat()).expect("a file");
+    eventually("a gap", || {
+        setup.upload(10);
+        (setup.metric("etcd_backup_gap_timestamp_seconds") > 0.0).then_some(())
+    });
+    setup.archive.wait_for(setup.upload(1));
+    assert_eq!(setup.archive.ranges()[0].1, 1..=revision - 1);
+    let described = setup.archive.run(&["describe"]).expect("a timeline");
+    assert!(described.contains(&format!("{} was changed", name(&damaged))), "{described}");
+
+    setup.member().kill();
+    setup.cluster.start_all();
+    setup.member().process().wait_for_line("could not merge");
+    let last = setup.upload(1);
+    assert_eq!(setup.metric("etcd_backup_gaps_total"), 0.0);
+    fs::write(&damaged, whole).expect("a file");
+    assert_eq!(setup.archive.ranges()[0].1, 1..=last);
+}

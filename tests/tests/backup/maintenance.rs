@@ -78,15 +78,16 @@ fn a_wrong_clock_expires_nothing_and_leaves_right_times_restorable() {
     let clock = preload::install(&mut setup.cluster, None).remove(0);
     setup.cluster.start_all();
     setup.archive.wait_for(1);
-    let mut moments = vec![(setup.upload(1), now())];
+    // Only a later write with a right time shows that none with a wrong one came before the moment.
+    let moment = || ((setup.upload(1), now()), setup.upload(1)).0;
+    let mut moments = vec![moment()];
     let offsets = [YEAR_SECONDS, 0, -YEAR_SECONDS, 0, -7200, 0, 7200, 0];
     for (bases, offset) in [2, 3, 4, 5, 6, 6, 6, 7].into_iter().zip(offsets) {
         clock.set_offset(offset);
         setup.upload(1);
         eventually("a base", || (setup.objects("total").len() >= bases).then_some(()));
-        moments.extend(Some((setup.upload(1), now())).filter(|_| offset == 0));
+        moments.extend((offset == 0).then(moment));
     }
-    setup.upload(1);
     for (revision, time) in moments {
         let output = setup.archive.run(&["restore", "--dry-run", "--to-time", &time]);
         assert!(output.expect("a state").contains(&format!("restore revision {revision} ")));

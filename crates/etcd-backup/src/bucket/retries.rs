@@ -4,13 +4,18 @@ use std::error::Error as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use object_store::Result;
+use tokio::time::timeout;
 
 use crate::backoff::Backoff;
 
 /// How long one read may fail before a reader gives up.
 const RETRY_TIME: Duration = Duration::from_secs(10 * 60);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
+/// How long a slow request is awaited before each further attempt. The sum is about a day.
+const PATIENCE_SECONDS: [u64; 6] = [90, 270, 810, 2430, 7290, 75_000];
 const SILENCE: &str = "no answer for";
 /// The library has no public type for a status.
 const STATUS: &str = "status code: ";
@@ -61,10 +66,33 @@ impl Retries {
 }
 
 pub(super) async fn within<T>(limit: Duration, step: impl Future<Output = Result<T>>) -> Result<T> {
-    tokio::time::timeout(limit, step).await.unwrap_or_else(|_| {
-        let source = format!("{SILENCE} {} s", limit.as_secs()).into();
-        Err(object_store::Error::Generic { store: "bucket", source })
-    })
+    timeout(limit, step).await.unwrap_or_else(|_| Err(no_answer(limit.as_secs())))
+}
+
+/// Waits for a request that the server may take long to answer, while `probe` shows that it works. The
+/// connection may have died unnoticed, so further attempts run beside the first, and any answer counts.
+pub(super) async fn patiently<T, U, A, P>(
+    attempt: impl Fn() -> A,
+    probe: impl Fn() -> P,
+) -> Result<T>
+where
+    A: Future<Output = Result<T>>,
+    P: Future<Output = Result<U>>,
+{
+    let mut attempts = FuturesUnordered::new();
+    for seconds in PATIENCE_SECONDS {
+        attempts.push(attempt());
+        if let Ok(Some(answer)) = timeout(Duration::from_secs(seconds), attempts.next()).await {
+            return answer;
+        }
+        probe().await?;
+    }
+    Err(no_answer(PATIENCE_SECONDS.iter().sum()))
+}
+
+fn no_answer(seconds: u64) -> object_store::Error {
+    let source = format!("{SILENCE} {seconds} s").into();
+    object_store::Error::Generic { store: "bucket", source }
 }
 
 /// Adds the root cause, such as a refused connection, which the library's text leaves out.
@@ -78,4 +106,36 @@ pub(super) fn describe(error: &object_store::Error) -> String {
         text += ": name the file of a private CA in AWS_CA_BUNDLE or SSL_CERT_FILE";
     }
     text.replace(char::is_control, " ")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use tokio::time::sleep;
+
+    use super::*;
+
+    /// The seconds until the outcome, if the attempts take these seconds.
+    async fn outcome(attempts: &[u64], is_up: bool) -> (bool, u64) {
+        let started = tokio::time::Instant::now();
+        let count = Cell::new(0);
+        let attempt = || {
+            let seconds = attempts.get(count.replace(count.get() + 1)).copied();
+            async move {
+                sleep(Duration::from_secs(seconds.unwrap_or(1_000_000))).await;
+                Ok(())
+            }
+        };
+        let probe = || std::future::ready(if is_up { Ok(()) } else { Err(no_answer(0)) });
+        (patiently(attempt, probe).await.is_ok(), started.elapsed().as_secs())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_answer_is_awaited_and_a_dead_connection_or_server_is_not() {
+        assert_eq!(outcome(&[3000; 6], true).await, (true, 3000));
+        assert_eq!(outcome(&[1_000_000, 1], true).await, (true, 91));
+        assert_eq!(outcome(&[], false).await, (false, 90));
+        assert_eq!(outcome(&[], true).await, (false, 85_890));
+    }
 }

@@ -112,13 +112,18 @@ impl Name {
 
 impl fmt::Display for Name {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Sequence { chain, number } = self.sequence;
-        write!(formatter, "{}/{chain:06}-{number:012}-", self.timeline)?;
+        write!(formatter, "{}/{}-", self.timeline, self.sequence)?;
         match self.kind {
             Kind::Changes { uploads } => write!(formatter, "changes-{uploads:06}"),
             Kind::Part { base, number } => write!(formatter, "base-{base:08x}-part-{number:06}"),
             Kind::Manifest { base, parts } => write!(formatter, "base-{base:08x}-total-{parts:06}"),
         }
+    }
+}
+
+impl fmt::Display for Sequence {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{:06}-{:012}", self.chain, self.number)
     }
 }
 

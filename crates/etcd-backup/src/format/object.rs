@@ -86,6 +86,14 @@ impl Object {
         if self.start() == previous { Ok(()) } else { Err(Error::damaged(self.name, reason)) }
     }
 
+    /// Checks all bytes of a whole object. That needs no key.
+    pub(crate) fn check_sums(&self) -> Result<(), Error> {
+        let is_whole = self.header.sections.iter().enumerate().all(|(number, section)| {
+            crc32c::crc32c(self.bytes.get(self.place(number)).unwrap_or_default()) == section.crc32c
+        });
+        if is_whole { Ok(()) } else { Err(Error::damaged(self.name, CHANGED)) }
+    }
+
     pub(crate) fn start(&self) -> ChainEnd {
         self.header.start.unwrap_or_default()
     }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::now_micros;
+
 /// An idle cluster makes an upload without records after this time.
 pub(crate) const HEARTBEAT_MICROS: i64 = 60_000_000;
 pub(crate) const DAY_MICROS: i64 = 24 * 3600 * 1_000_000;
@@ -10,7 +12,8 @@ pub(crate) const DAY_MICROS: i64 = 24 * 3600 * 1_000_000;
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct TimelineState {
     /// The chain has every command that was acknowledged before this time. It is set in a
-    /// heartbeat, and repeated by following uploads that only change this state.
+    /// heartbeat, and repeated by following uploads that only change this state, and by the manifest of a
+    /// base that follows no newer change.
     #[prost(int64, tag = "8")]
     pub(crate) complete_micros: i64,
     /// The retention that is in force, as [`retention_micros`] gives it.
@@ -43,6 +46,12 @@ pub(crate) struct TimelineState {
     /// The uploader's running checksum, at the end of this upload or later; empty if it had none.
     #[prost(bytes = "vec", tag = "18")]
     pub(crate) checksum: Vec<u8>,
+    /// The names of the newest objects that a leader has found damaged. They may be whole again.
+    #[prost(string, repeated, tag = "19")]
+    pub(crate) damaged_objects: Vec<String>,
+    /// Whether authentication is on, at the end of this upload or later.
+    #[prost(bool, tag = "20")]
+    pub(crate) has_authentication: bool,
 }
 
 impl TimelineState {
@@ -57,11 +66,21 @@ impl TimelineState {
         }
     }
 
+    /// A new base is due after this time.
+    pub(crate) fn max_base_age_micros(&self) -> i64 {
+        DAY_MICROS.min(if self.is_recorded() { self.retention_micros / 2 } else { i64::MAX })
+    }
+
     /// When the shorter retention comes into force.
     pub(crate) fn shortening_micros(&self) -> Option<i64> {
         (self.shorter_retention_micros != 0)
             .then(|| self.shorter_since_micros.saturating_add(DAY_MICROS))
     }
+}
+
+/// Whether a cluster that has confirmed this time still uploads, by this machine's clock.
+pub(crate) fn is_recent(complete_micros: i64) -> bool {
+    now_micros().abs_diff(complete_micros) < HEARTBEAT_MICROS.unsigned_abs() * 3 / 2
 }
 
 /// Zero means for ever, and so becomes the largest number.

@@ -8,6 +8,9 @@ use crate::format::name::Name;
 use crate::read::timeline::Span;
 use crate::{Error, Moment, Timeline};
 
+pub(super) const NOT_RESTORABLE: &str =
+    "this state cannot be restored: choose one with --to-revision or --to-time";
+
 /// The state to restore.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -44,17 +47,15 @@ impl<'t> Plan<'t> {
             _ => target == Target::Latest,
         };
         // The newest timeline may be that of an empty cluster, which started after the disaster.
+        let may_have_it = |it: &Timeline| it.is_withheld && it.id != plans[0].timeline.id;
         let is_ambiguous = plans.iter().any(|it| it.timeline.id != plans[0].timeline.id)
-            || timelines.len() > 1 && means_the_end;
-        if is_ambiguous || plans.is_empty() {
-            let advice = match is_ambiguous {
-                true => "the archive has several timelines: choose one with --timeline",
-                false => {
-                    "this state cannot be restored: choose one with --to-revision or --to-time"
-                }
-            };
-            let listed = String::from_iter(timelines.iter().map(|it| format!("\n{it}")));
-            return Err(Error::NotRestorable(format!("{advice}{listed}")));
+            || timelines.len() > 1 && means_the_end
+            || !plans.is_empty() && timelines.iter().any(may_have_it);
+        if is_ambiguous {
+            let advice = "the archive has several timelines: choose one with --timeline";
+            return Err(refusal(advice, timelines));
+        } else if plans.is_empty() {
+            return Err(refusal(NOT_RESTORABLE, timelines));
         }
         if !plans.iter().all(Plan::is_doubtful) {
             plans.retain(|plan| !plan.is_doubtful());
@@ -91,10 +92,8 @@ impl<'t> Plan<'t> {
 
     /// Fails if the backup may have ended before the wanted time.
     pub(crate) fn check_complete(&self) -> Result<(), Error> {
-        let Span { end, complete_micros, clock_resets, end_clock_resets, .. } = self.span;
-        // After a clock was set back, the last time says nothing about earlier ones.
-        let is_beyond = |time| time > complete_micros && clock_resets == end_clock_resets;
-        if !matches!(self.target, Target::Time(time) if is_beyond(time)) {
+        let Span { end, complete_micros, .. } = self.span;
+        if !matches!(self.target, Target::Time(time) if time > complete_micros) {
             return Ok(());
         }
         Err(Error::NotRestorable(format!(
@@ -112,12 +111,19 @@ impl<'t> Plan<'t> {
     }
 }
 
+pub(super) fn refusal(advice: &str, timelines: &[Timeline]) -> Error {
+    let listed = String::from_iter(timelines.iter().map(|it| format!("\n{it}")));
+    Error::NotRestorable(format!("{advice}{listed}"))
+}
+
 fn reaches(span: &Span, target: Target) -> bool {
     let Span { start, end, is_current, complete_micros, .. } = *span;
     match target {
         Target::Latest => is_current,
         Target::Revision(revision) => (start.revision..=end.revision).contains(&revision),
         Target::Index(index) => (start.index..=end.index).contains(&index),
+        // After a clock was set back, the first and the last time say nothing about those between.
+        Target::Time(_) if span.clock_resets != span.end_clock_resets => true,
         // For a later time, [`Plan::check_complete`] says how far the timeline goes.
         Target::Time(time) => start.time_micros <= time && (time <= complete_micros || is_current),
     }

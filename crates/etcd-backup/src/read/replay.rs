@@ -8,10 +8,9 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use crate::archive::Extent;
 use crate::format::name::{Name, Sequence};
 use crate::format::object::Object;
-use crate::moment::is_clock_set_back;
 use crate::read::time_search::plans_for_time;
 use crate::read::timeline::LISTINGS;
-use crate::{Archive, Error, Moment, Plan, Target, Timeline};
+use crate::{Archive, Error, Moment, Plan, Target, Timeline, authentication};
 
 /// Takes the records of a restore: those of the base, and then the changes in their order.
 pub trait Sink {
@@ -20,19 +19,42 @@ pub trait Sink {
 
     /// Called for each object with its stored size, before its records.
     fn fetched(&mut self, _bytes: u64) {}
+
+    /// Called at the end if authentication is off in the restored state, and on in the timeline's latest.
+    fn loses_authentication(&mut self) {}
+}
+
+/// Passes records on, and notes whether they leave authentication on.
+struct Watched<'s, S> {
+    sink: &'s mut S,
+    has_authentication: bool,
+}
+
+impl<S: Sink> Sink for Watched<'_, S> {
+    fn record(&mut self, record: &Record, value: &[u8]) -> Result<(), Error> {
+        if let Some(is_on) = authentication::switch(record, value) {
+            self.has_authentication = is_on;
+        }
+        self.sink.record(record, value)
+    }
+
+    fn fetched(&mut self, bytes: u64) {
+        self.sink.fetched(bytes);
+    }
 }
 
 /// Returns all ways to `target`, the shortest first. The others serve if its base is damaged.
 ///
 /// # Errors
-/// `NotRestorable` if no timeline has the target, or more than one may be meant.
+/// `NotRestorable` if no timeline has the target, or more than one may be meant. `UnclearTime` if a
+/// wrong clock has passed the time twice, or has skipped it.
 pub async fn plans<'t>(
     archive: &Archive,
     timelines: &'t [Timeline],
     target: Target,
 ) -> Result<Vec<Plan<'t>>, Error> {
     let plans = match target {
-        Target::Time(time) => plans_for_time(archive, timelines, time).await?,
+        Target::Time(time) => plans_for_time(archive, timelines, time).await?.0,
         _ => Plan::all(timelines, target)?,
     };
     plans[0].check_complete().map(|()| plans)
@@ -48,6 +70,15 @@ pub async fn replay(
     plan: Plan<'_>,
     sink: &mut impl Sink,
 ) -> Result<Moment, Error> {
+    let mut watched = Watched { sink, has_authentication: false };
+    let reached = read(archive, plan, &mut watched).await?;
+    if plan.timeline.state.has_authentication && !watched.has_authentication {
+        watched.sink.loses_authentication();
+    }
+    Ok(reached)
+}
+
+async fn read(archive: &Archive, plan: Plan<'_>, sink: &mut impl Sink) -> Result<Moment, Error> {
     let mut parts = archive.fetch_all(plan.span.manifest.parts().collect(), Extent::Whole);
     while let Some(part) = parts.try_next().await? {
         sink.fetched(part.bytes.len() as u64);
@@ -150,13 +181,9 @@ impl Changes<'_> {
     }
 
     fn is_beyond_target(&self, record: &Record) -> bool {
-        let is_late = |wanted| {
-            let time = record.time_micros;
-            time > wanted || is_clock_set_back(self.reached.time_micros, time)
-        };
         record.index > self.plan.span.end.index
             || self.has_revision()
             || matches!(self.plan.target, Target::Index(wanted) if record.index > wanted)
-            || matches!(self.plan.target, Target::Time(wanted) if is_late(wanted))
+            || matches!(self.plan.target, Target::Time(wanted) if record.time_micros > wanted)
     }
 }

@@ -11,7 +11,7 @@ use prost::Message as _;
 
 use crate::format::builder::ObjectBuilder;
 use crate::format::name::Name;
-use crate::read::timeline::Damage;
+use crate::read::damage::Damage;
 use crate::read::{history, range};
 use crate::{Archive, Error, Timeline};
 

@@ -1,37 +1,40 @@
 //! Finds the state at a time from a few headers and the records of one object. It reads no value.
 
-use std::collections::BTreeMap;
+use std::slice;
 
 use etcd_proto::backuppb::Record;
 use tokio::task::spawn_blocking;
 
 use crate::archive::Extent;
 use crate::format::object::Object;
-use crate::moment::is_clock_set_back;
+use crate::read::plan::{NOT_RESTORABLE, refusal};
+use crate::read::wrong_clocks;
 use crate::{Archive, Error, Moment, Plan, Target, Timeline};
 
-/// The plans for a time, even if the timeline ends before it.
+/// The plans for a time, even if the timeline ends before it. If a wrong clock has made it look for the
+/// state already, it returns that too, and the plans lead to its index.
 pub(crate) async fn plans_for_time<'t>(
     archive: &Archive,
     timelines: &'t [Timeline],
     time: i64,
-) -> Result<Vec<Plan<'t>>, Error> {
+) -> Result<(Vec<Plan<'t>>, Option<Moment>), Error> {
     let mut plans = Plan::all(timelines, Target::Time(time))?;
-    // If the clock was set back, a time can occur in several periods. Choose the period with the
-    // state that is closest to it.
-    let period = |plan: &Plan<'_>| (plan.span.last.chain, plan.span.clock_resets);
-    let shortest = BTreeMap::from_iter(plans.iter().rev().map(|plan| (period(plan), *plan)));
-    if shortest.len() > 1 {
-        let mut closest = None;
-        for (period, plan) in shortest {
-            closest = closest.max(Some((state_at(archive, plan, time).await?.time_micros, period)));
-        }
-        plans.retain(|plan| closest.is_some_and(|(_, it)| it == period(plan)));
+    let timeline = plans[0].timeline;
+    if !wrong_clocks::has_signs(timeline) {
+        return Ok((plans, None));
     }
-    Ok(plans)
+    let unknown = || refusal(NOT_RESTORABLE, timelines);
+    let (span, found) = wrong_clocks::search(archive, timeline, time).await?.ok_or_else(unknown)?;
+    if found.index == span.end.index && time > span.complete_micros {
+        plans.retain(|plan| plan.span.is_current && plan.span.last == span.last);
+        return if plans.is_empty() { Err(unknown()) } else { Ok((plans, None)) };
+    }
+    let mut plans = Plan::all(slice::from_ref(timeline), Target::Index(found.index))?;
+    plans.sort_by_key(|plan| plan.span.last.chain != span.last.chain);
+    Ok((plans, Some(found)))
 }
 
-/// The last state of a plan that is not later than `time`.
+/// The last state of a plan that is not later than `time`. Its times must not run backwards.
 pub(crate) async fn state_at(
     archive: &Archive,
     plan: Plan<'_>,
@@ -43,7 +46,7 @@ pub(crate) async fn state_at(
         let middle = low.midpoint(high);
         let object = archive.fetch(names[middle], Extent::Header).await?;
         let end = object.end_point();
-        if object.end().clock_resets == plan.span.clock_resets && end.time_micros <= time {
+        if end.time_micros <= time {
             low = middle + 1;
             reached = if end.index > reached.index { Moment::of(end) } else { reached };
         } else {
@@ -76,7 +79,7 @@ fn advance(
         let commands =
             object.records(&cipher, block, |it| it.ends_command && it.index > base_index)?;
         for (Record { revision, time_micros, index, .. }, _) in commands {
-            if time_micros > time || is_clock_set_back(reached.time_micros, time_micros) {
+            if time_micros > time {
                 return Ok((reached, true));
             }
             reached = Moment { revision, time_micros, index };

@@ -12,13 +12,15 @@ use crate::archive::Extent;
 use crate::catalog::{Catalog, following, unbroken};
 use crate::format::name::{Name, Sequence, TimelineId};
 use crate::format::object::Object;
-use crate::format::state::{DAY_MICROS, HEARTBEAT_MICROS, TimelineState, retention_text};
+use crate::format::state::{DAY_MICROS, TimelineState, is_recent, retention_text};
+use crate::read::damage::Damage;
 use crate::{Archive, Error, Moment, Origin, now_micros};
 
 /// How often a reader lists a timeline before it believes that an object is missing: the uploader may
 /// just have merged it.
 pub(crate) const LISTINGS: usize = 3;
-const LIVE_MICROS: u64 = HEARTBEAT_MICROS.unsigned_abs() * 3 / 2;
+/// With more damaged objects than this, reading all headers is quicker than looking for the whole ones.
+const FEW_DAMAGED: usize = 32;
 
 /// What an archive has of one past of one cluster.
 #[derive(Debug)]
@@ -49,9 +51,14 @@ pub struct Timeline {
     /// `--force-new-cluster`.
     pub has_successor: bool,
     /// The state that the last upload has recorded.
-    state: TimelineState,
+    pub(crate) state: TimelineState,
     /// Whether an object is missing or damaged.
     has_damage: bool,
+    /// Whether the bucket keeps back objects that it may well have whole, so that states may lie
+    /// outside of the ranges.
+    pub(crate) is_withheld: bool,
+    /// Whether a merge or a base during the listing may explain a problem.
+    may_have_changed: bool,
     pub(crate) spans: Vec<Span>,
     /// Without the damaged objects.
     pub(crate) catalog: Catalog,
@@ -74,24 +81,33 @@ pub(crate) struct Span {
     pub(crate) is_current: bool,
 }
 
-/// The objects that cannot be used, each with the reason.
-pub(crate) type Damage = BTreeMap<Name, String>;
-
 impl Timeline {
     /// Describes one timeline of an archive or all, from their listings and a few headers. That needs
-    /// no key.
+    /// no key. A timeline that cannot be read has that as its problem.
     ///
     /// # Errors
-    /// `Bucket`, or `NotRestorable` if there is no such timeline.
+    /// `Bucket` if none can be read, or `NotRestorable` if there is no such timeline.
     pub async fn describe(
         archive: &Archive,
         only: Option<TimelineId>,
     ) -> Result<Vec<Timeline>, Error> {
         let mut timelines = Vec::new();
+        let mut failures = Vec::new();
         for id in if let Some(id) = only { vec![id] } else { archive.bucket.timelines().await? } {
-            timelines.push(Timeline::load(archive, id, &Damage::new()).await?);
+            match Timeline::load(archive, id, &Damage::new()).await {
+                Ok(timeline) => timelines.extend((timeline.objects > 0).then_some(timeline)),
+                Err(error) => failures.push((id, error)),
+            }
         }
-        timelines.retain(|timeline| timeline.objects > 0);
+        let has_readable = !timelines.is_empty();
+        for (id, error) in failures {
+            if !has_readable {
+                return Err(error);
+            }
+            let problems = vec![format!("it cannot be read: {error}")];
+            let unknown = Timeline::listed(Catalog::new(id));
+            timelines.push(Timeline { problems, has_damage: true, is_withheld: true, ..unknown });
+        }
         timelines.sort_by_key(|it| it.ranges.last().map(|(_, end)| end.time_micros));
         let ends = Vec::from_iter(timelines.iter().map(|it| (it.cluster_id, it.complete_micros)));
         for timeline in &mut timelines {
@@ -113,7 +129,7 @@ impl Timeline {
     ) -> Result<Timeline, Error> {
         for _ in 1..LISTINGS {
             let timeline = Timeline::load_once(archive, id, damage.clone()).await?;
-            if timeline.problems.is_empty() {
+            if !timeline.may_have_changed {
                 return Ok(timeline);
             }
         }
@@ -122,7 +138,7 @@ impl Timeline {
 
     /// Whether a cluster has written to it just now, by this machine's clock.
     pub fn is_live(&self) -> bool {
-        now_micros().abs_diff(self.complete_micros) < LIVE_MICROS
+        is_recent(self.complete_micros)
     }
 
     /// The newest state that it can restore.
@@ -174,18 +190,43 @@ impl Timeline {
         mut damage: Damage,
     ) -> Result<Timeline, Error> {
         let catalog = archive.bucket.list(id).await?;
-        let (tail, mut unfinished) = (catalog.tail(), catalog.unfinished_parts());
+        let mut timeline = Timeline::read(archive, catalog.clone(), &mut damage).await?;
+        let known = damage.count();
+        // Only a reader of all bytes sees what the leader has found.
+        for name in timeline.state.damaged_objects.iter().filter_map(|it| Name::parse(it)) {
+            if timeline.catalog.objects.contains_key(&name) {
+                match archive.fetch(name, Extent::Whole).await.and_then(|it| it.check_sums()) {
+                    Err(error) if error.is_damage() => damage.add(name, &error),
+                    checked => checked?,
+                }
+            }
+        }
+        if damage.count() > known {
+            // The spans stay, since a restore can still read such an object up to its damage.
+            let Timeline { ranges, problems, .. } =
+                Timeline::read(archive, catalog, &mut damage).await?;
+            timeline = Timeline { ranges, problems, has_damage: true, ..timeline };
+        }
+        Ok(timeline)
+    }
+
+    /// What the names alone tell.
+    fn listed(catalog: Catalog) -> Timeline {
+        let mut unfinished = catalog.unfinished_parts();
         unfinished.dedup_by_key(|part| part.sequence);
         let missing = catalog.missing_objects();
-        let mut timeline = Timeline {
-            id,
+        let problems = listed_problems(&catalog, &missing);
+        Timeline {
+            id: catalog.timeline,
             cluster_id: 0,
             ranges: Vec::new(),
             objects: catalog.objects.len(),
             bytes: catalog.objects.values().map(|object| object.bytes).sum(),
             key_ids: BTreeSet::new(),
-            problems: listed_problems(&catalog, &missing),
+            may_have_changed: problems.len() > catalog.foreign.len(),
+            problems,
             has_damage: !missing.is_empty(),
+            is_withheld: false,
             unfinished_bases: unfinished.iter().map(Name::to_string).collect(),
             origin: None,
             complete_micros: 0,
@@ -193,10 +234,21 @@ impl Timeline {
             state: TimelineState::default(),
             spans: Vec::new(),
             catalog,
-        };
-        let headers = timeline.read_headers(archive, &mut damage).await?;
-        timeline.has_damage |= !damage.is_empty();
-        timeline.problems.extend(damage.into_values());
+        }
+    }
+
+    async fn read(
+        archive: &Archive,
+        catalog: Catalog,
+        damage: &mut Damage,
+    ) -> Result<Timeline, Error> {
+        let tail = catalog.tail();
+        let mut timeline = Timeline::listed(catalog);
+        let headers = timeline.read_headers(archive, damage).await?;
+        timeline.has_damage |= damage.count() > 0;
+        timeline.is_withheld = damage.has_cold();
+        timeline.may_have_changed |= damage.has_vanished;
+        timeline.problems.extend(damage.problems());
         let changes = timeline.catalog.changes();
         for manifest in timeline.catalog.bases() {
             let last = following(&changes, manifest.sequence).last().unwrap_or(&manifest);
@@ -230,12 +282,16 @@ impl Timeline {
                 Moment::of(span.end)
             )
         }));
+        let ranges = timeline.longest_spans().map(|it| (Moment::of(it.start), Moment::of(it.end)));
+        timeline.ranges = ranges.collect();
+        Ok(timeline)
+    }
+
+    /// The spans that no other contains, the oldest first.
+    pub(crate) fn longest_spans(&self) -> impl Iterator<Item = &Span> {
         let is_joined =
             |one: &Span, next: &Span| one.last == next.last && one.end.index >= next.start.index;
-        for spans in timeline.spans.chunk_by(is_joined) {
-            timeline.ranges.push((Moment::of(spans[0].start), Moment::of(spans[0].end)));
-        }
-        Ok(timeline)
+        self.spans.chunk_by(is_joined).map(|spans| &spans[0])
     }
 
     /// Reads the manifests, and the first and last header of each unbroken run of changes.
@@ -246,12 +302,16 @@ impl Timeline {
         damage: &mut Damage,
     ) -> Result<BTreeMap<Name, Object>, Error> {
         let mut headers = BTreeMap::new();
+        let known = damage.count();
         loop {
-            self.catalog.objects.retain(|name, _| !damage.contains_key(name));
+            self.catalog.objects.retain(|name, _| !damage.contains(name));
             let mut names = self.catalog.bases();
-            names.extend(
-                unbroken(&self.catalog.changes()).flat_map(|run| [run[0], run[run.len() - 1]]),
-            );
+            let changes = self.catalog.changes();
+            if damage.count() > known + FEW_DAMAGED {
+                names.extend(changes);
+            } else {
+                names.extend(unbroken(&changes).flat_map(|run| [run[0], run[run.len() - 1]]));
+            }
             names.retain(|name| !headers.contains_key(name));
             if names.is_empty() {
                 return Ok(headers);
@@ -264,9 +324,7 @@ impl Timeline {
                         self.key_ids.insert(object.header.key_id);
                         headers.insert(object.name, object);
                     }
-                    Err(error) if error.is_damage() => {
-                        damage.insert(names[number], error.to_string());
-                    }
+                    Err(error) if error.is_damage() => damage.add(names[number], &error),
                     Err(error) => return Err(error),
                 }
             }

@@ -9,7 +9,8 @@ use crate::archive::Extent;
 use crate::catalog::is_changes;
 use crate::format::name::Sequence;
 use crate::format::object::Object;
-use crate::read::timeline::{Damage, LISTINGS};
+use crate::read::damage::Damage;
+use crate::read::timeline::LISTINGS;
 use crate::{Archive, Error, Timeline, TimelineId};
 
 /// Describes a timeline after decrypting and decoding all its objects, and checking their chain.
@@ -26,22 +27,25 @@ pub async fn verify(
     let mut read = BTreeMap::new();
     // A later listing has the objects into which vanished ones were merged.
     for _ in 0..LISTINGS {
+        let mut has_vanished = false;
         let mut listed = archive.bucket.list(id).await?.objects;
         listed.retain(|name, _| !read.contains_key(name));
         let names = Vec::from_iter(listed.keys().copied());
         let mut objects = archive.fetch_all(names.clone(), Extent::Whole).enumerate();
         while let Some((number, object)) = objects.next().await {
             match async { check(archive, object?, &mut ends).await }.await {
-                Ok(()) | Err(Error::Missing(_)) => {}
-                Err(error) if error.is_damage() => {
-                    damage.insert(names[number], error.to_string());
-                }
+                Ok(()) => {}
+                Err(Error::Missing(_)) => has_vanished = true,
+                Err(error) if error.is_damage() => damage.add(names[number], &error),
                 Err(error) => return Err(error),
             }
             bytes += listed[&names[number]].bytes;
             progress(bytes);
         }
         read.append(&mut listed);
+        if !has_vanished {
+            break;
+        }
     }
     Timeline::load(archive, id, &damage).await
 }

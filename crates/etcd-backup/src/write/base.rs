@@ -74,7 +74,11 @@ fn read_parts(
     let outcome = outcome.and_then(|()| send(builder));
     outcome.map_err(|reason| Error::Unavailable(format!("a base was given up: {reason}")))?;
     // The chain may have given this point a time already.
-    end.point = Some(if point.index == begun.point().index { begun.point() } else { dated(point) });
+    let is_unchanged = point.index == begun.point().index;
+    end.point = Some(if is_unchanged { begun.point() } else { dated(point) });
+    let mut builder = ObjectBuilder::default();
+    // On a quiet cluster, only this tells the age of the base.
+    builder.state.complete_micros = if is_unchanged { begun.confirmed_micros } else { 0 };
     let name = Name { kind: Kind::Manifest { base, parts }, ..begun.name };
-    Ok(context.seal(ObjectBuilder::default(), name, Some((begun.end, end))))
+    Ok(context.seal(builder, name, Some((begun.end, end))))
 }

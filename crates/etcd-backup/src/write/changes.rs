@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{timeout, timeout_at};
 
+use crate::catalog::Catalog;
 use crate::format::builder::{ObjectBuilder, Sealed};
 use crate::format::name::{Name, Sequence};
 use crate::format::state::{HEARTBEAT_MICROS, TimelineState};
@@ -19,13 +20,13 @@ use crate::moment::{dated, instant_of, is_clock_set_back, known_time};
 use crate::source::Found;
 use crate::write::context::{Context, Head};
 use crate::write::{expiry, rehearsal, retention};
-use crate::{Error, Origin, newest, now_micros};
+use crate::{Error, Origin, authentication, now_micros};
 
 /// A member that stops without a quorum must still have the time to upload its changes.
 const LAST_HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Finds the chain to continue, or begins one.
-pub(crate) async fn find_head(context: &Arc<Context>) -> Result<Head, Error> {
+/// Finds the chain to continue, or begins one. Also returns what it has listed before.
+pub(crate) async fn find_head(context: &Arc<Context>) -> Result<(Head, Catalog), Error> {
     let Context { archive, source, status, .. } = &**context;
     source.consensus.check_state().await?;
     let Found { mut catalog, last, is_continuable } = source.find_timeline(archive).await?;
@@ -53,6 +54,7 @@ pub(crate) async fn find_head(context: &Arc<Context>) -> Result<Head, Error> {
         );
     }
     let revision = source.last_point().await?.revision;
+    let confirmed_micros = last.as_ref().map_or(0, |it| it.state.complete_micros);
     if let Some(last) = last.filter(|it| it.end_point().revision < revision && is_continuable) {
         status.count_lag_from(instant_of(last.complete_micros()));
     }
@@ -65,10 +67,13 @@ pub(crate) async fn find_head(context: &Arc<Context>) -> Result<Head, Error> {
     retention::update(&mut status.timeline.lock(), &context.schedule, &catalog, now_micros());
     let name = Name::upload(catalog.timeline, catalog.tail());
     let head = match end {
-        Some(end) => Head { name, end },
+        Some(end) => Head { name, end, confirmed_micros },
         None => match begin_chain(context, name, 1).await {
             Err(error @ Error::Bucket(_)) => {
                 // The bucket may be full.
+                if !catalog.is_whole() {
+                    catalog = archive.bucket.list(name.timeline).await?;
+                }
                 let _ = expiry::expire(context, &mut catalog).await;
                 return Err(error);
             }
@@ -77,10 +82,7 @@ pub(crate) async fn find_head(context: &Arc<Context>) -> Result<Head, Error> {
     };
     let (timeline, revision) = (name.timeline, head.point().revision);
     tracing::info!(%timeline, revision, "uploading changes to the backup archive");
-    if name.sequence.chain == 0 {
-        newest::warn_of_longer_timeline(archive, source, status, head.point()).await;
-    }
-    Ok(head)
+    Ok((head, catalog))
 }
 
 /// Uploads changes until another process has written to the timeline, or the journal fails.
@@ -90,32 +92,32 @@ pub(crate) async fn upload_changes(
 ) -> Result<Infallible, Error> {
     // A new leader begins with a heartbeat.
     let (mut recorded, mut written_micros) = (TimelineState::default(), 0);
-    // The time that the last upload has confirmed, if it had no records.
-    let mut confirmed_micros = 0;
     loop {
         let (started, previous, shared) = (Instant::now(), *head.borrow(), Arc::clone(context));
         let complete_micros = heartbeat(context, written_micros).await;
         let state = context.status.timeline.lock().clone();
         let is_needed = complete_micros != 0 || state != recorded;
         // Readers take the time from the last upload, so one that only changes the state must repeat it.
-        let next_micros =
-            if is_needed && complete_micros == 0 { confirmed_micros } else { complete_micros };
+        let next_micros = if is_needed && complete_micros == 0 {
+            previous.confirmed_micros
+        } else {
+            complete_micros
+        };
         let next_state = TimelineState { complete_micros: next_micros, ..state.clone() };
         let reading = spawn_blocking(move || next_upload(&shared, previous, next_state, is_needed));
         let (upload, end) = reading.await??;
         if let Some((object, next)) = upload {
             context.upload(&object, usize::MAX).await?;
-            head.send_replace(next);
-            recorded = state;
             let has_records = next.end.records > previous.end.records;
-            confirmed_micros = if has_records { 0 } else { next_micros };
+            let confirmed_micros = if has_records { 0 } else { next_micros };
+            head.send_replace(Head { confirmed_micros, ..next });
+            recorded = state;
             if complete_micros != 0 || has_records {
                 written_micros = now_micros();
             }
         }
         let current = *head.borrow();
         if end == ReadEnd::Gap {
-            confirmed_micros = 0;
             head.send_replace(begin_chain(context, current.name, usize::MAX).await?);
         }
         if end == ReadEnd::CaughtUp {
@@ -170,6 +172,7 @@ fn next_upload(
     if read != ReadEnd::CaughtUp {
         state.complete_micros = 0;
     }
+    state.has_authentication = authentication::is_on(journal.storage())?;
     builder.state = TimelineState { checksum: context.source.consensus.checksum(), ..state };
     let end = ChainEnd {
         link: rand::random(),
@@ -180,7 +183,7 @@ fn next_upload(
         clock_resets,
     };
     let object = context.seal(builder, name, Some((previous.end, end)));
-    Ok((Some((object, Head { name, end })), read))
+    Ok((Some((object, Head::new(name, end))), read))
 }
 
 /// Begins the chain after that of `last`, at the current state.
@@ -191,6 +194,9 @@ async fn begin_chain(context: &Arc<Context>, last: Name, attempts: usize) -> Res
     let end = ChainEnd { link: rand::random(), point: Some(point), ..ChainEnd::default() };
     let mut builder = ObjectBuilder::default();
     builder.state = context.status.timeline.lock().clone();
+    let storage = context.source.journal.storage().clone();
+    builder.state.has_authentication =
+        spawn_blocking(move || authentication::is_on(&storage)).await??;
     builder.state.checksum = context.source.consensus.checksum();
     // Each start of a copy leaves a gap, which is no fault that anybody could mend.
     let is_start_of_copy = context.source.consensus.is_copy() && context.status.revision.get() == 0;
@@ -211,5 +217,5 @@ async fn begin_chain(context: &Arc<Context>, last: Name, attempts: usize) -> Res
         let revision = point.revision;
         tracing::warn!(revision, "the backup has a gap before this revision; a new base follows");
     }
-    Ok(Head { name, end })
+    Ok(Head::new(name, end))
 }

@@ -51,9 +51,15 @@ pub(crate) struct Context {
 pub(crate) struct Head {
     pub(crate) name: Name,
     pub(crate) end: ChainEnd,
+    /// The time that it has confirmed, if it had no records; otherwise zero.
+    pub(crate) confirmed_micros: i64,
 }
 
 impl Head {
+    pub(crate) fn new(name: Name, end: ChainEnd) -> Head {
+        Head { name, end, confirmed_micros: 0 }
+    }
+
     pub(crate) fn point(&self) -> Point {
         self.end.point.unwrap_or_default()
     }

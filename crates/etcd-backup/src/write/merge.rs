@@ -8,35 +8,42 @@ use tokio::task::spawn_blocking;
 
 use crate::Error;
 use crate::archive::Extent;
-use crate::catalog::{Catalog, unbroken};
+use crate::catalog::{Catalog, UNMERGED_OBJECTS, unbroken};
 use crate::format::builder::{OBJECT_BYTES, ObjectBuilder};
 use crate::format::name::{Kind, Name};
 use crate::write::context::Context;
+use crate::write::inventory::Inventory;
 
 /// With fewer, each change would be rewritten too often.
 const MIN_INPUTS: usize = 8;
 const MAX_UPLOADS: u64 = 1 << 16;
-/// The newest objects stay, so that the next upload of a deposed leader finds its name taken.
-const UNMERGED_OBJECTS: usize = 16;
 
 /// Merges what is due, and finishes interrupted merges. Adds to `unreadable` the objects that could
 /// not be made or read, which are not tried again.
-pub(crate) async fn merge_all(
+pub(super) async fn merge_all(
     context: &Arc<Context>,
-    catalog: &Catalog,
+    inventory: &mut Inventory,
     unreadable: &mut BTreeSet<Name>,
 ) -> Result<(), Error> {
-    let mut changes = catalog.changes();
+    let mut changes = inventory.catalog.changes();
     changes.truncate(changes.len().saturating_sub(UNMERGED_OBJECTS));
-    for (merged, inputs) in group(catalog, &changes) {
-        let replaced = catalog.merged_into(merged);
+    for (merged, inputs) in group(&inventory.catalog, &changes) {
+        let replaced = inventory.catalog.merged_into(merged);
         if replaced.is_empty() || unreadable.contains(&merged) {
             continue;
         }
+        if inputs != [merged] {
+            inventory.created(merged);
+        }
         match merge(context, merged, inputs).await {
-            Ok(()) => context.archive.bucket.delete(&replaced).await?,
+            Ok(()) => inventory.delete(&context.archive, &replaced).await?,
+            // A deposed leader may have merged it. If it is lost, the next listing tells.
+            Err(Error::Missing(_)) if merged.first() < inventory.listed_from => {
+                inventory.distrust()
+            }
             Err(error) if error.is_unreadable() => {
                 tracing::warn!(%error, "could not merge objects of the backup archive");
+                context.status.report_damage(&error);
                 unreadable.insert(merged);
             }
             Err(error) => return Err(error),

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::read::timeline::Damage;
 use crate::write::context::Context;
-use crate::{Error, Origin, Timeline};
+use crate::{Error, Origin, TimelineEnd};
 
 /// The other cluster gets two intervals to upload a change, and at least this time.
 const UPLOAD_TIME: Duration = Duration::from_secs(2);
@@ -18,14 +17,14 @@ const UPLOAD_TIME: Duration = Duration::from_secs(2);
 /// A recent upload is no proof, because the original may have failed just before a real restore. So
 /// this waits briefly, and fails only if the timeline grows. It does not detect an idle original.
 pub(crate) async fn refuse(context: &Context, origin: Origin) -> Result<(), Error> {
-    let load = async || Timeline::load(&context.archive, origin.timeline, &Damage::new()).await;
-    let before = load().await?;
-    if !before.is_live() {
-        return Ok(());
-    }
+    let load = async || match TimelineEnd::load(&context.archive, origin.timeline).await {
+        Err(error) if error.is_damage() => Ok(None),
+        end => end,
+    };
+    let Some(before) = load().await?.filter(TimelineEnd::is_live) else { return Ok(()) };
     if !context.has_origin_grown.load(Relaxed) {
         sleep(UPLOAD_TIME.max(context.schedule.interval * 2)).await;
-        if load().await?.complete_micros == before.complete_micros {
+        if load().await?.is_none_or(|it| it.complete_micros == before.complete_micros) {
             return Ok(());
         }
         context.has_origin_grown.store(true, Relaxed);

@@ -10,6 +10,9 @@ const HOUR_MICROS: i64 = DAY_MICROS / 24;
 
 /// Takes a longer retention at once, and a shorter one after a day of warnings or a confirmation.
 pub(crate) fn update(state: &mut TimelineState, schedule: &Schedule, catalog: &Catalog, now: i64) {
+    if !state.is_recorded() && !catalog.is_whole() {
+        return;
+    }
     let (wanted, newest) = (retention_micros(schedule.retention), catalog.newest_micros());
     let bases = catalog.bases();
     if let Some(second) = bases.get(1).or(bases.first()).filter(|_| !state.is_recorded()) {

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use etcd_backup::{
-    Archive, Moment, Origin, Plan, Sink, Target, Timeline, TimelineId, may_share_past, replay,
+    Archive, Moment, Origin, Plan, Sink, Target, Timeline, TimelineEnd, TimelineId, may_share_past,
+    replay,
 };
 use etcd_cli::time;
 use etcd_migration::Bootstrap;
@@ -108,13 +109,9 @@ pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Rest
              `etcdutl backup describe` says which states are not",
         );
     }
-    let all = match options.bumps_beyond_archive && options.timeline.is_some() {
-        true => Some(Timeline::describe(archive, None).await?),
-        false => None,
-    };
-    let timelines = all.as_deref().unwrap_or(&timelines);
-    warn_of_longer_timelines(timelines, plans[0].timeline(), &progress);
-    let restore = Restore { archive, options, timelines, cluster, plans, progress };
+    let ends = ends_of_all(archive, options).await?;
+    warn_of_longer_timelines(&ends, plans[0].timeline(), &progress);
+    let restore = Restore { archive, options, ends, cluster, plans, progress };
     let (moment, paths) = match &options.output {
         RestoreOutput::Nothing => (restore.read(None).await?.0, Vec::new()),
         RestoreOutput::Snapshot(path) => (restore.to_snapshot(path).await?, vec![path.clone()]),
@@ -139,19 +136,40 @@ pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Rest
     })
 }
 
+/// The ends of all timelines, unless the options keep the restore to one.
+async fn ends_of_all(
+    archive: &Archive,
+    options: &RestoreOptions,
+) -> Result<Vec<TimelineEnd>, etcd_backup::Error> {
+    if options.timeline.is_some() && !options.bumps_beyond_archive {
+        return Ok(Vec::new());
+    }
+    let (ends, unreadable) = TimelineEnd::all(archive).await?;
+    let timelines = (ends.len() + unreadable.len()) as u64;
+    match unreadable.first().filter(|_| options.bumps_beyond_archive) {
+        None => Ok(ends),
+        Some(unreadable) => Err(etcd_backup::Error::NotRestorable(format!(
+            "{unreadable}\nThe restored cluster must begin above every revision that clients have \
+             seen. Give --bump-revision with a billion for each restore so far, and one more: \
+             --bump-revision={} is enough if all of them have their timeline here",
+            bump::STEP * timelines
+        ))),
+    }
+}
+
 /// Warns if another timeline of this cluster has later revisions. That happens after
 /// `--force-new-cluster` on an outdated copy.
-fn warn_of_longer_timelines(all: &[Timeline], chosen: &Timeline, progress: &Progress) {
+fn warn_of_longer_timelines(all: &[TimelineEnd], chosen: &Timeline, progress: &Progress) {
     let (index, own) = chosen.end().map_or((0, 0), |end| (end.index, end.revision));
     // A restore raises the revision, so its timeline does not prove that the chosen one lacks data.
     // It counts only if the chosen one is empty.
     let compares =
         |end: &Moment| own <= 1 || may_share_past((index, own), (end.index, end.revision));
-    for other in all.iter().filter(|other| other.cluster_id == chosen.cluster_id) {
-        if let Some(end) = other.end().filter(|end| end.revision > own && compares(end)) {
+    let others = all.iter().filter(|it| it.cluster_id == chosen.cluster_id && it.id != chosen.id);
+    for TimelineEnd { id, moment: end, .. } in others {
+        if end.revision > own && compares(end) {
             progress.print(&format!(
-                "timeline {} of the same cluster has more: it reaches {end}, and this one revision {own}",
-                other.id
+                "timeline {id} of the same cluster has more: it reaches {end}, and this one revision {own}"
             ));
         }
     }
@@ -184,8 +202,8 @@ async fn describe_once_confirmed(
 struct Restore<'r> {
     archive: &'r Archive,
     options: &'r RestoreOptions,
-    /// All of the archive, if the bump depends on them.
-    timelines: &'r [Timeline],
+    /// Those of all timelines, if the bump depends on them.
+    ends: Vec<TimelineEnd>,
     /// The id of the new cluster, if it is known.
     cluster: Option<u64>,
     plans: Vec<Plan<'r>>,
@@ -293,7 +311,7 @@ impl Restore<'_> {
     fn bumped(&self, moment: Moment) -> Result<i64, Error> {
         let bump = match self.options.bumps_beyond_archive {
             true => bump::beyond(
-                self.timelines,
+                &self.ends,
                 self.origin(moment),
                 self.cluster,
                 self.options.used_revision,
@@ -344,5 +362,13 @@ impl Sink for StateWriter<'_> {
             true => format!("base: {} of {} MiB", self.read_bytes >> 20, self.base_bytes >> 20),
             false => format!("changes: at revision {}", self.revision),
         });
+    }
+
+    fn loses_authentication(&mut self) {
+        self.progress.print(
+            "authentication is off in this state, and on in the latest one: anybody who reaches the \
+             restored cluster can read and write all keys. Check its users and roles, and run \
+             `etcdctl auth enable`",
+        );
     }
 }

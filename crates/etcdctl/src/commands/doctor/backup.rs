@@ -138,7 +138,7 @@ fn last_gap(survey: &Survey) -> Option<f64> {
 
 fn gap(found: f64) -> Finding {
     Finding::new("backup-gap", format!("the backup lacks states from before {}", format_time(found)))
-        .note("The leader's log says whether uploads failed or objects were deleted. See what can be restored:")
+        .note("The leader's log says whether uploads failed, or objects were deleted or damaged. See what can be restored:")
         .run(DESCRIBE)
         .note("This finding ends after a day.")
 }
