@@ -42,6 +42,9 @@
   needs: more than three seconds of a processor, or twelve in all
   only_slow: true
   tests:
+    - "backup::careful_buckets::a_new_leader_uploads"
+    - "backup::careful_buckets::through_several_retentions"
+    - "backup::damage::damage_that_a_merge_meets"
     - "backup::reports::a_lag_outlasts_the_leader_and_followers_check_the_bucket"
     - "copies::rehearsal::"
     - "disk::full::a_rocksdb_compaction_waits_for_free_space"

@@ -1,9 +1,10 @@
-//! What the tests of the continuous backup need: an archive, an S3 server, and a proxy that fails.
+//! What the tests of the continuous backup need: an archive, S3 servers, and a proxy that fails.
 
 mod s3_server;
 mod bucket_proxy;
 mod state;
 mod archive;
+mod versioned_bucket;
 mod azurite;
 mod alerts;
 
@@ -13,3 +14,4 @@ pub use azurite::Azurite;
 pub use bucket_proxy::{BucketFault, BucketProxy};
 pub use s3_server::S3Server;
 pub use state::State;
+pub use versioned_bucket::{BucketContents, StoredObject, VersionedBucket};

@@ -18,6 +18,7 @@ pub(crate) fn service(
     member: &Components,
     reads: &KvReads,
     archive: Option<Arc<dyn Archive>>,
+    root_only_archive: bool,
 ) -> Arc<HistoryService> {
     Arc::new(HistoryService {
         raft: member.raft.clone(),
@@ -28,6 +29,7 @@ pub(crate) fn service(
         admission: member.admission.clone(),
         reader: reads.reader.clone(),
         archive,
+        root_only_archive,
         turns: Turns::new(),
     })
 }

@@ -63,7 +63,7 @@ impl MemberServices {
             slow_request: member.limits.slow_request,
             admission: member.admission.clone(),
             headers: member.headers.clone(),
-            history: history::service(member, &reads, options.archive),
+            history: history::service(member, &reads, options.archive, options.root_only_archive),
             puts: writes.puts,
             txns: writes.txns,
             deletes: writes.deletes,

@@ -39,6 +39,8 @@ pub struct ApiOptions {
     pub audit: Option<Arc<AuditLog>>,
     /// Has the history that was compacted.
     pub archive: Option<Arc<dyn Archive>>,
+    /// Whether only root may read that history; by default every user may who can read the keys.
+    pub root_only_archive: bool,
     /// It is an option only because the released functions build the services several times.
     pub(crate) alarm_lock: Arc<Mutex<()>>,
 }
@@ -65,6 +67,7 @@ impl ApiOptions {
             spans: None,
             audit: None,
             archive: None,
+            root_only_archive: false,
             alarm_lock: Arc::default(),
         }
     }

@@ -24,6 +24,8 @@ pub struct FeatureGates {
     pub lease_checkpoint_persist: bool,
     /// Some requests, such as revoking a lease, have priority under overload.
     pub priority_request: bool,
+    /// Only root reads compacted history from the backup's archive. etcd has no such gate.
+    pub root_only_archive: bool,
     /// Peers are dialed from the first advertised peer address that is an IP.
     pub set_member_local_addr: bool,
     /// The health service reports NOT_SERVING while the backend is defragmented.
@@ -72,6 +74,7 @@ const GATES: &[Gate] = &[
     ("LeaseCheckpoint", Stage::Alpha, false, |gates| &mut gates.lease_checkpoint),
     ("LeaseCheckpointPersist", Stage::Alpha, false, |gates| &mut gates.lease_checkpoint_persist),
     ("PriorityRequest", Stage::Alpha, false, |gates| &mut gates.priority_request),
+    ("RootOnlyArchive", Stage::Stable, false, |gates| &mut gates.root_only_archive),
     ("SetMemberLocalAddr", Stage::Alpha, false, |gates| &mut gates.set_member_local_addr),
     ("StopGRPCServiceOnDefrag", Stage::Alpha, false, |gates| {
         &mut gates.stop_grpc_service_on_defrag
@@ -144,6 +147,7 @@ impl Default for FeatureGates {
             lease_checkpoint: false,
             lease_checkpoint_persist: false,
             priority_request: false,
+            root_only_archive: false,
             set_member_local_addr: false,
             stop_grpc_service_on_defrag: false,
             txn_mode_write_with_shared_buffer: false,

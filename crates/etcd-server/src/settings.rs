@@ -121,6 +121,7 @@ pub(crate) fn api_options(
     options.limits = request_limits(config);
     options.health = etcd_api::Health::new(defragmenting(&config.member));
     options.extended_headers = config.member.feature_gates.extended_response_headers;
+    options.root_only_archive = config.member.feature_gates.root_only_archive;
     options
 }
 

@@ -110,13 +110,13 @@ impl BucketProxy {
 }
 
 /// Ends the head of a message, and makes it the last of its connection.
-const CLOSE: &str = "connection: close\r\n\r\n";
+pub(super) const CLOSE: &str = "connection: close\r\n\r\n";
 
 fn respond(mut client: TcpStream, status: u16, body: &str) -> io::Result<()> {
     write!(client, "HTTP/1.1 {status} \r\ncontent-length: {}\r\n{CLOSE}{body}", body.len())
 }
 
-fn read_request(client: &TcpStream) -> io::Result<Vec<u8>> {
+pub(super) fn read_request(client: &TcpStream) -> io::Result<Vec<u8>> {
     let (mut reader, mut head, mut body) = (BufReader::new(client), String::new(), Vec::new());
     for line in reader.by_ref().lines() {
         let line = line?;

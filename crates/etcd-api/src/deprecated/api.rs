@@ -94,6 +94,7 @@ impl Api {
             spans: self.spans,
             audit: more.audit,
             archive: more.archive,
+            root_only_archive: false,
             alarm_lock: self.alarming.mutex,
         };
         let identity = Identity { cluster: self.cluster_id, member: self.member_id };

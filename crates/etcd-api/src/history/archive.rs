@@ -17,7 +17,8 @@ pub trait Archive: Send + Sync {
         max_bytes: usize,
     ) -> ArchiveRead<'_, ChangesResponse>;
 
-    /// The revision that was the newest at a Unix time; `None` if the archive does not know it.
+    /// The revision that was the newest at a Unix time; `None` if the archive does not know it. The client
+    /// gets the error if it is an [`UnclearTime`](etcd_mvcc::UnclearTime).
     fn revision_at(&self, time_micros: i64) -> ArchiveRead<'_, Option<i64>>;
 
     /// A page of about `max_bytes`; `None` if the archive lacks the revision.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use etcd_apply::{Reply, Views};
 use etcd_auth::Identity;
 use etcd_grpc::response_body::Held;
+use etcd_mvcc::UnclearTime;
 use etcd_proto::historypb::{
     ArchivedRangeRequest, ArchivedRangeResponse, ChangesRequest, ChangesResponse, Gap,
     RevisionAtRequest, RevisionAtResponse,
@@ -46,6 +47,7 @@ pub(crate) struct HistoryService {
     pub(super) admission: Arc<Admission>,
     pub(super) reader: Arc<RangeReader>,
     pub(super) archive: Option<Arc<dyn Archive>>,
+    pub(super) root_only_archive: bool,
     pub(super) turns: Turns,
 }
 
@@ -63,7 +65,7 @@ impl HistoryService {
             request.last_revision = current;
         }
         request.first_revision = request.first_revision.max(EMPTY_REVISION + 1);
-        let (mut page, memory) = self.page(&caller, &request).await?;
+        let (mut page, memory) = self.page(&caller, &identity, &request).await?;
         self.authorizer.check_unchanged(&identity)?;
         if page.next_revision > request.last_revision {
             (page.next_revision, page.next_sub_revision) = (0, 0);
@@ -80,16 +82,26 @@ impl HistoryService {
         self.admission.throttle(&caller, b"").await?;
         let deadline = caller.deadline(&self.limits);
         make_linearizable(&self.raft, deadline).await?;
-        self.authorizer.permit_any_user(&caller, deadline).await?;
+        let identity = self.authorizer.permit_any_user(&caller, deadline).await?;
         let read = move |views: &Views, _: &mut _| stored::revision_at(views, time_micros);
         let mut found = self.reader.read_admitted(&caller, PAGE_MEMORY_BYTES, read).await?.0;
-        if let Some(archive) = self.archive.as_ref().filter(|_| !found.exact)
-            && let Some(Some(revision)) =
-                self.read_archive(&caller, archive.revision_at(time_micros), |_| 0).await?.0
-            && (found.revision..=self.views.mvcc.revision()).contains(&revision)
-        {
-            (found.revision, found.exact) = (revision, true);
+        // What the clock seems to have skipped may have been compacted.
+        let is_open = match found {
+            Ok(RevisionAtResponse { exact, .. }) => !exact,
+            Err(unclear) => matches!(unclear, UnclearTime::Skipped(_)),
+        };
+        if let Some(archive) = self.archive_for(&identity).ok().filter(|_| is_open) {
+            let least = found.as_ref().map_or(EMPTY_REVISION, |it| it.revision);
+            let is_possible = |it: i64| (least..=self.views.mvcc.revision()).contains(&it);
+            match self.archived_revision_at(&caller, archive, time_micros).await? {
+                Ok(Some(revision)) if is_possible(revision) => {
+                    found = Ok(RevisionAtResponse { header: None, revision, exact: true });
+                }
+                Ok(_) => {}
+                Err(unclear) => found = Err(unclear),
+            }
         }
+        let mut found = found.map_err(|it| Status::failed_precondition(it.to_string()))?;
         found.header = self.headers.complete_header(None);
         Ok(self.respond(&caller, b"", found, None))
     }
@@ -103,7 +115,7 @@ impl HistoryService {
         if request.revision > self.views.mvcc.revision() {
             return Err(Error::FutureRevision.into());
         }
-        let archive = self.archive.as_ref().ok_or(Error::Compacted)?;
+        let archive = self.archive_for(&identity).map_err(|_| Error::Compacted)?;
         let read = archive.range(request.clone(), RANGE_PAGE_BYTES);
         let size =
             |page: &Option<ArchivedRangeResponse>| page.as_ref().map_or(0, Message::encoded_len);
@@ -112,6 +124,31 @@ impl HistoryService {
         self.authorizer.check_unchanged(&identity)?;
         page.header = self.headers.complete_header(None);
         Ok(self.respond(&caller, &request.key, page, Some(memory)))
+    }
+
+    /// The archive, or why this user has none.
+    fn archive_for(&self, identity: &Identity) -> Result<&dyn Archive, &'static str> {
+        let archive = self.archive.as_deref().ok_or("the member has no --backup-url")?;
+        if self.root_only_archive && self.views.check_admin(identity).is_err() {
+            return Err("only root may read the archive");
+        }
+        Ok(archive)
+    }
+
+    /// `None` if the archive does not know the time, or cannot be read.
+    async fn archived_revision_at(
+        &self,
+        caller: &Caller,
+        archive: &dyn Archive,
+        time_micros: i64,
+    ) -> Result<Result<Option<i64>, UnclearTime>, Error> {
+        let read = Box::pin(async move {
+            match archive.revision_at(time_micros).await {
+                Ok(revision) => Ok(Ok(revision)),
+                Err(error) => error.downcast::<UnclearTime>().map(|unclear| Err(*unclear)),
+            }
+        });
+        Ok(self.read_archive(caller, read, |_| 0).await?.0.unwrap_or(Ok(None)))
     }
 
     async fn permit(&self, caller: &Caller, key: &[u8], end: &[u8]) -> Result<Identity, Error> {
@@ -129,6 +166,7 @@ impl HistoryService {
     async fn page(
         &self,
         caller: &Caller,
+        identity: &Identity,
         request: &ChangesRequest,
     ) -> Result<(ChangesResponse, Option<Held>), Error> {
         let first_revision = request.first_revision;
@@ -157,9 +195,9 @@ impl HistoryService {
             }),
             ..ChangesResponse::default()
         };
-        let (mut page, memory) = match &self.archive {
-            None => (gap("the member has no --backup-url"), None),
-            Some(archive) => {
+        let (mut page, memory) = match self.archive_for(identity) {
+            Err(reason) => (gap(reason), None),
+            Ok(archive) => {
                 let read = archive
                     .changes(ChangesRequest { last_revision, ..request.clone() }, PAGE_BYTES);
                 let (page, memory) = self.read_archive(caller, read, Message::encoded_len).await?;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use etcd_apply::{Authors, Error, Refusal, Views};
-use etcd_mvcc::{HistoryLimits, KeyRange, Kind, Revision};
+use etcd_mvcc::{HistoryLimits, KeyRange, Kind, Revision, UnclearTime};
 use etcd_proto::historypb::{
     Author, Change, ChangesRequest, ChangesResponse, Gap, RevisionAtResponse,
 };
@@ -81,10 +81,21 @@ fn event(change: &etcd_mvcc::Event, keys_only: bool) -> Result<Event, Error> {
     Ok(Event { r#type: kind.into(), kv: Some(KeyValue { mod_revision, ..kv }), prev_kv: None })
 }
 
-pub(super) fn revision_at(views: &Views, time_micros: i64) -> Result<RevisionAtResponse, Error> {
-    let (current, mut authors) = (views.mvcc.revision(), Authors::new(&views.storage));
-    let revision = authors.newest_until(time_micros, current)?.unwrap_or(EMPTY_REVISION);
+pub(super) fn revision_at(
+    views: &Views,
+    time_micros: i64,
+) -> Result<Result<RevisionAtResponse, UnclearTime>, Error> {
+    let current = views.mvcc.revision();
+    let mut authors = Authors::new(&views.storage);
+    let revision = match time_micros {
+        // With this time etcdctl asks whether the service exists.
+        i64::MAX => current,
+        _ => match authors.revision_at(time_micros, current)? {
+            Ok(revision) => revision.unwrap_or(EMPTY_REVISION),
+            Err(unclear) => return Ok(Err(unclear)),
+        },
+    };
     let exact =
         revision == current || authors.get(revision + 1)?.is_some_and(|next| next.time_micros != 0);
-    Ok(RevisionAtResponse { header: None, revision, exact })
+    Ok(Ok(RevisionAtResponse { header: None, revision, exact }))
 }

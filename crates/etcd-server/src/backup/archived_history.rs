@@ -1,7 +1,7 @@
 //! Lets the history service read the backup's archive.
 
 use etcd_api::{Archive, ArchiveRead};
-use etcd_backup::Backup;
+use etcd_backup::{Backup, Error};
 use etcd_proto::historypb::{self as pb, ArchivedRangeResponse as Range, ChangesResponse};
 
 pub(super) struct ArchivedHistory(pub(super) Backup);
@@ -12,7 +12,12 @@ impl Archive for ArchivedHistory {
     }
 
     fn revision_at(&self, time_micros: i64) -> ArchiveRead<'_, Option<i64>> {
-        Box::pin(async move { Ok(self.0.revision_at(time_micros).await?) })
+        Box::pin(async move {
+            match self.0.revision_at(time_micros).await {
+                Err(Error::UnclearTime(unclear)) => Err(unclear.into()),
+                revision => Ok(revision?),
+            }
+        })
     }
 
     fn range(&self, of: pb::ArchivedRangeRequest, bytes: usize) -> ArchiveRead<'_, Option<Range>> {

@@ -45,15 +45,16 @@ async fn history(args: &ParsedArgs) -> Result {
     let since = args.is_set("since").then(|| time::of_flag(args, "since")).transpose()?;
     let (reader, printer) = PastReader::connect(args, keys.clone()).await?;
     let mut listing = Listing::new(printer, has_diff)?;
+    let start = match since {
+        Some(time) => Some(reader.call(RevisionAtRequest { time_micros: time - 1 }).await?),
+        None => None,
+    };
+    // Where the revision at that time is unknown, the pages begin before it.
+    let mut awaited = since.filter(|_| start.as_ref().is_some_and(|it| !it.exact));
     let mut request = ChangesRequest {
         key: keys.key,
         range_end: keys.range_end,
-        first_revision: match since {
-            Some(time) => {
-                reader.call(RevisionAtRequest { time_micros: time - 1 }).await?.revision + 1
-            }
-            None => args.int("rev").max(1),
-        },
+        first_revision: start.map_or(args.int("rev").max(1), |it| it.revision + 1),
         first_sub_revision: 0,
         last_revision: reader.current,
         keys_only: !has_diff && matches!(printer.format, Format::Simple | Format::Table),
@@ -68,8 +69,11 @@ async fn history(args: &ParsedArgs) -> Result {
         if has_diff {
             add_previous_values(&reader, &mut page.changes, &mut values).await?;
         }
-        // Where the revision at that time is unknown, the pages begin before it.
-        page.changes.retain(|change| !(1..since.unwrap_or(0)).contains(&change.time_micros));
+        page.changes.retain(|change| {
+            // From then on, an earlier time only comes from a wrong clock.
+            awaited.take_if(|time| change.time_micros >= *time);
+            awaited.is_none() || change.time_micros == 0
+        });
         listing.add(page)?;
     }
     listing.finish()

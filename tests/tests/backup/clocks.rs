@@ -1,0 +1,71 @@
+//! After a wrong clock, a time means the state of that time, or is refused.
+
+use etcd_proto::etcdserverpb::CompactionRequest;
+use etcd_tests::Etcdctl;
+use etcd_tests::torture::preload::{self, WallClock};
+
+use super::setup::{Setup, assert_fails, now};
+
+fn start(offset_seconds: i64) -> (Setup, WallClock, Etcdctl) {
+    let mut setup = Setup::prepare(1);
+    let clock = preload::install(&mut setup.cluster, None).remove(0);
+    clock.set_offset(offset_seconds);
+    setup.cluster.start_all();
+    setup.archive.wait_for(1);
+    let etcdctl = Etcdctl::ours().with_endpoints(&setup.cluster.client_urls());
+    (setup, clock, etcdctl)
+}
+
+/// Leaves the past only in the archive.
+fn compact(setup: &Setup) {
+    // A member drops the times of revisions by whole rows, of which each put has one.
+    let revision = setup.upload(2);
+    setup.client().compact(CompactionRequest { revision, physical: true }).expect("a compaction");
+}
+
+#[test]
+fn a_clock_in_1970_covers_none_of_the_times_that_it_skips() {
+    let (setup, clock, etcdctl) = start(0);
+    let put = |value| setup.client().put("a", value).expect("a put");
+    put("good");
+    let good = now();
+    put("bad");
+    clock.set_offset(100 - chrono::Utc::now().timestamp());
+    put("in 1970");
+    let skipped = now();
+    clock.set_offset(0);
+    setup.archive.wait_for(put("later"));
+    let restore = |time| setup.archive.run(&["restore", "--dry-run", "--to-time", time]);
+    for _ in 0..2 {
+        let listed = etcdctl.succeed(&["history", "a", "--since", &good]);
+        let revisions = Vec::from_iter(listed.lines().take(3).map(|line| &line[..2]));
+        assert_eq!(revisions, ["3,", "4,", "5,"], "{listed}");
+        put("changed");
+        etcdctl.succeed(&["undo", "a", "--to", &good, "--yes"]);
+        assert_eq!(etcdctl.succeed(&["get", "a", "--print-value-only"]), "good\n");
+        let said = etcdctl.fail(&["undo", "a", "--to", &skipped, "--yes"]);
+        assert!(said.contains("jumped over this time after revision 4"), "{said}");
+        compact(&setup);
+    }
+    assert!(restore(&good).expect("a state").contains("restore revision 2 "));
+    assert_fails(restore(&skipped), &["jumped over this time after revision 4"]);
+}
+
+#[test]
+fn a_time_that_occurred_twice_is_refused_with_both_revisions() {
+    let (setup, clock, etcdctl) = start(-3 * 3600);
+    let time = (chrono::Utc::now() - chrono::TimeDelta::minutes(61)).to_rfc3339();
+    // The revisions 2 and 5 have the first time, 3 and 6 the second.
+    for minutes in [-62, -60, -90, -62, -60] {
+        clock.set_offset(minutes * 60);
+        setup.upload(1);
+    }
+    let both = "at revision 2 and at revision 5";
+    assert_fails(setup.archive.run(&["restore", "--dry-run", "--to-time", &time]), &[both]);
+    for _ in 0..2 {
+        let said = etcdctl.fail(&["undo", "key0", "--to", &time, "--yes"]);
+        assert!(said.contains(both), "{said}");
+        assert!(etcdctl.fail(&["history", "key0", "--since", &time]).contains(both));
+        compact(&setup);
+    }
+}
