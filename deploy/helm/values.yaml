@@ -169,6 +169,8 @@ backup:
   keySecret: ""
   # The NetworkPolicy opens these ports, to any address.
   egressPorts: [443]
+  # When a job reads and checks the whole live timeline, such as "@weekly". Empty turns it off.
+  verifySchedule: ""
 
 snapshots:
   enabled: false

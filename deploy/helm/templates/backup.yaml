@@ -64,3 +64,53 @@ spec:
               persistentVolumeClaim:
                 claimName: data-{{ $name }}-0
 {{- end }}
+{{- if $backup.verifySchedule }}
+---
+# Reads every byte of the live timeline. A failed job means that states cannot be restored.
+apiVersion: batch/v1
+kind: CronJob
+{{ include "etcd.metadata" (list . "-verify-backup") }}
+spec:
+  schedule: {{ quote $backup.verifySchedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 1
+      # A job that hangs would block all later ones.
+      activeDeadlineSeconds: 172800
+      template:
+        metadata:
+          labels: {{- include "etcd.labels" (list . .Values.podLabels) | nindent 12 }}
+          annotations: {{- toYaml .Values.podAnnotations | nindent 12 }}
+        spec:
+          {{- include "etcd.jobPod" . | nindent 10 }}
+          restartPolicy: Never
+          containers:
+            - name: verify
+              command:
+                - /usr/local/bin/etcdutl
+                - backup
+                - verify
+                - {{ quote $backup.url }}
+                - --timeline=live
+                - --max-age=1h
+                {{- if $backup.keySecret }}
+                - --backup-key-file=/etc/etcd/backup/backup.key
+                {{- end }}
+              {{- with $backup.credentialsSecret }}
+              envFrom:
+                - secretRef:
+                    name: {{ quote . }}
+              {{- end }}
+              {{- include "etcd.container" . | nindent 14 }}
+              resources: {{- toYaml .Values.jobResources | nindent 16 }}
+              {{- with .Values.extraEnvVars }}
+              env: {{- toYaml . | nindent 16 }}
+              {{- end }}
+              {{- with $backup.keySecret }}
+              volumeMounts:
+                - {name: backup-key, mountPath: /etc/etcd/backup, readOnly: true}
+          volumes:
+            - {name: backup-key, secret: {secretName: {{ quote . }}, defaultMode: 288}}
+              {{- end }}
+{{- end }}

@@ -17,7 +17,7 @@ kubectl create secret generic etcd-bucket --from-env-file <(cat s3.env; echo AWS
 documented guide/turn-the-continuous-backup-on-1
 kubectl create secret generic etcd-backup-key --from-file backup.key --from-file ca.crt
 helm install etcd deploy/helm --values - <<END
-backup: {url: s3://bucket/prod, credentialsSecret: etcd-bucket, keySecret: etcd-backup-key, egressPorts: [8443]}
+backup: {url: s3://bucket/prod, credentialsSecret: etcd-bucket, keySecret: etcd-backup-key, egressPorts: [8443], verifySchedule: "@weekly"}
 serviceAccount: {annotations: {example.com/role: backup}}
 podLabels: {example.com/identity: "true"}
 extraEnvVars: [{name: TZ, value: UTC}]
@@ -28,6 +28,8 @@ prints "true UTC" eval "backup_job | kubectl patch --local --filename - --patch 
 retry all_serve
 backup() { kubectl exec etcd-0 -- etcdutl backup "$1" s3://bucket/prod "${@:2}"; }
 eventually backup verify --backup-key-file /etc/etcd/backup/backup.key
+kubectl create job verify --from cronjob/etcd-verify-backup
+kubectl wait job/verify --for condition=Complete --timeout 3m
 intact 3
 
 say "without the first job's log, a time deletes nothing"

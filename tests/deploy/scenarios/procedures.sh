@@ -155,6 +155,8 @@ for host in m1 m2 m3; do
 done
 eventually documented guide/check-the-backup-1
 shows guide/check-the-backup-1
+on m1 documented guide/turn-the-continuous-backup-on-3
+on m1 systemctl start etcd-backup-verify.service
 documented rehearse/on-a-spare-host-1
 skipped rehearse/on-a-spare-host-2 "it needs a password here; the test copies::rehearsal runs it"
 documented rehearse/on-a-spare-host-3

@@ -134,7 +134,7 @@ fn package(file: &Path, system: &System<'_>) -> Result<()> {
     fs::copy(file, system.root.path("/package.deb"))?;
     system.root.write_file("/etc/hosts", "127.0.0.1 localhost\n", (0, 0), 0o644)?;
     system.run("dpkg --install /package.deb")?;
-    system.run("systemd-analyze verify --man=no etcd.service")?;
+    system.run("systemd-analyze verify --man=no etcd.service etcd-backup-verify.timer")?;
     system.run("systemctl enable etcd")?;
     let member = start_unit(system)?;
     system.run(PUT)?;

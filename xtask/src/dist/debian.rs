@@ -12,7 +12,7 @@ use super::release::Release;
 use crate::subprocess::{output, run_checked};
 
 /// Paths below `deploy`, and their places in the package.
-const FILES: [(&str, &str); 7] = [
+const FILES: [(&str, &str); 8] = [
     ("debian/etcd.conf", "etc/etcd/etcd.conf"),
     ("debian/conffiles", "DEBIAN/conffiles"),
     ("debian/preinst", "DEBIAN/preinst"),
@@ -20,6 +20,7 @@ const FILES: [(&str, &str); 7] = [
     ("debian/prerm", "DEBIAN/prerm"),
     ("debian/postrm", "DEBIAN/postrm"),
     ("systemd/etcd.sysusers", "usr/lib/sysusers.d/etcd.conf"),
+    ("systemd/etcd-backup-verify.timer", "lib/systemd/system/etcd-backup-verify.timer"),
 ];
 
 /// Writes the package to `out`.
@@ -60,18 +61,18 @@ pub(crate) fn test_package(deploy: &Path, programs: &Path, out: &Path) -> Result
     Ok(fs::remove_dir_all(&tree.root)?)
 }
 
-/// Adds the unit, the settings and the package's own files to `tree`. Returns the start of the command that packs it.
+/// Adds the units, the settings and the package's own files to `tree`. Returns the start of the command that packs it.
 fn dpkg_deb(deploy: &Path, tree: &FileTree, version: &str, architecture: &str) -> Result<Command> {
     for (source, name) in FILES {
         tree.copy(&deploy.join(source), name)?;
     }
     // Keeps the settings of a machine that had Debian's own package.
     let start = "EnvironmentFile=-/etc/default/etcd\nExecStart=/usr/bin/";
-    let unit = fs::read_to_string(deploy.join("systemd/etcd.service"))?;
-    tree.write(
-        "lib/systemd/system/etcd.service",
-        unit.replace("ExecStart=/usr/local/bin/", start),
-    )?;
+    for name in ["etcd.service", "etcd-backup-verify.service"] {
+        let unit = fs::read_to_string(deploy.join("systemd").join(name))?;
+        let unit = unit.replace("ExecStart=/usr/local/bin/", start);
+        tree.write(&format!("lib/systemd/system/{name}"), unit)?;
+    }
 
     let mut files = tree.files()?;
     files.retain(|name| !name.starts_with("DEBIAN/"));
