@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 4141905295c4807f
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 2624f2740284030d
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 55109d9c7e5a25ee
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: a5aefda99b571b3c
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1
@@ -358,8 +358,8 @@ spec:
         severity: critical
     - alert: EtcdBackupHasGap
       annotations:
-        description: Uploads have failed for too long, or objects were deleted. The
-          states in the gap cannot be restored.
+        description: Uploads have failed for too long, or objects were deleted or damaged.
+          The states in the gap cannot be restored.
         runbook_url: deploy/manual/continuous-backup.md#when-the-bucket-fails
         summary: The backup of {{ $labels.instance }} has a new gap
       expr: increase(etcd_backup_gaps_total[1h]) > 0 or time() - (etcd_backup_gap_timestamp_seconds

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5cca26f39e11bfee
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 503aa3f229cd49dd
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 50165c8198615609
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 6288bdb7e1f3dd06
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
