@@ -86,10 +86,19 @@ fn a_new_leader_uploads_and_finds_its_base_while_no_full_listing_ends() {
     site.bucket.with(|it| it.stalls_full_listings = true);
     site.setup.cluster.start_all();
     site.write(3);
+    assert_eq!(site.setup.metric("etcd_backup_gap_timestamp_seconds"), 0.0);
+
+    // The base after a gap does not wait either.
+    site.setup.member().kill();
+    site.setup.member().set_flag("--backup-url", "");
+    site.setup.member().start_serving().put("unseen", "").expect("a put");
+    site.setup.member().stop(Signal::TERM);
+    site.bucket.archive().configure(site.setup.member(), "1ms");
+    site.setup.cluster.start_all();
+    site.write(1);
     site.bucket.with(|it| it.stalls_full_listings = false);
     assert_eq!(site.setup.archive.restored(&[]), site.setup.state());
-    assert_eq!(site.setup.archive.ranges().len(), 1);
-    assert!(!site.is_reported());
+    assert_eq!(site.setup.archive.ranges().len(), 2);
 }
 
 #[test]
@@ -192,7 +201,13 @@ impl Life {
     fn check(&mut self) {
         let chosen = self.moments.first().into_iter().chain(self.moments.choose(&mut self.random));
         for (time, revision) in chosen {
-            match self.site.restore(&["--to-time", &time.to_rfc3339()]) {
+            let outcome = eventually("the day's first heartbeat", || {
+                match self.site.restore(&["--to-time", &time.to_rfc3339()]) {
+                    Err(said) if said.contains("complete only until") && !self.is_damaged => None,
+                    outcome => Some(outcome),
+                }
+            });
+            match outcome {
                 Ok(said) => {
                     assert!(said.contains(&format!("restore revision {revision} ")), "{said}")
                 }

@@ -22,6 +22,8 @@ const MAX_FOREIGN_NAMES: usize = 100;
 const LEADING_DIGITS: usize = 6;
 /// A listing that takes longer is taken to step over delete markers.
 const QUICK: Duration = Duration::from_secs(2);
+/// One late answer misleads a search for the end of a timeline, so there are several.
+const SEARCHES: usize = 3;
 /// The search for the end of a timeline stops this many uploads before it.
 const RECENT_UPLOADS: u64 = 64;
 /// The least chain and the least upload that do not fit into a name.
@@ -73,9 +75,16 @@ impl Bucket {
             }
         };
         let search = async {
-            sleep(QUICK).await;
-            let from = self.find_end(timeline).await?;
-            self.list_once(timeline, from).await.ok().filter(has_changes)
+            for _ in 0..SEARCHES {
+                sleep(QUICK).await;
+                if let Some(from) = self.find_end(timeline).await
+                    && let Ok(catalog) = self.list_once(timeline, from).await
+                    && has_changes(&catalog)
+                {
+                    return Some(catalog);
+                }
+            }
+            None
         };
         tokio::select! {
             catalog = listing => catalog,

@@ -14,6 +14,8 @@ const REST_FACTOR: u32 = 50;
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// Each step of the search for the newest base goes back this many times as far as the one before.
 const SEARCH_FACTOR: u64 = 4;
+/// Nothing counts as restorable until a base is listed. The first refresh finds one, or else the one after its upload.
+const QUICK_REFRESHES: u8 = 2;
 
 pub(crate) struct Inventory {
     pub(crate) catalog: Catalog,
@@ -23,7 +25,8 @@ pub(crate) struct Inventory {
     pub(crate) failure: Option<Error>,
     next_from: Sequence,
     full_listing_at: Instant,
-    has_refreshed: bool,
+    /// The refreshes that are left before a full listing may delay one.
+    quick_refreshes: u8,
 }
 
 impl Inventory {
@@ -38,7 +41,7 @@ impl Inventory {
             failure: None,
             next_from: catalog.recent_start(),
             full_listing_at,
-            has_refreshed: false,
+            quick_refreshes: if catalog.is_whole() { 0 } else { QUICK_REFRESHES },
             catalog,
         }
     }
@@ -57,9 +60,9 @@ impl Inventory {
 
     /// Lists all objects if that is due, and otherwise the newest, back to a base.
     pub(crate) async fn refresh(&mut self, archive: &Archive) -> Result<(), Error> {
-        // Nothing counts as restorable until a base is found, so the first call must be quick.
-        let is_later = std::mem::replace(&mut self.has_refreshed, true);
-        if is_later && Instant::now() >= self.full_listing_at {
+        if self.quick_refreshes > 0 {
+            self.quick_refreshes -= 1;
+        } else if Instant::now() >= self.full_listing_at {
             self.list_all(archive).await;
             if self.failure.is_none() {
                 return Ok(());
@@ -67,8 +70,9 @@ impl Inventory {
         }
         let timeline = self.catalog.timeline;
         self.update(archive.bucket.list_from(timeline, self.next_from).await?);
-        while !self.catalog.is_whole() && self.catalog.bases().is_empty() {
-            let from = earlier(self.catalog.from, self.catalog.tail());
+        while self.catalog.bases().is_empty()
+            && let Some(from) = earlier(self.catalog.from, self.catalog.tail())
+        {
             self.update(archive.bucket.list_from(timeline, from).await?);
         }
         Ok(())
@@ -108,11 +112,9 @@ impl Inventory {
     }
 }
 
-/// Where the search for a base goes on, if there is none from `from` to `tail`.
-fn earlier(from: Sequence, tail: Sequence) -> Sequence {
+/// Where the search for a base goes on, if there is none from `from` to `tail`. It ends with the chain.
+fn earlier(from: Sequence, tail: Sequence) -> Option<Sequence> {
     let searched = tail.number.saturating_sub(from.number).max(1);
-    match from.chain == tail.chain && from.number > 0 {
-        true => Sequence { number: from.number.saturating_sub(searched * SEARCH_FACTOR), ..from },
-        false => Sequence::default(),
-    }
+    let number = from.number.saturating_sub(searched * SEARCH_FACTOR);
+    (from.chain == tail.chain && from.number > 0).then_some(Sequence { number, ..from })
 }
