@@ -85,7 +85,7 @@ impl StateHash {
 
 /// Visits the parts of a row that count. A deleted row has no value.
 ///
-/// Leaves out what healthy members of etcd may have stored differently, and what decides no later command: the TTL of a
+/// Leaves out what healthy members of etcd may have stored differently, and so have brought along: the TTL of a
 /// lease, which each has raised to its own minimum, a password that each has salted itself, and the revision of
 /// authentication.
 fn visit_row(table: Table, key: &[u8], value: Option<&[u8]>, mut visit: impl FnMut(&[u8])) {

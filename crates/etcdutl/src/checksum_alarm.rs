@@ -4,9 +4,10 @@ use etcd_migration::{DataPaths, Inspection};
 
 const ADVICE: &str = "\
 The members had different data, so these have the alarm CORRUPT, and etcd will refuse requests for keys.
-Once etcd runs, compare the members:
+Once etcd runs, compare the members' keys:
   etcdctl endpoint hashkv --cluster
-Replace each member whose hash differs from that of the member that you trust. Then run:
+Choose the member that you trust, and replace each one whose hash differs from its hash. If all hashes are equal,
+their leases or users may differ: replace all others, one at a time. Then run:
   etcdctl alarm disarm
 ";
 

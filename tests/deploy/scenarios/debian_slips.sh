@@ -32,8 +32,10 @@ serves_after_advice() {
   serves
 }
 
-say "apt deletes an edited unit"
+say "apt deletes an edited unit, and both directories have copies"
 has_run m1 "${edit_unit[@]}"
+on m1 cp --archive /data/etcd /data/later-copy
+on m1 cp --recursive --preserve=ownership /var/lib/etcd/default /data/abandoned-copy
 serves_after_advice
 say "after the import, the member may have any directory"
 on m1 sh -ec 'echo ETCD_DATA_DIR=/data/other >> /etc/default/etcd; systemctl start etcd'

@@ -17,6 +17,7 @@ use etcd_raft::{Applied, Entry, Payload, Position, Proposal, StateMachine as _};
 use prost::Message as _;
 
 use crate::Error;
+use crate::import::cluster::IMPORTED;
 
 /// Converts the entries that follow the applier's state, and applies them to find out which requests are refused.
 /// Returns `None` unless every version of etcd would do with them what this server does.
@@ -37,7 +38,11 @@ pub(crate) fn convert(
         let replies = applier
             .apply(slice::from_ref(entry), &applied)
             .map_err(|error| etcd_raft::Error::Damaged(format!("entry {index}: {error}")))?;
-        let executed = proposals.iter().zip(&replies).filter(|(_, reply)| was_executed(reply));
+        let outcomes = proposals.iter().zip(&replies);
+        if outcomes.clone().any(|(proposal, reply)| may_have_succeeded_in_etcd(proposal, reply)) {
+            return Ok(None);
+        }
+        let executed = outcomes.filter(|(_, reply)| was_executed(reply));
         let Some(data) = only_request(executed.map(|(proposal, _)| proposal)) else {
             return Ok(None);
         };
@@ -45,6 +50,11 @@ pub(crate) fn convert(
         converted.push(raftpb::Entry { r#type: kind, term, index, data });
     }
     Ok(Some(converted))
+}
+
+/// Other members may have applied such a request before the move, or refused it afterwards.
+fn may_have_succeeded_in_etcd(proposal: &Proposal, reply: &Reply) -> bool {
+    proposal.id == IMPORTED && matches!(reply, Err(Refusal::Auth(_)))
 }
 
 /// A working copy has no quota, so only one refusal can follow an execution.

@@ -6,6 +6,9 @@ use etcd_raft::{Membership, Payload, Position, Proposal, RaftMember};
 
 use crate::import::entry::{ClusterRequest, EtcdEntry};
 
+/// The id of all proposals that come from the log of an etcd.
+pub(crate) const IMPORTED: u64 = 0;
+
 /// The members and the version of a cluster at one log position.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Cluster {
@@ -37,7 +40,7 @@ impl Cluster {
             EtcdEntry::Blank => Payload::Blank,
             EtcdEntry::Request(command) => {
                 // No client waits for the response.
-                Payload::Commands(vec![Proposal { id: 0, command, awaited: false }])
+                Payload::Commands(vec![Proposal { id: IMPORTED, command, awaited: false }])
             }
             EtcdEntry::Change(change) => match self.members.change(&change, self.max_learners) {
                 Ok(()) => Payload::Membership(self.membership(position)),

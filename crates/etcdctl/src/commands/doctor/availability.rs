@@ -113,6 +113,7 @@ fn check_member(survey: &Survey, member: &Member) -> Option<Finding> {
             .note("Add a URL that reaches it to --endpoints, or run this command on its host.")
             .note("If it does not answer there either, its log says why.")
         }
+        Health::Leaderless if survey.has_missed_rollback(member) => missed_rollback(member),
         Health::Leaderless => Finding::about(member, "cut-off", "runs, but hears no leader")
             .note("Let it and the others reach each other's peer URLs. Its log says what fails:")
             .run_on_host("journalctl -u etcd -n 100"),
@@ -142,6 +143,12 @@ fn runs_etcd(member: &Member) -> Finding {
         .note("Members of etcd and of this server cannot form one cluster. If its host has missed the move, stop etcd there.")
         .note("Then install this server, and start it on etcd's data, as on the other hosts. That loses nothing.")
         .note("If the cluster goes back to etcd, run `etcdutl rollback` on the other hosts instead.")
+}
+
+fn missed_rollback(member: &Member) -> Finding {
+    Finding::about(member, "missed-rollback", "runs this server, while the others serve as etcd")
+        .note("On its host, stop it, and convert its data. That prints the next step:")
+        .run("systemctl stop etcd && etcdutl rollback --unit etcd")
 }
 
 /// While members differ, a replacement would discard one of the states, and add a copy of the leader's.

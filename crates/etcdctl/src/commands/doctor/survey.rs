@@ -170,9 +170,12 @@ impl Survey {
 
     /// A member of etcd that has a leader does not count: its cluster has gone back to etcd.
     fn runs_etcd(&self, member: &Member) -> bool {
-        let id = member.record.id;
-        let report = |it: &Member| it.last.metrics.of_peer("etcd_member_runs_etcd", "Remote", id);
-        !member.last.has_leader() && self.members.iter().any(|it| report(it) > Some(0.0))
+        !member.last.has_leader() && self.members.iter().any(|it| it.finds_etcd_at(member))
+    }
+
+    /// Whether a member runs this server, while members of etcd have a leader.
+    pub(super) fn has_missed_rollback(&self, member: &Member) -> bool {
+        self.members.iter().any(|it| it.last.has_leader() && member.finds_etcd_at(it))
     }
 
     /// Whether a member that does not answer here runs, or may, by what the others see.
@@ -238,6 +241,10 @@ impl Member {
     /// Its name, with a mark if it only repeats the data of another member.
     fn title(&self) -> String {
         self.name() + if self.is_copy() { " (a copy)" } else { "" }
+    }
+
+    fn finds_etcd_at(&self, other: &Member) -> bool {
+        self.last.metrics.of_peer("etcd_member_runs_etcd", "Remote", other.record.id) > Some(0.0)
     }
 
     /// Whether it has received something from a member between the two looks.

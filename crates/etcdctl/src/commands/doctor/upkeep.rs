@@ -46,7 +46,9 @@ pub(super) fn check(survey: &Survey, max_history: u64) -> Vec<Finding> {
         findings.extend(checks.iter().filter_map(|check| check(member)));
         findings.extend(clock(survey, member));
     }
-    findings.extend(versions(survey));
+    if !survey.members.iter().any(|member| survey.has_missed_rollback(member)) {
+        findings.extend(versions(survey));
+    }
     findings
 }
 
