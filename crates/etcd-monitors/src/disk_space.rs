@@ -7,7 +7,7 @@ use etcd_apply::Reply;
 use etcd_bootstrap::blocking;
 use etcd_logging::REMINDER_INTERVAL;
 use etcd_raft::{DiskSpace, Raft};
-use etcd_storage::{Disk, Storage};
+use etcd_storage::{Disk, Inodes, Storage};
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
@@ -22,7 +22,7 @@ const TRANSFER_PAUSE: Duration = Duration::from_secs(10);
 
 const FASTEST_BYTES_PER_MILLISECOND: u64 = 1 << 20;
 
-/// Monitors the disks of some directories. Runs until it is dropped.
+/// Monitors the disks of some directories: that of the state, and that of the log. Runs until it is dropped.
 pub fn monitor(
     raft: Raft<Reply>,
     storage: Storage,
@@ -33,16 +33,16 @@ pub fn monitor(
         let mut space = DiskSpace::Enough;
         let mut next_transfer_at = Instant::now();
         let mut logged_at = Instant::now();
+        let mut inodes = Inodes::Enough;
         loop {
             tokio::time::sleep(std::mem::replace(&mut pause, POLL_INTERVAL)).await;
             let (paths, state) = (directories.clone(), storage.clone());
-            let (disks, borrowed) = blocking(move || {
-                state.adjust_reserve();
-                let before = state.borrowed_bytes();
-                let disks: Vec<_> = paths.iter().map(|path| state.disk(path).ok()).collect();
-                (disks, before.max(state.borrowed_bytes()))
-            })
-            .await;
+            let Measurement { disks, borrowed, fewest_inodes } =
+                blocking(move || measure(&state, &paths)).await;
+            if let Some((current, path)) = fewest_inodes.filter(|(current, _)| *current != inodes) {
+                log_inodes(current, &path);
+                inodes = current;
+            }
             let states = directories.iter().zip(disks).filter_map(|(path, disk)| {
                 let disk = disk?;
                 // A rewrite soon gives its space back, so it is no reason to refuse puts.
@@ -83,6 +83,44 @@ pub fn monitor(
                 .clamp(MIN_POLL_INTERVAL, POLL_INTERVAL);
         }
     })
+}
+
+struct Measurement {
+    /// The disk of each directory, if it has answered.
+    disks: Vec<Option<Disk>>,
+    /// The bytes that rewrites use temporarily.
+    borrowed: u64,
+    fewest_inodes: Option<(Inodes, PathBuf)>,
+}
+
+/// Adjusts the reserves, and measures the disks. Blocks.
+fn measure(storage: &Storage, directories: &[PathBuf]) -> Measurement {
+    storage.adjust_reserve();
+    let inodes: Vec<_> = directories.iter().map(|path| Inodes::measure_and_reserve(path)).collect();
+    let before = storage.borrowed_bytes();
+    let disks = directories.iter().zip(&inodes).map(|(path, inodes)| {
+        let disk = storage.disk(path).ok()?;
+        // Without new files, a disk is full whatever bytes it has.
+        let usable = if *inodes == Inodes::Exhausted { disk.full_bytes() / 2 } else { disk.free };
+        Some(Disk::new(disk.free.min(usable), disk.size))
+    });
+    let disks = disks.collect();
+    let borrowed = before.max(storage.borrowed_bytes());
+    let fewest_inodes = inodes.into_iter().zip(directories.iter().cloned()).min();
+    Measurement { disks, borrowed, fewest_inodes }
+}
+
+fn log_inodes(inodes: Inodes, path: &Path) {
+    let path = path.display();
+    match inodes {
+        Inodes::Enough => tracing::info!(%path, "the disk has free inodes again"),
+        Inodes::Exhausted => tracing::error!(
+            %path, "the disk has no free inodes, and counts as full: remove files from it"
+        ),
+        _ => tracing::warn!(
+            %path, "the disk is short of inodes, so this member uses its spare ones: remove files from it"
+        ),
+    }
 }
 
 fn is_logged(before: DiskSpace, current: DiskSpace, since_last_line: Duration) -> bool {

@@ -34,9 +34,9 @@ pub enum Error {
         /// What is wrong with it.
         reason: String,
     },
-    /// The disk is full.
+    /// The disk has no free bytes, or no free inodes.
     #[error(
-        "no space left on the disk of {path}: free some and start again; nothing acknowledged is lost"
+        "no space left on the disk of {path}: free some bytes or inodes, and start again; nothing acknowledged is lost"
     )]
     NoSpace {
         /// The directory or file that could not grow.

@@ -46,6 +46,7 @@ pub use salvage_findings::Salvaged;
 pub use sizes::Sizes;
 pub use space::disk::Disk;
 pub use space::reserve_file::RESERVE_FILE;
+pub use space::spare_inodes::Inodes;
 pub use space::spill::{Spill, SpilledChunk};
 pub use state::Storage;
 pub use state::frozen_revisions::FrozenRevisions;

@@ -279,9 +279,8 @@ fn tokens(config: &ServerConfig) -> Result<String, String> {
 
 fn free_space(directory: &Path, bytes: u64) -> Result<String, String> {
     let path = directory.display();
-    let disk = rustix::fs::statvfs(directory).map_err(|error| format!("{path}: {error}"))?;
-    let (free, needed) = (disk.f_bavail.saturating_mul(disk.f_frsize), bytes + SPARE_BYTES);
+    let free = etcd_storage::Disk::measure(directory).map_err(|error| error.to_string())?.free;
+    let needed = bytes + SPARE_BYTES;
     let text = format!("{path} needs {}, and has {}", size(needed), size(free));
-    // Some file systems report no size.
-    if free >= needed || disk.f_blocks == 0 { Ok(text) } else { Err(text) }
+    if free >= needed { Ok(text) } else { Err(text) }
 }

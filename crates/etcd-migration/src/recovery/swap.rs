@@ -1,6 +1,6 @@
 //! Moves a member's files to `replaced-N`, and new ones into their place. Every step can be repeated.
 //!
-//! `replaced-N` is a data directory with its log inside: a new log does not start beside other files.
+//! `replaced-N` is a data directory with its log inside.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -83,10 +83,9 @@ impl Swap {
         }
         let size = |path: PathBuf| fs::metadata(path).map_or(0, |it| it.len());
         let needed: u64 = files::names(wal_dir)?.iter().map(|name| size(wal_dir.join(name))).sum();
-        let disk =
-            rustix::fs::statvfs(&self.home).map_err(|it| Error::io(&self.home)(it.into()))?;
+        let disk = etcd_storage::Disk::measure(&self.home)?;
         let reserve = size(self.paths.state().join(etcd_storage::RESERVE_FILE));
-        if disk.f_bavail * disk.f_frsize + reserve >= needed {
+        if disk.free + reserve >= needed {
             return Ok(());
         }
         let reason = format!(

@@ -132,7 +132,7 @@ impl Server {
 
         tasks.spawn(role::apply(config.role, raft.clone(), views));
         tasks.spawn(tenant_limits.start(raft.clone(), views.clone(), dialer.clone(), timeout));
-        let directories = vec![paths.member(), paths.log()];
+        let directories = vec![paths.state(), paths.log()];
         tasks.spawn(disk_space::monitor(raft.clone(), views.storage.clone(), directories));
         tasks.spawn(kept_data::monitor(&self.http, paths));
         tasks.spawn(slow_disk::monitor(raft.clone()));

@@ -15,6 +15,7 @@ use super::newest_frame::{self, FrameId, NewestFrame, PRIVATE};
 use crate::descriptors::{retry_open, sync_directory};
 use crate::space::free_space::SHORT_BYTES;
 use crate::space::reserve_file::ReserveFile;
+use crate::space::spare_inodes::SpareInodes;
 use crate::{Disk, Error};
 
 /// Length of a segment, unless a single group is longer. It is preallocated, so that a sync writes
@@ -25,10 +26,8 @@ pub(super) const SEGMENT_BYTES: u64 = 16 << 20;
 const GROUP_AND_OTHERS: u32 = 0o077;
 
 const LOCK: &str = "LOCK";
-/// The root of an empty file system may have this directory.
-const LOST_AND_FOUND: &str = "lost+found";
-/// The files of an earlier log that was damaged.
-const DAMAGED: &str = "log.damaged";
+/// The extension of etcd's WAL files. An import adds another one to it.
+const ETCD_WAL: &str = "wal";
 const SEGMENT: &str = "segment";
 const SPARE: &str = "spare";
 /// How many obsolete segments are kept for recycling. Overwriting a file costs less than writing a
@@ -50,13 +49,13 @@ pub(super) struct Directory {
 
 impl Directory {
     /// # Errors
-    /// `InUse` if another process has locked it, `Foreign` if it holds other files and no log, or
+    /// `InUse` if another process has locked it, `Foreign` if it holds etcd's WAL and no log, or
     /// `Io`.
     pub(super) fn open(path: &Path, sync: bool) -> Result<Directory, Error> {
         let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
         created.map_err(|error| Error::from_io(path, &error))?;
         let list = || file_names(path).map_err(|error| Error::from_io(path, &error));
-        reject_foreign_files(path, &list()?)?;
+        reject_etcd_wal(path, &list()?)?;
         let lock = lock(path)?;
         // Another process may have changed the files before the lock was taken.
         let names = list()?;
@@ -115,7 +114,8 @@ impl Directory {
             }
             let mut options = OpenOptions::new();
             options.write(true).create(true).truncate(true).mode(PRIVATE);
-            retry_open(|| options.open(&path))
+            let spare_inodes = SpareInodes::within(&self.path);
+            retry_open(|| spare_inodes.create(|| options.open(&path)))
                 .and_then(|file| {
                     disable_copy_on_write(&file);
                     preallocate(&file)
@@ -226,12 +226,13 @@ fn is_log_file(name: &str) -> bool {
     parse(name).is_some() || name == newest_frame::NAME
 }
 
-/// Fails if a directory holds other files and none of a log.
-fn reject_foreign_files(path: &Path, names: &[String]) -> Result<(), Error> {
+/// Fails if a directory has etcd's WAL and no log: an empty log would hide that the member has data.
+/// Other files do no harm.
+fn reject_etcd_wal(path: &Path, names: &[String]) -> Result<(), Error> {
     if names.iter().any(|name| is_log_file(name)) {
         return Ok(());
     }
-    match names.iter().find(|name| ![LOCK, LOST_AND_FOUND, DAMAGED].contains(&&***name)) {
+    match names.iter().find(|name| name.split('.').skip(1).any(|it| it == ETCD_WAL)) {
         Some(other) => Err(Error::foreign(path, format!("found {other:?}"))),
         None => Ok(()),
     }

@@ -17,6 +17,7 @@ use crate::Error;
 use crate::descriptors::retry_open;
 use crate::failing_reads::{read_pages, read_twice};
 use crate::space::reserve_file::ReserveFile;
+use crate::space::spare_inodes::SpareInodes;
 
 /// An open file. Its number is unique within one state. Offsets and lengths are those of the plain
 /// form, also if the file is compressed.
@@ -44,11 +45,12 @@ impl RowFile {
     pub(super) fn create(directory: &Path, number: u64) -> Result<RowFile, Error> {
         let mut options = OpenOptions::new();
         options.create_new(true).read(true).write(true);
-        RowFile::open_with(directory, number, &options)
+        let spares = SpareInodes::beside(directory);
+        RowFile::open_with(directory, number, |path| spares.create(|| options.open(path)))
     }
 
     pub(super) fn open(directory: &Path, number: u64) -> Result<RowFile, Error> {
-        RowFile::open_with(directory, number, OpenOptions::new().read(true))
+        RowFile::open_with(directory, number, |path| File::open(path))
     }
 
     /// Like [`RowFile::open`], but takes a file with a damaged start for a plain one.
@@ -65,9 +67,13 @@ impl RowFile {
         RowFile { number, path, file, compressed: None, coverage, read_bytes, damage }
     }
 
-    fn open_with(directory: &Path, number: u64, options: &OpenOptions) -> Result<RowFile, Error> {
+    fn open_with(
+        directory: &Path,
+        number: u64,
+        open: impl Fn(&Path) -> io::Result<File>,
+    ) -> Result<RowFile, Error> {
         let path = directory.join(file_name(number));
-        let file = retry_open(|| options.open(&path)).map_err(|error| match error.kind() {
+        let file = retry_open(|| open(&path)).map_err(|error| match error.kind() {
             ErrorKind::NotFound => Error::damaged(&path, "the file is missing"),
             _ => Error::from_io(&path, &error),
         })?;

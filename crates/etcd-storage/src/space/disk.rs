@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use crate::Error;
+use crate::space::reserved_blocks::free_blocks;
 
 /// The free space and the size of a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,11 +24,16 @@ impl Disk {
         Disk { free, size }
     }
 
-    pub(crate) fn measure(directory: &Path) -> Result<Disk, Error> {
+    /// Measures the disk of `directory`. Blocks that the file system reserves count as free if this
+    /// process may use them. May block.
+    ///
+    /// # Errors
+    /// `Io` if the file system does not answer.
+    pub fn measure(directory: &Path) -> Result<Disk, Error> {
         let stats = rustix::fs::statvfs(directory);
         let stats = stats.map_err(|error| Error::from_io(directory, &error.into()))?;
         let bytes = |blocks: u64| blocks.saturating_mul(stats.f_frsize).min(Disk::UNLIMITED.size);
-        let disk = Disk::new(bytes(stats.f_bavail), bytes(stats.f_blocks));
+        let disk = Disk::new(bytes(free_blocks(directory, &stats)), bytes(stats.f_blocks));
         Ok(if disk.size == 0 { Disk::UNLIMITED } else { disk })
     }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use crate::Error;
 use crate::space::disk::Disk;
 use crate::space::reserve_file::ReserveFile;
+use crate::space::spare_inodes::{self, SpareInodes};
 
 /// Bytes that must stay free beside a write, for the small files of RocksDB.
 pub(crate) const FREE_BYTES_MIN: u64 = 4 << 20;
@@ -38,20 +39,29 @@ pub(crate) fn disk(directory: &Path) -> Result<Disk, Error> {
     ReserveFile::beside(directory).disk(directory)
 }
 
-/// Whether an optional write fits without using the reserve file.
+/// Whether an optional write fits without using the reserve file or spare inodes.
 pub(crate) fn has_spare(directory: &Path, bytes: u64) -> Result<bool, Error> {
-    Ok(Disk::measure(directory)?.free >= bytes + FREE_BYTES_MIN)
+    Ok(Disk::measure(directory)?.free >= bytes + FREE_BYTES_MIN
+        && !spare_inodes::are_short(directory))
 }
 
 /// Fails with `NoSpace` unless the disk of `directory` has room for `bytes` and the reserve. Takes the
-/// bytes from the reserve file if need be.
+/// bytes from the reserve file if need be. Only a write without a reserve gets spare inodes.
 pub(crate) fn check(directory: &Path, bytes: u64, reserve: Reserve) -> Result<(), Error> {
+    let no_space = || Error::NoSpace { path: directory.display().to_string() };
+    match reserve {
+        Reserve::None => SpareInodes::beside(directory).make_room(directory),
+        Reserve::Small | Reserve::Large if spare_inodes::are_short(directory) => {
+            return Err(no_space());
+        }
+        Reserve::Small | Reserve::Large => {}
+    }
     let Disk { free, size } = Disk::measure(directory)?;
     let needed = bytes + reserve.bytes(size);
     let fits = free >= needed
         || disk(directory)?.free >= needed
             && ReserveFile::beside(directory).make_room(directory, bytes);
-    if fits { Ok(()) } else { Err(Error::NoSpace { path: directory.display().to_string() }) }
+    if fits { Ok(()) } else { Err(no_space()) }
 }
 
 #[cfg(test)]

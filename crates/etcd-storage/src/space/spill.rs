@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once, Weak};
 
 use parking_lot::Mutex;
-use rustix::fs::{Mode, OFlags};
 
 use crate::Error;
 use crate::space::free_space::{self, Reserve};
+use crate::space::unnamed_file::unnamed_file;
 
 /// The file holds at most this many chunks: 1 GiB.
 const MAX_SLOTS: usize = (1 << 30) / Spill::CHUNK_BYTES;
@@ -125,8 +125,7 @@ impl SpillFile {
         if rustix::fs::statfs(directory)?.f_type == TMPFS_MAGIC {
             return Err(io::Error::other("the directory is on tmpfs"));
         }
-        let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC | OFlags::EXCL;
-        let file = rustix::fs::open(directory, flags, Mode::RUSR | Mode::WUSR)?.into();
+        let file = unnamed_file(directory)?;
         Ok(Arc::new(SpillFile { directory: directory.into(), file, slots: Mutex::default() }))
     }
 }

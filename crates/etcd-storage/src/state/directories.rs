@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use crate::Error;
 use crate::space::reserve_file::RESERVE_FILE;
+use crate::space::spare_inodes::SPARE_INODES;
 
 /// The pointer file. It is replaced by a rename, so it is never half-written.
 const POINTER: &str = "generation";
@@ -97,7 +98,8 @@ impl Generations {
         let entries =
             fs::read_dir(&self.root).map_err(|error| Error::from_io(&self.root, &error))?;
         for entry in entries.flatten() {
-            let is_own = ["generation.next", RESERVE_FILE].map(|it| entry.file_name() == it);
+            let is_own =
+                ["generation.next", RESERVE_FILE, SPARE_INODES].map(|it| entry.file_name() == it);
             if entry.path() != first && !is_own.contains(&true) {
                 let reason = format!("found {:?}", entry.file_name());
                 return Err(Error::foreign(&self.root, reason));

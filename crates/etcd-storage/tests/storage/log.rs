@@ -437,7 +437,7 @@ fn an_empty_last_segment_does_not_hide_a_missing_one() {
 }
 
 #[test]
-fn a_directory_that_is_locked_or_has_foreign_files_is_rejected() {
+fn a_directory_that_is_locked_or_has_etcds_wal_is_rejected() {
     let directory = tempfile::tempdir().expect("a directory");
     let _log = open(&directory.path().join("ours")).expect("a log");
     let second = open(&directory.path().join("ours"));
