@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io;
-use std::net::{Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::UnixStream as BlockingUnixStream;
 use std::path::{Path, PathBuf};
@@ -89,12 +89,12 @@ impl Acceptor {
 }
 
 /// `0.0.0.0` and `[::]` both mean all IPv4 and IPv6 addresses of the machine on one socket, as in
-/// Go. If IPv6 is disabled, the address is bound as given.
+/// Go. On a machine without IPv6, both mean all IPv4 addresses.
 fn bind_every_address(address: SocketAddr, sharing: PortSharing) -> io::Result<TcpListener> {
     let both = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), address.port());
     match bind_tcp(both, sharing) {
-        Err(error) if error.kind() != io::ErrorKind::AddrInUse && address.is_ipv4() => {
-            bind_tcp(address, sharing)
+        Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
+            bind_tcp(SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), address.port()), sharing)
         }
         bound => bound,
     }
