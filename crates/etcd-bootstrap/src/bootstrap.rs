@@ -9,8 +9,10 @@ use etcd_membership::{
     ClusterId, InitialCluster, Member, MemberId, Members, PeerUrls, cluster_id, take_over_ids,
 };
 use etcd_raft::{Identity, Membership, RaftMember};
+use etcd_srv::wait_for_names;
 use etcd_transport::Dialer;
 
+use crate::blocking::blocking;
 use crate::data_directory::{Bootstrapped, FirstStart};
 use crate::founders::Founders;
 use crate::initial_cluster::{initial_cluster, invalid_initial_cluster, others};
@@ -81,7 +83,10 @@ async fn create_cluster(
 ) -> Result<Bootstrapped, Error> {
     let advertised = clustering.initial_advertise_peer_urls.iter().map(|url| url.as_str());
     let advertised = PeerUrls::parse(advertised)?;
-    initial.check_new(name, &advertised, &mut resolve)?;
+    let listed = initial.clone();
+    let own_name = name.to_owned();
+    blocking(move || wait_for_names(|resolve| listed.check_new(&own_name, &advertised, resolve)))
+        .await?;
     let members = initial.members(&clustering.initial_cluster_token)?;
     let local = member_by_name(&members, name)?;
     let identity = Identity { member: local.id, cluster: cluster_of(&members) };
@@ -132,7 +137,11 @@ async fn join(
              the given URLs: {reason}"
         ))
     })?;
-    let members = take_over_ids(initial, &response.members, &mut resolve).map_err(|error| {
+    let listed = initial.clone();
+    let running = response.members.clone();
+    let members =
+        blocking(move || wait_for_names(|resolve| take_over_ids(&listed, &running, resolve))).await;
+    let members = members.map_err(|error| {
         Error::Configuration(format!("error validating peerURLs {initial}: {error}"))
     })?;
     let local = members.iter().find(|member| member.peer_urls == own);
@@ -233,10 +242,4 @@ fn initial_members(members: &Members) -> Membership {
 fn member_by_name<'m>(members: &'m Members, name: &str) -> Result<&'m Member, Error> {
     let member = members.iter().find(|member| member.name == name);
     member.ok_or_else(|| etcd_membership::Error::LocalNameMissing(name.to_owned()).into())
-}
-
-/// Resolves `host:port`, so that URLs that are spelled differently can be compared.
-fn resolve(host: &str) -> Result<String, String> {
-    let addresses = etcd_srv::resolve(host).map_err(|error| error.to_string())?;
-    addresses.first().map(|address| address.to_string()).ok_or_else(|| "no address".to_owned())
 }

@@ -21,7 +21,7 @@ use crate::data_directory::{
 use crate::founders::Founders;
 use crate::import::{Import, ImportOptions};
 use crate::initial_cluster::{initial_cluster, others};
-use crate::{Error, bootstrap, rejoin};
+use crate::{Error, bootstrap, file_owner, rejoin};
 
 /// The inputs needed to load the data of a member.
 ///
@@ -118,7 +118,7 @@ impl<'c> DataLoader<'c> {
                 quota_bytes: self.member.quota_backend_bytes,
                 force_new_cluster: self.force_new_cluster,
             };
-            Import::prepare(options, self.dialer).await
+            self.explain(Import::prepare(options, self.dialer).await).await
         })
     }
 
@@ -130,7 +130,7 @@ impl<'c> DataLoader<'c> {
             if self.force_new_cluster {
                 unmark_damaged(&self.location.paths.member());
             }
-            match self.load_own().await {
+            match self.explain(self.load_own().await).await {
                 Err(damage) if damage.is_damage() && !self.force_new_cluster => {
                     self.replace_damaged(damage).await
                 }
@@ -139,11 +139,21 @@ impl<'c> DataLoader<'c> {
         })
     }
 
+    /// Adds the remedy to an error that files of another user have caused.
+    async fn explain<T>(&self, result: Result<T, Error>) -> Result<T, Error> {
+        let paths = self.location.paths.clone();
+        match result {
+            Ok(done) => Ok(done),
+            Err(error) => Err(blocking(move || file_owner::explain(error, &paths)).await),
+        }
+    }
+
     async fn load_own(&self) -> Result<LoadedData, Error> {
         if let Some(import) = self.prepare_import().await? {
             import.commit().await?;
         }
         let mut data = self.open_directory().await?;
+        file_owner::warn_if_root(&self.location.paths);
         data.log.use_reserve_of(&data.storage);
         let is_restart = data.identity.is_some();
         let Bootstrapped { identity, first_start } = self.identify(&mut data).await?;

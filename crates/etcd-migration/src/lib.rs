@@ -9,7 +9,7 @@
 //! - [`Bootstrap`] creates a cluster from the data of another one.
 //! - [`verify`] and [`salvage()`] read a damaged directory.
 //! - [`Recovery`] replaces the data of a stopped member in place.
-//! - [`DataPaths`] has the paths of a member's data.
+//! - [`DataPaths`] has the paths of a member's data, and [`is_locked`] tells whether another process uses them.
 //!
 //! Never in this crate: a running member, the network.
 //!
@@ -29,6 +29,7 @@ mod recovery;
 pub use bootstrap::{Bootstrap, LocalMember};
 pub use directory::etcd_version::EtcdVersion;
 pub use directory::guard::guard_against_etcd;
+pub use directory::member_lock::is_locked;
 pub use directory::paths::DataPaths;
 pub use error::Error;
 pub use export::delivery::finish_export;

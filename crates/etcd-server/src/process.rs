@@ -142,6 +142,7 @@ async fn serve(config: ServerConfig, allocator: Option<AllocatedBytes>) -> Exit 
     let starting = async {
         let mut bound = bind(config).await?;
         bound.allocator = allocator;
+        bound.waits_for_lock = true;
         // RocksDB sets no permissions on its files. Unix sockets are bound by now, with the operator's umask.
         umask(Mode::RWXG | Mode::RWXO);
         bound.start(Process::Own, None).await

@@ -146,15 +146,11 @@ fn new_member(parsed: &ParsedArgs) -> Result<NewMember, Failure> {
     let advertised = parsed.text("initial-advertise-peer-urls");
     let advertised = PeerUrls::parse(advertised.split(',')).map_err(Failure::error)?;
     let cluster = InitialCluster::parse(&parsed.text("initial-cluster")).map_err(Failure::error)?;
-    let mut resolve = |address: &str| {
-        let addresses = etcd_srv::resolve(address).map_err(|error| error.to_string())?;
-        let first = addresses.first().map(|address| address.to_string());
-        first.ok_or_else(|| format!("no address for {address}"))
-    };
     if cluster.get(&name).is_none() {
         return Err(Failure::error(etcd_membership::Error::LocalNameMissing(name)));
     }
-    cluster.check_new(&name, &advertised, &mut resolve).map_err(Failure::error)?;
+    etcd_srv::wait_for_names(|resolve| cluster.check_new(&name, &advertised, resolve))
+        .map_err(Failure::error)?;
     let members = cluster.members(&token).map_err(Failure::error)?;
     let urls = cluster.get(&name).expect("it was checked that the member is there");
     let cluster = cluster_id(members.iter().map(|member| member.id));

@@ -2,27 +2,23 @@
 
 use super::source_cluster::{self, ClusterSpec};
 use super::{rejection, successor};
-use etcd_tests::process::server_is_ours;
 use etcd_tests::{Member, Release, Signal, http_client};
 
 /// Makes etcd serve the v2 API.
 const V2: &str = "--enable-v2";
 
 #[test]
-fn a_running_etcd_keeps_its_data() {
-    if !server_is_ours() {
-        // A second etcd waits for the first to exit.
-        return;
-    }
-    let cluster = source_cluster::start(&ClusterSpec::new(Release::V3_7, 1));
+fn a_running_etcd_keeps_its_data_until_it_stops() {
+    let mut cluster = source_cluster::start(&ClusterSpec::new(Release::V3_7, 1));
     let mut second = Member::standalone(cluster.home.path());
     second.set_flag("--data-dir", &cluster.members[0].data_dir.to_string_lossy());
     second.start();
-    let mut process = second.take_process();
-    assert!(!process.wait_for_exit().success());
-    let message = process.lines().join("\n");
-    assert!(message.contains("snap/db is in use by a running etcd"), "{message}");
+    second.process().wait_for_line("locked by another process");
     cluster.members[0].client().put("k", "v").expect("etcd still serves");
+    assert!(!cluster.members[0].data_dir.join("member/state").exists());
+    cluster.members[0].stop(Signal::TERM);
+    second.wait_until_ready();
+    assert_eq!(second.client().get_prefix("k").expect("a range").len(), 1);
 }
 
 #[test]

@@ -44,3 +44,14 @@ impl MemberLock {
         Ok(Some(MemberLock { _files: held }))
     }
 }
+
+/// Whether another process uses the data: a member of this server or of etcd, an import, or `etcdutl`.
+/// Files that cannot be opened count as unlocked. The caller must not have the data open.
+pub fn is_locked(paths: &DataPaths) -> bool {
+    let is_held = |path| {
+        File::open(path).is_ok_and(|it| matches!(it.try_lock(), Err(TryLockError::WouldBlock)))
+    };
+    is_held(paths.member())
+        || is_held(paths.etcd_database())
+        || matches!(MemberLock::try_take(paths), Ok(None))
+}

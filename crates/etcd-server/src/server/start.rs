@@ -36,6 +36,8 @@ pub(crate) struct Bound {
     pub(crate) listeners: Listeners,
     /// Reports the allocated bytes for the metrics, if the program has supplied such a function.
     pub(crate) allocator: Option<AllocatedBytes>,
+    /// Whether the start waits while another process has locked the data. Only the program's does.
+    pub(crate) waits_for_lock: bool,
     parts: Parts,
     tenant_limits: TenantLimits,
     dialers: Dialers,
@@ -70,8 +72,14 @@ impl Bound {
         process: Process,
         runtime: Option<Arc<OwnRuntime>>,
     ) -> Result<Server, Error> {
-        let Bound { config, listeners, allocator, parts, tenant_limits, dialers } = self;
-        let data = load(&config, &dialers, &listeners.peers).await?;
+        let Bound { config, listeners, allocator, waits_for_lock, parts, tenant_limits, dialers } =
+            self;
+        let load_data = || load(&config, &dialers, &listeners.peers);
+        let data = if waits_for_lock {
+            etcd_bootstrap::load_when_unlocked(&config.member, load_data).await?
+        } else {
+            load_data().await?
+        };
         let is_restart = data.is_restart;
         let dialer = if is_restart { dialers.known } else { dialers.initial };
         let server = start_raft(config, data, parts, dialer, runtime).await?;
@@ -108,7 +116,15 @@ pub(crate) async fn bind(config: ServerConfig) -> Result<Bound, Error> {
     };
     let known = settings::dialer(member, clustering, tls.dialer);
     let dialers = Dialers { initial: tls::bootstrap_dialer(&known, security, discovery), known };
-    Ok(Bound { config, listeners, allocator: None, parts, tenant_limits, dialers })
+    Ok(Bound {
+        config,
+        listeners,
+        allocator: None,
+        waits_for_lock: false,
+        parts,
+        tenant_limits,
+        dialers,
+    })
 }
 
 async fn load(
