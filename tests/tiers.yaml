@@ -26,6 +26,12 @@
     - "dns::peers::a_peer_is_reached_by_ipv4_while_ipv6_is_dropped"
 
 - tier: base
+  needs: seccomp filters
+  probe: grep -q ^Seccomp /proc/self/status
+  tests:
+    - "hosts::the_ipv6_wildcard_"
+
+- tier: base
   needs: a hard limit of 11,000 open files
   probe: ulimit -Sn 11000
   tests:
@@ -210,6 +216,7 @@
   probe: chown 1 /run && test -w /dev/loop-control
   tests:
     - "torture::"
+    - "hosts::as_root::"
     - "durability::acknowledged_puts_survive_power_failures"
     - "etcd-tests::disks::volatile_disk::"
 

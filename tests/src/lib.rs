@@ -26,6 +26,7 @@
 //!   gRPC requests, and compare the output with the recorded one.
 //! - [`parity`] sends random operations to etcd and to this server, and shrinks any difference.
 //! - [`sweep`] runs both servers on slow disks, links and processors; [`routines`] takes an operator's steps on both.
+//! - [`hosts`] runs a lone member of either on unusual hosts.
 //!
 //! The server under test is the program that `ETCD_SERVER` names, by default this project's server
 //! beside the test binary. The same tests pass against a real etcd, which proves that they test
@@ -58,6 +59,7 @@ mod network_faults;
 pub mod torture;
 pub mod sweep;
 pub mod routines;
+pub mod hosts;
 mod workloads;
 mod scripts;
 

@@ -27,6 +27,7 @@ mod gateway;
 mod health;
 mod history;
 mod hostile;
+mod hosts;
 mod in_place;
 mod interrupted;
 mod leader_loss;

@@ -95,7 +95,7 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Compare this server with a real etcd in slow clusters, and in operators' routines (`--help` for more).
+    /// Compare this server with a real etcd in slow clusters, on unusual hosts, and in operators' routines (`--help` for more).
     #[command(disable_help_flag = true)]
     Sweep {
         /// See `cargo xtask sweep --help`; `--release` uses a release build of the server.

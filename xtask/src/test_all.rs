@@ -48,7 +48,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "TIMES", conflicts_with_all = ["quick", "release"])]
     repeat: Option<NonZeroUsize>,
     /// Run all three tiers, with a new seed and all rounds of the random tests. Then run `torture`,
-    /// the routines of `sweep`, `upgrade`, `compatibility`, and the `suites` of Kubernetes and etcd.
+    /// the hosts and routines of `sweep`, `upgrade`, `compatibility`, and the `suites` of Kubernetes and etcd.
     #[arg(long)]
     full: bool,
     /// Also run all else that a release needs. This takes hours, and needs root.
@@ -188,8 +188,13 @@ fn seed(options: &Options) -> Result<Option<String>> {
 /// The commands of xtask that the full tier adds. Those that need root run only where the tests of
 /// torture can.
 fn nightly(plan: &mut Plan) -> Vec<&'static str> {
-    let mut commands =
-        vec!["torture", "sweep --only=routine", "upgrade", "suites --only=kubernetes,robustness"];
+    let mut commands = vec![
+        "torture",
+        "sweep --only=host:",
+        "sweep --only=routine",
+        "upgrade",
+        "suites --only=kubernetes,robustness",
+    ];
     commands.retain(|_| plan.admit_check("torture::"));
     commands.push("compatibility");
     commands

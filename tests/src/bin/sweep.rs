@@ -10,16 +10,17 @@ use std::thread;
 use anyhow::{Context as _, Result, ensure};
 use clap::Parser;
 use etcd_tests::Release;
+use etcd_tests::hosts::{CONDITIONS, Condition};
 use etcd_tests::process::server_program;
 use etcd_tests::routines::Pair;
 use etcd_tests::sweep::{self, Cell, Counts};
 
-/// Runs this server and etcd 3.7.5 with default flags on slow disks, links and processors, and takes operators' routines
-/// on both in faulty networks. Fails if this server is worse at any point. Needs root.
+/// Runs this server and etcd 3.7.5 with default flags on slow disks, links and processors, and on unusual hosts, and takes
+/// operators' routines on both in faulty networks. Fails if this server is worse at any point. Needs root.
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask sweep")]
 struct Arguments {
-    /// Run only the rows whose names contain this text. Those of routines begin with "routine".
+    /// Run only the rows whose names contain this text. Those of routines begin with "routine", those of hosts with "host:".
     #[arg(long, default_value = "")]
     only: String,
     /// The clusters that run at the same time. They mostly wait.
@@ -35,7 +36,7 @@ struct Arguments {
 
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
-    let verdicts = [slow_clusters(&arguments)?, routines(&arguments)].concat();
+    let verdicts = [slow_clusters(&arguments)?, hosts(&arguments), routines(&arguments)].concat();
     ensure!(!verdicts.is_empty(), "no row has `{}` in its name", arguments.only);
     let (worse, all) = (verdicts.iter().filter(|is_worse| **is_worse).count(), verdicts.len());
     ensure!(worse == 0, "this server is worse than etcd at {worse} of {all} points");
@@ -59,6 +60,23 @@ fn slow_clusters(arguments: &Arguments) -> Result<Vec<bool>> {
             .with_context(|| format!("writing {}", file.display()))?;
     }
     Ok(cells.iter().map(|cell| cell.this.is_worse_than(cell.etcd)).collect())
+}
+
+/// Returns for each condition of the host whether this server fails under it.
+fn hosts(arguments: &Arguments) -> Vec<bool> {
+    let name = |condition: &Condition| format!("host: {}", condition.name);
+    let conditions = CONDITIONS.into_iter().filter(|it| name(it).contains(&arguments.only));
+    let programs = [server_program(), Release::V3_7.server()];
+    let heading = "whether a lone member starts, takes writes and restarts";
+    in_lanes(arguments.lanes, heading, conditions.collect(), |condition| {
+        let [this, etcd] = programs.each_ref().map(|program| condition.run_on(program));
+        let show = |outcome: &Result<()>| match outcome {
+            Ok(()) => "yes".to_owned(),
+            Err(reason) => format!("NO ({reason:#})"),
+        };
+        println!("{:52} etcd {}   this {}", name(&condition), show(&etcd), show(&this));
+        this.is_err()
+    })
 }
 
 /// Returns for each routine and condition whether this server is worse.
