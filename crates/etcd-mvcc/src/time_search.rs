@@ -9,13 +9,15 @@ const MAX_STEPS: usize = 4096;
 /// Collects the steps from one state's time to the next one's, in any order.
 ///
 /// A step forward is a pause between two writes, or a jump of the clock. It is *suspect* if a step back
-/// begins or ends within it, since a clock that goes wrong and is corrected makes one of each.
+/// begins or ends within it, since a clock that goes wrong and is corrected makes one of each. A step back
+/// counts only for times that are no further from it than it is long, so that a correction by minutes leaves
+/// a pause of days alone.
 #[derive(Debug)]
 pub struct TimeSearch<S> {
     time_micros: i64,
     /// The steps forward that pass the time.
     passes: Vec<Pass<S>>,
-    /// The times at which the steps back begin and end.
+    /// The times at which the steps back near the time begin and end.
     turns: Vec<i64>,
 }
 
@@ -54,8 +56,12 @@ impl<S: Copy + PartialEq> TimeSearch<S> {
     /// Notes that `state` is dated `from_micros`, and the next one `to_micros`. A suspect step counts as a
     /// jump if it is longer than a day, or than `max_pause_micros`.
     pub fn step(&mut self, state: S, from_micros: i64, to_micros: i64, max_pause_micros: i64) {
-        if to_micros < from_micros && self.turns.len() < 2 * MAX_STEPS {
-            self.turns.extend([from_micros, to_micros]);
+        if to_micros < from_micros {
+            let length = from_micros.saturating_sub(to_micros);
+            let near = to_micros.saturating_sub(length)..=from_micros.saturating_add(length);
+            if near.contains(&self.time_micros) && self.turns.len() < 2 * MAX_STEPS {
+                self.turns.extend([from_micros, to_micros]);
+            }
         } else if (from_micros..to_micros).contains(&self.time_micros)
             && self.passes.len() < MAX_STEPS
             && self.passes.iter().all(|it| it.state != state)
@@ -127,7 +133,8 @@ mod tests {
         let in_1970 = [10, 20, -57 * YEAR, 40, 50];
         let a_year_ahead = [10, 20, YEAR, 40, 50];
         let an_hour_ahead = [10, 80, 90, 40, 50, 85, 100, 110];
-        let cases: [(&[i64], i64, _); 16] = [
+        let quiet_and_corrected = [10, 5010, 5000, 9000];
+        let cases: [(&[i64], i64, _); 20] = [
             (&right, 9, Ok(None)),
             (&right, 10, Ok(Some(0))),
             (&right, YEAR, Ok(Some(2))),
@@ -144,6 +151,10 @@ mod tests {
             (&an_hour_ahead, 20, Err(Skipped(0))),
             (&an_hour_ahead, 82, Err(Twice(1, 4))),
             (&an_hour_ahead, 105, Ok(Some(6))),
+            (&quiet_and_corrected, 3000, Ok(Some(0))),
+            (&quiet_and_corrected, 4995, Err(Skipped(0))),
+            (&quiet_and_corrected, 8000, Ok(Some(2))),
+            (&quiet_and_corrected[..3], 8000, Ok(Some(2))),
         ];
         for (times, time, expected) in cases {
             assert_eq!(find(times, time), expected, "{time} in {times:?}");

@@ -69,3 +69,21 @@ fn a_time_that_occurred_twice_is_refused_with_both_revisions() {
         compact(&setup);
     }
 }
+
+#[test]
+fn a_correction_by_minutes_leaves_the_pauses_of_a_quiet_cluster_alone() {
+    let (setup, clock, etcdctl) = start(-7 * 24 * 3600);
+    let hours_ago = |hours| (chrono::Utc::now() - chrono::TimeDelta::hours(hours)).to_rfc3339();
+    for (value, minutes) in [("2", -6 * 24 * 60), ("3", -3 * 24 * 60 + 10), ("4", -3 * 24 * 60)] {
+        clock.set_offset(minutes * 60);
+        setup.archive.wait_for(setup.client().put("a", value).expect("a put"));
+    }
+    clock.set_offset(0);
+    setup.archive.wait_for(setup.client().put("a", "bad").expect("a put"));
+    for (time, revision) in [(hours_ago(4 * 24), 2), (hours_ago(1), 4)] {
+        let said = setup.archive.run(&["restore", "--dry-run", "--to-time", &time]);
+        assert!(said.expect("a state").contains(&format!("restore revision {revision} ")));
+        etcdctl.succeed(&["undo", "a", "--to", &time, "--yes", "--force"]);
+        assert_eq!(etcdctl.succeed(&["get", "a", "--print-value-only"]), format!("{revision}\n"));
+    }
+}
