@@ -62,7 +62,7 @@ pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
     let mut failures = Vec::new();
     let timelines = block_on(async {
         let mut timelines = match wants_live {
-            true => live_timelines(&archive).await?,
+            true => live_timelines(&archive, parsed.is_set("max-age")).await?,
             false => Timeline::describe(&archive, only).await?,
         };
         // Check the age first, because the verification takes long and would add to it.
@@ -94,13 +94,21 @@ pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
 
 /// The timeline that was written last, and any other that a cluster still writes. Of the rest, only the last
 /// upload is read.
-async fn live_timelines(archive: &Archive) -> Result<Vec<Timeline>, etcd_backup::Error> {
-    let (mut ends, _) = TimelineEnd::all(archive).await?;
+async fn live_timelines(
+    archive: &Archive,
+    checks_age: bool,
+) -> Result<Vec<Timeline>, etcd_backup::Error> {
+    let (mut ends, unreadable) = TimelineEnd::all(archive).await?;
+    // A timeline that cannot be read may be the last. Then only its age shows that another has ended.
     let newest = ends.iter().map(|it| it.complete_micros).max();
+    let newest = newest.filter(|_| unreadable.is_empty() || checks_age);
     ends.retain(|it| it.is_live() || Some(it.complete_micros) == newest);
     if ends.is_empty() {
         // This says what is wrong.
         return Timeline::describe(archive, None).await;
+    }
+    for end in &unreadable {
+        print_error(&format!("{end}; it is left out\n"));
     }
     let mut timelines = Vec::new();
     for end in &ends {

@@ -141,6 +141,9 @@ fn a_restore_needs_only_the_last_revision_of_an_ended_timeline() {
         refuse("");
         assert_fails(site.restore(&[&only]), &[&ended, "--bump-revision=2000000000"]);
         site.restore(&[&only, "--bump-revision=2000000000"]).expect("the live timeline");
+        // The member's clock is months behind.
+        let weekly = ["verify", "--timeline=live", "--max-age=87600h"];
+        site.setup.archive.run(&weekly).expect("no problem");
     }
 }
 

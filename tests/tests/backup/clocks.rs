@@ -87,3 +87,17 @@ fn a_correction_by_minutes_leaves_the_pauses_of_a_quiet_cluster_alone() {
         assert_eq!(etcdctl.succeed(&["get", "a", "--print-value-only"]), format!("{revision}\n"));
     }
 }
+
+#[test]
+fn an_ended_timeline_does_not_pass_for_a_live_one_that_cannot_be_read() {
+    let (mut setup, _clock, _) = start(-3600);
+    setup.member().kill();
+    setup.archive.run(&["verify", "--timeline=live"]).expect("the last timeline");
+    let later = setup.directory.join("00000000000000ab-1");
+    std::fs::create_dir(&later).expect("a directory");
+    std::fs::write(later.join("000001-000000000000-changes-000001"), "").expect("a file");
+    for age in [&[][..], &["--max-age=10m"]] {
+        let said = setup.archive.run(&[&["verify", "--timeline=live"], age].concat());
+        assert_fails(said, &["00000000000000ab-1"]);
+    }
+}
