@@ -138,7 +138,7 @@ impl Compactor {
         // finished.
         let mut hasher = Hasher::for_compaction(&self.store, job.previous, job.revision);
         let end = Revision::first_of(job.revision + 1).put_key();
-        let summaries = self.store.storage().summaries();
+        let summaries = self.store.current().1.summaries();
         let batch_rows = self.options.batch_limit.saturating_mul(HASHED_BATCHES);
         let (mut rows, mut stopped) = (0_usize, None);
         for part in 0..summaries.parts() {

@@ -54,6 +54,12 @@ impl Mvcc {
         self.store.compacted()
     }
 
+    /// The storage that has the published revisions, for a reader of other tables that belong to them. It does not
+    /// follow the install of a snapshot, whose compact revision is published only afterwards.
+    pub fn pinned_storage(&self) -> Storage {
+        self.store.current().1
+    }
+
     /// A reader of the current revision, for several reads at one revision, such as a read-only
     /// transaction.
     pub fn reader(&self) -> Reader<'_> {

@@ -60,8 +60,17 @@ impl Store {
         })
     }
 
+    /// The handle may follow the install of a snapshot, and then lacks rows that the index still has. So rows are
+    /// read through [`Store::fetch`], [`Store::current`] or [`Store::freeze`].
     pub(crate) fn storage(&self) -> Guard<Arc<Storage>> {
         self.storage.load()
+    }
+
+    /// Reads records that the index names. If one is missing, a snapshot may have been installed during the read, so
+    /// it reads once more. That finds the pinned state, or the new one with its compact revision published.
+    pub(crate) fn fetch<T>(&self, read: impl Fn(&Storage) -> Result<T, Error>) -> Result<T, Error> {
+        let first = read(&self.storage());
+        if matches!(first, Err(Error::Missing(_))) { read(&self.storage()) } else { first }
     }
 
     pub(crate) fn replacements(&self) -> u64 {
@@ -73,7 +82,7 @@ impl Store {
     pub(crate) fn pin_storage(&self) {
         let _step = self.compaction_step.lock();
         let pinned = self.storage().pinned();
-        // Waits for readers that are freezing the rows of the unpinned storage.
+        // Waits for readers that are freezing or pinning the unpinned storage.
         let _index = self.index.write();
         self.storage.store(Arc::new(pinned));
     }
@@ -112,11 +121,12 @@ impl Store {
         Ok(())
     }
 
-    /// The current revision, and the storage with all changes up to it.
-    pub(crate) fn current(&self) -> (i64, Guard<Arc<Storage>>) {
+    /// The current revision, and the storage with all changes up to it. The storage is pinned: a scan cannot tell
+    /// which rows a snapshot lacks, and the snapshot's compact revision is published only after its install.
+    pub(crate) fn current(&self) -> (i64, Storage) {
         // The two are replaced only under the write lock.
         let _index = self.index.read();
-        (self.visible(), self.storage())
+        (self.visible(), self.storage().pinned())
     }
 
     /// Freezes the stored rows. They include every record that a cursor finds later, because a
@@ -156,9 +166,62 @@ fn unfinished_compaction(loaded: &Loaded) -> Option<Job> {
 
 #[cfg(test)]
 mod tests {
-    use etcd_storage::StorageOptions;
+    use std::cell::Cell;
+
+    use etcd_storage::{Batch, StorageOptions, Table};
+    use tempfile::TempDir;
 
     use super::*;
+    use crate::read::fetch;
+    use crate::{LeaseChange, Mvcc, Previous, PutArgs, Revision};
+
+    const PUT: Revision = Revision { main: 2, sub: 0 };
+
+    /// A store with one put, and a function that installs a snapshot without it. The index is not reloaded.
+    fn before_install(directory: &TempDir) -> (Arc<Store>, impl Fn() + use<>) {
+        let open = |name| Storage::open(&directory.path().join(name), StorageOptions::default());
+        let storage = open("own").expect("a state");
+        let snapshot = storage.scratch_directory("received");
+        open("other").and_then(|other| other.checkpoint(&snapshot)).expect("a snapshot");
+        let (mvcc, mut writer) = Mvcc::open(storage.clone()).expect("a store");
+        let mut batch = Batch::new();
+        let mut txn = writer.begin(&mut batch);
+        let lease = LeaseChange::Set(0);
+        let put = PutArgs { key: b"k", value: Some(b"v"), lease, previous: Previous::Ignored };
+        txn.put(put).expect("a put");
+        txn.finish();
+        storage.commit(batch).expect("a commit");
+        writer.publish();
+        (mvcc.store, move || {
+            writer.pin_storage();
+            storage.install(&snapshot).expect("an install");
+        })
+    }
+
+    #[test]
+    fn a_scan_that_began_before_an_install_has_the_rows_of_its_revision() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let (store, install) = before_install(&directory);
+        let (revision, storage) = store.current();
+        install();
+        assert!(store.check_readable(revision).is_ok(), "nothing tells the reader of a loss");
+        let last = storage.last(Table::Key).expect("it is readable");
+        assert_eq!(last.map(|(key, _)| key.to_vec()), Some(PUT.put_key().to_vec()));
+    }
+
+    #[test]
+    fn a_fetch_that_an_install_overtakes_finds_its_record() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let (store, install) = before_install(&directory);
+        let pending = Cell::new(Some(install));
+        let record = store.fetch(|storage| {
+            if let Some(install) = pending.take() {
+                install();
+            }
+            fetch::record(storage, PUT)?.ok_or(Error::Missing(PUT))
+        });
+        assert!(record.is_ok(), "{record:?}");
+    }
 
     #[test]
     fn the_hash_of_replaced_records_is_not_cached() {

@@ -33,7 +33,9 @@ pub(super) fn changes(
         next = Revision { main: lost.revision.main, sub: 0 };
         events.retain(|event| event.revision.main < next.main);
     }
-    let (mut authors, mut changes) = (Authors::new(&views.storage), Vec::new());
+    let storage = views.mvcc.pinned_storage();
+    let mut authors = Authors::new(&storage);
+    let mut changes = Vec::new();
     let revisions = events.chunk_by(|one, next| one.revision.main == next.revision.main);
     for events in revisions.take_while(|events| events[0].revision.main <= last) {
         let revision = events[0].revision.main;
@@ -86,7 +88,8 @@ pub(super) fn revision_at(
     time_micros: i64,
 ) -> Result<Result<RevisionAtResponse, UnclearTime>, Error> {
     let current = views.mvcc.revision();
-    let mut authors = Authors::new(&views.storage);
+    let storage = views.mvcc.pinned_storage();
+    let mut authors = Authors::new(&storage);
     let revision = match time_micros {
         // With this time etcdctl asks whether the service exists.
         i64::MAX => current,
@@ -98,4 +101,46 @@ pub(super) fn revision_at(
     let exact =
         revision == current || authors.get(revision + 1)?.is_some_and(|next| next.time_micros != 0);
     Ok(Ok(RevisionAtResponse { header: None, revision, exact }))
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_apply::Applier;
+    use etcd_proto::etcdserverpb::InternalRaftRequest;
+    use etcd_raft::{Applied, Entry, Payload, Position, Proposal, StateMachine as _};
+    use etcd_storage::{Storage, StorageOptions};
+
+    use super::*;
+    use crate::harness::put;
+
+    #[test]
+    fn changes_keep_their_times_while_a_snapshot_is_installed() {
+        const TIME_MICROS: i64 = 1_000_000;
+        let directory = tempfile::tempdir().expect("a directory");
+        let open = |name| Storage::open(&directory.path().join(name), StorageOptions::default());
+        let storage = open("own").expect("a state");
+        let snapshot = storage.scratch_directory("received");
+        open("other").and_then(|other| other.checkpoint(&snapshot)).expect("a snapshot");
+        let (mut applier, views) = Applier::open(storage.clone()).expect("a readable state");
+        let command = InternalRaftRequest { put: Some(put("k", "v")), ..Default::default() };
+        let proposal = Proposal { id: 1, command: command.encode_to_vec().into(), awaited: true };
+        let mut applied = Applied::default();
+        applied.position = Position { term: 2, index: 1 };
+        let entry =
+            Entry { position: applied.position, payload: Payload::Commands(vec![proposal]) };
+        applier.apply_timed(&[entry], &[TIME_MICROS], &applied).expect("the storage works");
+
+        applier.hold();
+        storage.install(&snapshot).expect("an install");
+        let request = ChangesRequest {
+            key: "k".into(),
+            first_revision: 2,
+            last_revision: 2,
+            ..ChangesRequest::default()
+        };
+        let page = changes(&views, &request, 1 << 20).expect("a page");
+        assert_eq!(Vec::from_iter(page.changes.iter().map(|it| it.time_micros)), [TIME_MICROS]);
+        let found = revision_at(&views, TIME_MICROS).expect("the storage works");
+        assert_eq!(found.ok().map(|it| it.revision), Some(2));
+    }
 }

@@ -78,14 +78,12 @@ pub(crate) fn records(
     Ok(records)
 }
 
-/// Loads the records of puts as [`Fields`], in the order of `revisions`. Several threads read if
-/// there are many.
+/// Loads the records of puts as [`Fields`], in the order that they had before they were [`sorted`].
+/// Several threads read if there are many.
 ///
 /// # Errors
 /// `Missing` if a record does not exist.
-pub(crate) fn fields(storage: &Storage, revisions: Vec<Revision>) -> Result<Fields, Error> {
-    let sorted = sorted(&revisions);
-    drop(revisions);
+pub(crate) fn fields(storage: &Storage, sorted: &[Wanted]) -> Result<Fields, Error> {
     let parts: Vec<_> = sorted.chunks(PART_REVISIONS).collect();
     let runs = read_parts(&parts, |part| runs(storage, part))?;
     Ok(Fields::new(runs.into_iter().flatten().collect(), sorted.len()))
@@ -110,7 +108,7 @@ fn runs(storage: &Storage, sorted: &[Wanted]) -> Result<Vec<Run>, Error> {
 }
 
 /// Pairs revisions with their indexes, in the order of storage.
-fn sorted(revisions: &[Revision]) -> Vec<Wanted> {
+pub(crate) fn sorted(revisions: &[Revision]) -> Vec<Wanted> {
     let mut sorted = Vec::with_capacity(revisions.len());
     match sequential_runs(revisions) {
         Some(mut runs) => {
@@ -283,14 +281,14 @@ mod tests {
         mut revisions: Vec<Revision>,
         mut records: Vec<Option<Bytes>>,
     ) {
-        let missing = fields(storage, revisions.clone());
+        let missing = fields(storage, &sorted(&revisions));
         assert!(matches!(missing, Err(Error::Missing(revision)) if revision.main % 2 == 1));
         revisions.retain(|revision| revision.main % 2 == 0);
         records.retain(Option::is_some);
         let mut writer = FieldWriter::with_capacity(records.len());
         records.iter().flatten().enumerate().for_each(|(index, record)| writer.push(index, record));
         let expected = Fields::new(writer.finish(), records.len());
-        let fields = fields(storage, revisions).unwrap();
+        let fields = fields(storage, &sorted(&revisions)).unwrap();
         assert_eq!(fields.keys, records.len());
         assert_eq!(fields.chunks.concat(), expected.chunks.concat());
     }

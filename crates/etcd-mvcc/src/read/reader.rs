@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use etcd_storage::Storage;
 
 use crate::fields::Fields;
 use crate::index::KeyState;
@@ -149,11 +150,10 @@ impl<'a> Reader<'a> {
 
     /// The record of a put that a read at `at` has found.
     pub(crate) fn record_of(&self, at: i64, revision: Revision) -> Result<Bytes, Error> {
-        let record = match self.pending.contains(revision) {
-            true => self.pending.get(revision),
-            false => fetch::record(&self.store.storage(), revision)?,
-        };
-        record.ok_or_else(|| self.missing(revision, at))
+        if self.pending.contains(revision) {
+            return self.pending.get(revision).ok_or_else(|| self.missing(revision, at));
+        }
+        self.fetch(at, |storage| fetch::record(storage, revision)?.ok_or(Error::Missing(revision)))
     }
 
     /// The records of puts that a read at `at` has found, in the order of `revisions`.
@@ -163,32 +163,35 @@ impl<'a> Reader<'a> {
             .copied()
             .filter(|revision| !self.pending.contains(*revision))
             .collect();
-        let mut stored = fetch::records(&self.store.storage(), &stored)?.into_iter();
-        let record = |revision: &Revision| {
-            // The index only lists puts that are either stored or pending.
-            let record = match self.pending.contains(*revision) {
-                true => {
-                    Some(self.pending.get(*revision).expect("every unpublished put is pending"))
-                }
-                false => stored.next().expect("there is one result for each revision"),
+        self.fetch(at, |storage| {
+            let mut found = fetch::records(storage, &stored)?.into_iter();
+            let record = |revision: &Revision| {
+                // The index only lists puts that are either stored or pending.
+                let record = match self.pending.contains(*revision) {
+                    true => {
+                        Some(self.pending.get(*revision).expect("every unpublished put is pending"))
+                    }
+                    false => found.next().expect("there is one result for each revision"),
+                };
+                record.ok_or(Error::Missing(*revision))
             };
-            record.ok_or_else(|| self.missing(*revision, at))
-        };
-        revisions.iter().map(record).collect()
+            revisions.iter().map(record).collect()
+        })
     }
 
     /// Like [`Reader::records`], but encoded as [`Fields`]. There must be no pending records.
     pub(crate) fn fields(&self, at: i64, revisions: Vec<Revision>) -> Result<Fields, Error> {
-        fetch::fields(&self.store.storage(), revisions)
-            .map_err(|error| self.or_compacted(error, at))
+        let sorted = fetch::sorted(&revisions);
+        drop(revisions);
+        self.fetch(at, |storage| fetch::fields(storage, &sorted))
     }
 
-    /// Replaces `Missing` by `Compacted` if a compaction has overtaken the read at `at`.
-    fn or_compacted(&self, error: Error, at: i64) -> Error {
-        match error {
+    /// Reads records. Replaces `Missing` by `Compacted` if a compaction has overtaken the read at `at`.
+    fn fetch<T>(&self, at: i64, read: impl Fn(&Storage) -> Result<T, Error>) -> Result<T, Error> {
+        self.store.fetch(read).map_err(|error| match error {
             Error::Missing(revision) => self.missing(revision, at),
             error => error,
-        }
+        })
     }
 
     /// The error for a missing record: `Compacted` if the read at `at` was overtaken by a
