@@ -29,16 +29,21 @@ pub(crate) struct ReverseCalls {
 struct Shared {
     /// A stream on which nothing was received for longer than this may be broken, and is not used.
     idle_timeout: Duration,
-    /// The open streams of each member, the latest last. A member may give that one up, if an earlier attempt to
-    /// connect succeeds late.
+    /// The open streams of each member, the latest last.
     streams: Mutex<HashMap<u64, Vec<ReverseStream>>>,
 }
 
 struct ReverseStream {
     calls: mpsc::UnboundedSender<PeerCall>,
     opened_at: Instant,
-    /// Shared with the receiver.
-    last_received: Arc<Mutex<Instant>>,
+    /// Shared with the receiver; `None` before the first message.
+    last_received: Arc<Mutex<Option<Instant>>>,
+}
+
+impl ReverseStream {
+    fn was_heard_within(&self, limit: Duration) -> bool {
+        self.last_received.lock().is_some_and(|at| at.elapsed() <= limit)
+    }
 }
 
 /// Receives the calls to be sent on one stream.
@@ -46,7 +51,7 @@ pub(crate) struct ReverseReceiver {
     registry: ReverseCalls,
     member: u64,
     calls: mpsc::UnboundedReceiver<PeerCall>,
-    last_received: Arc<Mutex<Instant>>,
+    last_received: Arc<Mutex<Option<Instant>>>,
 }
 
 impl ReverseCalls {
@@ -58,7 +63,7 @@ impl ReverseCalls {
     pub(crate) fn register(&self, member: u64) -> ReverseReceiver {
         let (sender, calls) = mpsc::unbounded_channel();
         let opened_at = Instant::now();
-        let last_received = Arc::new(Mutex::new(opened_at));
+        let last_received = Arc::new(Mutex::new(None));
         let stream =
             ReverseStream { calls: sender, opened_at, last_received: last_received.clone() };
         self.shared.streams.lock().entry(member).or_default().push(stream);
@@ -67,7 +72,7 @@ impl ReverseCalls {
 
     /// Queues a call. Returns it if the member has no such stream.
     pub(crate) fn send(&self, member: u64, call: PeerCall) -> Option<PeerCall> {
-        match self.shared.streams.lock().get(&member).and_then(|all| all.last()) {
+        match self.shared.streams.lock().get(&member).and_then(|all| in_use(all)) {
             Some(stream) if self.is_alive(stream) => {
                 stream.calls.send(call).err().map(|unsent| unsent.0)
             }
@@ -78,8 +83,8 @@ impl ReverseCalls {
     /// Pings the member on the stream that it has opened, unless that has been silent for two idle
     /// ping intervals.
     pub(crate) fn ping(&self, member: u64) {
-        if let Some(stream) = self.shared.streams.lock().get(&member).and_then(|all| all.last())
-            && stream.last_received.lock().elapsed() < IDLE_PING_INTERVAL * 2
+        if let Some(stream) = self.shared.streams.lock().get(&member).and_then(|all| in_use(all))
+            && stream.was_heard_within(IDLE_PING_INTERVAL * 2)
         {
             // No call has this number, so the response is dropped.
             let request = Message { sequence: u64::MAX, ..ping_request() };
@@ -90,7 +95,7 @@ impl ReverseCalls {
     /// When the member opened its stream, if it has one that is alive.
     pub(crate) fn connected_since(&self, member: u64) -> Option<Instant> {
         let streams = self.shared.streams.lock();
-        let stream = streams.get(&member)?.last().filter(|stream| self.is_alive(stream))?;
+        let stream = in_use(streams.get(&member)?).filter(|stream| self.is_alive(stream))?;
         Some(stream.opened_at)
     }
 
@@ -100,8 +105,14 @@ impl ReverseCalls {
     }
 
     fn is_alive(&self, stream: &ReverseStream) -> bool {
-        stream.last_received.lock().elapsed() <= self.shared.idle_timeout
+        stream.was_heard_within(self.shared.idle_timeout)
     }
+}
+
+/// The latest stream on which its member has sent something. A member whose attempts to connect overlap keeps one
+/// stream, and sends on it at once. It drops the others unused, and a call on one of those would be lost.
+fn in_use(streams: &[ReverseStream]) -> Option<&ReverseStream> {
+    streams.iter().rfind(|stream| stream.last_received.lock().is_some())
 }
 
 impl ReverseReceiver {
@@ -111,7 +122,7 @@ impl ReverseReceiver {
 
     /// Notes that something was received on the stream.
     pub(crate) fn record_received(&self) {
-        *self.last_received.lock() = Instant::now();
+        *self.last_received.lock() = Some(Instant::now());
     }
 }
 
@@ -142,6 +153,7 @@ mod tests {
         assert!(calls.send(7, call()).is_some());
         let first = calls.register(7);
         let mut second = calls.register(7);
+        second.record_received();
         drop((first, calls.register(7)));
         assert!(calls.send(7, call()).is_none());
         assert!(calls.send(8, call()).is_some(), "another member");
@@ -151,9 +163,23 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn no_call_goes_to_a_stream_that_its_member_has_never_used() {
+        let calls = ReverseCalls::new(IDLE);
+        let mut kept = calls.register(7);
+        let dropped = calls.register(7);
+        assert!(calls.send(7, call()).is_some(), "the member may keep either");
+        kept.record_received();
+        assert!(calls.send(7, call()).is_none());
+        calls.ping(7);
+        assert_eq!([kept.calls.len(), dropped.calls.len()], [2, 0]);
+        kept.next().await;
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_silent_stream_is_not_used() {
         let calls = ReverseCalls::new(IDLE);
         let stream = calls.register(7);
+        stream.record_received();
         tokio::time::advance(IDLE * 2).await;
         assert!(calls.send(7, call()).is_some());
         stream.record_received();
