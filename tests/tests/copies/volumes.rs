@@ -88,6 +88,29 @@ fn a_refused_copy_completes_no_quorum() {
 }
 
 #[test]
+fn an_empty_process_at_another_address_does_not_take_the_seat_of_a_stopped_member() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
+    put(&cluster.members[0], "key");
+    let member = &mut cluster.members[2];
+    member.stop(Signal::TERM);
+    member.delete_data();
+    member.set_flag("--initial-cluster-state", "existing");
+    member.set_flag("--listen-peer-urls", &format!("http://127.0.0.1:{}", ports::free()));
+    member.start();
+    let waits = || member.process().find_line("no member has dialed", Duration::ZERO).is_some();
+    eventually("a decision", || (waits() || member.is_ready()).then_some(()));
+    assert!(!member.is_ready(), "it has the data");
+
+    member.kill();
+    member.set_flag("--listen-peer-urls", &member.peer_url.clone());
+    let client = member.start_serving();
+    eventually("the key", || client.get("key", Consistency::Serializable).ok()?);
+}
+
+#[test]
 fn a_copy_of_a_lone_voter_that_stores_its_own_url_does_not_take_the_learner() {
     if !server_is_ours() {
         return;

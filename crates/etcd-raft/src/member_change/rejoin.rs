@@ -61,14 +61,7 @@ impl Rejoin {
     async fn rejoin_point(&self) -> Option<()> {
         let Context { member, raft, peers, timing, .. } = &self.context;
         let gate = peers.gate();
-        while gate.may_be_old_copy(gate.status()) {
-            tracing::error!(
-                local_member_id = %member,
-                "these data lack acknowledged entries, and no member has dialed this process, so it waits: if it \
-                 runs on a copy, stop it; if it is the member, let the others reach its peer URLs, and it rejoins"
-            );
-            let _ = timeout(REMINDER_INTERVAL, gate.incarnations().dialed.wait()).await;
-        }
+        self.wait_until_dialed().await;
         gate.save(gate.record());
         tracing::warn!(
             local_member_id = %member,
@@ -96,6 +89,25 @@ impl Rejoin {
         });
         tracing::info!(term, %floor, "rejoined the cluster; catching up");
         Some(())
+    }
+
+    /// Anyone can start a process with a member's flags, on no data or on a copy. Only the member is at its peer URLs.
+    async fn wait_until_dialed(&self) {
+        let Context { member, peers, timing, .. } = &self.context;
+        let gate = peers.gate();
+        let mut pause = timing.election_timeout * QUIET_TIMEOUTS;
+        while timeout(pause, gate.incarnations().dialed.wait()).await.is_err() {
+            let advice = match gate.may_be_old_copy(gate.status()) {
+                true => "its data lack acknowledged entries: if they are a copy, stop it",
+                false => "if they cannot, remove the member and add it again",
+            };
+            tracing::error!(
+                local_member_id = %member,
+                "cannot rejoin: no member has dialed this process, so it may not be the member; start the others, \
+                 and let them reach its peer URLs; {advice}"
+            );
+            pause = REMINDER_INTERVAL;
+        }
     }
 
     async fn catch_up(&self) -> Option<()> {

@@ -55,6 +55,19 @@ fn an_old_copy_of_a_stopped_member_waits_and_keeps_its_data() {
 }
 
 #[test]
+fn an_empty_process_gets_no_entries_until_it_is_dialed() {
+    check(2, async {
+        let (cluster, follower) = three().await;
+        cluster.network.change(|faults| faults.firewalled.insert(follower));
+        cluster.wipe_and_start(follower, Flags::Existing).await;
+        cluster.load(Duration::from_secs(10)).await;
+        let status = cluster.member(follower).expect("it runs").raft.status();
+        assert_eq!(status.applied.index, 0, "safety: a stranger has the data");
+        cluster.recover().await;
+    });
+}
+
+#[test]
 fn a_copy_that_got_in_is_put_out_when_its_original_answers() {
     check(2, async {
         let (cluster, original) = three().await;
