@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use axum::extract::Request;
 use axum::http::HeaderValue;
 use etcd_apply::{Reply, Views};
 use etcd_audit::AuditLog;
@@ -14,6 +15,7 @@ use tonic::service::Routes;
 
 use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
+use crate::call::caller::Caller;
 use crate::call::response_header::ResponseHeaders;
 use crate::cluster::{ClusterServices, promotion};
 use crate::components::Components;
@@ -100,6 +102,17 @@ impl MemberServices {
     ) -> impl Fn(MemberId, Option<HeaderValue>) -> BoxFuture<'static, Result<(), Status>> + use<>
     {
         promotion::http_handler(self.cluster.promoter.clone())
+    }
+
+    /// Tells whether an HTTP request may do what only root may, by its token or its certificate.
+    pub fn admin_check(&self) -> impl Fn(&Request) -> BoxFuture<'static, bool> + use<> {
+        let components = self.components.clone();
+        move |request| {
+            let caller = Caller::peek(request);
+            let deadline = caller.deadline(&components.limits);
+            let authorizer = components.authorizer.clone();
+            Box::pin(async move { authorizer.permit_admin(&caller, deadline).await.is_ok() })
+        }
     }
 
     /// Revokes expired leases while this member leads. Runs until it is dropped.

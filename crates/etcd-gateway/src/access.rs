@@ -6,6 +6,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use etcd_apply::Views;
 use etcd_transport::{Connection, TlsInfo};
+use futures_util::future::BoxFuture;
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, HOST,
     ORIGIN,
@@ -24,6 +25,9 @@ const COMMON_NAME_IGNORED: &str = "CommonName of client sending a request agains
 const METHODS: HeaderValue = HeaderValue::from_static("POST, GET, OPTIONS, PUT, DELETE");
 const HEADERS: HeaderValue = HeaderValue::from_static("accept, content-type, authorization");
 
+/// Tells whether a request comes from a user with the role root.
+type AdminCheck = Arc<dyn Fn(&Request) -> BoxFuture<'static, bool> + Send + Sync>;
+
 /// The access rules for HTTP requests on the client listeners. Cheap to clone.
 #[derive(Clone)]
 pub struct Access {
@@ -31,13 +35,14 @@ pub struct Access {
     hosts: Arc<[String]>,
     /// Used to check whether authentication is enabled; `None` unless certificates identify users.
     views: Option<Views>,
+    admin_check: Option<AdminCheck>,
 }
 
 impl Access {
     /// Allows these CORS origins (`--cors`) and, on connections without TLS, these hosts
     /// (`--host-whitelist`). `*` allows all, and so does an empty list of hosts.
     pub fn new(origins: &[String], hosts: &[String]) -> Access {
-        Access { origins: origins.into(), hosts: hosts.into(), views: None }
+        Access { origins: origins.into(), hosts: hosts.into(), views: None, admin_check: None }
     }
 
     /// Rejects gateway requests whose client certificate has a common name while authentication is
@@ -45,6 +50,23 @@ impl Access {
     #[must_use]
     pub fn refusing_names(self, views: Views) -> Access {
         Access { views: Some(views), ..self }
+    }
+
+    /// Sets what tells whether a request comes from a user with the role root. While authentication is enabled,
+    /// `/debug/memory` shows names only to such users, and without this check to nobody.
+    #[must_use]
+    pub fn with_admin_check(
+        self,
+        check: impl Fn(&Request) -> BoxFuture<'static, bool> + Send + Sync + 'static,
+    ) -> Access {
+        Access { admin_check: Some(Arc::new(check)), ..self }
+    }
+
+    pub(crate) fn is_admin(&self, request: &Request) -> BoxFuture<'static, bool> {
+        match &self.admin_check {
+            Some(check) => check(request),
+            None => Box::pin(std::future::ready(false)),
+        }
     }
 
     fn rejects_common_name(&self, tls: &TlsInfo, path: &str) -> bool {

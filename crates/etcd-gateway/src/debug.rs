@@ -20,7 +20,7 @@ use serde_json::json;
 
 use crate::http_methods::{get, text};
 use crate::redirects;
-use crate::{AppState, Profiling};
+use crate::{Access, AppState, Profiling};
 
 /// Go's profiles that this server does not support, each with the reason.
 const UNSUPPORTED_PROFILES: &[(&str, &str)] = &[
@@ -34,9 +34,9 @@ const UNSUPPORTED_PROFILES: &[(&str, &str)] = &[
 ];
 
 /// The routes for `/debug/vars`, `/debug/memory` and, if profiling is on, `/debug/pprof/`.
-pub(crate) fn routes(profiling: Profiling) -> Router<AppState> {
-    let router =
-        Router::new().route("/debug/vars", get(vars)).route("/debug/memory", get(memory::page));
+pub(crate) fn routes(profiling: Profiling, access: Access) -> Router<AppState> {
+    let memory = move |state, request| memory::page(access.clone(), state, request);
+    let router = Router::new().route("/debug/vars", get(vars)).route("/debug/memory", get(memory));
     if profiling == Profiling::Off {
         return router;
     }

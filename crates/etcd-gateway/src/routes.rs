@@ -28,7 +28,7 @@ use crate::{access, debug, redirects};
 pub fn client_routes(state: AppState, access: Access, gateway: Option<Gateway>) -> Router {
     monitoring_routes()
         .route("/version", get(version))
-        .merge(debug::routes(state.profiling))
+        .merge(debug::routes(state.profiling, access.clone()))
         .merge(state.recent.clone().map(debug::trace_routes).unwrap_or_default())
         .merge(gateway.map(v3_routes).unwrap_or_default())
         .fallback(not_found)

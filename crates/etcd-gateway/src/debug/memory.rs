@@ -2,25 +2,30 @@
 
 use std::fmt::{self, Write as _};
 
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::response::Response;
 use etcd_budget::{Budget, Cost, Pool};
 use http::StatusCode;
 
 use crate::http_methods::text;
-use crate::{AppState, Profiling};
+use crate::{Access, AppState};
 
 /// The rows of each table.
 const ROWS: usize = 10;
 
-pub(crate) async fn page(State(state): State<AppState>) -> Response {
+pub(crate) async fn page(
+    access: Access,
+    State(state): State<AppState>,
+    request: Request,
+) -> Response {
+    let shows_names = !state.views.auth.is_enabled() || access.is_admin(&request).await;
     let (mut page, budget) = (String::new(), state.views.budget());
     write_pools(&mut page, budget).expect("a string takes all text");
-    // The page needs no authentication, so it must not show what that protects.
-    if state.views.auth.is_enabled() && state.profiling == Profiling::Off {
-        page += "\nAuthentication is enabled: --enable-pprof adds users, addresses and keys.\n";
-    } else {
+    if shows_names {
         write_clients(&mut page, budget).expect("a string takes all text");
+    } else {
+        page += "\nOnly root sees users, addresses and keys: use its certificate, or send its token \
+                 in the header Authorization.\n";
     }
     text(StatusCode::OK, page)
 }

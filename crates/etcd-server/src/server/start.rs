@@ -232,7 +232,8 @@ fn serve_clients(server: &Server, listeners: ClientListeners) {
             .with_max_message_bytes(settings::request_limits(config).max_message_bytes())
             .with_budget(views.budget().clone())
     });
-    let mut access = Access::new(&config.security.cors, &config.security.host_whitelist);
+    let mut access = Access::new(&config.security.cors, &config.security.host_whitelist)
+        .with_admin_check(server.services.admin_check());
     if has_gateway && config.security.client.client_cert_auth {
         access = access.refusing_names(views.clone());
     }
