@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use crate::fair_queue::FairQueue;
 use crate::holders::{Holders, largest};
 use crate::limit_log::LimitLog;
-use crate::rate_limits::Buckets;
+use crate::rate_limits::{Buckets, Traffic};
 use crate::readers::Readers;
 use crate::{Client, Cost, Error, Holder, Pool, RateLimits, Usage};
 
@@ -305,7 +305,25 @@ impl Budget {
     /// # Errors
     /// `RateLimited` if that would take more than two seconds.
     pub async fn throttle(&self, client: &Client, key: &[u8]) -> Result<(), Error> {
-        let delay = self.0.buckets.lock().delay(client, key);
+        self.wait_for_rates(client, key, Traffic::Bulk).await
+    }
+
+    /// As [`Budget::throttle`], for a request that is small and gets a small response. It does not wait for the bytes of
+    /// [`Budget::charge_large_response`].
+    ///
+    /// # Errors
+    /// As [`Budget::throttle`].
+    pub async fn throttle_small(&self, client: &Client, key: &[u8]) -> Result<(), Error> {
+        self.wait_for_rates(client, key, Traffic::Ordinary).await
+    }
+
+    async fn wait_for_rates(
+        &self,
+        client: &Client,
+        key: &[u8],
+        traffic: Traffic,
+    ) -> Result<(), Error> {
+        let delay = self.0.buckets.lock().delay(client, key, traffic);
         if delay.is_zero() {
             return Ok(());
         }
@@ -323,10 +341,19 @@ impl Budget {
         self.charge_cost(client, key, Cost { requests: 1, bytes: bytes as u64 });
     }
 
-    /// Counts several requests, or a part of a response, against the rates.
+    /// Counts several requests against the rates.
     pub fn charge_cost(&self, client: &Client, key: &[u8], cost: Cost) {
+        self.fill_buckets(client, key, cost, Traffic::Ordinary);
+    }
+
+    /// Counts a large response, or a part of it, against the rates. Its request is counted apart.
+    pub fn charge_large_response(&self, client: &Client, key: &[u8], bytes: usize) {
+        self.fill_buckets(client, key, Cost { requests: 0, bytes: bytes as u64 }, Traffic::Bulk);
+    }
+
+    fn fill_buckets(&self, client: &Client, key: &[u8], cost: Cost, traffic: Traffic) {
         let mut buckets = self.0.buckets.lock();
-        if buckets.charge(client, key, cost) {
+        if buckets.charge(client, key, cost, traffic) {
             self.0.is_throttling.store(true, Relaxed);
         }
     }

@@ -1,5 +1,5 @@
 //! Leaky buckets for users and key prefixes. A request is charged when its cost is known, and later
-//! ones wait until that has drained.
+//! ones wait until that has drained. Small requests do not wait for large responses: one list may cost minutes.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub struct RateLimits {
     pub default: Rate,
     /// For all connections of a user together.
     pub users: BTreeMap<String, Rate>,
-    /// For all requests whose key has the prefix.
+    /// For all requests whose key has the prefix, except those of users who are listed without a limit.
     pub prefixes: BTreeMap<String, Rate>,
 }
 
@@ -55,21 +55,62 @@ impl RateLimits {
     }
 
     fn matching(&self, client: &Client, key: &[u8]) -> impl Iterator<Item = (Subject, Rate)> {
-        let own = self.users.get(&client.user).unwrap_or(&self.default);
+        let listed = self.users.get(&client.user);
+        let is_exempt = listed == Some(&Rate::default());
+        let own = listed.unwrap_or(&self.default);
         let prefixes = self.prefixes.iter().enumerate();
         prefixes
-            .filter(|(_, (prefix, _))| key.starts_with(prefix.as_bytes()))
+            .filter(move |(_, (prefix, _))| !is_exempt && key.starts_with(prefix.as_bytes()))
             .map(|(index, (_, rate))| (Subject::Prefix(index), *rate))
             .chain([(Subject::Tenant(client.tenant()), *own)])
             .filter(|(_, rate)| *rate != Rate::default())
     }
 }
 
+/// Which bytes a request waits for, or a charge counts as.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Traffic {
+    /// Large responses, and requests that are large or may get one. These wait for all bytes.
+    Bulk,
+    /// All other bytes. Small requests wait only for these.
+    Ordinary,
+}
+
+/// When the buckets of one subject will be empty.
+#[derive(Debug, Clone, Copy)]
+struct EmptyAt {
+    requests: Instant,
+    /// Invariant: not before `ordinary_bytes`.
+    all_bytes: Instant,
+    ordinary_bytes: Instant,
+}
+
+impl EmptyAt {
+    fn for_traffic(&self, traffic: Traffic) -> Instant {
+        self.requests.max(match traffic {
+            Traffic::Bulk => self.all_bytes,
+            Traffic::Ordinary => self.ordinary_bytes,
+        })
+    }
+
+    fn charge(&mut self, now: Instant, rate: Rate, cost: Cost, traffic: Traffic) {
+        let fill = |at: &mut Instant, cost: u64, rate: u64| {
+            if rate > 0 {
+                *at = now.max(*at) + Duration::from_secs_f64(cost as f64 / rate as f64);
+            }
+        };
+        fill(&mut self.requests, cost.requests, rate.requests);
+        fill(&mut self.all_bytes, cost.bytes, rate.bytes);
+        if traffic == Traffic::Ordinary {
+            fill(&mut self.ordinary_bytes, cost.bytes, rate.bytes);
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Buckets {
     limits: RateLimits,
-    /// When the buckets of requests and of bytes will be empty.
-    empty_at: HashMap<Subject, [Instant; 2]>,
+    empty_at: HashMap<Subject, EmptyAt>,
 }
 
 impl Buckets {
@@ -78,29 +119,30 @@ impl Buckets {
     }
 
     /// How long a request has to wait.
-    pub(crate) fn delay(&self, client: &Client, key: &[u8]) -> Duration {
+    pub(crate) fn delay(&self, client: &Client, key: &[u8], traffic: Traffic) -> Duration {
         let subjects = self.limits.matching(client, key);
-        let latest =
-            subjects.filter_map(|(subject, _)| self.empty_at.get(&subject)).flatten().max();
+        let buckets = subjects.filter_map(|(subject, _)| self.empty_at.get(&subject));
+        let latest = buckets.map(|empty_at| empty_at.for_traffic(traffic)).max();
         latest.map_or(Duration::ZERO, |at| at.saturating_duration_since(Instant::now() + BURST))
     }
 
     /// Returns whether one of its buckets overflows, so that later requests have to wait.
-    pub(crate) fn charge(&mut self, client: &Client, key: &[u8], cost: Cost) -> bool {
+    pub(crate) fn charge(
+        &mut self,
+        client: &Client,
+        key: &[u8],
+        cost: Cost,
+        traffic: Traffic,
+    ) -> bool {
         let (now, mut overflows) = (Instant::now(), false);
         for (subject, rate) in self.limits.matching(client, key) {
             if self.empty_at.len() >= MAX_BUCKETS && !self.empty_at.contains_key(&subject) {
                 continue;
             }
-            let buckets = self.empty_at.entry(subject).or_insert([now; 2]);
-            for (at, (cost, rate)) in
-                buckets.iter_mut().zip([(cost.requests, rate.requests), (cost.bytes, rate.bytes)])
-            {
-                if rate > 0 {
-                    *at = now.max(*at) + Duration::from_secs_f64(cost as f64 / rate as f64);
-                    overflows |= *at > now + BURST;
-                }
-            }
+            let empty = EmptyAt { requests: now, all_bytes: now, ordinary_bytes: now };
+            let empty_at = self.empty_at.entry(subject).or_insert(empty);
+            empty_at.charge(now, rate, cost, traffic);
+            overflows |= empty_at.for_traffic(Traffic::Bulk) > now + BURST;
         }
         overflows
     }
@@ -108,11 +150,11 @@ impl Buckets {
     /// Whether any bucket overflows.
     pub(crate) fn overflows(&self) -> bool {
         let full_at = Instant::now() + BURST;
-        self.empty_at.values().flatten().any(|at| *at > full_at)
+        self.empty_at.values().any(|empty_at| empty_at.for_traffic(Traffic::Bulk) > full_at)
     }
 
     pub(crate) fn remove_empty(&mut self) {
         let now = Instant::now();
-        self.empty_at.retain(|_, buckets| buckets.iter().any(|at| *at > now));
+        self.empty_at.retain(|_, empty_at| empty_at.for_traffic(Traffic::Bulk) > now);
     }
 }

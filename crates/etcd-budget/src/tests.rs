@@ -150,6 +150,42 @@ async fn rates_hold_for_their_user_and_prefix_alone() {
     assert_eq!(budget.throttle(&client("b", 1), b"p/2").await, Err(Error::RateLimited));
 }
 
+/// A budget that allows the prefix `p/` 100 bytes a second, and lists root without a limit.
+fn with_limited_prefix() -> Budget {
+    let budget = Budget::default();
+    budget.set_rates(RateLimits {
+        users: [("root".to_owned(), Rate::default())].into(),
+        prefixes: [("p/".to_owned(), Rate { requests: 0, bytes: 100 })].into(),
+        ..RateLimits::default()
+    });
+    budget
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_user_who_is_listed_without_a_limit_neither_pays_nor_waits_for_a_prefix() {
+    let budget = with_limited_prefix();
+    let [root, unlisted] = [client("root", 1), client("a", 2)];
+    budget.charge_rates(&root, b"p/", 1000);
+    assert_eq!(budget.throttle(&unlisted, b"p/").await, Ok(()));
+    budget.charge_rates(&unlisted, b"p/", 1000);
+    assert_eq!(budget.throttle(&root, b"p/").await, Ok(()));
+    assert_eq!(budget.throttle(&unlisted, b"p/").await, Err(Error::RateLimited));
+}
+
+#[tokio::test(start_paused = true)]
+async fn small_requests_pass_the_debt_of_a_large_response_at_no_more_than_the_rate() {
+    let budget = with_limited_prefix();
+    let tenant = client("a", 1);
+    budget.charge_large_response(&tenant, b"p/", 100_000);
+    let start = Instant::now();
+    for _ in 0..105 {
+        budget.throttle_small(&tenant, b"p/k").await.expect("only a delay");
+        budget.charge_rates(&tenant, b"p/k", 10);
+    }
+    assert_eq!(start.elapsed().as_secs(), 9);
+    assert_eq!(budget.throttle(&tenant, b"p/").await, Err(Error::RateLimited));
+}
+
 #[tokio::test(start_paused = true)]
 async fn requests_are_throttled_only_while_a_bucket_overflows() {
     let (budget, client) = (Budget::default(), client("a", 1));

@@ -123,6 +123,36 @@ fn rates_follow_their_file_and_name_who_exceeds_them() {
 }
 
 #[test]
+fn a_list_over_the_rate_of_a_prefix_holds_up_only_what_may_be_large() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let file = fixture.home().join("limits.yaml");
+    replace(&file, "{}");
+    let member = fixture.start(&[&format!("--limits-file={}", file.display())]);
+    let client = member.client();
+    fill(&client, 50, 20_000);
+    client.put("k/0", &"v".repeat(100_000)).expect("a large value");
+    replace(&file, "prefixes: {k/: {bytes-per-second: 1000}}");
+    member.process().wait_for_line("reloaded the limits file");
+    client.range(everything()).expect("the first list, which uses up a quarter of an hour");
+
+    let get = |key: &'static str| pb::RangeRequest { key: key.into(), ..Default::default() };
+    client.put("k/small", "1").expect("a small put");
+    client.range(get("k/small")).expect("a small get");
+    client.txn(txn([put("k/small", "2"), Op::RequestRange(get("k/small"))])).expect("a small txn");
+    for (name, refusal) in [
+        ("a list", client.range(everything()).err()),
+        ("a large get", client.range(get("k/0")).err()),
+        ("a large put", client.put("k/large", &"v".repeat(100_000)).err()),
+        ("a txn with a large get", client.txn(txn([Op::RequestRange(get("k/0"))])).err()),
+    ] {
+        assert!(refusal.is_some_and(|it| it.message.contains("rate limit exceeded")), "{name}");
+    }
+}
+
+#[test]
 fn a_prefix_quota_waits_for_all_members_and_is_the_same_on_each() {
     if !server_is_ours() {
         return;

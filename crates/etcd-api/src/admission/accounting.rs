@@ -9,6 +9,7 @@ use etcd_budget::{Budget, Client, Cost, Counted, Pool, Reservation};
 use etcd_grpc::response_body::Held;
 use etcd_proto::etcdserverpb::LeaseTimeToLiveRequest;
 
+use crate::admission::size_bound::SizeBound;
 use crate::call::caller::Caller;
 use crate::{Authentication, Error, Limits};
 
@@ -72,10 +73,22 @@ impl Admission {
         Client { address: caller.address(), user: user.unwrap_or_default() }
     }
 
-    /// Waits until the rates of the user and of the key allow a request.
-    pub(crate) async fn throttle(&self, caller: &Caller, key: &[u8]) -> Result<(), Error> {
-        if self.budget().is_throttling() {
-            Box::pin(self.budget().throttle(&self.client(caller), key)).await?;
+    /// Waits until the rates of the user and of the key allow a request. `bytes` bounds the request and its response,
+    /// if it can: a small one does not wait for large responses. It is called only while somebody is over a rate.
+    pub(crate) async fn throttle(
+        &self,
+        caller: &Caller,
+        key: &[u8],
+        bytes: impl FnOnce(&SizeBound<'_>) -> Option<usize>,
+    ) -> Result<(), Error> {
+        if !self.budget().is_throttling() {
+            return Ok(());
+        }
+        let client = self.client(caller);
+        let bytes = bytes(&SizeBound { views: &self.views, user: &client.user });
+        match bytes {
+            Some(..=SMALL_BYTES) => Box::pin(self.budget().throttle_small(&client, key)).await?,
+            _ => Box::pin(self.budget().throttle(&client, key)).await?,
         }
         Ok(())
     }
@@ -91,6 +104,29 @@ impl Admission {
         if let Some(cost) = sampled {
             budget.usage().record(&client, method, key, cost);
         }
+    }
+
+    /// Like [`Admission::record_cost`], where `bytes` include a response of `response_bytes`.
+    pub(crate) fn record_response(
+        &self,
+        caller: &Caller,
+        method: &str,
+        key: &[u8],
+        bytes: usize,
+        response_bytes: usize,
+    ) {
+        if response_bytes <= SMALL_BYTES {
+            return self.record_cost(caller, method, key, bytes);
+        }
+        let client = self.client(caller);
+        self.budget().charge_rates(&client, key, bytes - response_bytes);
+        self.budget().charge_large_response(&client, key, response_bytes);
+        self.budget().usage().record(
+            &client,
+            method,
+            key,
+            Cost { requests: 1, bytes: bytes as u64 },
+        );
     }
 
     /// Records a request for the debug page alone.

@@ -79,7 +79,7 @@ impl HistoryService {
         request: Request<RevisionAtRequest>,
     ) -> Result<Response<RevisionAtResponse>, Status> {
         let (caller, RevisionAtRequest { time_micros }) = Caller::split(request);
-        self.admission.throttle(&caller, b"").await?;
+        self.admission.throttle(&caller, b"", |_| Some(0)).await?;
         let deadline = caller.deadline(&self.limits);
         make_linearizable(&self.raft, deadline).await?;
         let identity = self.authorizer.permit_any_user(&caller, deadline).await?;
@@ -155,7 +155,7 @@ impl HistoryService {
         if key.is_empty() {
             return Err(Error::EmptyKey);
         }
-        self.admission.throttle(caller, key).await?;
+        self.admission.throttle(caller, key, |_| None).await?;
         let deadline = caller.deadline(&self.limits);
         make_linearizable(&self.raft, deadline).await?;
         self.authorizer.permit_read(caller, deadline, key, end).await
@@ -238,7 +238,8 @@ impl HistoryService {
         message: M,
         memory: Option<Held>,
     ) -> Response<M> {
-        self.admission.record_cost(caller, "History", key, message.encoded_len());
+        let bytes = message.encoded_len();
+        self.admission.record_response(caller, "History", key, bytes, bytes);
         let mut response = Response::new(message);
         if let Some(memory) = memory {
             response.extensions_mut().insert(memory);

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use etcd_budget::{Cost, Reservation};
+use etcd_budget::Reservation;
 use etcd_mvcc::{FrozenRange, field_bytes};
 use futures_util::{Stream, stream};
 use tokio::sync::mpsc;
@@ -229,8 +229,7 @@ impl Pages {
         }
         self.unread -= page.len();
         if let Some(key) = &self.charged_key {
-            let cost = Cost { requests: 0, bytes: page.len() as u64 };
-            self.memory.budget().charge_cost(self.memory.client(), key, cost);
+            self.memory.budget().charge_large_response(self.memory.client(), key, page.len());
         }
         self.read_time.took += started.elapsed();
         Ok(page.freeze())

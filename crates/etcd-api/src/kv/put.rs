@@ -42,7 +42,7 @@ impl PutHandler {
         request: &PutRequest,
     ) -> Result<Response<PutResponse>, Status> {
         let bytes = request.key.len() + request.value.len();
-        self.admission.throttle(caller, &request.key).await?;
+        self.admission.throttle(caller, &request.key, |_| Some(bytes)).await?;
         let memory = self.admission.reserve_proposal(caller, bytes).await?;
         let deadline = caller.deadline(&self.limits);
         let stats = RequestStats::new(

@@ -45,7 +45,7 @@ impl RangeHandler {
         caller: &Caller,
         request: &RangeRequest,
     ) -> Result<ReadResponse<EncodedRangeResponse>, Status> {
-        self.admission.throttle(caller, &request.key).await?;
+        self.admission.throttle(caller, &request.key, |bound| bound.of_range(request)).await?;
         let deadline = caller.deadline(&self.limits);
         let stats = RequestStats::new(
             self.limits.slow_request,
@@ -66,7 +66,7 @@ impl RangeHandler {
         self.metrics.requests().observe_read(RequestType::Range, deadline, &read);
         let ((mut response, RangeSummary { count, bytes, .. }), ended) = read?;
         stats.responded(ended, || ResponseSize { count, bytes });
-        response.record_cost(&self.admission, caller, "Range", &request.key, bytes);
+        response.record_cost(&self.admission, caller, "Range", &request.key, 0, bytes);
         Ok(response)
     }
 

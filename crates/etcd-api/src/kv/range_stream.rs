@@ -59,7 +59,7 @@ impl RangeStreamHandler {
         caller: Caller,
         request: RangeRequest,
     ) -> Result<Messages, Status> {
-        self.admission.throttle(&caller, &request.key).await?;
+        self.admission.throttle(&caller, &request.key, |bound| bound.of_range(&request)).await?;
         let deadline = caller.deadline(&self.limits);
         check_range(&request)?;
         check(&request)?;
@@ -223,10 +223,11 @@ impl Call {
         self.handler.authorizer.check_unchanged(&self.identity)?;
         self.parts.bytes += message.len;
         message.wrap_for_stream(self.parts.unread_bytes().unwrap_or(0));
-        self.handler.admission.record_cost(
+        self.handler.admission.record_response(
             &self.caller,
             "RangeStream",
             &self.parts.request.key,
+            message.len,
             message.len,
         );
         permit.send(Ok(message));

@@ -32,7 +32,7 @@ pub(crate) enum ReadResponse<T> {
 }
 
 impl<T> ReadResponse<T> {
-    /// Like [`Admission::record_cost`], where `bytes` include this response. While all rate limits
+    /// Like [`Admission::record_response`] for this response. While all rate limits
     /// are high, each page is charged when it is read. If a whole list were charged at once, a few
     /// large ones would exceed even those limits.
     pub(crate) fn record_cost(
@@ -41,8 +41,10 @@ impl<T> ReadResponse<T> {
         caller: &Caller,
         method: &str,
         key: &Bytes,
-        bytes: usize,
+        request_bytes: usize,
+        response_bytes: usize,
     ) {
+        let bytes = request_bytes + response_bytes;
         if let ReadResponse::Long(response) = self
             && let LongResponse { contents: Reserved::Paged(pages), len, .. } = &mut **response
             && !admission.budget().has_low_rate()
@@ -51,7 +53,7 @@ impl<T> ReadResponse<T> {
             admission.budget().charge_rates(&admission.client(caller), key, bytes - *len);
             return admission.record_usage(caller, method, key, bytes);
         }
-        admission.record_cost(caller, method, key, bytes);
+        admission.record_response(caller, method, key, bytes, response_bytes);
     }
 }
 

@@ -101,7 +101,9 @@ impl TxnHandler {
         let request_bytes =
             operation_bytes + request.compare.iter().map(Compare::encoded_len).sum::<usize>();
         if !is_guarded_delete(&request) {
-            self.admission.throttle(caller, &key).await?;
+            self.admission
+                .throttle(caller, &key, |bound| bound.of_txn(&request, request_bytes))
+                .await?;
         }
         let deadline = caller.deadline(&self.limits);
         let mut stats =
@@ -125,7 +127,7 @@ impl TxnHandler {
             stats.txn_failed();
         }
         stats.responded(ended, || ResponseSize { count: 0, bytes });
-        result.record_cost(&self.admission, caller, "Txn", &key, request_bytes + bytes);
+        result.record_cost(&self.admission, caller, "Txn", &key, request_bytes, bytes);
         Ok(result)
     }
 

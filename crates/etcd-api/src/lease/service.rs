@@ -55,7 +55,7 @@ impl LeaseService {
         mut request: LeaseGrantRequest,
         deadline: Deadline,
     ) -> Result<LeaseGrantResponse, Status> {
-        self.admission.throttle(caller, b"").await?;
+        self.admission.throttle(caller, b"", |_| Some(0)).await?;
         self.quota.check_quota(LEASE_COST, caller, deadline).await?;
         self.authorizer.permit_any_user(caller, deadline).await?;
         if request.id == 0 {
