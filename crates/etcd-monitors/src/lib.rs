@@ -19,3 +19,4 @@ pub mod memory;
 pub mod role;
 pub mod slow_disk;
 pub mod stalled_disk;
+pub mod start_files;

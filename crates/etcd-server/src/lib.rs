@@ -25,6 +25,7 @@ mod client_listeners;
 mod publish;
 #[cfg_attr(not(feature = "backup"), path = "without_backup.rs")]
 mod backup;
+mod start_files;
 mod server;
 mod embedded;
 mod process;

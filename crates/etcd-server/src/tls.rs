@@ -21,7 +21,7 @@ pub(crate) struct TlsConfigs {
 
 /// Reads the certificates and keys, or generates them for `--auto-tls` and `--peer-auto-tls`.
 pub(crate) fn open(config: &ServerConfig) -> Result<TlsConfigs, Error> {
-    let ServerConfig { security, member, monitoring, .. } = config;
+    let ServerConfig { security, member, .. } = config;
     let fixtures = member.data_dir.join("fixtures");
     let client_urls: Vec<&Url> =
         member.listen_client_urls.iter().chain(&member.listen_client_http_urls).collect();
@@ -36,9 +36,8 @@ pub(crate) fn open(config: &ServerConfig) -> Result<TlsConfigs, Error> {
     // A member without a certificate of its own still dials peers that have one.
     let anonymous =
         Tls { trusted_ca_file: security.peer.trusted_ca_file.clone(), ..Tls::default() };
-    let mut urls = client_urls.into_iter().chain(&monitoring.listen_metrics_urls);
     let client = match client.map(Tls::server).transpose() {
-        Err(error) if !urls.any(|url| url.scheme().is_tls()) => {
+        Err(error) if !is_used_for_clients(config) => {
             tracing::warn!(%error, "ignoring the files for clients' TLS, since no client URL uses TLS");
             None
         }
@@ -50,6 +49,13 @@ pub(crate) fn open(config: &ServerConfig) -> Result<TlsConfigs, Error> {
         peer: peer.map(Tls::server).transpose()?,
         san_check,
     })
+}
+
+/// Whether a listener needs the files for clients' TLS.
+pub(crate) fn is_used_for_clients(config: &ServerConfig) -> bool {
+    let ServerConfig { member, monitoring, .. } = config;
+    let urls = member.listen_client_urls.iter().chain(&member.listen_client_http_urls);
+    urls.chain(&monitoring.listen_metrics_urls).any(|url| url.scheme().is_tls())
 }
 
 /// The dialer of a member that starts without data. SRV records are not authenticated, and anyone gets a
@@ -111,7 +117,7 @@ fn settings(
     }))
 }
 
-fn given_files(given: &TlsSettings) -> Tls {
+pub(crate) fn given_files(given: &TlsSettings) -> Tls {
     Tls {
         cert_file: given.cert_file.clone(),
         key_file: given.key_file.clone(),

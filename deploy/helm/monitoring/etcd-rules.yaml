@@ -197,6 +197,15 @@ groups:
           summary: '{{ $labels.instance }} has kept its earlier data in {{ $labels.directory }}'
           description: 'It has taken the data of another member. Check that no key is missing or older, and delete that directory.'
           runbook_url: 'deploy/manual/runbook-kept-data.md'
+      - alert: EtcdFileUnusable
+        expr: 'etcd_member_unusable_files > 0'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} would not start again'
+          description: 'It cannot use its files for {{ $labels.kind }}. Its log has the reason.'
+          runbook_url: 'deploy/manual/troubleshoot.md#a-file-would-stop-the-next-start'
       - alert: EtcdAuditLinesDropped
         expr: 'increase(etcd_audit_dropped_lines_total[15m]) > 0'
         labels:

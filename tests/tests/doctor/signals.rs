@@ -49,7 +49,10 @@ fn alerts_fire_for_the_metrics_of_other_faults() {
         return;
     }
     let fixture = Fixture::new();
-    let mut member = fixture.member(&["--audit-log=/dev/null"]);
+    let limits = fixture.home().join("limits.yaml");
+    fs::write(&limits, "{}").expect("a file");
+    let limits = format!("--limits-file={}", limits.display());
+    let mut member = fixture.member(&["--audit-log=/dev/null", &limits]);
     member.start_serving();
     for (alert, metric, healthy, faulty) in [
         ("EtcdMembersDiffer", "etcd_member_checksum_disputed", "0x60", "1x60"),
@@ -57,6 +60,7 @@ fn alerts_fire_for_the_metrics_of_other_faults() {
         ("EtcdStorageErrors", "etcd_rocksdb_background_errors_total", "0x9 1x50", "0x54 1x5"),
         ("EtcdMemoryShort", "etcd_budget_waiting", "0x54 1x5", "1x60"),
         ("EtcdDataKeptAside", "etcd_member_kept_data", "1x50 0x9", "1x60"),
+        ("EtcdFileUnusable", "etcd_member_unusable_files", "1x50 0x9", "0x57 1x2"),
         ("EtcdAuditLinesDropped", "etcd_audit_dropped_lines_total", "0x9 1x50", "0x54 1x5"),
     ] {
         let firing = |values| Vec::from_iter(firing_alerts_if(&member, metric, values));
@@ -103,6 +107,57 @@ fn a_backup_that_has_never_worked_is_found_at_once() {
     let doctor = Doctor::of(&cluster);
     assert!(advice(&doctor.finds(&["backup-fails m1"])).contains("--backup-url"));
     fs::create_dir(mistyped).expect("a directory");
+    doctor.finds(&[]);
+}
+
+#[test]
+fn each_file_that_would_stop_the_next_start_is_found_at_once() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(1));
+    let home = cluster.home.path().to_owned();
+    let authority = Authority::new(&home, "ca");
+    let [client, peer] = ["client", "peer"].map(|name| authority.issue(name, &["127.0.0.1"]));
+    let [limits, jwt, backup] = ["limits", "jwt", "backup"].map(|name| home.join(name));
+    for (file, text) in [(&limits, "{}"), (&jwt, "secret"), (&backup, "none")] {
+        fs::write(file, text).expect("a file");
+    }
+    let member = &mut cluster.members[0];
+    let urls = format!("{},https://127.0.0.1:{}", member.client_url, ports::free());
+    member.set_flag("--listen-client-urls", &urls);
+    member.set_flag("--auth-token", &format!("jwt,sign-method=HS256,priv-key={}", jwt.display()));
+    fs::create_dir(home.join("archive")).expect("a directory");
+    for (flag, path) in [
+        ("--limits-file", &limits),
+        ("--cert-file", &client.certificate),
+        ("--key-file", &client.key),
+        ("--peer-cert-file", &peer.certificate),
+        ("--peer-key-file", &peer.key),
+        ("--backup-url", &home.join("archive")),
+        ("--backup-key-file", &backup),
+    ] {
+        member.set_flag(flag, &path.to_string_lossy());
+    }
+    cluster.start_all();
+    let doctor = Doctor::of(&cluster);
+    doctor.finds(&[]);
+
+    let files = [&limits, &jwt, &backup, &client.key, &peer.certificate];
+    let contents = files.map(|file| fs::read(file).expect("a file"));
+    fs::write(&limits, "users: {b: {request-per-second: 60}}").expect("a typo");
+    fs::remove_file(&jwt).expect("a lost file");
+    fs::write(&backup, "").expect("an empty file");
+    fs::copy(&peer.key, &client.key).expect("the key of another certificate");
+    fs::write(&peer.certificate, "text").expect("no certificate");
+    eventually("all kinds in the finding", || {
+        let report = doctor.finds(&["unusable-file m1"]).to_string();
+        report.contains("backup-key, client-tls, jwt, limits, peer-tls").then_some(())
+    });
+    cluster.members[0].process().wait_for_line("a file would stop the next start");
+    for (file, contents) in files.into_iter().zip(contents) {
+        fs::write(file, contents).expect("a file");
+    }
     doctor.finds(&[]);
 }
 

@@ -14,7 +14,7 @@ use etcd_monitors::{
 use etcd_raft::Agreement;
 
 use super::Server;
-use crate::{Error, publish, settings};
+use crate::{Error, publish, settings, start_files};
 
 /// How often a member without data and without a quorum checks whether another member runs etcd.
 const ETCD_CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -135,6 +135,7 @@ impl Server {
         let directories = vec![paths.state(), paths.log()];
         tasks.spawn(disk_space::monitor(raft.clone(), views.storage.clone(), directories));
         tasks.spawn(kept_data::monitor(&self.http, paths));
+        tasks.spawn(etcd_monitors::start_files::monitor(&self.http, start_files::list(config)));
         tasks.spawn(slow_disk::monitor(raft.clone()));
         tasks.spawn(clock_drift::monitor(id, views.clone(), dialer.clone()));
         tasks.spawn(etcd_peers::monitor(&self.http, id, dialer.clone()));

@@ -238,6 +238,15 @@ spec:
       for: 5m
       labels:
         severity: warning
+    - alert: EtcdFileUnusable
+      annotations:
+        description: It cannot use its files for {{ $labels.kind }}. Its log has the reason.
+        runbook_url: deploy/manual/troubleshoot.md#a-file-would-stop-the-next-start
+        summary: '{{ $labels.instance }} would not start again'
+      expr: etcd_member_unusable_files > 0
+      for: 1m
+      labels:
+        severity: warning
     - alert: EtcdAuditLinesDropped
       annotations:
         description: Its file cannot be written, or is too slow. The requests were served

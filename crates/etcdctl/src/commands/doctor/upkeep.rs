@@ -42,7 +42,7 @@ pub(super) fn check(survey: &Survey, max_history: u64) -> Vec<Finding> {
     for member in &survey.members {
         findings.extend(damage(survey, member));
         findings.extend(different_data::kept(member));
-        let checks = [full_disk, slow_disk, certificates];
+        let checks = [full_disk, slow_disk, certificates, unusable_files];
         findings.extend(checks.iter().filter_map(|check| check(member)));
         findings.extend(clock(survey, member));
     }
@@ -283,6 +283,18 @@ fn certificates(member: &Member) -> Option<Finding> {
     let advice =
         format!("Renew the file of --{}. The member needs no restart.", flags.join(", --"));
     Some(Finding::about(member, "certificate", &predicate).note(&advice))
+}
+
+fn unusable_files(member: &Member) -> Option<Finding> {
+    let series = member.last.metrics.series("etcd_member_unusable_files");
+    let kinds = series.filter(|(_, it)| *it > 0.0).filter_map(|(labels, _)| label(labels, "kind"));
+    let kinds = Vec::from_iter(kinds);
+    (!kinds.is_empty()).then(|| {
+        let predicate = format!("would not start again with its files for {}", kinds.join(", "));
+        Finding::about(member, "unusable-file", &predicate).note(
+            "Its log line `a file would stop the next start` names the file and the mistake. Mend that before any member restarts.",
+        )
+    })
 }
 
 /// A clock is wrong if it certainly differs from at least half of all.
