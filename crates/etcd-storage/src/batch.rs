@@ -112,8 +112,13 @@ impl Batch {
         }
     }
 
-    /// Deletes every key of `range`. An empty end means the end of the table.
+    /// Deletes every key of `range`. An empty end means the end of the table. A range that ends
+    /// before its start has no keys.
     pub fn delete_range(&mut self, table: impl Into<TableId>, range: Range<&[u8]>) {
+        // RocksDB would fail this write and all later ones.
+        if !range.end.is_empty() && range.end < range.start {
+            return;
+        }
         let table = table.into();
         if table.has_revisions() {
             self.deletions.ranges.push(range.start.to_vec()..range.end.to_vec());

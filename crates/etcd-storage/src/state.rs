@@ -11,6 +11,7 @@ pub(crate) mod kept_copy;
 use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::thread::JoinHandle;
 
 use arc_swap::{ArcSwap, Guard};
@@ -36,7 +37,8 @@ const FIRST_GENERATION: u64 = 1;
 
 /// The replicated state of one member. It is cheap to clone, and all clones share the same state.
 ///
-/// Writes are durable only after a [`flush`](Storage::flush).
+/// Writes are durable only after a [`flush`](Storage::flush). Dropping the last clone flushes too,
+/// but can only log an error.
 #[derive(Clone)]
 pub struct Storage {
     shared: Arc<Shared>,
@@ -50,6 +52,8 @@ struct Shared {
     metrics: Arc<StateMetrics>,
     /// The thread that last synced or flushed in the background.
     background: Mutex<Option<JoinHandle<()>>>,
+    commits: AtomicU64,
+    flushes_at_drop: AtomicBool,
 }
 
 impl Drop for Shared {
@@ -57,6 +61,13 @@ impl Drop for Shared {
         // The thread must not outlive the state.
         if let Some(thread) = self.background.lock().take() {
             thread.join().expect("a sync or flush does not panic");
+        }
+        let generation = self.current.load();
+        if self.flushes_at_drop.load(Relaxed)
+            && generation.has_unflushed_changes()
+            && let Err(error) = generation.flush()
+        {
+            tracing::warn!(%error, "closed a state without its last commits");
         }
     }
 }
@@ -100,7 +111,7 @@ impl Storage {
         }
         let metrics = Arc::new(StateMetrics::default());
         let generation = Generation::open_to_read(number, &path, &options, metrics)?;
-        Ok(Some(Storage::with(generations, options, generation)))
+        Ok(Some(Storage::with(generations, options, generation.into())))
     }
 
     fn create(directory: &Path, options: StorageOptions) -> Result<Storage, Error> {
@@ -108,13 +119,24 @@ impl Storage {
         let (path, metrics) = (generations.path(FIRST_GENERATION), Arc::default());
         let generation = Generation::create(FIRST_GENERATION, &path, &options, metrics)?;
         generations.point_to(FIRST_GENERATION)?;
-        Ok(Storage::with(generations, options, generation))
+        Ok(Storage::with(generations, options, generation.into()))
     }
 
-    fn with(generations: Generations, options: StorageOptions, generation: Generation) -> Storage {
-        let metrics = generation.metrics.clone();
-        let (current, background) = (ArcSwap::from_pointee(generation), Mutex::default());
-        Storage { shared: Arc::new(Shared { generations, options, current, metrics, background }) }
+    fn with(
+        generations: Generations,
+        options: StorageOptions,
+        generation: Arc<Generation>,
+    ) -> Storage {
+        let shared = Shared {
+            generations,
+            options,
+            metrics: generation.metrics.clone(),
+            current: ArcSwap::new(generation),
+            background: Mutex::default(),
+            commits: AtomicU64::new(0),
+            flushes_at_drop: AtomicBool::new(true),
+        };
+        Storage { shared: Arc::new(shared) }
     }
 
     /// Makes a read-only state writable. Removes from disk what a crash left: an interrupted
@@ -284,11 +306,10 @@ impl Storage {
     /// this state after another has replaced it. Writes through it are lost then.
     #[must_use]
     pub fn pinned(&self) -> Storage {
-        let Shared { generations, options, current, metrics, .. } = &*self.shared;
-        let (generations, options, metrics) =
-            (generations.clone(), options.clone(), metrics.clone());
-        let (current, background) = (ArcSwap::new(current.load_full()), Mutex::default());
-        Storage { shared: Arc::new(Shared { generations, options, current, metrics, background }) }
+        let Shared { generations, options, .. } = &*self.shared;
+        let pinned = Storage::with(generations.clone(), options.clone(), self.generation());
+        pinned.skip_flush_at_drop();
+        pinned
     }
 
     /// Verifies a checkpoint of this state. As the two share their files, damage of one is
@@ -345,6 +366,7 @@ impl Storage {
             let reason = format!("a revision's key is too long: {len} bytes");
             return Err(Error::Io { path, reason });
         }
+        self.shared.commits.fetch_add(1, Relaxed);
         match generation.commit(batch)? {
             Maintenance::None => {}
             Maintenance::Sync => self.run_in_background(Generation::sync),
@@ -352,6 +374,11 @@ impl Storage {
             Maintenance::FlushNow => generation.flush()?,
         }
         Ok(())
+    }
+
+    /// The number of commits since the state was opened.
+    pub fn commit_count(&self) -> u64 {
+        self.shared.commits.load(Relaxed)
     }
 
     /// Takes one step to give the space of deleted rows of [`Table::Key`](crate::Table::Key) back to
@@ -407,6 +434,12 @@ impl Storage {
     /// time for.
     pub fn flush_before_stop(&self) -> Result<(), Error> {
         Guard::into_inner(self.writable()?).flush_before_stop()
+    }
+
+    /// Makes dropping the last clone lose the commits since the last flush, as a crash does. For a
+    /// state whose changes are in a log too: its drop then waits for no disk.
+    pub fn skip_flush_at_drop(&self) {
+        self.shared.flushes_at_drop.store(false, Relaxed);
     }
 
     /// Whether a flush or a sync is in progress. If so, a commit may have to wait for the disk.

@@ -26,6 +26,7 @@ fn open(root: &Path) -> Storage {
     let storage = Storage::open(root, StorageOptions::default()).expect("a state");
     storage.set_summarizer(|value, summary| summary.extend_from_slice(&value[..10]));
     storage.set_only_copy(true);
+    storage.skip_flush_at_drop();
     storage
 }
 

@@ -26,6 +26,7 @@ fn summarize(value: &[u8], summary: &mut Vec<u8>) {
 fn open(root: &Path) -> Result<Storage, Error> {
     Storage::open(root, StorageOptions::default())
         .inspect(|storage| storage.set_summarizer(summarize))
+        .inspect(Storage::skip_flush_at_drop)
 }
 
 fn put(storage: &Storage, rows: std::ops::Range<u32>) {

@@ -26,7 +26,7 @@ impl Random {
 }
 
 fn open(path: &Path) -> Result<Storage, Error> {
-    Storage::open(path, StorageOptions::default())
+    Storage::open(path, StorageOptions::default()).inspect(Storage::skip_flush_at_drop)
 }
 
 fn key(number: u64) -> Vec<u8> {
@@ -547,7 +547,7 @@ fn checkpoints_made_during_puts_and_deletions_are_consistent() {
 
 /// Commits batches, and closes the state without a flush.
 fn put_and_stop(path: &Path, options: StorageOptions) {
-    let storage = Storage::open(path, options).expect("a state");
+    let storage = Storage::open(path, options).inspect(Storage::skip_flush_at_drop).expect("open");
     let next = storage.get(Table::Meta, b"next").expect("readable");
     let next = next.map_or(2, |next| u64::from_be_bytes(next[..].try_into().expect("a number")));
     for number in next..next + 500 {

@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 
 use etcd_storage::{Batch, Error, Storage, StorageOptions, Table, TableId};
 
+/// Dropping the state is like a crash.
 fn open(path: &Path) -> Result<Storage, Error> {
-    Storage::open(path, StorageOptions::default())
+    Storage::open(path, StorageOptions::default()).inspect(Storage::skip_flush_at_drop)
 }
 
 fn rows(storage: &Storage, table: Table, start: &[u8], end: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
@@ -25,6 +26,41 @@ fn put(storage: &Storage, table: Table, key: &[u8], value: &[u8]) {
     let mut batch = Batch::new();
     batch.put(table, key, value);
     storage.commit(batch).expect("written");
+}
+
+#[test]
+fn dropping_the_last_clone_keeps_all_commits() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let storage = Storage::open(directory.path(), StorageOptions::default()).expect("a state");
+    for table in [Table::Key, Table::Meta] {
+        put(&storage, table, b"key", b"value");
+    }
+    drop((storage.clone(), storage.pinned()));
+    assert!(storage.has_unflushed_changes(), "other handles do not flush");
+    drop(storage);
+    let storage = open(directory.path()).expect("a state");
+    for table in [Table::Key, Table::Meta] {
+        assert_eq!(rows(&storage, table, b"", b"").len(), 1, "{table:?}");
+    }
+}
+
+#[test]
+fn a_range_with_reversed_bounds_has_no_keys() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let storage = open(directory.path()).expect("a state");
+    for table in [Table::Key, Table::Meta] {
+        put(&storage, table, b"m", b"value");
+        let mut batch = Batch::new();
+        batch.delete_range(table, b"z"..b"a");
+        batch.delete_range(table, b"m"..b"m");
+        storage.commit(batch).expect("committed");
+        put(&storage, table, b"n", b"value");
+        for _ in 0..2 {
+            assert_eq!(rows(&storage, table, b"z", b"a"), []);
+            assert_eq!(rows(&storage, table, b"", b"").len(), 2, "{table:?}");
+            storage.flush().expect("flushed");
+        }
+    }
 }
 
 #[test]
