@@ -108,6 +108,7 @@ impl Applier {
     /// # Errors
     /// As [`Applier::open`].
     pub fn with_budget(storage: Storage, budget: Budget) -> Result<(Applier, Views), Error> {
+        storage.skip_flush_at_drop();
         let (mvcc, writer) = Mvcc::open(storage.clone())?;
         let cluster = Arc::new(Cluster::load(&storage)?);
         let applied = Applied::load(&storage)?.position;
@@ -559,6 +560,10 @@ impl StateMachine for Applier {
 
     fn members(&self) -> Members {
         self.cluster.members.clone()
+    }
+
+    fn tracks_members(&self) -> bool {
+        true
     }
 
     fn hold(&mut self) {

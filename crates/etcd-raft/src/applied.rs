@@ -1,7 +1,11 @@
 //! The position up to which the state has applied the log.
 
+use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use bytes::Bytes;
+use etcd_membership::MemberId;
 use etcd_proto::raftpb::MembershipRecord;
 use etcd_storage::{Batch, Storage, Table, View};
 use prost::Message as _;
@@ -10,6 +14,8 @@ use crate::{Entry, Error, Membership, Payload, Position};
 
 const POSITION: &[u8] = b"applied";
 const MEMBERSHIP: &[u8] = b"membership";
+/// The ids of the removed members, in eight bytes each. Releases up to 0.1.6 neither read nor update it.
+const REMOVED: &[u8] = b"removed";
 
 /// The last applied position, and the membership there. It is written in one batch with the changes of the entries up
 /// to it, so it always fits the state.
@@ -19,9 +25,30 @@ pub struct Applied {
     pub position: Position,
     /// The membership of the last membership entry up to there.
     pub membership: Membership,
-    /// The position before the current batch.
+    /// The position that was saved before the current batch.
     pub(crate) previous: Position,
+    /// The members that have left the membership. Empty if the state machine tracks the members itself.
+    pub(crate) removed: BTreeSet<MemberId>,
+    unsaved: Unsaved,
 }
+
+/// Whether the record has advanced since it was saved. That is no part of its value.
+#[derive(Debug, Default)]
+struct Unsaved(AtomicBool);
+
+impl Clone for Unsaved {
+    fn clone(&self) -> Unsaved {
+        Unsaved(self.0.load(Relaxed).into())
+    }
+}
+
+impl PartialEq for Unsaved {
+    fn eq(&self, _: &Unsaved) -> bool {
+        true
+    }
+}
+
+impl Eq for Unsaved {}
 
 impl Applied {
     /// Adds the record to the batch with the changes of the entries up to it.
@@ -30,12 +57,42 @@ impl Applied {
         // The membership is written only if this batch changes it.
         if self.membership.position.index > self.previous.index {
             batch.put(Table::Raft, MEMBERSHIP, &self.membership.record().encode_to_vec());
+            if !self.removed.is_empty() {
+                let ids: Vec<u8> = self.removed.iter().flat_map(|id| id.0.to_be_bytes()).collect();
+                batch.put(Table::Raft, REMOVED, &ids);
+            }
+        }
+        self.unsaved.0.store(false, Relaxed);
+    }
+
+    /// Whether `storage` has this position. It is read only if this record was not saved, since a clone may have been.
+    pub(crate) fn is_saved_in(&self, storage: &Storage) -> Result<bool, Error> {
+        if self.unsaved.0.load(Relaxed) {
+            let stored = storage.get(Table::Raft, POSITION)?;
+            let position = stored.and_then(|bytes| Position::from_bytes(&bytes));
+            self.unsaved.0.store(position != Some(self.position), Relaxed);
+        }
+        Ok(!self.unsaved.0.load(Relaxed))
+    }
+
+    /// Notes the members that the next batch removes. Must be called before [`Applied::advance`].
+    pub(crate) fn record_removals(&mut self, entries: &[Entry]) {
+        let mut before = &self.membership;
+        for entry in entries {
+            if let Payload::Membership(after) = &entry.payload {
+                self.removed.extend(before.members.keys());
+                // Releases up to 0.1.6 could add a removed id again.
+                self.removed.retain(|id| !after.members.contains_key(id));
+                before = after;
+            }
         }
     }
 
     /// Advances the record to the end of the next batch.
     pub(crate) fn advance(&mut self, entries: &[Entry]) {
-        self.previous = self.position;
+        if !std::mem::replace(self.unsaved.0.get_mut(), true) {
+            self.previous = self.position;
+        }
         for entry in entries {
             self.position = entry.position;
             if let Payload::Membership(membership) = &entry.payload {
@@ -46,33 +103,34 @@ impl Applied {
 
     /// Reads the record; the default if no entry was ever applied.
     pub fn load(storage: &Storage) -> Result<Applied, Error> {
-        let position = storage.get(Table::Raft, POSITION)?;
-        let membership = storage.get(Table::Raft, MEMBERSHIP)?;
-        Applied::decode(position.as_deref(), membership.as_deref())
+        Applied::read(|key| storage.get(Table::Raft, key))
     }
 
     /// Reads the record as of a view.
     pub fn load_view(view: &View<'_>) -> Result<Applied, Error> {
-        let position = view.get(Table::Raft, POSITION)?;
-        let membership = view.get(Table::Raft, MEMBERSHIP)?;
-        Applied::decode(position.as_deref(), membership.as_deref())
+        Applied::read(|key| view.get(Table::Raft, key))
     }
 
-    /// Reads the record of a checkpoint.
+    /// Reads the record of a checkpoint, without the removed members: each row opens the checkpoint anew.
     pub(crate) fn load_checkpoint(directory: &Path) -> Result<Applied, Error> {
-        let position = Storage::read_checkpoint(directory, Table::Raft, POSITION)?;
-        let membership = Storage::read_checkpoint(directory, Table::Raft, MEMBERSHIP)?;
-        Applied::decode(position.as_deref(), membership.as_deref())
+        Applied::read(|key| match key {
+            REMOVED => Ok(None),
+            _ => Storage::read_checkpoint(directory, Table::Raft, key),
+        })
     }
 
-    fn decode(position: Option<&[u8]>, membership: Option<&[u8]>) -> Result<Applied, Error> {
-        let position = match position {
-            None => return Ok(Applied::default()),
-            Some(bytes) => Position::from_bytes(bytes).ok_or_else(unreadable)?,
-        };
-        let record = MembershipRecord::decode(membership.ok_or_else(unreadable)?);
+    fn read(
+        row: impl Fn(&[u8]) -> Result<Option<Bytes>, etcd_storage::Error>,
+    ) -> Result<Applied, Error> {
+        let Some(position) = row(POSITION)? else { return Ok(Applied::default()) };
+        let position = Position::from_bytes(&position).ok_or_else(unreadable)?;
+        let record = MembershipRecord::decode(row(MEMBERSHIP)?.ok_or_else(unreadable)?);
         let membership = Membership::from_record(record.map_err(|_| unreadable())?);
-        Ok(Applied { position, membership, previous: position })
+        let ids = row(REMOVED)?.unwrap_or_default();
+        let ids = ids.as_chunks().0.iter().map(|id| MemberId(u64::from_be_bytes(*id)));
+        let removed = ids.filter(|id| !membership.members.contains_key(id)).collect();
+        let unsaved = Unsaved::default();
+        Ok(Applied { position, membership, previous: position, removed, unsaved })
     }
 }
 

@@ -13,6 +13,16 @@ pub struct Entry {
     pub payload: Payload,
 }
 
+impl Entry {
+    /// The entry's commands; none if it has another payload.
+    pub fn proposals(&self) -> &[Proposal] {
+        match &self.payload {
+            Payload::Commands(proposals) => proposals,
+            Payload::Blank | Payload::Membership(_) => &[],
+        }
+    }
+}
+
 /// The contents of an entry.
 #[derive(Debug, Clone)]
 pub enum Payload {
@@ -50,8 +60,5 @@ impl std::fmt::Debug for Proposal {
 
 /// The commands of these entries, in order.
 pub(crate) fn proposals(entries: &[Entry]) -> impl Iterator<Item = &Proposal> {
-    entries.iter().flat_map(|entry| match &entry.payload {
-        Payload::Commands(proposals) => proposals.as_slice(),
-        Payload::Blank | Payload::Membership(_) => &[],
-    })
+    entries.iter().flat_map(Entry::proposals)
 }

@@ -3,6 +3,7 @@
 pub(crate) mod incarnations;
 pub(crate) mod handshake;
 pub(crate) mod comparisons;
+mod tracking;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -17,6 +18,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
+use crate::Position;
 use crate::gate::comparisons::Comparisons;
 use crate::gate::handshake::Handshake;
 use crate::gate::incarnations::{Claim, Incarnation, Incarnations};
@@ -45,6 +47,8 @@ pub(crate) struct Remote {
     pub(crate) record: Option<StatusRecord>,
     /// `None` if it need not be verified.
     incarnation: Option<Incarnation>,
+    /// The end of its log when the stream was opened, if it has said that.
+    last: Position,
 }
 
 impl Remote {
@@ -55,13 +59,14 @@ impl Remote {
         // is safe: it only asks for a rejoin point, and gets no requests on its streams.
         let is_exempt = incarnation == Incarnation::EARLIER_RELEASE
             && record.is_some_and(|it| matches!(it.status, MemberStatus::Rejoining { .. }));
-        Remote { id, record, incarnation: (!is_exempt).then_some(incarnation) }
+        let last = handshake.map(|it| it.last).unwrap_or_default();
+        Remote { id, record, incarnation: (!is_exempt).then_some(incarnation), last }
     }
 
     /// The other end of a stream that this member has opened. It has no record or incarnation to
     /// check, since the task of that stream checks them.
     pub(crate) fn dialed(id: MemberId) -> Remote {
-        Remote { id, record: None, incarnation: None }
+        Remote { id, record: None, incarnation: None, last: Position::default() }
     }
 
     /// The member and the process that the other end claims to be; `None` if that need not be
@@ -87,6 +92,8 @@ pub(crate) struct Gate {
     comparisons: OnceLock<Comparisons>,
     /// The members as applied here.
     members: watch::Receiver<Arc<Members>>,
+    /// The applied position, if this crate [tracks the members](Gate::track_members).
+    applied: Option<watch::Receiver<Position>>,
     state: Mutex<State>,
     log: LogView,
     tasks: Tasks,
@@ -94,7 +101,10 @@ pub(crate) struct Gate {
 
 #[derive(Default)]
 struct State {
+    /// The history with `participants`, as a leader sends them.
     encoded_history: Bytes,
+    /// The members that are known to have led or followed.
+    participants: BTreeSet<u64>,
     is_leader: bool,
     /// Whether another member has said in its handshake that it leads, or has a longer log.
     is_behind: bool,
@@ -137,6 +147,7 @@ impl Gate {
             has_difference: log.mark(DIFFERENCE).is_some_and(|value| *value == [1]).into(),
             comparisons: OnceLock::new(),
             members,
+            applied: None,
             state,
             log,
             tasks,
@@ -230,7 +241,7 @@ impl Gate {
             change(record);
             if *record != before {
                 self.save(*record);
-                self.state.lock().encoded_history = encode(&record.history);
+                self.state.lock().encode_history(record.history);
                 self.is_closed.fetch_or(record.status == MemberStatus::Removed, Relaxed);
             }
             *record != before
@@ -290,7 +301,7 @@ impl Gate {
     pub(crate) fn has_run(&self, id: MemberId) -> bool {
         let has_published =
             self.members.borrow().get(id).is_some_and(|it| !it.client_urls.is_empty());
-        has_published || self.was_demoted(id)
+        has_published || self.was_demoted(id) || self.state.lock().participants.contains(&id.0)
     }
 
     /// Learns from the handshake of a verified member, unless that member is refused.
@@ -326,6 +337,9 @@ impl Gate {
                 return Err(mismatch(own.history, theirs.history));
             }
             self.observe(Event::RanBefore);
+        }
+        if matches!(theirs.status, MemberStatus::Active | MemberStatus::CatchingUp { .. }) {
+            self.record_participants(&[id.0]);
         }
         if own.history.is_unknown() && theirs.status == MemberStatus::Active {
             self.update(|own| own.history = own.history.following(theirs.history));
@@ -399,7 +413,7 @@ impl Gate {
 
     /// Refuses members that were removed from the cluster.
     pub(crate) fn check_removed(&self, remote: &Remote) -> Result<(), Status> {
-        let is_removed = self.members.borrow().is_removed(remote.id);
+        let is_removed = !self.may_be_ahead(remote) && self.members.borrow().is_removed(remote.id);
         let is_same =
             |theirs: StatusRecord| self.record().history.shares_members_with(theirs.history);
         match is_removed && remote.record.is_none_or(is_same) {
@@ -461,7 +475,9 @@ impl Gate {
         if self.status() == MemberStatus::Active && self.state.lock().encoded_history == history {
             return Ok(());
         }
-        self.follow(serde_json::from_slice(history).ok())
+        self.follow(serde_json::from_slice(history).ok())?;
+        self.record_participants_of(history);
+        Ok(())
     }
 
     /// Checks that this member may follow a leader, and takes the leader's history.

@@ -37,6 +37,13 @@ impl RaftMember {
 }
 
 impl Membership {
+    /// Voters with one peer URL each, as for [`Options::bootstrap`](crate::Options::bootstrap).
+    pub fn of_voters(voters: impl IntoIterator<Item = (MemberId, String)>) -> Membership {
+        let voter = |url| RaftMember { peer_urls: vec![url], ..RaftMember::default() };
+        let members = voters.into_iter().map(|(id, url)| (id, voter(url))).collect();
+        Membership { members, ..Membership::default() }
+    }
+
     /// The members that have a vote.
     pub fn voters(&self) -> impl Iterator<Item = MemberId> + '_ {
         self.members.iter().filter(|(_, member)| member.votes()).map(|(id, _)| *id)

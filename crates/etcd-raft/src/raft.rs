@@ -1,5 +1,6 @@
 //! The handle of a member's consensus.
 
+mod options;
 mod disk;
 mod starting;
 mod transferring;
@@ -14,9 +15,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_membership::{ClusterId, MemberId, Members};
+use etcd_membership::{MemberId, Members};
 use etcd_proto::raftpb::Proposal;
-use etcd_storage::{Log, Storage};
+use etcd_storage::Storage;
 use etcd_transport::Dialer;
 use futures_util::future::BoxFuture;
 use openraft::RaftMetrics;
@@ -37,53 +38,26 @@ use crate::openraft_metrics::ServerMetrics;
 use crate::openraft_types::TypeConfig;
 use crate::outbound::{NetworkFactory, Peers};
 use crate::peer_stream::message_stream::{ConnectFramed, Connector, connect_framed};
-use crate::peer_stream::route::Connect;
 use crate::proposer::Submission;
 use crate::read_index::leader_confirmation::confirm_leader;
 use crate::retention::purge_log;
 use crate::state_machine::adapter::{MachineRunner, OpenRaft, PublishedState, StateMachineAdapter};
 use crate::state_machine::erased::{AnyMachine, MachineFunctions, erase};
+use crate::state_machine::unsaved_position::SaveCheck;
 use crate::state_machine::waiters::Waiters;
 use crate::tasks::{BlockingExecutor, Failure, Tasks, Thread};
 use crate::{
-    Applied, DiskSpace, Error, Hooks, LogStats, Membership, Metrics, Position, ProposeError,
-    ReadError, RunningChecksum, StateMachine, Status,
+    DiskSpace, Error, Hooks, LogStats, Metrics, Position, ProposeError, ReadError, RunningChecksum,
+    StateMachine, Status,
 };
 
 pub use members::Progress;
+pub use options::Options;
 pub use starting::check_state;
 use starting::{
-    StartedTasks, config, first_proposal_id, open_log, peer_service, prepare_log, runtime,
-    start_on, start_tasks, timing,
+    StartedTasks, config, first_proposal_id, load_applied, open_log, peer_service, prepare_log,
+    runtime, start_on, start_tasks, timing,
 };
-
-/// The options of a member.
-pub struct Options {
-    /// This member.
-    pub member: MemberId,
-    /// The member's cluster. Members of other clusters are refused.
-    pub cluster: ClusterId,
-    /// The server version, which other members log.
-    pub version: &'static str,
-    /// The members of a new cluster. Ignored if the log is not empty.
-    pub bootstrap: Option<Membership>,
-    /// This member's log.
-    pub log: Log,
-    /// Connects to other members.
-    pub connect: Connect,
-    /// How often a leader sends heartbeats.
-    pub heartbeat_interval: Duration,
-    /// The shortest time without a leader after which a follower campaigns.
-    pub election_timeout: Duration,
-    /// Entries applied between two snapshots. The log before a snapshot may be purged.
-    pub snapshot_entries: u64,
-    /// Entries kept before a snapshot for slow members.
-    pub catch_up_entries: u64,
-    /// Whether a member asks for pre-votes before it campaigns, so that it does not depose a live leader.
-    pub pre_vote: bool,
-    /// The most learners.
-    pub max_learners: usize,
-}
 
 /// The handle of a member's consensus. Cheap to clone.
 pub struct Raft<R> {
@@ -142,15 +116,18 @@ impl Inner {
             let (tasks, thread) = runtime(executor)?;
             let (config, timing) = (config(&options)?.into(), timing(&options));
             let (first_error, metrics) = (FirstError::default(), Arc::<Metrics>::default());
-            let applied = Applied::load(machine.storage())?;
-            prepare_log(&options, applied.position).await?;
+            let applied = load_applied(machine.storage())?;
+            let identity = prepare_log(&options, applied.position).await?;
             let stored = (StatusRecord::load(&options.log)?, load_addresses(&options.log)?);
             let log = open_log(options.log, &applied, first_error.clone(), &tasks)?;
+            identity.into_iter().for_each(|identity| log.view().submit(identity.save()));
             let waiters = Arc::new(Waiters::new(first_proposal_id(options.member)));
-            let (published, applied_position, members) =
-                PublishedState::new(&applied, machine.members());
-            let gate =
+            let (published, applied_position, members) = PublishedState::new(&applied, &machine);
+            let mut gate =
                 Gate::new(options.member, stored, members.clone(), log.view(), tasks.clone());
+            if !machine.tracks_members() {
+                gate.track_members(applied_position.clone());
+            }
             let (own, connector) = (
                 (options.cluster, options.member, gate),
                 Connector { grpc: options.connect, framed },
@@ -164,6 +141,7 @@ impl Inner {
             let runner = MachineRunner {
                 machine,
                 applied,
+                save_check: SaveCheck::default(),
                 waiters: waiters.clone(),
                 published,
                 first_error: first_error.clone(),
@@ -243,7 +221,8 @@ impl<R: Send + 'static> Raft<R> {
     /// that are known to be committed are applied before this returns.
     ///
     /// # Errors
-    /// The log or the state is damaged, or they do not fit each other. Neither is changed then.
+    /// The log or the state is damaged, they do not fit each other, or the log has the [`Identity`](crate::Identity) of
+    /// another member or cluster. Neither is changed then. A log without an identity gets that of `options`.
     pub async fn start<M: StateMachine<Reply = R>>(
         options: Options,
         machine: M,

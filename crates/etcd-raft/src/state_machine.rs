@@ -7,6 +7,7 @@ pub(crate) mod state_hash;
 pub(crate) mod pending_reads;
 pub(crate) mod waiters;
 pub(crate) mod timed_batch;
+pub(crate) mod unsaved_position;
 pub(crate) mod adapter;
 pub(crate) mod replay;
 
@@ -33,7 +34,8 @@ pub trait StateMachine: Send + Sync + 'static {
     fn storage(&self) -> &Storage;
 
     /// Applies committed entries in order. Must commit exactly one batch to [`storage`], with all their changes and
-    /// [`Applied::save`], and return one reply for each [`Proposal`], in order.
+    /// [`Applied::save`], and return one reply for each [`Proposal`], in order. If it commits changes without that
+    /// call, an error is logged, and [`Raft::start`](crate::Raft::start) refuses the flushed state.
     ///
     /// [`storage`]: StateMachine::storage
     /// [`Proposal`]: crate::Proposal
@@ -106,11 +108,17 @@ pub trait StateMachine: Send + Sync + 'static {
         false
     }
 
-    /// The members after the applied entries, with the removed ones, which other members refuse. Called at the start,
-    /// and after entries that change the members. By default the members of the log, without removed ones.
+    /// The members after the applied entries, for [`Raft::members`](crate::Raft::members), which adds the removed ones.
+    /// Called at the start, and after entries that change the members. By default the members of the log.
     fn members(&self) -> Members {
         let applied = Applied::load(self.storage()).unwrap_or_default();
         applied.membership.to_members()
+    }
+
+    /// Whether [`members`](StateMachine::members) has all removed ids, and client URLs for each member that has run.
+    /// By default it need not, and this crate records both. Lost data are detected only with that knowledge.
+    fn tracks_members(&self) -> bool {
+        false
     }
 
     /// Called before the storage gets the state of a snapshot. Readers must see the old state until

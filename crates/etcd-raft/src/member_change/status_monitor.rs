@@ -3,6 +3,7 @@
 use openraft::ServerState;
 
 use crate::member_change::reconfiguration::Context;
+use crate::openraft_metrics::OpenRaftMetrics;
 use crate::recovery::member_status::MemberStatus;
 use crate::tasks::Tasks;
 
@@ -10,12 +11,25 @@ pub(crate) fn start(context: &Context, tasks: &Tasks) {
     if context.peers.gate().status() == MemberStatus::Joining {
         tasks.spawn(draw_history_id(context.clone()));
     }
-    let Context { member, peers, mut members, .. } = context.clone();
-    tasks.spawn(async move {
-        if members.wait_for(|members| members.is_removed(member)).await.map(drop).is_ok() {
-            peers.gate().record_removal();
+    tasks.spawn(record_own_removal(context.clone()));
+}
+
+async fn record_own_removal(context: Context) {
+    let Context { member, raft, peers, mut members, .. } = context;
+    let mut metrics = OpenRaftMetrics::of(&raft);
+    while members.wait_for(|members| members.is_removed(member)).await.map(drop).is_ok() {
+        // Releases up to 0.1.6 could add a removed id again, unless the state machine tracked the members.
+        let may_be_added_again = metrics.read_and_update(|metrics| {
+            metrics.membership_config.get_node(&member.0).is_some()
+                || metrics.cluster_committed.map(|it| it.index) > metrics.last_log_index
+        });
+        if !peers.gate().tracks_members() || !may_be_added_again {
+            return peers.gate().record_removal();
         }
-    });
+        if metrics.changed().await.is_err() {
+            return;
+        }
+    }
 }
 
 /// Draws the id of a new history if this member commits its first entry. At most one member does: it has followed no

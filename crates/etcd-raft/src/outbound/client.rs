@@ -32,7 +32,7 @@ use crate::peer_stream::route::{Connect, Route};
 use crate::snapshot::transfer;
 use crate::snapshot::{Snapshot, SnapshotFiles};
 use crate::tasks::TaskGuard;
-use crate::{Agreement, PeerMetrics};
+use crate::{Agreement, PeerMetrics, Position};
 
 /// Makes a [`Network`] for each other member.
 pub(crate) struct NetworkFactory {
@@ -138,6 +138,9 @@ impl Network {
             self.acknowledged.revert(&result, sent.acknowledged);
         }
         let checked = self.acknowledged.check(member, &sent.vote, sent.acknowledged, result);
+        if matches!(checked, Ok(Ok(last)) if Position::of(last).term == sent.vote.leader_id.term) {
+            self.peers.gate().record_follower(member);
+        }
         if matches!(checked, Ok(Ok(_) | Err(AppendError::Conflict { .. }))) {
             let kind = match self.kind {
                 MessageType::MsgHeartbeat => ResponseKind::Heartbeat { applied: response.commit },

@@ -1,12 +1,22 @@
 //! What the peer listeners need of a member.
 
 use axum::Router;
+use etcd_transport::PeerListener;
 use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use super::Raft;
 
 impl<R: Send + 'static> Raft<R> {
+    /// Serves the other members at `listener`, until [`Raft::shutdown`]. A program with further services on that port
+    /// passes them to the listener itself, together with the two routes below.
+    pub fn serve_peers(&self, listener: PeerListener) {
+        let never = CancellationToken::new();
+        let serving = listener.serve(self.peer_routes(), self.peer_upgrade_route(), never);
+        self.shared.tasks.spawn(serving);
+    }
+
     /// The gRPC service for the peer listeners.
     pub fn peer_routes(&self) -> Routes {
         self.shared.routes.clone()

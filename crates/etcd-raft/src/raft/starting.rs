@@ -32,10 +32,11 @@ use crate::read_index::ReadIndexLoop;
 use crate::recovery::history::first_term;
 use crate::snapshot::transfer::SnapshotReceiver;
 use crate::state_machine::adapter::OpenRaft;
+use crate::state_machine::unsaved_position;
 use crate::state_machine::waiters::Waiters;
 use crate::tasks::{BlockingExecutor, Tasks, Thread};
 use crate::timing::Timing;
-use crate::{Applied, Error, Metrics, Options, Position};
+use crate::{Applied, Error, Identity, Metrics, Options, Position};
 
 /// How long a follower may take to install a snapshot.
 const INSTALL_SNAPSHOT_MS: u64 = 10 * 60 * 1000;
@@ -153,11 +154,43 @@ pub(super) async fn start_on(
     started.map_err(|error| Error::Stopped(error.to_string()))
 }
 
-/// Makes the log fit the state, and gives the log of a new cluster its first entry. Openraft would campaign as it
-/// writes that entry, before another member can object.
-pub(super) async fn prepare_log(options: &Options, applied: Position) -> Result<(), Error> {
+/// Reads the position of a state from which the log can be applied.
+pub(super) fn load_applied(storage: &Storage) -> Result<Applied, Error> {
+    // The log has all that the state would lose, and a member that has failed must not write.
+    storage.skip_flush_at_drop();
+    let applied = Applied::load(storage)?;
+    unsaved_position::check(storage, &applied)?;
+    Ok(applied)
+}
+
+/// Makes the log fit the options and the state. Returns the identity that the log is to adopt, if it has none.
+pub(super) async fn prepare_log(
+    options: &Options,
+    applied: Position,
+) -> Result<Option<Identity>, Error> {
+    let own = Identity { member: options.member, cluster: options.cluster };
+    let stored = Identity::load(&options.log)?;
+    if let Some(Identity { member, cluster }) = stored.filter(|stored| *stored != own) {
+        return Err(Error::Stopped(format!(
+            "{} is the log of member {member} in cluster {cluster}, not of member {} in cluster {}: start each member \
+             on its own directory",
+            options.log.path().display(),
+            own.member,
+            own.cluster
+        )));
+    }
+    if own.member == MemberId(0) {
+        tracing::error!("the member id 0 means no member, so elections may fail; choose another");
+    }
+    purge_if_diverged(&options.log, applied).await?;
+    bootstrap(options).await?;
+    Ok(stored.is_none().then_some(own))
+}
+
+/// Gives the log of a new cluster its first entry. Openraft would campaign as it writes that entry, before another
+/// member can object.
+async fn bootstrap(options: &Options) -> Result<(), Error> {
     let log = &options.log;
-    purge_if_diverged(log, applied).await?;
     let is_new = last_of(log)?.is_none() && log.mark(VOTE).is_none();
     let Some(mut membership) = options.bootstrap.clone().filter(|_| is_new) else { return Ok(()) };
     if !membership.members.contains_key(&options.member) {

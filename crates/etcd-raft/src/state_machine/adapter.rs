@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 use std::{io, vec};
 
-use etcd_membership::Members;
+use etcd_membership::{Member, Members};
 use futures_util::{Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use prost::Message as _;
@@ -22,6 +22,7 @@ use crate::state_machine::checksum::is_restart;
 use crate::state_machine::erased::AnyMachine;
 use crate::state_machine::state_hash;
 use crate::state_machine::timed_batch::TimedBatch;
+use crate::state_machine::unsaved_position::SaveCheck;
 use crate::state_machine::waiters::{ReplySender, Waiters};
 use crate::tasks::{TaskGuard, Tasks};
 use crate::{Applied, Entry, Membership, Metrics, OnApplied, Payload, Position, Proposal};
@@ -51,6 +52,7 @@ pub(crate) struct StateMachineAdapter {
 pub(crate) struct MachineRunner {
     pub(crate) machine: AnyMachine,
     pub(crate) applied: Applied,
+    pub(crate) save_check: SaveCheck,
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) published: PublishedState,
     pub(crate) first_error: FirstError,
@@ -70,12 +72,23 @@ impl PublishedState {
     /// Publishes the state at the start. Returns the receivers of what follows.
     pub(crate) fn new(
         applied: &Applied,
-        members: Members,
+        machine: &AnyMachine,
     ) -> (PublishedState, watch::Receiver<Position>, watch::Receiver<Arc<Members>>) {
         let (position, position_receiver) = watch::channel(applied.position);
-        let (members, members_receiver) = watch::channel(Arc::new(members));
+        let (members, members_receiver) = watch::channel(Arc::new(members_of(machine, applied)));
         (PublishedState { position, members }, position_receiver, members_receiver)
     }
+}
+
+/// The members of a state machine, with the removed ones that this crate has recorded.
+fn members_of(machine: &AnyMachine, applied: &Applied) -> Members {
+    let mut members = machine.members();
+    for id in &applied.removed {
+        // Both fail only if the state machine has recorded the removal too.
+        let _ = members.add(Member::unstarted(*id, Vec::new()), 0);
+        let _ = members.remove(*id);
+    }
+    members
 }
 
 impl StateMachineAdapter {
@@ -158,13 +171,17 @@ impl MachineRunner {
         self.waiters.reads.complete(self.applied.position.index);
     }
 
+    fn publish_members(&self) {
+        self.published.members.send_replace(Arc::new(members_of(&self.machine, &self.applied)));
+    }
+
     /// Publishes the members if one has published its client URLs for the first time, which shows that it has run.
     fn publish_started_members(&self) {
         let unstarted =
             |members: &Members| members.iter().filter(|it| it.client_urls.is_empty()).count();
         let before = unstarted(&self.published.members.borrow());
         if before > 0
-            && let members = self.machine.members()
+            && let members = members_of(&self.machine, &self.applied)
             && unstarted(&members) < before
         {
             self.published.members.send_replace(Arc::new(members));
@@ -173,7 +190,11 @@ impl MachineRunner {
 
     fn apply(&mut self, batch: ApplyBatch) -> io::Result<()> {
         let ApplyBatch { mut entries, times_micros, responders } = batch;
+        if !self.machine.tracks_members() {
+            self.applied.record_removals(&entries);
+        }
         self.applied.advance(&entries);
+        let commits = self.machine.storage().commit_count();
         let callers = self.waiters.take(proposals(&entries).map(|proposal| proposal.id));
         mark_awaited(&mut entries, &callers);
         let observer = self.on_applied.as_ref().map(|observer| (observer, SystemTime::now()));
@@ -182,13 +203,16 @@ impl MachineRunner {
             observer(&entries, started);
         }
         let replies = replies.map_err(io::Error::other)?;
+        let storage = self.machine.storage();
+        let checked = self.save_check.after_apply(storage, commits, &entries, &self.applied);
+        checked.map_err(io::Error::other)?;
         let expected = callers.len();
         if replies.len() != expected {
             let message = format!("{} replies to {expected} commands", replies.len());
             return Err(io::Error::other(message));
         }
         if self.applied.membership.position.index > self.applied.previous.index {
-            self.published.members.send_replace(Arc::new(self.machine.members()));
+            self.publish_members();
         }
         self.publish_position();
         for (caller, reply) in callers.into_iter().zip(replies) {
@@ -217,7 +241,7 @@ impl MachineRunner {
             let message = format!("a snapshot of {:?} holds {}", meta, self.applied.position);
             return Err(io::Error::other(message));
         }
-        self.published.members.send_replace(Arc::new(self.machine.members()));
+        self.publish_members();
         let index = self.applied.position.index;
         self.waiters.snapshot_installed(index);
         self.publish_position();

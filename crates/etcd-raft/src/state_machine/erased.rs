@@ -81,6 +81,10 @@ impl<M: StateMachine> StateMachine for Erased<M> {
         self.0.members()
     }
 
+    fn tracks_members(&self) -> bool {
+        self.0.tracks_members()
+    }
+
     fn hold(&mut self) {
         self.0.hold();
     }

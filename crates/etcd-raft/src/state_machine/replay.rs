@@ -5,6 +5,7 @@ use etcd_storage::Log;
 
 use crate::log::records::{decode_entry, last_of};
 use crate::state_machine::adapter::entry_from_openraft;
+use crate::state_machine::unsaved_position;
 use crate::{Applied, Entry, Error, HardState, Position, StateMachine};
 
 /// The most entries of a batch.
@@ -48,6 +49,7 @@ fn replay_through<M: StateMachine>(
     last: u64,
 ) -> Result<Applied, Error> {
     let mut applied = Applied::load(machine.storage())?;
+    unsaved_position::check(machine.storage(), &applied)?;
     if Position::of(last_of(log)?) <= applied.position {
         return Ok(applied);
     }
@@ -65,6 +67,9 @@ fn replay_through<M: StateMachine>(
         let end = last.min(next + APPLY_ENTRIES);
         let (entries, times_micros) = decode(log.read_up_to(next..end, APPLY_BYTES)?)?;
         let end = next + entries.len() as u64;
+        if !machine.tracks_members() {
+            applied.record_removals(&entries);
+        }
         applied.advance(&entries);
         let done = machine.apply_timed(&entries, &times_micros, &applied);
         done.map_err(|error| Error::Damaged(format!("entries {next} to {end}: {error}")))?;

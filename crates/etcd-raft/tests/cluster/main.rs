@@ -1,5 +1,7 @@
 //! Three members in one process, with real connections, logs and states.
 
+mod duties;
+mod example;
 mod installs;
 mod membership;
 mod register;

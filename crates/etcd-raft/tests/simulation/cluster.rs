@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use etcd_membership::{ClusterId, MemberId};
 use etcd_raft::{Membership, Options, Raft, RaftMember, RunningChecksum};
-use etcd_storage::{Storage, StorageOptions};
-use futures_util::StreamExt as _;
+use etcd_storage::{Log, Storage, StorageOptions};
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 use parking_lot::Mutex;
 use rand::seq::IteratorRandom;
 use tokio::time::{sleep, timeout};
 
 use crate::checker::Checker;
 use crate::disk::{Crash, Disk, Speed, Syncs};
-use crate::hash_chain::HashChain;
+use crate::hash_chain::{HashChain, Plain};
 use crate::member::{Member, deadline};
 use crate::network::{Faults, Network, url};
 
@@ -40,6 +40,15 @@ pub(crate) enum Flags {
     DirectoryOf(u64),
 }
 
+/// The state machine of the members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Machine {
+    /// It keeps a checksum and tracks the members, as the server's does.
+    Full,
+    /// See [`Plain`].
+    Plain,
+}
+
 type SharedChecker = Arc<Mutex<Checker>>;
 
 #[derive(Debug, Clone, Copy)]
@@ -52,6 +61,7 @@ pub(crate) struct Config {
     /// Without the framed protocol the members use gRPC, as they do behind a proxy.
     pub(crate) is_framed: bool,
     pub(crate) syncs: Syncs,
+    pub(crate) machine: Machine,
 }
 
 /// The data of the members are in the working directory.
@@ -185,26 +195,19 @@ impl Cluster {
             }
             Flags::DirectoryOf(owner) => member = MemberId(owner),
         }
-        let options = Options {
-            member,
-            cluster: CLUSTER,
-            version: "simulated",
-            bootstrap,
-            log,
-            connect: self.network.dialer(id),
-            heartbeat_interval: Duration::from_millis(100),
-            election_timeout: ELECTION_TIMEOUT,
-            snapshot_entries: self.config.snapshot_entries,
-            catch_up_entries: 2,
-            pre_vote: self.config.pre_vote,
-            max_learners: 10,
-        };
+        let options = Options { member, bootstrap, ..self.options(id, log) };
         let stray = self.strays.lock().get(&id).cloned();
         let (is_stray, checker) = (stray.is_some(), stray.unwrap_or_else(|| self.checker()));
         let machine = self.state_machine(id, &storage, &checker);
         let defect = machine.defect.clone();
         let framed = self.config.is_framed.then(|| self.network.framed_dialer(id));
-        let starting = Raft::start_simulated(options, machine, framed, disk.clone().executor());
+        let executor = disk.clone().executor();
+        let starting = match self.config.machine {
+            Machine::Full => Raft::start_simulated(options, machine, framed, executor).boxed(),
+            Machine::Plain => {
+                Raft::start_simulated(options, Plain(machine), framed, executor).boxed()
+            }
+        };
         let raft = timeout(RECOVERY, starting).await.expect("a start in time").expect("a start");
         *disk.syncs.lock() = self.config.syncs;
         self.network
@@ -223,9 +226,27 @@ impl Cluster {
         self.running.lock().insert(id, member);
     }
 
+    fn options(&self, id: u64, log: Log) -> Options {
+        Options {
+            member: MemberId(id),
+            cluster: CLUSTER,
+            version: "simulated",
+            bootstrap: None,
+            log,
+            connect: self.network.dialer(id),
+            heartbeat_interval: Duration::from_millis(100),
+            election_timeout: ELECTION_TIMEOUT,
+            snapshot_entries: self.config.snapshot_entries,
+            catch_up_entries: 2,
+            pre_vote: self.config.pre_vote,
+            max_learners: 10,
+        }
+    }
+
     fn state_machine(&self, member: u64, storage: &Storage, checker: &SharedChecker) -> HashChain {
         let is_earlier = rand::random_bool(*self.earlier_releases.lock());
-        let checksum = (!is_earlier).then(|| RunningChecksum::load(storage).expect("a state"));
+        let has_checksum = !is_earlier && self.config.machine == Machine::Full;
+        let checksum = has_checksum.then(|| RunningChecksum::load(storage).expect("a state"));
         let (storage, checker) = (storage.clone(), checker.clone());
         HashChain { member, storage, checker, checksum, defect: Arc::default() }
     }

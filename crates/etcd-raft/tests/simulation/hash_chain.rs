@@ -150,9 +150,36 @@ impl StateMachine for HashChain {
         Members::from_records(records, removed).expect("ids differ")
     }
 
+    fn tracks_members(&self) -> bool {
+        true
+    }
+
     fn reload(&mut self) -> Result<(), StateMachineError> {
         tracing::info!(member = self.member, "installed a snapshot");
         self.checker.lock().snapshot_receivers.insert(self.member);
         Ok(self.checksum.iter().try_for_each(|checksum| checksum.reload(&self.storage))?)
+    }
+}
+
+/// A hash chain that overrides no default of [`StateMachine`], as the first program of a new user.
+pub(crate) struct Plain(pub(crate) HashChain);
+
+impl StateMachine for Plain {
+    type Reply = u64;
+
+    fn storage(&self) -> &Storage {
+        self.0.storage()
+    }
+
+    fn apply(
+        &mut self,
+        entries: &[Entry],
+        applied: &Applied,
+    ) -> Result<Vec<u64>, StateMachineError> {
+        self.0.apply(entries, applied)
+    }
+
+    fn reload(&mut self) -> Result<(), StateMachineError> {
+        self.0.reload()
     }
 }

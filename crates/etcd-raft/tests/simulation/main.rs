@@ -13,6 +13,7 @@ mod leases;
 mod nemesis;
 mod scenarios;
 mod recoveries;
+mod plain_machine;
 mod copies;
 mod checksums;
 mod odd_member;
@@ -22,6 +23,7 @@ mod roles;
 mod slowness;
 mod waits;
 
+use cluster::Machine;
 use disk::Syncs;
 use nemesis::Fault;
 use process::{Simulator, run_new_seeds, seconds, setting};
@@ -31,7 +33,7 @@ const FIXED_SEEDS: [u64; 5] = [1, 2, 3, 4, 6];
 /// `ETCD_TEST_SEED` prints the trace of one seed, and `ETCD_TEST_ROUNDS` takes so many new seeds.
 #[test]
 fn random_faults_cause_no_violation() {
-    let scenario = nemesis::run(seconds(), Syncs::Honest);
+    let scenario = nemesis::run(seconds(), Syncs::Honest, Machine::Full);
     let simulator = Simulator::new(scenario);
     if let Some(seed) = setting("ETCD_TEST_SEED") {
         let run = simulator.run(seed);
@@ -64,7 +66,7 @@ fn random_faults_cause_no_violation() {
 
 #[test]
 fn a_seed_repeats_its_run() {
-    let simulator = Simulator::new(nemesis::run(25, Syncs::Honest));
+    let simulator = Simulator::new(nemesis::run(25, Syncs::Honest, Machine::Full));
     let [first, second, other] = [1, 1, 2].map(|seed| simulator.run(seed).assert_passed());
     let events = |trace: &str| -> Vec<String> {
         trace.lines().filter(|line| line.contains(" simulation::")).map(str::to_owned).collect()
@@ -77,7 +79,7 @@ fn a_seed_repeats_its_run() {
 
 #[test]
 fn a_disk_that_lies_about_syncs_is_found() {
-    let scenario = nemesis::run(60, Syncs::Lying);
+    let scenario = nemesis::run(60, Syncs::Lying, Machine::Full);
     let simulator = Simulator::new(scenario);
     // In some runs a member notices the loss before the checker does.
     let mut failures = (1..=50).filter_map(|seed| simulator.run(seed).failure);

@@ -9,7 +9,7 @@ use rand::{random_bool, random_range};
 use tokio::time::{Instant, sleep};
 use tokio_util::task::TaskTracker;
 
-use crate::cluster::{Cluster, Config, ELECTION_TIMEOUT, Flags, eventually};
+use crate::cluster::{Cluster, Config, ELECTION_TIMEOUT, Flags, Machine, eventually};
 use crate::disk::{Crash, Speed, Syncs};
 use crate::member::deadline;
 use crate::network::url;
@@ -119,7 +119,7 @@ impl Act {
 }
 
 /// Runs a random cluster through rounds of overlapping faults. It must recover after each round.
-pub(crate) async fn run(seconds: u64, syncs: Syncs) {
+pub(crate) async fn run(seconds: u64, syncs: Syncs, machine: Machine) {
     let size = choose([1, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7]);
     let config = Config {
         members: choose([1, size]),
@@ -128,6 +128,7 @@ pub(crate) async fn run(seconds: u64, syncs: Syncs) {
         pre_vote: random_bool(0.8),
         is_framed: random_bool(0.75),
         syncs,
+        machine,
     };
     let end = Instant::now() + Duration::from_secs(seconds);
     let cluster = Cluster::new(config).await;

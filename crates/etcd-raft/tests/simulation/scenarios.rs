@@ -6,7 +6,7 @@ use etcd_membership::{Change, Member, MemberId};
 use etcd_raft::TransferError;
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::{Cluster, Config, eventually};
+use crate::cluster::{Cluster, Config, Machine, eventually};
 use crate::disk::{Crash, Speed, Syncs};
 use crate::member::{self, deadline};
 use crate::network::url;
@@ -19,6 +19,7 @@ pub(crate) const PAIR: Config = Config {
     pre_vote: true,
     is_framed: true,
     syncs: Syncs::Honest,
+    machine: Machine::Full,
 };
 
 /// Runs the scenario of the calling test with this many seeds.

@@ -1,0 +1,62 @@
+//! The options of a member.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use etcd_membership::{ClusterId, MemberId};
+use etcd_storage::Log;
+use etcd_transport::Dialer;
+
+use crate::Membership;
+use crate::peer_stream::route::Connect;
+
+/// The options of a member. [`Options::new`] has defaults.
+pub struct Options {
+    /// This member. The id 0 is reserved.
+    pub member: MemberId,
+    /// The member's cluster. Members of other clusters are refused.
+    pub cluster: ClusterId,
+    /// The server version, which other members log.
+    pub version: &'static str,
+    /// The members of a new cluster, the same on each of them; `None` for a member that is added later. Ignored if
+    /// the log is not empty.
+    pub bootstrap: Option<Membership>,
+    /// This member's log.
+    pub log: Log,
+    /// Connects to other members.
+    pub connect: Connect,
+    /// How often a leader sends heartbeats.
+    pub heartbeat_interval: Duration,
+    /// The shortest time without a leader after which a follower campaigns.
+    pub election_timeout: Duration,
+    /// Entries applied between two snapshots. The log before a snapshot may be purged.
+    pub snapshot_entries: u64,
+    /// Entries kept before a snapshot for slow members.
+    pub catch_up_entries: u64,
+    /// Whether a member asks for pre-votes before it campaigns, so that it does not depose a live leader.
+    pub pre_vote: bool,
+    /// The most learners.
+    pub max_learners: usize,
+}
+
+impl Options {
+    /// The options of a member that restarts or joins, with etcd's defaults: heartbeats every 100 ms, an election
+    /// timeout of one second, pre-votes, a snapshot every 10,000 entries of which 5,000 are kept, and one learner.
+    pub fn new(member: MemberId, cluster: ClusterId, log: Log, dialer: &Dialer) -> Options {
+        let dialer = dialer.clone();
+        Options {
+            member,
+            cluster,
+            version: env!("CARGO_PKG_VERSION"),
+            bootstrap: None,
+            log,
+            connect: Arc::new(move |urls| dialer.peer_channel(urls).map_err(|it| it.to_string())),
+            heartbeat_interval: Duration::from_millis(100),
+            election_timeout: Duration::from_secs(1),
+            snapshot_entries: 10_000,
+            catch_up_entries: 5_000,
+            pre_vote: true,
+            max_learners: 1,
+        }
+    }
+}

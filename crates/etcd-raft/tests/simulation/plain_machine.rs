@@ -1,0 +1,122 @@
+//! A state machine that overrides nothing is as safe as the server's.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use etcd_membership::{Change, Error, Member, MemberId};
+use etcd_raft::{ChangeError, Entry, HardState, Identity, LogImport, Payload, Position};
+use etcd_storage::{Log, LogOptions};
+use tokio::time::sleep;
+
+use crate::cluster::{CLUSTER, Cluster, Config, Flags, Machine, directory, eventually, membership};
+use crate::disk::{Crash, Syncs};
+use crate::member::deadline;
+use crate::nemesis;
+use crate::network::url;
+use crate::process::{Simulator, run_new_seeds, seconds, setting};
+use crate::scenarios::{PAIR, check};
+
+const TRIO: Config = Config { members: 3, machine: Machine::Plain, ..PAIR };
+
+#[test]
+fn random_faults_cause_no_violation_either() {
+    let simulator = Simulator::new(nemesis::run(seconds(), Syncs::Honest, Machine::Plain));
+    if let Some(rounds) = setting("ETCD_TEST_ROUNDS") {
+        return run_new_seeds(&simulator, rounds, |_| format!("simulated {} s", seconds()));
+    }
+    for seed in setting("ETCD_TEST_SEED").map_or(1..=3, |seed| seed..=seed) {
+        simulator.run(seed).assert_passed();
+    }
+}
+
+#[test]
+fn a_wiped_member_and_one_that_is_behind_elect_no_leader() {
+    check(2, async {
+        let cluster = Cluster::new(TRIO).await;
+        let leader = cluster.leader();
+        let [behind, wiped] = [leader % 3 + 1, (leader + 1) % 3 + 1];
+        sleep(Duration::from_millis(300)).await;
+        cluster.crash([behind], Crash::PowerCut).await;
+        cluster.assert_writable().await;
+        cluster.crash([leader], Crash::Kill).await;
+        cluster.wipe_and_start(wiped, Flags::Original).await;
+        cluster.start(behind).await;
+        assert!(!cluster.member(behind).expect("it runs").write().await);
+        assert!(cluster.member(wiped).expect("it runs").raft.is_rejoining());
+        cluster.recover().await;
+    });
+}
+
+#[test]
+fn a_member_that_has_never_run_stands_in_for_one_that_fails() {
+    check(2, async {
+        let cluster = Cluster::new(Config { members: 2, ..TRIO }).await;
+        let id = cluster.new_id();
+        cluster.change(Change::Add(Member::unstarted(MemberId(id), vec![url(id)]))).await;
+        sleep(Duration::from_secs(2)).await;
+        cluster.crash([cluster.leader()], Crash::Kill).await;
+        cluster.start(id).await;
+        cluster.assert_writable().await;
+    });
+}
+
+#[test]
+fn a_removed_member_stops_and_its_id_stays_taken() {
+    check(2, async {
+        let cluster = Cluster::new(TRIO).await;
+        let removed = cluster.leader() % 3 + 1;
+        cluster.change(Change::Remove(MemberId(removed))).await;
+        eventually("the removed member stops", || cluster.has_exited(removed)).await;
+        // The entry is purged, so a new member learns of it only from a snapshot.
+        for _ in 0..30 {
+            cluster.assert_writable().await;
+        }
+        let added = cluster.add(false).await;
+        assert!(cluster.checker().lock().snapshot_receivers.contains(&added));
+        cluster.crash(cluster.hosts(), Crash::Kill).await;
+        cluster.recover().await;
+        for member in cluster.ids().into_iter().filter_map(|id| cluster.member(id)) {
+            assert!(member.raft.members().is_removed(MemberId(removed)));
+            let again = Change::Add(Member::unstarted(MemberId(removed), vec![url(removed)]));
+            let refused = member.raft.change_members(again, deadline()).await;
+            assert_eq!(refused, Err(ChangeError::Refused(Error::IdRemoved)));
+        }
+    });
+}
+
+/// Releases up to 0.1.6 allowed that. A member that replays the log passes through the removal.
+#[test]
+fn an_id_that_was_removed_and_added_again_stays_a_member() {
+    check(2, async {
+        let cluster = Cluster::new(Config { snapshot_entries: 10_000, ..TRIO }).await;
+        cluster.crash(1..=3, Crash::Kill).await;
+        cluster.begin_history(Arc::default(), &cluster.ids());
+        cluster.checker().lock().membership = membership(1..=3);
+        for id in 1..=3 {
+            cluster.wipe(id);
+            write_log_in_which_3_returns(id);
+        }
+        cluster.recover().await;
+        for id in [1, 3] {
+            cluster.wipe_and_start(id, Flags::Existing).await;
+            cluster.recover().await;
+            assert!((1..=3).all(|id| !cluster.has_exited(id)));
+        }
+    });
+}
+
+fn write_log_in_which_3_returns(id: u64) {
+    let members = |last| Payload::Membership(membership(1..=last));
+    // More entries than one message carries lie between the two changes.
+    let gap = std::iter::repeat_n(Payload::Blank, 1000);
+    let payloads = [members(3), members(2)].into_iter().chain(gap).chain([members(3)]);
+    let log = Log::open(&directory(id).join("log"), &LogOptions::default()).expect("a log");
+    let identity = Identity { member: MemberId(id), cluster: CLUSTER };
+    let mut position = Position::default();
+    let mut import = LogImport::begin(&log, identity, position).expect("a new log");
+    for payload in payloads {
+        position = Position { term: 2, index: position.index + 1 };
+        import.append(Entry { position, payload }).expect("a writable log");
+    }
+    import.finish(HardState { term: 2, vote: MemberId(0), commit: position }).expect("a log");
+}
