@@ -36,6 +36,7 @@ mod config;
 mod help;
 mod sources;
 mod load;
+mod recheck;
 mod deprecated;
 
 pub use crate::config::ServerConfig;

@@ -1,6 +1,6 @@
 //! Loads and validates the configuration from arguments, variables and a file.
 
-mod derived_values;
+pub(crate) mod derived_values;
 mod warning_checks;
 
 use std::collections::BTreeSet;

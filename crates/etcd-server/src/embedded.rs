@@ -25,16 +25,17 @@ impl Server {
     ///
     /// An advertised URL with port 0 gets the port of its first listener. `--memory-limit` is 1 GiB by default,
     /// and counts only the member's own memory. systemd is not notified, and the log goes to the program's own
-    /// tracing subscriber, whatever `--log-*` says. A program that runs for long should await [`Server::failed`] and
-    /// [`Server::removed`].
+    /// tracing subscriber, whatever `--log-*` says. A member that fails or is removed closes its client listeners;
+    /// [`Server::failed`] and [`Server::removed`] report that.
     ///
     /// The member has its own threads, so the caller's tokio runtime may be of any kind. It leaves the umask alone, and
     /// keeps its data private by giving the directory `member` the mode 0700, even if that exists.
     ///
     /// # Errors
-    /// The configuration does not match the machine or the cluster, or the data cannot be used. Data that
-    /// were readable before are not changed. A start that fails, or is cancelled, frees the ports and the directory.
+    /// The configuration fails [`ServerConfig::check`] or does not match the machine or the cluster, or the data cannot
+    /// be used. Data that were readable before are not changed. A start that fails, or is cancelled, frees the ports and the directory.
     pub async fn embed(config: ServerConfig) -> Result<Server, Error> {
+        config.check().map_err(|error| Error::Configuration(error.to_string()))?;
         bind_embedded(config).await?.start(Process::Shared).await
     }
 
@@ -82,7 +83,12 @@ impl Embedded {
         // The files of the state follow the host's umask, so their directory must keep others out. If this fails,
         // the loader creates the directory with that mode, or warns about the one that exists.
         let _ = fs::set_permissions(paths.member(), Permissions::from_mode(0o700));
-        runtime.enter(Box::pin(bound.start(process, Some(runtime.clone())))).await
+        let starting = async {
+            let mut server = Box::pin(bound.start(process, Some(runtime.clone()))).await?;
+            server.supervise();
+            Ok(server)
+        };
+        runtime.enter(starting).await
     }
 }
 

@@ -2,12 +2,12 @@
 
 pub(crate) mod runtime;
 mod tasks;
+mod supervision;
 pub(crate) mod background;
 mod stopping;
 pub(crate) mod start;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use etcd_api::{Authentication, MemberServices, Stopping};
 use etcd_apply::{Reply, Views};
@@ -17,18 +17,15 @@ use etcd_config::ServerConfig;
 use etcd_gateway::AppState;
 use etcd_housekeeping::CompactorThread;
 use etcd_migration::DataPaths;
-use etcd_monitors::damage;
 use etcd_raft::{Identity, Raft};
 use etcd_spans::Spans;
 use etcd_transport::Dialer;
 
 use self::runtime::OwnRuntime;
+use self::supervision::{Failure, REMOVAL_DELAY, Supervisor};
 use self::tasks::Tasks;
 use crate::Error;
 use crate::backup::MemberBackup;
-
-/// How long a removed member keeps running (etcd: 1 s).
-const REMOVAL_DELAY: Duration = Duration::from_secs(1);
 
 /// A running member.
 ///
@@ -39,7 +36,7 @@ pub struct Server {
     config: ServerConfig,
     identity: Identity,
     paths: DataPaths,
-    founders: Founders,
+    founders: Arc<Founders>,
     raft: Raft<Reply>,
     views: Views,
     /// Connects to the other members.
@@ -57,6 +54,8 @@ pub struct Server {
     /// Makes pending requests fail when the member stops.
     stopping: Stopping,
     tasks: Tasks,
+    /// `None` unless the member supervises itself.
+    failure: Option<Arc<Failure>>,
     /// The runtime of an embedded member. `None` in the binary, whose process ends with the member.
     runtime: Option<Arc<OwnRuntime>>,
 }
@@ -72,27 +71,35 @@ impl Server {
         self.config.clustering.initial_advertise_peer_urls.iter().map(ToString::to_string).collect()
     }
 
-    /// Completes with a fatal error, after which the member is of no use. The binary then exits.
+    /// Completes with a fatal error, after which the member is of no use. The binary then exits. An embedded member
+    /// closes its listeners and connections whether or not this is awaited.
     pub async fn failed(&self) -> Error {
-        self.on_runtime(self.first_failure()).await
+        match &self.failure {
+            Some(failure) => failure.wait().await,
+            None => self.on_runtime(self.supervisor().first_failure()).await,
+        }
     }
 
-    async fn first_failure(&self) -> Error {
-        tokio::select! {
-            error = self.raft.failed() => {
-                damage::record_raft_failure(error, &self.views, &self.paths).await
-            }
-            error = self.founders.watch(&self.views) => error,
-            error = self.compactor.failed() => error,
-            () = self.tasks.panicked.cancelled() => {
-                Error::Data("a background task panicked; see above".to_owned())
-            }
-            error = damage::wait_for_damage(&self.raft, &self.views, &self.paths) => error,
+    /// Makes an embedded member stop by itself when it fails or is removed. The caller has entered its runtime.
+    pub(crate) fn supervise(&mut self) {
+        let failure = self.failure.insert(Arc::default()).clone();
+        tokio::spawn(self.supervisor().run(failure));
+    }
+
+    fn supervisor(&self) -> Supervisor {
+        Supervisor {
+            raft: self.raft.clone(),
+            views: self.views.clone(),
+            paths: self.paths.clone(),
+            founders: self.founders.clone(),
+            compactor: self.compactor.clone(),
+            stopping: self.stopping.clone(),
+            tasks: self.tasks.clone(),
         }
     }
 
     /// Completes a moment after this member was removed from its cluster, so that it can still respond to the
-    /// request that has removed it.
+    /// request that has removed it. An embedded member then closes its client listeners.
     pub async fn removed(&self) {
         self.raft.removed().await;
         tracing::info!("the member has been permanently removed from the cluster");

@@ -1,5 +1,8 @@
 //! Tests every validation rule and its etcd error message.
 
+use std::time::Duration;
+
+use etcd_config::ServerConfig;
 use expect_test::{Expect, expect};
 
 use crate::{load, outcome, with_file};
@@ -496,4 +499,45 @@ fn all_errors_are_reported_at_once_in_etcds_order() {
             --auth-token: auth: invalid auth options; write simple, or jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=5m
         "#]],
     );
+}
+
+#[test]
+fn fields_that_a_program_has_set_are_checked_as_flags_are() {
+    type Change = fn(&mut ServerConfig);
+    let cases: [(&str, Change); 9] = [
+        ("--heartbeat-interval=0", |it| it.member.heartbeat_interval = Duration::ZERO),
+        ("--election-timeout=400", |it| it.member.election_timeout = Duration::from_millis(400)),
+        ("--compact-hash-check-time=0s", |it| it.tuning.compact_hash_check_time = Duration::ZERO),
+        ("--memory-limit=1MiB", |it| it.limits.memory_limit = 1 << 20),
+        ("--cipher-suites=none", |it| it.security.cipher_suites = vec!["none".to_owned()]),
+        ("--peer-cert-file=a.pem", |it| it.security.peer.cert_file = Some("a.pem".into())),
+        ("--discovery-token=t", |it| it.discovery.discovery_token = "t".to_owned()),
+        ("--listen-peer-urls=http://a.example:1", |it| {
+            it.member.listen_peer_urls = vec!["http://a.example:1".parse().expect("a URL")];
+        }),
+        ("--feature-gates=LeaseCheckpointPersist=true", |it| {
+            it.member.feature_gates.lease_checkpoint_persist = true;
+        }),
+    ];
+    let first = |error: etcd_config::Error| error.diagnostics()[0].message.clone();
+    for (flag, change) in cases {
+        let mut config = ServerConfig::default();
+        change(&mut config);
+        let expected = first(ServerConfig::from_flags([flag]).expect_err(flag));
+        assert_eq!(first(config.check().expect_err(flag)), expected);
+    }
+}
+
+#[test]
+fn a_loaded_configuration_passes_the_checks_again() {
+    for flags in [
+        "--name=a --heartbeat-interval=10000 --election-timeout=50000 --memory-limit=128MiB",
+        "--discovery-srv=example.com --auto-compaction-mode=revision --auto-compaction-retention=7",
+        "--discovery-token=t --discovery-endpoints=a:1,b:2 --auth-token= --log-outputs=a,stderr",
+        "--listen-peer-urls=https://[::]:1,unix://a:1 --peer-auto-tls --tls-min-version=TLS1.3",
+        "--listen-metrics-urls=https://0.0.0.0:1 --cert-file=a --key-file=b --feature-gates=AllAlpha=true",
+    ] {
+        let config = ServerConfig::from_flags(flags.split(' ')).expect(flags);
+        config.check().expect(flags);
+    }
 }

@@ -186,7 +186,7 @@ async fn start_raft(
         config,
         identity,
         paths,
-        founders,
+        founders: Arc::new(founders),
         raft,
         views,
         dialer,
@@ -199,6 +199,7 @@ async fn start_raft(
         spans,
         stopping,
         tasks,
+        failure: None,
         runtime,
     })
 }

@@ -20,9 +20,11 @@ const TRANSFER_ROUND_TRIPS: u32 = 5;
 impl Server {
     /// Stops the member: transfers leadership, sends clients to other members, completes their requests, deletes the
     /// keys of those that wait for locks, stops raft, and flushes the state, so that the next start need not apply any
-    /// entries again.
+    /// entries again. A member that has failed is only dropped.
     pub async fn stop(self) {
-        self.on_runtime(self.stop_gracefully()).await;
+        if !self.failure.as_ref().is_some_and(|failure| failure.has_happened()) {
+            self.on_runtime(self.stop_gracefully()).await;
+        }
     }
 
     async fn stop_gracefully(&self) {
@@ -105,18 +107,9 @@ impl Drop for Server {
     fn drop(&mut self) {
         // The binary waits for nothing here, so that it exits even if its disk hangs.
         let Some(runtime) = &self.runtime else { return };
-        self.tasks.listeners.shutdown.cancel();
-        self.tasks.listeners.disconnect.cancel();
-        self.stopping.stop();
-        self.compactor.stop();
-        let (raft, tasks) = (self.raft.clone(), self.tasks.clone());
-        runtime.block_on(async move {
-            // After a `stop`, openraft would warn about the second shutdown.
-            if !tasks.stop_peers.is_cancelled() {
-                raft.shutdown().await;
-            }
-            tasks.end().await;
-        });
+        let supervisor = self.supervisor();
+        supervisor.drop_clients();
+        runtime.block_on(supervisor.stop_consensus());
         self.compactor.clone().join();
         self.audit.iter().for_each(|audit| audit.flush());
     }
