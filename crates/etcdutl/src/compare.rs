@@ -22,6 +22,9 @@ const BACKUP_TIMEOUT: Duration = Duration::from_secs(15);
 const SEVERAL_PASTS: &str = "Nothing is advised, since revisions compare only within one past. A restore, a forced \
     cluster and a rehearsal each begin another one. Choose the past whose writes you want, by their times.\n";
 
+const ONE_HOST: &str = "If other hosts have data, compare there too, and go on with only one host: that with the \
+    highest revision.\n";
+
 const DIFFERENT_DATA: &str = "Data that differed are listed first, whatever their revision, since they have other writes. \
     `etcdutl salvage` makes a snapshot of them, from which `etcdctl undo` can take keys.\n";
 
@@ -52,6 +55,9 @@ pub(crate) fn compare(parsed: &ParsedArgs, member: Option<&Settings>) -> Result<
     }
     if !different.is_empty() {
         text += DIFFERENT_DATA;
+    }
+    if member.is_some() && failures.is_empty() {
+        text += ONE_HOST;
     }
     match pasts.last().unwrap_or(&different).last() {
         Some(_) if failures.is_empty() && pasts.len() > 1 => Ok(text + SEVERAL_PASTS),
@@ -135,10 +141,14 @@ pub(crate) fn report(recovered: &Recovered, mut sources: Vec<Source>) {
         ));
     }
     match sources.iter().max_by_key(|source| source.rank()) {
-        Some(Source { revision, name, advice, .. }) if *revision > own => print_error(&format!(
-            "This copy ends at revision {own}, but another one has more. Revision {revision}: {name}\n\
-             To keep those writes, {advice}\n"
-        )),
+        Some(Source { revision, name, advice, .. }) if *revision > own => {
+            print_error(&format!(
+                "This copy ends at revision {own}, but another one has more. Revision {revision}: {name}\n"
+            ));
+            if !advice.is_empty() {
+                print_error(&format!("To keep those writes, {advice}\n"));
+            }
+        }
         Some(_) if others.is_empty() => {
             print_error(&format!("No copy that was compared has more than revision {own}.\n"))
         }

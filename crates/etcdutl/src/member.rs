@@ -1,8 +1,8 @@
 //! The commands `member restore`, `member force-new-cluster` and `member empty`.
 
 mod peers;
-mod leader;
 mod earlier;
+mod leader;
 mod new_cluster;
 mod next_steps;
 mod source;
@@ -24,7 +24,7 @@ pub(crate) fn force_new_cluster(parsed: &ParsedArgs) -> Result<String, Failure> 
     let (_, settings) = Settings::after_arguments(parsed, 0)?;
     let recovery = settings.begin_recovery(parsed)?;
     confirm_own_url(&settings, || urls_of(Earlier::read(&settings.paths).members(&settings)))?;
-    leader::ensure_none(&settings, &[last_peers(&settings, &known_peers(&settings.paths))], None)?;
+    leader::ensure_none_to_force(&settings, last_peers(&settings, &known_peers(&settings.paths)))?;
     let outcome = match backup::block_on(recovery.prepare_new_cluster())? {
         true => "is now a cluster of one",
         false => "is a cluster of one already",

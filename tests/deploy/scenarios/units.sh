@@ -41,7 +41,8 @@ has_run script ExecStart=/opt/etcd
 refuses "-- --data-dir DIR" restore
 refuses "--wal-dir DIR" restore -- --data-dir /srv/script
 is_restored -- --data-dir /srv/script --wal-dir /srv/log
-paste_on m1 "$(printed_after 'take the restore back')"
+paste_on m1 "etcdutl member restore /srv/script/replaced-1 --unit $unit -- --data-dir /srv/script --wal-dir /srv/log"
+on m1 systemctl start $unit
 eventually prints later ctl get greeting --print-value-only
 on m1 systemctl stop $unit
 

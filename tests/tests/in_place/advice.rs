@@ -1,8 +1,8 @@
 //! The advice to take another copy of the data can be pasted.
 
-use super::restores::{RESTORE, pair, save};
+use super::restores::{RESTORE, pair, save, way_back};
 use super::steps::{keys, put};
-use super::terminal::{command_after, home, paste};
+use super::terminal::{home, paste};
 use super::units::with_unit;
 use etcd_tests::backup::Archive;
 use etcd_tests::data_directory::corrupt_file;
@@ -37,7 +37,9 @@ fn a_cluster_of_one_keeps_the_later_writes_without_the_lost_hosts() {
     let member = &mut cluster.members[0];
     let line = format!("{RESTORE} --initial-cluster={}={}", member.name, member.peer_url);
     let warned = paste(member, &line).expect("a restore");
-    let said = paste(member, command_after(&warned, "To keep those writes")).expect("a restore");
+    assert!(warned.contains("another one has more"), "{warned}");
+    let alone = format!("--initial-cluster={}={}", member.name, member.peer_url);
+    let said = paste(member, &format!("{} {alone}", way_back(&warned))).expect("a restore");
     assert!(said.contains("it is a cluster of one"), "{said}");
     assert_eq!(keys(&member.start_serving()), "k1");
 }
@@ -59,9 +61,10 @@ fn a_restore_leads_to_the_timeline_that_has_more() {
     member.delete_data();
     let line = format!("{RESTORE} --initial-cluster={}={}", member.name, member.peer_url);
     let warned = paste(member, &line).expect("a restore");
-    let advice = command_after(&warned, "To keep those writes");
-    assert!(advice.contains("--timeline="), "{advice}");
-    assert!(paste(member, advice).expect("a restore").contains("it is a cluster of one"));
+    let (_, named) = warned.split_once(": timeline ").expect("the timeline that has more");
+    let timeline = named.split(' ').next().expect("an id");
+    let line = line.replace("backup.db", &format!("--timeline={timeline}"));
+    assert!(paste(member, &line).expect("a restore").contains("it is a cluster of one"));
     assert_eq!(keys(&member.start_serving()), "k1");
 }
 

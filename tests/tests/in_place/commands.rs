@@ -91,12 +91,12 @@ fn the_advice_leads_to_the_writes_that_were_replaced() {
     put(&member, "k1");
     member.stop(Signal::TERM);
     let output = on(&member, &format!("restore {}", snapshot.display())).output().expect("it runs");
-    let advice = "To keep those writes, stop all members, and run here:\n  etcdutl member restore ";
-    assert!(String::from_utf8_lossy(&output.stderr).contains(advice), "{output:?}");
+    let kept = member.data_dir.join("replaced-1");
+    let more = format!("Revision 2: the earlier data of this member, in {}\n", kept.display());
+    assert!(String::from_utf8_lossy(&output.stderr).ends_with(&more), "{output:?}");
 
     member.start_serving();
     member.stop(Signal::TERM);
-    let kept = member.data_dir.join("replaced-1");
     let compare = |path: &Path| {
         let wal_dir = ["--wal-dir", member.flag("--wal-dir")];
         command("compare").arg(path).args(wal_dir).output().expect("it runs")

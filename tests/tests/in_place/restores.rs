@@ -30,6 +30,20 @@ fn restore_both(cluster: &Cluster, line: &str) {
     follow(&first, &cluster.members[0], &cluster.members[1]).expect("a restore");
 }
 
+/// How many commands an output offers.
+fn commands(printed: &str) -> usize {
+    printed.lines().filter(|line| line.starts_with("  etcdutl ")).count()
+}
+
+/// The manual's command that takes back the restore that has printed this.
+pub(super) fn way_back(printed: &str) -> String {
+    assert!(printed.contains("backup.md#taking-a-restore-back"), "{printed}");
+    let after = |words| printed.lines().find_map(|line| Some(line.split_once(words)?.1));
+    let kept = after("The earlier data are now in ").expect("a directory");
+    let members = after(", and the members ").map(|list| format!(" --initial-cluster {list}"));
+    format!("etcdutl member restore {kept}{}", members.unwrap_or_default())
+}
+
 pub(super) fn pair() -> Cluster {
     Cluster::prepare(&ClusterConfig::loopback(2).default_timeouts())
 }
@@ -99,10 +113,10 @@ fn a_restore_is_taken_back_though_the_members_stopped_at_different_revisions() {
     assert_fails(&mut on(behind, &format!("restore {} {flags}b", kept.display())), "same state");
 
     // The wrong host takes it back, and the next one says so.
-    let printed =
-        paste(behind, command_after(&restored, "take the restore back")).expect("a restore");
+    let printed = paste(behind, &way_back(&restored)).expect("a restore");
     let warned = follow(&printed, behind, ahead).expect("a restore");
-    let printed = paste(ahead, command_after(&warned, "To keep those writes")).expect("a restore");
+    assert!(warned.contains("another one has more"), "{warned}");
+    let printed = paste(ahead, &way_back(&warned)).expect("a restore");
     for other in [behind, third] {
         follow(&printed, ahead, other).expect("a restore");
     }
@@ -118,6 +132,7 @@ fn a_cluster_that_serves_is_neither_forced_nor_restored() {
     save(&cluster.members[0]);
     cluster.members[0].stop(Signal::TERM);
     put(&cluster.members[1], "k1");
+    let peer = cluster.members[1].peer_url.clone();
     let member = &mut cluster.members[0];
     assert_fails(&mut on(member, "force-new-cluster"), "still has a leader");
     let refusal = paste(member, RESTORE).expect_err("a refusal");
@@ -128,8 +143,46 @@ fn a_cluster_that_serves_is_neither_forced_nor_restored() {
     paste(member, &format!("{elsewhere} --initial-cluster m1=https://127.0.0.1:1"))
         .expect("a rehearsal");
 
-    paste(member, command_after(&refusal, "only this member")).expect("an empty member");
+    // The others may have been started by mistake, and joining them would undo the restore.
+    assert!(refusal.ends_with("stop all members, and repeat this command\n"), "{refusal}");
+    assert_eq!(commands(&refusal), 0, "{refusal}");
+    let empty = format!("etcdutl member empty --peer-urls {peer}");
+    paste(member, &empty).expect("an empty member");
     assert_eq!(keys(&member.start_serving()), "k1");
+}
+
+#[test]
+fn only_one_of_two_survivors_is_forced() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = pair();
+    cluster.start_all();
+    put(&cluster.members[0], "k1");
+    cluster.wait_for_same_revision();
+    cluster.members.iter_mut().for_each(Member::kill);
+    let [first, second] = &mut cluster.members[..] else { unreachable!() };
+    succeed(&mut on(first, "force-new-cluster"));
+    let client = first.start_serving();
+    put(first, "k2");
+    let refusal = paste(second, "etcdutl member force-new-cluster").expect_err("a refusal");
+    eventually("an addition", || client.add_member(second.advertised_peer_url()).ok());
+    paste(second, command_after(&refusal, "etcdctl member add")).expect("an empty member");
+    assert_eq!(keys(&second.start_serving()), "k1 k2");
+}
+
+#[test]
+fn another_cluster_at_a_former_peers_address_prevents_no_forcing() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = pair();
+    cluster.start_all();
+    save(&cluster.members[0]);
+    cluster.members.iter_mut().for_each(Member::kill);
+    serve_alone(&mut cluster.members[0]);
+    cluster.members[0].start_serving();
+    succeed(&mut on(&cluster.members[1], "force-new-cluster"));
 }
 
 #[test]
@@ -145,6 +198,8 @@ fn a_blank_host_is_corrected_by_one_that_has_served() {
     save(&cluster.members[1]);
     cluster.members.iter_mut().for_each(Member::kill);
     let printed = paste(&cluster.members[0], RESTORE).expect("a restore");
+    // It has replaced later writes, and still its only command is that for the other host.
+    assert_eq!(commands(&printed), 1, "{printed}");
     let other_file = paste(&cluster.members[1], command_after(&printed, ", run:"));
     assert!(other_file.expect_err("a refusal").contains("copy the file"));
     restore_both(&cluster, RESTORE);
@@ -155,6 +210,7 @@ fn a_blank_host_is_corrected_by_one_that_has_served() {
     let printed = paste(&cluster.members[0], RESTORE).expect("a restore");
     let refusal =
         follow(&printed, &cluster.members[0], &cluster.members[1]).expect_err("a refusal");
+    assert_eq!(commands(&refusal), 1, "{refusal}");
     cluster.members.swap(0, 1);
     restore_both(&cluster, command_after(&refusal, "For a new restore"));
     assert_serve(&mut cluster, "k1");
@@ -228,7 +284,7 @@ fn replaced_data_do_not_stand_in_for_unreadable_ones() {
     assert!(paste(&member, RESTORE).expect_err("a refusal").contains("has peers"));
     let two = format!("{}={},b=http://127.0.0.1:1", member.name, member.peer_url);
     let printed = paste(&member, &format!("{RESTORE} --initial-cluster={two}")).expect("a restore");
-    assert!(!printed.contains("take the restore back"), "{printed}");
+    assert!(!printed.contains("This member had revision"), "{printed}");
     // The unreadable data are replaced now, and the settings still list only this member.
     assert!(paste(&member, RESTORE).expect_err("a refusal").contains("has peers"));
 }
@@ -259,7 +315,7 @@ fn the_way_back_from_a_cluster_of_one_has_the_earlier_members() {
     put(&cluster.members[0], "k1");
     cluster.members.iter_mut().for_each(Member::kill);
     let printed = serve_alone(&mut cluster.members[0]);
-    restore_both(&cluster, command_after(&printed, "take the restore back"));
+    restore_both(&cluster, &way_back(&printed));
     assert_serve(&mut cluster, "k1");
 }
 
@@ -289,6 +345,7 @@ fn a_member_that_has_used_the_revision_can_join_the_restored_ones() {
     first.start_serving();
     put(first, "k1");
     let refusal = follow(&printed, first, late).expect_err("a refusal");
+    assert_eq!(commands(&refusal), 1, "{refusal}");
     paste(late, command_after(&refusal, "discards their writes")).expect("an empty member");
     assert_eq!(keys(&late.start_serving()), "k1");
 }

@@ -22,12 +22,12 @@ impl Remedy {
         Remedy::Restore(vec![path.display().to_string()])
     }
 
-    /// The end of a sentence, and each command on a line of its own. A restore also gets `flags`.
-    pub(crate) fn steps(&self, settings: &Settings, flags: &[String]) -> String {
+    /// The end of a sentence, and each command on a line of its own.
+    pub(crate) fn steps(&self, settings: &Settings) -> String {
         let words = match self {
             Remedy::Force => "member force-new-cluster".to_owned(),
             Remedy::Restore(arguments) => {
-                let words = arguments.iter().chain(flags).map(|it| shell_word(it.as_bytes()));
+                let words = arguments.iter().map(|it| shell_word(it.as_bytes()));
                 format!("member restore {}", Vec::from_iter(words).join(" "))
             }
             Remedy::Salvage(DataPaths { data_dir, wal_dir }) => {
@@ -38,7 +38,7 @@ impl Remedy {
                     "run this here, and read what is lost:\n  etcdutl salvage {}{} --to {file}\nThen {}",
                     word(data_dir),
                     wal_dir.unwrap_or_default(),
-                    Remedy::restore(Path::new(&file)).steps(settings, flags)
+                    Remedy::restore(Path::new(&file)).steps(settings)
                 );
             }
         };

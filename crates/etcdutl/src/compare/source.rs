@@ -178,7 +178,7 @@ impl Source {
             Some((start, flag)) => format!("{start} {flag}`"),
             None => advice,
         };
-        format!("{advice}\nTo do that, {}", remedy.steps(settings, &[]))
+        format!("{advice}\nTo do that, {}", remedy.steps(settings))
     }
 
     /// Its line in a list of several pasts.

@@ -10,6 +10,7 @@ use etcd_transport::{DialOptions, Dialer, ServerVerification, Tls};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
+use super::earlier::Earlier;
 use super::peers::{has_own, others, own_urls, urls_of};
 use crate::backup::block_on;
 use crate::settings::Settings;
@@ -19,48 +20,102 @@ const MEMBERS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Long enough for the election that follows the stop of a leader.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A peer whose cluster has a leader.
+struct Serving {
+    url: String,
+    cluster: ClusterId,
+    /// Whether this member's peer URL is among those of that cluster.
+    lists_own: bool,
+}
+
 /// Fails if a cluster other than `restored` has a leader, and lists this member. Each of `clusters` is a list of peer
-/// URLs. One that lacks this member's is not asked, since this host then has only a copy of its data.
+/// URLs.
 pub(super) fn ensure_none(
     settings: &Settings,
     clusters: &[Vec<String>],
-    restored: Option<ClusterId>,
+    restored: ClusterId,
 ) -> Result<(), Failure> {
+    let is_wanted = move |cluster, lists_own| lists_own && cluster != restored;
+    serving(settings, clusters, is_wanted)?.first().map_or(Ok(()), |it| Err(still_serves(&it.url)))
+}
+
+/// Fails if one of these peers has a leader, and either lists this member or has its cluster id. A forced cluster keeps
+/// that id, and lists nobody else.
+pub(super) fn ensure_none_to_force(settings: &Settings, peers: Vec<String>) -> Result<(), Failure> {
+    let serving = serving(settings, &[peers], |_, _| true)?;
+    if let Some(peer) = serving.iter().find(|it| it.lists_own) {
+        return Err(still_serves(&peer.url));
+    } else if serving.is_empty() {
+        return Ok(());
+    }
+    // This reads all data, so it comes last.
+    let earlier = Earlier::read(&settings.paths);
+    let Some(Serving { url, .. }) = serving.iter().find(|it| earlier.is_of(it.cluster)) else {
+        return Ok(());
+    };
+    Err(Failure::error(format!(
+        "a former peer already leads this cluster at {url}, without this member, so nothing was changed\n\
+         If this member has more writes, see deploy/manual/mistakes.md#forcing-a-new-cluster\n\
+         Otherwise add it with `etcdctl member add`, and then run here:\n  {}",
+        join_command(settings, url)
+    )))
+}
+
+/// The peer URL of one of these members, if they serve as the cluster `restored`.
+pub(super) fn of_restored(
+    settings: &Settings,
+    members: Vec<String>,
+    restored: ClusterId,
+) -> Result<Option<String>, Failure> {
+    let serving = serving(settings, &[members], move |cluster, _| cluster == restored)?;
+    Ok(serving.into_iter().next().map(|it| it.url))
+}
+
+/// The line that makes this member join the cluster at `url`.
+pub(super) fn join_command(settings: &Settings, url: &str) -> String {
+    settings.command_and_start(&format!("member empty --peer-urls {}", shell_word(url.as_bytes())))
+}
+
+/// It has no command to paste: the others may have been started by mistake, and joining them would undo a recovery.
+fn still_serves(url: &str) -> Failure {
+    Failure::error(format!(
+        "this member's cluster still has a leader and serves at {url}, so nothing was changed\n\
+         If only this member needs data, see deploy/manual/runbook-lost-member.md#its-data-are-lost\n\
+         To replace the data of the whole cluster, stop all members, and repeat this command"
+    ))
+}
+
+/// The peers that serve, as far as `is_wanted` takes their cluster id and whether they list this member. A list of
+/// `clusters` that lacks this member's URL is not asked, since this host then has only a copy of its data.
+fn serving(
+    settings: &Settings,
+    clusters: &[Vec<String>],
+    is_wanted: impl Fn(ClusterId, bool) -> bool + Copy + Send + 'static,
+) -> Result<Vec<Serving>, Failure> {
     let urls = clusters.iter().filter(|urls| has_own(settings, urls)).flatten();
     let urls = others(settings, urls.cloned().collect());
     if urls.is_empty() {
-        return Ok(());
+        return Ok(Vec::new());
     }
-    let serving = block_on(async {
-        let (dialer, mut probes) = (dialer(settings), JoinSet::new());
+    block_on(async {
+        let dialer = dialer(settings);
+        let mut probes = JoinSet::new();
         for url in urls {
-            probes.spawn(if_serving(dialer.clone(), url, own_urls(settings), restored));
+            probes.spawn(if_serving(dialer.clone(), url, own_urls(settings), is_wanted));
         }
-        while let Some(found) = probes.join_next().await {
-            if let Ok(Some(url)) = found {
-                return Ok(Some(url));
-            }
-        }
-        Ok::<_, Infallible>(None)
-    })?;
-    let Some(url) = serving else { return Ok(()) };
-    let empty = format!("member empty --peer-urls {}", shell_word(url.as_bytes()));
-    Err(Failure::error(format!(
-        "this member's cluster still has a leader and serves at {url}, so nothing was changed\n\
-         To replace the data of the whole cluster, stop all members, and repeat this command. \
-         To give only this member the cluster's data, run:\n  {}",
-        settings.command_and_start(&empty)
-    )))
+        Ok::<_, Infallible>(probes.join_all().await.into_iter().flatten().collect())
+    })
 }
 
 async fn if_serving(
     dialer: Dialer,
     url: String,
     own: Vec<String>,
-    restored: Option<ClusterId>,
-) -> Option<String> {
+    is_wanted: impl Fn(ClusterId, bool) -> bool,
+) -> Option<Serving> {
     let (cluster, members) = members_at(&dialer, &url).await?;
-    if Some(cluster) == restored || !urls_of(&members).iter().any(|it| own.contains(it)) {
+    let lists_own = urls_of(&members).iter().any(|it| own.contains(it));
+    if !is_wanted(cluster, lists_own) {
         return None;
     }
     // This is a linearizable read, also in etcd since 3.5.
@@ -69,7 +124,7 @@ async fn if_serving(
         404 => majority_answers(&dialer, cluster, members).await,
         _ => status.is_success(),
     };
-    serves.then_some(url)
+    serves.then_some(Serving { url, cluster, lists_own })
 }
 
 /// etcd 3.4 does not tell a peer whether it has a leader, but a majority that runs elects one.

@@ -1,79 +1,45 @@
-//! What the operator can do once a member's data are replaced. A command to paste has a line of its own.
+//! What the operator can do once a member's data are replaced. The one command to paste is the last line.
 
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
-
-use etcd_cli::shell_word;
-use etcd_migration::DataPaths;
 
 use super::earlier::Earlier;
 use super::new_cluster::{NewCluster, voter_list};
-use super::peers::{have_same_others, others, urls_of};
+use super::peers::{have_same_others, urls_of};
 use super::source::RestoreSource;
 use crate::compare;
-use crate::compare::remedy::Remedy;
 use crate::compare::source::{Kind, Source};
 use crate::report::Recovered;
 use crate::settings::Settings;
+
+const WAY_BACK: &str = "To take the restore back, or use another copy, see deploy/manual/backup.md#taking-a-restore-back\n";
 
 pub(super) fn kept(directories: &[PathBuf]) -> String {
     let line = |path: &PathBuf| format!("The earlier data are now in {}\n", path.display());
     directories.iter().map(line).collect()
 }
 
-/// How to take a restore back, if the earlier data are fit for that.
+/// What a restore has replaced, and where the manual says how to get that back. It has no command, which would look
+/// like the one for the other hosts.
 pub(super) fn way_back(settings: &Settings, earlier: &Earlier, cluster: &NewCluster) -> String {
     let last = earlier.copies.first().filter(|(_, copy)| copy.kind > Kind::DamagedData);
-    let Some((path, copy)) = last.filter(|_| !earlier.is_outdated) else { return String::new() };
-    let mut words = format!("member restore {}", shell_word(path.as_os_str().as_bytes()));
-    // Without the list, that restore would take the members of this one.
+    let Some((_, copy)) = last.filter(|_| !earlier.is_outdated) else { return WAY_BACK.to_owned() };
+    // Without the list, the way back would take the members of this restore.
     let is_same =
         have_same_others(settings, [urls_of(&copy.members), urls_of(cluster.members.iter())]);
-    if let Some(list) = voter_list(settings, &copy.members).filter(|_| !is_same) {
-        words += &format!(" --initial-cluster {}", shell_word(list.as_bytes()));
-    }
-    format!(
-        "This member had revision {}. To take the restore back, stop all members, and run on \
-         the host that had the highest:\n  {}\n",
-        copy.revision,
-        settings.command_and_start(&words)
-    )
-}
-
-/// How a member that cannot be restored joins those that are. Empty for a cluster of one.
-pub(super) fn join_instead(settings: &Settings, cluster: &NewCluster) -> String {
-    if cluster.members.len() == 1 {
-        return String::new();
-    }
-    let urls = others(settings, urls_of(cluster.members.iter())).join(",");
-    let empty = format!("member empty --peer-urls {}", shell_word(urls.as_bytes()));
-    format!(
-        "If the restored members serve already, a new restore discards their writes. To join them \
-         instead, run this here, and restart all clients that watch:\n  {}\n",
-        settings.command_and_start(&empty)
-    )
+    let members = voter_list(settings, &copy.members).filter(|_| !is_same);
+    let members = members.map(|list| format!(", and the members {list}")).unwrap_or_default();
+    format!("This member had revision {}{members}\n{WAY_BACK}", copy.revision)
 }
 
 /// Says on stderr whether the earlier data or the backup have writes that the restored data lack.
-pub(super) fn report_other_copies(
-    settings: &Settings,
-    source: &RestoreSource<'_>,
-    restored: &Recovered,
-    earlier: Earlier,
-    mut copies: Vec<Source>,
-) {
+pub(super) fn report_other_copies(restored: &Recovered, earlier: Earlier, mut copies: Vec<Source>) {
     for (data_dir, copy) in earlier.copies {
         let name = format!("the earlier data of this member, in {}", data_dir.display());
-        let remedy = match copy.kind {
-            Kind::DamagedData => Remedy::Salvage(DataPaths { data_dir, wal_dir: None }),
-            _ => Remedy::restore(&data_dir),
-        };
-        copies.push(Source { name, remedy, ..copy });
+        copies.push(Source { name, ..copy });
     }
-    // Only the source changes: the hosts that this restore leaves out may be gone.
-    let members = Vec::from_iter(source.given(&["initial-cluster"]));
+    // The way back covers them.
     for copy in &mut copies {
-        copy.advice = copy.remedy.steps(settings, &members);
+        copy.advice.clear();
     }
     compare::report(restored, copies);
 }

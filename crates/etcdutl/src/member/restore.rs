@@ -30,7 +30,7 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
         )));
     }
     let peers = [earlier.peers.clone(), urls_of(stored), urls_of(cluster.members.iter())];
-    leader::ensure_none(&settings, &peers, Some(cluster.id()))?;
+    leader::ensure_none(&settings, &peers, cluster.id())?;
     if cluster.members.len() > 1 {
         source.share(&cluster)?;
     }
@@ -41,12 +41,9 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
     let used = timelines.iter().map(|it| it.revision).chain(earlier.revision()).max();
     let used = used.filter(|_| cluster.is_first_host && !parsed.is_set("bump-revision"));
     let restored = source.restore(&cluster, &recovery.new_data_dir(), used)?;
-    ensure_new_revision(
-        &source,
-        &restored,
-        &earlier,
-        &next_steps::join_instead(&settings, &cluster),
-    )?;
+    if let Some(reason) = reused_revision(&restored, &earlier) {
+        return Err(refuse_revision(&settings, &source, &cluster, &reason)?);
+    }
     let kept = recovery.finish()?;
 
     let moved = earlier.copies.first_mut().filter(|(path, _)| *path == settings.paths.data_dir);
@@ -54,27 +51,39 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
         path.clone_from(now);
     }
     let way_back = next_steps::way_back(&settings, &earlier, &cluster);
-    next_steps::report_other_copies(&settings, &source, &restored, earlier, timelines);
+    next_steps::report_other_copies(&restored, earlier, timelines);
     let onward = next_steps::onward(&settings, &source, &cluster, &restored);
     Ok(restored.output + &next_steps::kept(&kept) + &way_back + &onward)
 }
 
-/// A client that resumes a watch at a revision that is used again misses changes, and gets no error.
-fn ensure_new_revision(
-    source: &RestoreSource<'_>,
-    restored: &Recovered,
-    earlier: &Earlier,
-    alternative: &str,
-) -> Result<(), Failure> {
-    let Some((own, used)) = restored.revision.zip(earlier.revision()) else { return Ok(()) };
+/// Why the restored data must not serve. A client that resumes a watch at a revision that is used again misses changes,
+/// and gets no error.
+fn reused_revision(restored: &Recovered, earlier: &Earlier) -> Option<String> {
+    let (own, used) = restored.revision.zip(earlier.revision())?;
     let new = own.saturating_add_unsigned(restored.bump);
     let reason =
         format!("this member has served up to revision {used}, and would go on from {new}");
     match restored.bump {
         // That asks for the old revisions, which etcd's restore gives too.
         0 if new < used => print_error(&format!("{reason}: restart all clients that watch\n")),
-        1.. if new <= used => return Err(source.refusal_with(&reason, alternative)),
+        1.. if new <= used => return Some(reason),
         _ => {}
     }
-    Ok(())
+    None
+}
+
+/// The next step is a new restore, unless that would discard the writes of restored members that serve already.
+fn refuse_revision(
+    settings: &Settings,
+    source: &RestoreSource<'_>,
+    cluster: &NewCluster,
+    reason: &str,
+) -> Result<Failure, Failure> {
+    let serving = leader::of_restored(settings, urls_of(cluster.members.iter()), cluster.id())?;
+    let Some(url) = serving else { return Ok(source.refusal(reason)) };
+    Ok(Failure::error(format!(
+        "{reason}. Nothing was changed\nThe restored members serve already, and a new restore discards \
+         their writes. To join them, run this here, and restart all clients that watch:\n  {}",
+        leader::join_command(settings, &url)
+    )))
 }

@@ -63,14 +63,9 @@ impl<'a> RestoreSource<'a> {
 
     /// A refusal, with the command that makes this host the first one of a new restore.
     pub(super) fn refusal(&self, reason: &str) -> Failure {
-        self.refusal_with(reason, "")
-    }
-
-    /// A refusal that first offers the lines of `alternative`.
-    pub(super) fn refusal_with(&self, reason: &str, alternative: &str) -> Failure {
         let words = self.words(self.given(&TARGET).chain(self.given(&["initial-cluster"])));
         Failure::error(format!(
-            "{reason}. Nothing was changed\n{alternative}For a new restore, stop all members, and run this here. \
+            "{reason}. Nothing was changed\nFor a new restore, stop all members, and run this here. \
              It prints the command for the other hosts:\n  {}",
             self.settings.command_and_start(&words)
         ))
@@ -165,7 +160,7 @@ impl<'a> RestoreSource<'a> {
     }
 
     /// Those of these flags that the command has, with their values.
-    pub(super) fn given(&self, flags: &[&str]) -> impl Iterator<Item = String> {
+    fn given(&self, flags: &[&str]) -> impl Iterator<Item = String> {
         let given = flags.iter().filter(|flag| self.parsed.is_set(flag));
         given.map(|flag| format!("--{flag}={}", self.parsed.display(flag)))
     }
