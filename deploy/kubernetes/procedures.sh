@@ -66,10 +66,12 @@ peer_url() {
 
 # set_members INITIAL_CLUSTER [VARIABLE=VALUE...]: what a pod reads at its next start. The last recovery stays in force.
 set_members() {
-  local empty= kept=
+  local empty= kept= unfinished=
+  [[ $* =~ POD_(UNFINISHED_)?RECOVERY= ]] || unfinished=$(recorded '{.data.POD_UNFINISHED_RECOVERY}') || return
   [[ $* = *POD_RECOVERY=* ]] || kept=$(recorded '{.data.POD_RECOVERY}') || return
-  [[ $* =~ POD_(RECOVERY|EMPTY)= ]] || empty=$(recorded '{.data.POD_EMPTY}') || return
-  set -- ETCD_INITIAL_CLUSTER_STATE=existing "ETCD_INITIAL_CLUSTER=$1" "${@:2}" ${kept:+"POD_RECOVERY=$kept"} ${empty:+"POD_EMPTY=$empty"}
+  [[ $* =~ POD_(RECOVERY|UNFINISHED_RECOVERY|EMPTY)= ]] || empty=$(recorded '{.data.POD_EMPTY}') || return
+  set -- ETCD_INITIAL_CLUSTER_STATE=existing "ETCD_INITIAL_CLUSTER=$1" "${@:2}" ${kept:+"POD_RECOVERY=$kept"} ${empty:+"POD_EMPTY=$empty"} \
+    ${unfinished:+"POD_UNFINISHED_RECOVERY=$unfinished"}
   kubectl create configmap "$STATEFULSET-members" "${@/#/--from-literal=}" --dry-run=client --output yaml | kubectl apply --filename -
 }
 
@@ -121,7 +123,7 @@ check_image() {
       spec: {$(fields_at spec serviceAccountName imagePullSecrets securityContext nodeSelector tolerations)
         containers: [{$(fields_at 'spec.containers[0]' name image imagePullPolicy securityContext)
           command: [/usr/local/bin/etcdctl, pod, --help], resources: {limits: {cpu: 100m, memory: 128Mi}}}]}}}" --type merge |
-    run_job "$STATEFULSET-image" | grep POD_RECOVERY >/dev/null ||
+    run_job "$STATEFULSET-image" | grep "POD_RECOVERY once" >/dev/null ||
     refuse "the image does not start, or is older than the chart: correct it first"
 }
 
@@ -133,8 +135,29 @@ begin_recovery() {
   [ -z "$full" ] || refuse "no room for twice the data in $(sort <<<"$full" | xargs): delete earlier replaced-N there, or run grow_volumes"
 }
 
+# announce ID: a member that serves from now on notes that, and will skip this recovery.
+announce() { kubectl annotate statefulset "$STATEFULSET" --overwrite "etcd-rust/recovery=$1"; }
+
 # follows ID: its pod has taken that step.
-follows() { kubectl logs "${1%.*}" | grep -F "$1" || { echo "${1%.*} has not restarted: see kubectl describe pod" >&2; return 1; }; }
+follows() { kubectl logs "${1%.*}" | grep -F "$1"; }
+skips() { kubectl logs "${1%.*}" | grep -o "skipping the recovery of ${1#*.}[^\"]*"; }
+has_decided() { follows "$1" || skips "$1" || { echo "${1%.*} has not restarted: see kubectl describe pod" >&2; return 1; }; }
+
+# Withdraws an unfinished recovery, unless its pod has followed it. This needs no quorum.
+call_off_recovery() {
+  local id
+  id=$(recorded '{.data.POD_UNFINISHED_RECOVERY}') || return
+  [ -n "$id" ] || refuse "no recovery is unfinished" || return
+  ! follows "$id" &>/dev/null || refuse "${id%.*} is a cluster of its own already: see runbook-lost-quorum.md" || return
+  kubectl patch configmap "$STATEFULSET-members" --patch 'data: {POD_UNFINISHED_RECOVERY: null, ETCD_FORCE_NEW_CLUSTER: null}'
+}
+
+# await_first ID: waits until its pod has followed. If that skips it, the recovery is called off.
+await_first() {
+  retry has_decided "$1" || return
+  skips "$1" >&2 || return 0
+  call_off_recovery && refuse "the earlier cluster has come back, so the recovery is called off"
+}
 
 # none_serves POD...: a member serves without being ready after an alarm, and is ready but refuses etcdctl after a new password.
 none_serves() {
@@ -147,21 +170,22 @@ none_serves() {
 force_new_cluster() {
   local id others survey url VIA=$1
   [[ $1 = "$STATEFULSET"-[0-6] ]] || refuse "$1 is no voter of the StatefulSet $STATEFULSET" || return
-  kubectl get "pod/$1" "pvc/data-$1" >/dev/null && id=$(recorded '{.data.ETCD_FORCE_NEW_CLUSTER} {.data.POD_RECOVERY}') || return
+  kubectl get "pod/$1" "pvc/data-$1" >/dev/null && id=$(recorded '{.data.ETCD_FORCE_NEW_CLUSTER} {.data.POD_UNFINISHED_RECOVERY}') || return
   others=$(printf '%s\n' "$STATEFULSET-"{0..6} | grep -vx "$1")
   if [[ $id = "true $1".* ]]; then
-    none_serves $others || refuse "another voter serves, so call the interrupted recovery off: see runbook-lost-quorum.md" || return
+    none_serves $others || refuse "another voter serves, so run call_off_recovery" || return
   else
     retry kubectl wait --for jsonpath='{.status.phase}'=Running "pod/$1" --timeout 5s &&
       { WAIT_SECONDS=20 retry metrics "$1" 2>/dev/null || true; } && url=$(peer_url "$1") && begin_recovery "$1" "$1" || return
+    announce "$id" || return
     none_serves "$1" $others || refuse "a member is ready or serves, so the cluster has a quorum" || return
     [ "${2-}" = --accept-loss ] || has_most "$1" "$survey" || return
-    set_members "$1=$url" ETCD_FORCE_NEW_CLUSTER=true "POD_RECOVERY=$id" || return
+    set_members "$1=$url" ETCD_FORCE_NEW_CLUSTER=true "POD_UNFINISHED_RECOVERY=$id" || return
   fi
   # No other member may run when the survivor restarts. Recording the members removes the flag.
   set -- $others "$STATEFULSET-replica-"{0..9}
-  replace_pods "$@" && end_pods "$VIA" && retry follows "${id#true }" && retry serves "$VIA" &&
-    retry record_members && replace_pods "$@" && retry all_serve
+  replace_pods "$@" && end_pods "$VIA" && await_first "${id#true }" && retry serves "$VIA" &&
+    retry record_members "POD_RECOVERY=${id#true }" && replace_pods "$@" && retry all_serve
 }
 
 # empty_member POD: it sets its data aside, and copies those of the leader. Another member must serve.
@@ -171,7 +195,9 @@ empty_member() {
   kubectl get "pod/$1" >/dev/null && id=$(recorded '{.data.POD_EMPTY}') || return
   [[ -z $id || $id = "$1".* ]] || refuse "empty_member ${id%.*} has not finished: run that again first" || return
   begin_recovery "$1" && record_members "POD_EMPTY=$id" && kubectl delete pod "$1" --wait=false &&
-    retry follows "$id" && retry record_members POD_EMPTY= && retry serves "$1"
+    retry has_decided "$id" && retry record_members POD_EMPTY= || return
+  ! skips "$id" >&2 || refuse "$1 keeps its data" || return
+  retry serves "$1"
 }
 
 # grow_volumes SIZE: grows the claims. A StatefulSet's size cannot change, so it is created anew around its pods.
@@ -244,15 +270,20 @@ restore_backup() {
 
 # replace_volumes COMMAND...: the job that it prints restores beside the first member's data. Only then do all set theirs aside.
 replace_volumes() {
-  local id survey url
+  local generation id survey url
   VIA=$STATEFULSET-0 && url=$(peer_url "$VIA") && begin_recovery "$VIA" || return
   awk '$4 { print $1 " has revision " $4 ", which is set aside" }' <<<"$survey"
   # If this is interrupted, the pods must not found an empty cluster.
   { [ "$(recorded '{.data}')" ] || set_members "$VIA=$url"; } && stop_members || return
+  generation=$(lookup '{.metadata.generation}' statefulset "$STATEFULSET") && announce "$id" || return
   kubectl get pvc "data-$VIA" >/dev/null || lookup '{.spec.volumeClaimTemplates[0]}' statefulset "$STATEFULSET" |
     patched "metadata: {name: data-$VIA}" | kubectl create --filename - || return
   echo "restoring to the claim data-$VIA; if its volume is lost for good, delete that claim, and run this again"
-  "$@" | with_variable "DIRECTORY=restored-$id" | run_job "$STATEFULSET-restore" &&
-    set_members "$VIA=$url" "POD_RECOVERY=$id" && replace_pods "$STATEFULSET-replica-"{0..9} && scale 1 &&
-    retry follows "$id" && retry record_members
+  "$@" | with_variable "DIRECTORY=restored-$id" | run_job "$STATEFULSET-restore" || return
+  [ "$(lookup '{.metadata.generation} {.spec.replicas}' statefulset "$STATEFULSET")" = "$generation 0" ] ||
+    refuse "the StatefulSet has changed during the restore: pause Argo CD or Flux, and run this again" || return
+  set -- "$STATEFULSET-"{{1..6},replica-{0..9}}
+  set_members "$VIA=$url" "POD_UNFINISHED_RECOVERY=$id" && replace_pods "$VIA" "$@" &&
+    { [ "$(replicas)" != 0 ] || scale 1; } && await_first "$id" &&
+    set_members "$VIA=$url" "POD_RECOVERY=$id" && replace_pods "$@" && retry record_members
 }

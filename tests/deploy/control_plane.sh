@@ -184,7 +184,7 @@ check_recovery() {
   refuses "more writes than etcd-0" force_new_cluster etcd-0
   say "if it is forced all the same, the others keep their data in place"
   WAIT_SECONDS=10 refuses "gave up" force_new_cluster etcd-0 --accept-loss
-  eventually logs etcd-2 "only a pod starts that is the one member"
+  eventually logs etcd-2 "another pod is being forced"
   [ -d "$(volume_of data-etcd-2)/data/member" ]
   say "another pod is forced, although crashing pods cannot be compared"
   refuses "etcd-2 cannot be compared" has_most etcd-2 "$(survey_pods)"

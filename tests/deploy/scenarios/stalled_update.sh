@@ -9,10 +9,13 @@ render --set tls.enabled=true,tls.clients=none,tls.peerSecret=good
 settled 3
 
 say "an interrupted recovery does not force a cluster that has healed"
-set_members "etcd-2=$(peer_url etcd-2)" ETCD_FORCE_NEW_CLUSTER=true POD_RECOVERY=etcd-2.interrupted
+set_members "etcd-2=$(peer_url etcd-2)" ETCD_FORCE_NEW_CLUSTER=true POD_UNFINISHED_RECOVERY=etcd-2.interrupted
 refuses "another voter serves" force_new_cluster etcd-2
-record_members POD_RECOVERY=
-prints "" recorded '{.data.POD_RECOVERY}{.data.ETCD_FORCE_NEW_CLUSTER}'
+kubectl delete pod etcd-2
+eventually logs etcd-2 "skipping the recovery"
+settled 3
+call_off_recovery
+prints "" recorded '{.data.POD_UNFINISHED_RECOVERY}{.data.ETCD_FORCE_NEW_CLUSTER}'
 
 say "a request to empty a member stays until its pod has read it"
 record_members POD_EMPTY=etcd-2.interrupted

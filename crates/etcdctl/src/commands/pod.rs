@@ -16,6 +16,7 @@ mod volume;
 mod placeholder;
 mod context;
 mod surplus;
+mod recovery;
 mod joining;
 mod authentication;
 mod serving;
@@ -52,7 +53,7 @@ pub(super) const POD: Command = Command {
     name: "pod",
     synopsis: "pod [flags] -- <server> [arguments]",
     // procedures.sh tells this image from earlier ones by the variable's name.
-    about: "Runs the server in a pod of the Helm chart, and follows POD_RECOVERY",
+    about: "Runs the server in a pod of the Helm chart, and follows POD_RECOVERY once it is finished",
     is_hidden: true,
     action: run!(pod),
     flags: &[

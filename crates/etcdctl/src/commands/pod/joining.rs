@@ -13,10 +13,10 @@ use super::context::Context;
 use super::names::Pod;
 use super::peers::{FOREIGN_DATA, NO_DATA};
 use super::progress::INTERVAL;
-use super::rules::start::{EmptyPod, FORCE, LIST, Local, STATE, Start, Step, why_unready};
+use super::rules::start::{EmptyPod, Local, STATE, Start, Step, why_unready};
 use super::server::Server;
 use super::survey::{Health, Survey};
-use super::{kubernetes, placeholder};
+use super::{kubernetes, placeholder, recovery};
 use crate::Result;
 use crate::client::method::ADD_AUTO_PROMOTE;
 use crate::log::log;
@@ -24,14 +24,12 @@ use crate::log::log;
 /// Waits until the server can start.
 pub(super) async fn wait_for_start(context: &Context) -> Result<Start> {
     let volume = &context.volume;
-    let is_forced =
-        env::var(FORCE).is_ok_and(|it| ["1", "t", "true"].contains(&&*it.to_lowercase()));
-    follow_recovery(context, is_forced)?;
+    let forced_list = recovery::follow(context).await?;
     let local = Local {
         has_data: volume.has_data(),
         is_founding: volume.is_founding(),
         peer_urls: volume.peer_urls(),
-        forced_list: is_forced.then(|| env::var(LIST).unwrap_or_default()),
+        forced_list,
         has_backup: env::var_os("ETCD_BACKUP_URL").is_some_and(|url| !url.is_empty()),
     };
     let first = local.next(&context.names, context.own);
@@ -47,28 +45,6 @@ pub(super) async fn wait_for_start(context: &Context) -> Result<Start> {
     };
     context.waiting.set(None);
     start
-}
-
-/// procedures.sh names its last recovery in a variable, as `POD.ID`. Each volume follows it once, however late its pod
-/// starts. With `POD_RECOVERY` only that pod's data count, and with `POD_EMPTY` only the others'.
-fn follow_recovery(context: &Context, is_forced: bool) -> Result {
-    let Context { names, own, volume, .. } = context;
-    let is_own = |id: &String| id.starts_with(&format!("{}.", names.name(*own)));
-    if let Some(id) = env::var("POD_EMPTY").ok().filter(is_own) {
-        volume.once(&id, || volume.set_aside())?;
-        log("info", "this member has been emptied", &[("recovery", &id)]);
-    }
-    // Until the forced member serves, the operator may still choose another one.
-    let id = env::var("POD_RECOVERY").ok().filter(|id| is_own(id) || !is_forced);
-    let Some(id) = id.filter(|id| !id.is_empty()) else { return Ok(()) };
-    let restored = volume.beside(&format!("restored-{id}"));
-    volume.once(&id, || match is_own(&id) {
-        true if restored.try_exists()? => volume.replace_data(&restored, &names.peer_url(*own)),
-        true => Ok(()),
-        false => volume.set_aside(),
-    })?;
-    log("info", "this volume has followed the last recovery", &[("recovery", &id)]);
-    Ok(())
 }
 
 /// `None` unless a member answers, and lists this one.

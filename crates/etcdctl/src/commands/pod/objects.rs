@@ -16,6 +16,8 @@ pub(super) struct StatefulSet {
     pub(super) is_persistent: bool,
     /// The revision that any new pod gets, while Kubernetes is updating the pods to it.
     pub(super) pending_revision: Option<String>,
+    /// The last recovery that procedures.sh has announced.
+    pub(super) recovery: Option<String>,
 }
 
 pub(super) struct PodObject {
@@ -49,12 +51,14 @@ impl StatefulSet {
             && status["observedGeneration"] == set["metadata"]["generation"]
             && status["updatedReplicas"] != status["replicas"];
         let revision = status["updateRevision"].as_str().filter(|_| is_updating);
+        let recovery = set["metadata"]["annotations"]["etcd-rust/recovery"].as_str();
         Some(StatefulSet {
             replicas,
             peer_scheme: urls.and_then(|urls| Some(urls.split_once("://")?.0.to_owned())),
             has_password: !named(variables, "ETCDCTL_PASSWORD").is_null(),
             is_persistent: !spec["volumeClaimTemplates"][0].is_null(),
             pending_revision: revision.map(str::to_owned),
+            recovery: recovery.map(str::to_owned),
         })
     }
 }

@@ -82,6 +82,13 @@ impl Peers {
         members.collect::<Option<Vec<_>>>().filter(|members| !members.is_empty())
     }
 
+    /// Whether its member serves a linearizable read. Unlike [`Peers::health`], this holds behind a private port too.
+    pub(super) async fn has_leader(&self, pod: Pod) -> bool {
+        let url = self.names.peer_url(pod);
+        let response = self.dialer.get(&url, "/downgrade/enabled", TIMEOUT).await;
+        response.is_ok_and(|response| response.status().is_success())
+    }
+
     pub(super) async fn survey(&self) -> Survey {
         let ask = async |pod| {
             let (health, members) = tokio::join!(self.health(pod), self.members(pod));

@@ -6,10 +6,10 @@ use tokio::time::{Instant, sleep};
 
 use super::authentication::check_password;
 use super::context::Context;
-use super::joining;
 use super::progress::INTERVAL;
 use super::surplus::Surplus;
 use super::survey::{Health, is_foreign};
+use super::{joining, recovery};
 use crate::Result;
 
 /// The pauses between two checks of a member that is not ready, and of one that has nothing to do.
@@ -49,7 +49,9 @@ pub(super) async fn look_after(context: &Context, has_served: &mut bool) -> Misp
         if let Some(members) = members.as_deref().filter(|members| is_foreign(members)) {
             return Misplaced::Copied(members[0].peer_urls.join(","));
         }
-        let mut hindrance = mark_volume(context, members.is_some()).err().map(|it| it.message);
+        let marked = mark_volume(context, members.is_some());
+        let noted = recovery::note_serving(context).await;
+        let mut hindrance = marked.and(noted).err().map(|it| it.message);
         if let Some(members) = members.filter(|_| !own.is_replica) {
             hindrance = surplus.remove(context, &members).await.or(hindrance);
         }

@@ -84,11 +84,31 @@ impl Volume {
 
     /// Takes this step unless the volume has had it. An interrupted step is repeated.
     pub(super) fn once(&self, id: &str, step: impl FnOnce() -> Result) -> Result {
-        let done = self.beside(&format!("recovered-{id}"));
-        if done.try_exists()? {
+        if self.has_followed(id)? {
             return Ok(());
         }
-        step().and_then(|()| mark(&done, true)).and_then(|()| self.sync())
+        step().and_then(|()| mark(&self.followed_mark(id), true)).and_then(|()| self.sync())
+    }
+
+    pub(super) fn has_followed(&self, id: &str) -> Result<bool> {
+        Ok(self.followed_mark(id).try_exists()?)
+    }
+
+    /// Whether the member has run on these data since this recovery was ordered.
+    pub(super) fn has_advanced(&self, id: &str) -> Result<bool> {
+        Ok(self.advanced_mark(id).try_exists()?)
+    }
+
+    pub(super) fn mark_advanced(&self, id: &str) -> Result {
+        if self.has_advanced(id)? {
+            return Ok(());
+        }
+        mark(&self.advanced_mark(id), true).and_then(|()| self.sync())
+    }
+
+    /// Where the job of this recovery puts the data that it restores.
+    pub(super) fn restored(&self, id: &str) -> PathBuf {
+        self.beside(&format!("restored-{id}"))
     }
 
     /// A path beside the data. What was there is removed.
@@ -107,12 +127,20 @@ impl Volume {
         self.sync()
     }
 
-    pub(super) fn beside(&self, name: &str) -> PathBuf {
+    fn beside(&self, name: &str) -> PathBuf {
         self.data_dir.with_file_name(name)
     }
 
     fn sync(&self) -> Result {
         Ok(fs::File::open(self.beside("."))?.sync_all()?)
+    }
+
+    fn followed_mark(&self, id: &str) -> PathBuf {
+        self.beside(&format!("recovered-{id}"))
+    }
+
+    fn advanced_mark(&self, id: &str) -> PathBuf {
+        self.beside(&format!("skipped-{id}"))
     }
 
     fn founding_mark(&self) -> PathBuf {

@@ -14,6 +14,8 @@ pub(crate) const STATE: &str = "ETCD_INITIAL_CLUSTER_STATE";
 pub(crate) enum Start {
     /// With the list of members that the pod's variables have.
     Restart,
+    /// Likewise, and as a new cluster of one.
+    Force,
     /// With this list, which has only this member.
     Found(String),
     /// With this list.
@@ -41,7 +43,7 @@ pub(crate) struct Local {
     pub(crate) is_founding: bool,
     /// The peer URL of the data's member, or else those of its cluster, as far as the volume tells.
     pub(crate) peer_urls: Vec<String>,
-    /// The value of [`LIST`], if [`FORCE`] is set.
+    /// The value of [`LIST`], if [`FORCE`] is set and its recovery is not skipped.
     pub(crate) forced_list: Option<String>,
     pub(crate) has_backup: bool,
 }
@@ -72,7 +74,8 @@ impl Start {
 
     pub(crate) fn variables(&self) -> Vec<(&str, &str)> {
         match self {
-            Start::Restart => vec![(STATE, "existing")],
+            Start::Restart => vec![(STATE, "existing"), (FORCE, "false")],
+            Start::Force => vec![(STATE, "existing")],
             Start::Found(list) => vec![(STATE, "new"), (LIST, list)],
             Start::Join(list) => vec![(STATE, "existing"), (LIST, list), (FORCE, "false")],
         }
@@ -108,6 +111,7 @@ impl Local {
                 names.name(own)
             )),
             None if self.is_founding => Step::Start(Start::Found(names.entry(own))),
+            None if is_forced => Step::Start(Start::Force),
             None => Step::Start(Start::Restart),
         }
     }
@@ -235,7 +239,7 @@ mod tests {
             (data(&[SIBLING]), "Restart"),
             (data(&[FOREIGN, OWN]), "Restart"),
             (Local { is_founding: true, ..data(&[OWN]) }, "Found(\"etcd-0=https://etcd-0."),
-            (forced(0, data(&[OWN])), "Restart"),
+            (forced(0, data(&[OWN])), "Force"),
             (forced(1, data(&[OWN])), "only a pod starts that is the one member"),
             (forced(0, Local::default()), "this pod has no data"),
         ] {

@@ -1,0 +1,166 @@
+//! Follows the recoveries that procedures.sh has ordered, as far as their rules allow.
+//!
+//! A variable names each as `POD.TIME`. A volume follows it once, however late its pod starts.
+
+use std::env;
+use std::time::Duration;
+
+use etcd_cli::Failure;
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep};
+
+use super::context::Context;
+use super::kubernetes;
+use super::names::Pod;
+use super::progress::INTERVAL;
+use super::rules::recovery::{Answers, Cluster, Role, Step, Unfinished};
+use super::rules::start::{FORCE, LIST};
+use super::survey::is_foreign;
+use crate::Result;
+use crate::log::log;
+
+/// The last recovery after which only the data of its pod count.
+const FINISHED: &str = "POD_RECOVERY";
+/// One whose pod was not yet seen to serve.
+const UNFINISHED: &str = "POD_UNFINISHED_RECOVERY";
+/// One after which only the data of the other pods count.
+const EMPTY: &str = "POD_EMPTY";
+/// How long a pod that is to be emptied looks for a leader. A new pod's DNS and network may not work at once.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Changes the volume as the recoveries ask. Returns the list of members if the server is to force a new cluster.
+pub(super) async fn follow(context: &Context) -> Result<Option<String>> {
+    if let Some(id) = variable(EMPTY).filter(|id| is_own(context, id)) {
+        follow_unfinished(context, &id, Role::Emptied).await?;
+    }
+    let is_forced =
+        variable(FORCE).is_some_and(|it| ["1", "t", "true"].contains(&&*it.to_lowercase()));
+    let mut forced_list = is_forced.then(|| variable(LIST).unwrap_or_default());
+    let mut finished = variable(FINISHED);
+    let mut unfinished = variable(UNFINISHED);
+    // The procedures of chart 0.4 have only one variable for both.
+    if is_forced && unfinished.is_none() {
+        unfinished = finished.take();
+    }
+    // Whoever forces another pod by hand has given that recovery up.
+    let is_meant = |id: &String| {
+        forced_list.as_ref().is_none_or(|list| list.starts_with(&format!("{}=", split(id).0)))
+    };
+    if let Some(id) = unfinished.filter(is_meant) {
+        let role = match (is_own(context, &id), is_forced) {
+            (true, true) => Role::Forced,
+            (true, false) => Role::Restored,
+            (false, true) => Role::BesideForced,
+            (false, false) => Role::BesideRestored,
+        };
+        if follow_unfinished(context, &id, role).await? {
+            return Ok(forced_list);
+        }
+        forced_list = None;
+    }
+    if let Some(id) = finished.filter(|_| forced_list.is_none()) {
+        let role = if is_own(context, &id) { Role::Restored } else { Role::BesideRestored };
+        // Only a restore that chart 0.4 has left unfinished still has its data there.
+        match context.volume.restored(&id).try_exists()? {
+            true => follow_unfinished(context, &id, role).await.map(drop)?,
+            false => change_volume(context, &id, role)?,
+        }
+    }
+    Ok(forced_list)
+}
+
+/// Notes that this member serves although a recovery is announced. A pod reads its variables only when it starts, so
+/// the announcement is on the StatefulSet.
+pub(super) async fn note_serving(context: &Context) -> Result {
+    let set = kubernetes::statefulset(&context.names.statefulset).await;
+    match set.ok().flatten().and_then(|set| set.recovery) {
+        Some(id) if !context.volume.has_followed(&id)? => context.volume.mark_advanced(&id),
+        _ => Ok(()),
+    }
+}
+
+/// Returns whether the volume has followed it. Fails if the pod must start nothing: its next start reads the variables
+/// anew.
+async fn follow_unfinished(context: &Context, id: &str, role: Role) -> Result<bool> {
+    let volume = &context.volume;
+    let pod = Unfinished {
+        role,
+        has_data: volume.has_data(),
+        has_followed: volume.has_followed(id)?,
+        has_advanced: volume.has_advanced(id)?,
+    };
+    let answers = match role {
+        _ if !pod.needs_answers() => Answers::default(),
+        Role::Emptied if !pod.has_advanced => ask_until_leader(context).await,
+        _ => ask(context).await,
+    };
+    // The shell takes a line with the whole id to mean that the volume has followed.
+    let (_, time) = split(id);
+    match pod.next(answers) {
+        Step::Follow => change_volume(context, id, role).map(|()| true),
+        Step::Skip(reason) => {
+            volume.mark_advanced(id)?;
+            log("warn", &format!("skipping the recovery of {time}: {reason}"), &[]);
+            Ok(false)
+        }
+        Step::Hold(reason) => Err(Failure::error(format!(
+            "the recovery of {time} is unfinished, and this pod keeps its data: {reason}; see \
+             deploy/manual/runbook-lost-quorum.md#an-interrupted-recovery"
+        ))),
+    }
+}
+
+fn change_volume(context: &Context, id: &str, role: Role) -> Result {
+    let Context { names, own, volume, .. } = context;
+    let restored = volume.restored(id);
+    volume.once(id, || match role {
+        Role::Restored if restored.try_exists()? => {
+            volume.replace_data(&restored, &names.peer_url(*own))
+        }
+        Role::Restored | Role::Forced => Ok(()),
+        Role::BesideRestored | Role::BesideForced | Role::Emptied => volume.set_aside(),
+    })?;
+    log("info", "this volume has followed the recovery", &[("recovery", id)]);
+    Ok(())
+}
+
+async fn ask_until_leader(context: &Context) -> Answers {
+    let start = Instant::now();
+    loop {
+        let answers = ask(context).await;
+        let has_leader = answers.earlier.max(answers.recovered) == Cluster::HasLeader;
+        if has_leader || start.elapsed() >= LEADER_TIMEOUT {
+            return answers;
+        }
+        sleep(INTERVAL).await;
+    }
+}
+
+async fn ask(context: &Context) -> Answers {
+    let Context { own, peers, .. } = context;
+    let ask_one = async |pod| {
+        let members = peers.members(pod).await.filter(|members| !is_foreign(members))?;
+        let state = if peers.has_leader(pod).await { Cluster::HasLeader } else { Cluster::Runs };
+        Some((members.iter().any(|member| member.pod == Some(*own)), state))
+    };
+    let mut answers = Answers::default();
+    let others = Pod::voters().filter(|pod| pod != own);
+    for (lists_own, state) in join_all(others.map(ask_one)).await.into_iter().flatten() {
+        let cluster = if lists_own { &mut answers.earlier } else { &mut answers.recovered };
+        *cluster = state.max(*cluster);
+    }
+    answers
+}
+
+fn variable(name: &str) -> Option<String> {
+    env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+fn is_own(context: &Context, id: &str) -> bool {
+    split(id).0 == context.names.name(context.own)
+}
+
+/// The pod and the time of a recovery.
+fn split(id: &str) -> (&str, &str) {
+    id.split_once('.').unwrap_or((id, ""))
+}

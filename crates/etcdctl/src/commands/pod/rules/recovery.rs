@@ -1,0 +1,165 @@
+//! Whether a starting pod follows a recovery that the shell has ordered, and has not finished.
+//!
+//! A recovery applies only to the state for which it was ordered. The shell may be gone, and a sync may have brought
+//! the earlier cluster back, so each pod checks that itself. The pod with the recovered data goes first, and the others
+//! keep theirs until it serves.
+//!
+//! A silent pod holds up nothing. So if all that know better are silent, the first pod still begins a second cluster.
+
+#[cfg(test)]
+mod interruptions;
+
+/// What the recovery asks of this pod.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// To make a cluster of its own data.
+    Forced,
+    /// To start the data that a job has restored beside its own.
+    Restored,
+    /// To set its data aside, and join a forced pod.
+    BesideForced,
+    /// To set its data aside, and join a restored pod.
+    BesideRestored,
+    /// To set its data aside, and copy those of the others.
+    Emptied,
+}
+
+/// A pod's part in an unfinished recovery, as its volume tells.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Unfinished {
+    pub(crate) role: Role,
+    pub(crate) has_data: bool,
+    pub(crate) has_followed: bool,
+    /// Whether its member has served since the order, or it has skipped that order before.
+    pub(crate) has_advanced: bool,
+}
+
+/// What the other voters answer.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Answers {
+    /// Of the cluster that lists this pod.
+    pub(crate) earlier: Cluster,
+    /// Of one that does not. A recovered cluster lists a pod only once that has followed.
+    pub(crate) recovered: Cluster,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Cluster {
+    #[default]
+    Silent,
+    /// A member answers.
+    Runs,
+    HasLeader,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Step {
+    Follow,
+    /// Start with the earlier data, now and later, for this reason.
+    Skip(&'static str),
+    /// Change nothing and start nothing, for this reason.
+    Hold(&'static str),
+}
+
+const HAS_LEADER: Step = Step::Skip("the earlier cluster has a leader");
+const HAS_ADVANCED: Step = Step::Skip("this member has run since then");
+/// A restore is ordered while no voter runs.
+const RUNS_AGAIN: Step = Step::Skip("a member of the earlier cluster runs again");
+
+impl Unfinished {
+    /// If not, [`Unfinished::next`] follows whatever the others answer. A forced pod forces anew at each start.
+    pub(crate) fn needs_answers(&self) -> bool {
+        match self.role {
+            Role::Forced => true,
+            Role::Restored | Role::BesideForced => !self.has_followed,
+            Role::BesideRestored | Role::Emptied => !self.has_followed && self.has_data,
+        }
+    }
+
+    pub(crate) fn next(&self, answers: Answers) -> Step {
+        let is_earlier_running = answers.earlier == Cluster::Runs;
+        let is_recovered = answers.recovered == Cluster::HasLeader;
+        let has_leader = answers.earlier == Cluster::HasLeader;
+        match self.role {
+            _ if !self.needs_answers() => Step::Follow,
+            Role::Emptied if self.has_advanced => HAS_ADVANCED,
+            // A leader has every write that this member has acknowledged.
+            Role::Emptied if has_leader || is_recovered => Step::Follow,
+            Role::Emptied => Step::Skip("the other members have no leader without this one"),
+            _ if has_leader => HAS_LEADER,
+            // Until the forced member serves, the operator may still choose another one.
+            Role::BesideForced if is_recovered || !self.has_advanced => {
+                Step::Hold("another pod is being forced")
+            }
+            Role::BesideRestored if is_recovered && self.has_advanced => {
+                Step::Hold("the restored cluster serves, but this member may have later writes")
+            }
+            Role::BesideRestored if is_recovered => Step::Follow,
+            _ if self.has_advanced => HAS_ADVANCED,
+            Role::Restored | Role::BesideRestored if is_earlier_running => RUNS_AGAIN,
+            Role::Forced if is_earlier_running => Step::Hold("another member still runs"),
+            Role::Forced | Role::Restored => Step::Follow,
+            Role::BesideForced | Role::BesideRestored => {
+                Step::Hold("the restored member does not serve yet")
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Cluster::{HasLeader, Runs, Silent};
+    use super::Role::{BesideForced, BesideRestored, Emptied, Forced, Restored};
+    use super::*;
+
+    fn untouched(role: Role) -> Unfinished {
+        Unfinished { role, has_data: true, has_followed: false, has_advanced: false }
+    }
+
+    fn advanced(role: Role) -> Unfinished {
+        Unfinished { has_advanced: true, ..untouched(role) }
+    }
+
+    fn followed(role: Role) -> Unfinished {
+        Unfinished { has_followed: true, ..untouched(role) }
+    }
+
+    fn empty(role: Role) -> Unfinished {
+        Unfinished { has_data: false, ..untouched(role) }
+    }
+
+    #[test]
+    fn a_pod_follows_only_in_the_state_of_the_order() {
+        for (pod, earlier, recovered, expected) in [
+            (untouched(Restored), Silent, Silent, "Follow"),
+            (empty(Restored), Silent, Silent, "Follow"),
+            (untouched(Restored), Runs, Silent, "Skip"),
+            (empty(Restored), HasLeader, Silent, "Skip"),
+            (advanced(Restored), Silent, Silent, "Skip"),
+            (followed(Restored), HasLeader, Silent, "Follow"),
+            (untouched(BesideRestored), Silent, Silent, "Hold"),
+            (untouched(BesideRestored), Silent, Runs, "Hold"),
+            (untouched(BesideRestored), Silent, HasLeader, "Follow"),
+            (untouched(BesideRestored), Runs, Silent, "Skip"),
+            (advanced(BesideRestored), Silent, Silent, "Skip"),
+            (advanced(BesideRestored), Silent, HasLeader, "Hold"),
+            (empty(BesideRestored), Silent, Silent, "Follow"),
+            (untouched(Forced), Silent, Silent, "Follow"),
+            (untouched(Forced), Runs, Silent, "Hold"),
+            (advanced(Forced), Silent, Silent, "Skip"),
+            (followed(Forced), HasLeader, Silent, "Skip"),
+            (untouched(BesideForced), Runs, Silent, "Hold"),
+            (untouched(BesideForced), Silent, HasLeader, "Hold"),
+            (empty(BesideForced), HasLeader, Silent, "Skip"),
+            (advanced(BesideForced), Silent, Silent, "Skip"),
+            (untouched(Emptied), HasLeader, Silent, "Follow"),
+            // It has been forced by mistake, and the others have removed it.
+            (untouched(Emptied), Silent, HasLeader, "Follow"),
+            (untouched(Emptied), Runs, Silent, "Skip"),
+            (advanced(Emptied), HasLeader, Silent, "Skip"),
+        ] {
+            let step = format!("{:?}", pod.next(Answers { earlier, recovered }));
+            assert!(step.starts_with(expected), "{pod:?}, {earlier:?}, {recovered:?}: {step}");
+        }
+    }
+}
