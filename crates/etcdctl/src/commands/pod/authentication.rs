@@ -1,25 +1,31 @@
-//! Keeps clients from a member until authentication is on. The member runs with a client port that only this process
-//! knows and without its metrics port, so the pod is not ready. Then it restarts with the usual ports.
+//! Keeps clients from a member until authentication is on. The member runs with ports that only this process knows,
+//! which passes on its metrics but not its readiness, so the pod is not ready. Then it restarts with the usual ports.
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 use etcd_proto::etcdserverpb::AuthStatusRequest;
 use tokio::time::sleep;
 
 use super::context::Context;
-use super::joining;
 use super::progress::INTERVAL;
 use super::rules::start::Start;
+use super::{joining, placeholder};
 use crate::Result;
 use crate::client::Client;
 use crate::client::config::{Config, Credentials};
 use crate::commands::auth_setup;
+use crate::log::log;
 
 /// How a cluster with authentication refuses a client without a password.
 const REFUSALS: [&str; 3] = ["user name is empty", "user name not found", "permission denied"];
 
+/// What the pod answers in place of the server.
+const NOT_READY: &str = "this pod has yet to see that authentication is on\n";
+
 pub(super) struct PrivatePort {
     url: String,
+    metrics: SocketAddr,
+    metrics_url: String,
 }
 
 impl PrivatePort {
@@ -29,28 +35,44 @@ impl PrivatePort {
             _ if !context.enables_auth => true,
             Start::Found(_) => false,
             Start::Restart | Start::Force if context.volume.is_protected() => true,
-            Start::Restart | Start::Force | Start::Join(_) => match context.peers.ready_voter().await {
-                Some(pod) => enable_at(context, &context.names.client_url(pod)).await.is_ok(),
-                None => false,
-            },
+            Start::Restart | Start::Force | Start::Join(_) => {
+                match context.peers.ready_voter().await {
+                    Some(pod) => enable_at(context, &context.names.client_url(pod)).await.is_ok(),
+                    None => false,
+                }
+            }
         };
         if is_safe {
             return Ok(None);
         }
-        let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
-        Ok(Some(PrivatePort { url: format!("http://{address}") }))
+        // Both are bound at once, so that they differ.
+        let for_clients = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let for_metrics = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let url = format!("http://{}", for_clients.local_addr()?);
+        let metrics = for_metrics.local_addr()?;
+        Ok(Some(PrivatePort { url, metrics, metrics_url: format!("http://{metrics}") }))
     }
 
     pub(super) fn variables(&self) -> [(&str, &str); 3] {
         [
             ("ETCD_LISTEN_CLIENT_URLS", &self.url),
             ("ETCD_LISTEN_CLIENT_HTTP_URLS", ""),
-            ("ETCD_LISTEN_METRICS_URLS", ""),
+            ("ETCD_LISTEN_METRICS_URLS", &self.metrics_url),
         ]
     }
 
     /// Completes once authentication is on.
     pub(super) async fn enable(&self, context: &Context) {
+        tokio::select! {
+            () = self.keep_trying(context) => {}
+            error = placeholder::serve(NOT_READY, Some(self.metrics)) => {
+                log("warn", &format!("the metrics port: {error}"), &[]);
+                self.keep_trying(context).await;
+            }
+        }
+    }
+
+    async fn keep_trying(&self, context: &Context) {
         loop {
             // A learner takes no such calls, and a removed member has no quorum.
             let url = context.peers.ready_voter().await.map(|pod| context.names.client_url(pod));

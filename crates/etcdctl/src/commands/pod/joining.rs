@@ -41,7 +41,7 @@ pub(super) async fn wait_for_start(context: &Context) -> Result<Start> {
     let start = tokio::select! {
         biased;
         start = take_steps(context, &local) => start,
-        error = placeholder::serve(answer) => Err(Failure::error(format!("the metrics port: {error}"))),
+        error = placeholder::serve(answer, None) => Err(Failure::error(format!("the metrics port: {error}"))),
     };
     context.waiting.set(None);
     start
