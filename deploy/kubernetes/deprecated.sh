@@ -76,3 +76,14 @@ sync_read_replicas() {
 }
 
 restore() { try_restore "$@" && replace_volumes "$@"; }
+
+# check_pods does what these did. SURVEY is what survey_pods prints.
+check_image() { check_survey ""; }
+# has_most POD SURVEY
+has_most() { check_survey "$2" --force "$1"; }
+# begin_recovery POD [EXEMPT]: sets the caller's `id` and `survey`.
+begin_recovery() {
+  survey=$(survey_pods) || return
+  check_survey "$survey" ${2:+--force "$2" --accept-loss} || return
+  id=$(new_recovery "$1")
+}

@@ -187,7 +187,7 @@ check_recovery() {
   eventually logs etcd-2 "another pod is being forced"
   [ -d "$(volume_of data-etcd-2)/data/member" ]
   say "another pod is forced, although crashing pods cannot be compared"
-  refuses "etcd-2 cannot be compared" has_most etcd-2 "$(survey_pods)"
+  refuses "etcd-2 cannot be compared" check_pods --force etcd-2
   refuses interrupted eval 'replace_pods() { echo interrupted; false; }; force_new_cluster etcd-2 --accept-loss'
   documented runbook-lost-quorum/with-the-chart-1
   say "the survivor restarts without forcing another cluster"

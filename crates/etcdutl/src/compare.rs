@@ -14,7 +14,7 @@ use etcd_migration::DataPaths;
 use self::source::{Kind, Source, data_directories, is_replaced, replaced_directories};
 use crate::report::Recovered;
 use crate::settings::Settings;
-use crate::{arguments, backup};
+use crate::{arguments, backup, plan};
 
 /// How long a recovery waits for a backup that it only compares with.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -112,6 +112,7 @@ pub(crate) fn after(
     // Look at the data directory now, because the recovery may write to it.
     let paths = paths.filter(|paths| paths.state().is_dir());
     let recovered = recover(parsed)?;
+    plan::write(&recovered)?;
     if recovered.revision.is_some() {
         let data = paths.and_then(|it| if_readable(it.data_dir.display(), Source::data(&it)));
         let backup = variable("ETCD_BACKUP_URL").map(|url| timelines(&url)).unwrap_or_default();

@@ -7,6 +7,7 @@ mod arguments;
 mod log;
 mod past;
 mod report;
+mod plan;
 mod snapshot;
 mod hash_kv;
 mod salvage;

@@ -10,9 +10,9 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::arguments::{snapshot_source, warn_without_log};
-use crate::log;
 use crate::past::Past;
 use crate::report::{Recovered, Report, render};
+use crate::{log, plan};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -70,7 +70,7 @@ pub(crate) fn status(parsed: &ParsedArgs) -> Result<String, Failure> {
 
 /// Makes a member's data directory from a snapshot.
 pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
-    restore_beyond(parsed, None)
+    restore_beyond(parsed, plan::used_revision()?)
 }
 
 /// Like [`restore`]. The bump is repeated until the revision is half a bump ahead of `used`.

@@ -7,10 +7,13 @@ source $CHECK/scripts/control_plane.sh
 source $CHECK/scripts/s3.sh
 start_s3 10.244.0.1
 
-# Keeps the jobs' logs, or pretends that they are gone.
+# Keeps the jobs' logs, or pretends that their pods are gone.
 kubectl() {
-  [ "$1" = logs ] || { command kubectl "$@"; return; }
-  [ -z "${NO_LOGS-}" ] && command kubectl "$@" | tee --append jobs.log
+  case $* in
+    logs*) command kubectl "$@" | tee --append jobs.log ;;
+    *job-name=*) [ -n "${NO_PODS-}" ] || command kubectl "$@" ;;
+    *) command kubectl "$@" ;;
+  esac
 }
 kubectl create secret generic etcd-bucket --from-env-file <(cat s3.env; echo AWS_CA_BUNDLE=/etc/etcd/backup/ca.crt)
 
@@ -32,10 +35,10 @@ kubectl create job verify --from cronjob/etcd-verify-backup
 kubectl wait job/verify --for condition=Complete --timeout 3m
 intact 3
 
-say "without the first job's log, a time deletes nothing"
+say "without the first job's plan, a time deletes nothing"
 volumes=$(uids pvc) time=$(date +@%s.%N)
 ctl put tick 0
-NO_LOGS=1 refuses "changed nothing" restore_backup --to-time "$time"
+NO_PODS=1 refuses "changed nothing" restore_backup --to-time "$time"
 prints "$volumes" uids pvc
 
 say "an age means the same time in both jobs"

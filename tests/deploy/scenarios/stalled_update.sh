@@ -23,14 +23,12 @@ record_members
 refuses "empty_member etcd-2 has not finished" empty_member etcd-1
 kubectl delete configmap etcd-members
 
-say "an earlier image is refused, and neither a replica nor a silent pod is passed over"
+say "an earlier image, which lacks a flag, is refused"
 with_earlier_image() {
-  kubectl() { command kubectl "$@" | sed 's/, and follows POD_RECOVERY//'; }
+  kubectl() { command kubectl "${@/--compare/--unknown}"; }
   "$@"
 }
-refuses "older than the chart" with_earlier_image force_new_cluster etcd-2
-refuses "but is no voter" has_most etcd-0 $'etcd-0 5 5 2 0 1 9\netcd-replica-0 6 6 3 0 1 9'
-refuses "etcd-1 cannot be compared" has_most etcd-0 $'etcd-0 5 5 2 0 1 9\netcd-1'
+refuses "older than the chart" with_earlier_image empty_member etcd-2
 
 render --set tls.peerSecret=bad
 eventually runs_with etcd-2 bad

@@ -23,6 +23,7 @@ mod serving;
 mod updating;
 mod leaving;
 mod check;
+mod comparison;
 
 use std::future::pending;
 use std::os::unix::process::ExitStatusExt as _;
@@ -52,8 +53,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) const POD: Command = Command {
     name: "pod",
     synopsis: "pod [flags] -- <server> [arguments]",
-    // procedures.sh tells this image from earlier ones by the variable's name.
-    about: "Runs the server in a pod of the Helm chart, and follows POD_RECOVERY once it is finished",
+    // The procedures of chart 0.4 tell this image from earlier ones by the variable's name.
+    about: "Runs the server in a pod of the Helm chart, and follows POD_RECOVERY",
     is_hidden: true,
     action: run!(pod),
     flags: &[
@@ -62,6 +63,9 @@ pub(super) const POD: Command = Command {
         Flag::new("replica-domain", Kind::Text, "", "the DNS domain of the read replicas' pods"),
         Flag::new("password-file", Kind::Text, "", "the user's password, read at each login"),
         Flag::new("check", Kind::Bool, "false", "run no server, but say what the pods wait for"),
+        Flag::new("compare", Kind::Bool, "false", "run no server, but judge these pods' metrics"),
+        Flag::new("force", Kind::Text, "", "with --compare, the pod that is to be forced"),
+        Flag::new("accept-loss", Kind::Bool, "false", "with --force, another copy may have more"),
     ],
     ..Command::EMPTY
 };
@@ -79,6 +83,9 @@ enum End {
 async fn pod(args: &ParsedArgs) -> Result {
     if args.is_true("check") {
         return check::run(args).await;
+    }
+    if args.is_true("compare") {
+        return comparison::run(args);
     }
     let interruption = interruption()?;
     let context = Context::read(args).await?;

@@ -1,0 +1,55 @@
+//! What the chart's first job of a restore decides for the second one, as the first host does for the others.
+//!
+//! Variables carry it, since the commands have etcd's flags, and only the chart's procedures need it.
+
+use std::path::Path;
+use std::{env, fs};
+
+use etcd_cli::Failure;
+
+use crate::report::Recovered;
+
+/// The revisions that clients may have seen, with white space between them.
+const USED_REVISIONS: &str = "RESTORE_USED_REVISIONS";
+/// The file that gets the plan: on each line a name and its value.
+const PLAN_FILE: &str = "RESTORE_PLAN_FILE";
+
+/// The revision that a restore must pass, if the job knows one.
+pub(crate) fn used_revision() -> Result<Option<i64>, Failure> {
+    highest(&env::var(USED_REVISIONS).unwrap_or_default())
+}
+
+/// Writes the plan, if a file is named for it.
+pub(crate) fn write(recovered: &Recovered) -> Result<(), Failure> {
+    let Some((file, revision)) = env::var_os(PLAN_FILE).zip(recovered.revision) else {
+        return Ok(());
+    };
+    let Recovered { bump, state_flags, .. } = recovered;
+    let revision = revision.saturating_add_unsigned(*bump);
+    let plan = format!("revision {revision}\nbump {bump}\nstate {}\n", state_flags.join(" "));
+    fs::write(&file, plan).map_err(|error| Failure::io("write", Path::new(&file), &error))
+}
+
+/// The numbers come from metrics, which may write them as floats.
+fn highest(revisions: &str) -> Result<Option<i64>, Failure> {
+    let mut highest = None;
+    for text in revisions.split_whitespace() {
+        let revision = text.parse::<f64>().ok().filter(|it| it.is_finite()).ok_or_else(|| {
+            Failure::bad_arguments(format!("{USED_REVISIONS}: {text:?} is no revision"))
+        })?;
+        highest = highest.max(Some(revision as i64));
+    }
+    Ok(highest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_highest_revision_counts() {
+        assert_eq!(highest("9 1.000000012e+09\n10").ok(), Some(Some(1_000_000_012)));
+        assert_eq!(highest(" \n").ok(), Some(None));
+        assert!(highest("7 many").is_err());
+    }
+}

@@ -1,0 +1,37 @@
+# Runs jobs, and suspends those that save snapshots.
+
+# run_job NAME: runs the job on standard input. It is kept only if it fails.
+run_job() {
+  complete_job "$1" || return
+  delete_job "$1"
+}
+
+# complete_job NAME: runs the job on standard input, and prints its log.
+complete_job() {
+  local job=$1
+  await_job "$job" || return
+  kubectl logs "job/$job" || true
+  if ! has_succeeded "$job"; then
+    echo "the job failed: see kubectl logs job/$job" >&2
+    return 1
+  fi
+}
+
+# await_job NAME: creates the job on standard input, and waits until it has succeeded or failed.
+await_job() {
+  local job=$1
+  delete_job "$job" || return
+  kubectl create --filename - || return
+  retry kubectl wait --for jsonpath='{.status.conditions[0].type}' "job/$job" --timeout 60s
+}
+
+has_succeeded() { [ "$(lookup '{.status.succeeded}' job "$1")" = 1 ]; }
+delete_job() { kubectl delete job "$1" --ignore-not-found --cascade=foreground; }
+
+# suspend_snapshots true|false
+suspend_snapshots() {
+  local selector=app.kubernetes.io/name=$STATEFULSET,app.kubernetes.io/component=snapshot
+  local names
+  names=$(kubectl get cronjob --selector "$selector" --output name) || return
+  kubectl patch $(grep "/$STATEFULSET-snapshot-" <<<"$names") --patch "{\"spec\": {\"suspend\": $1}}"
+}

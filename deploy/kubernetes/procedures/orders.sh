@@ -1,0 +1,64 @@
+# How the shell orders a recovery, whose id is POD.TIME. The pods read the order when they start.
+#
+# 1. `announce`: a member that serves from now on notes that on its volume, and will skip the recovery.
+# 2. POD_UNFINISHED_RECOVERY: POD follows, unless the earlier cluster has come back. The others wait for it.
+# 3. POD_RECOVERY: POD has followed. Every other pod sets its data aside, however late it starts.
+
+# new_recovery POD: prints an id.
+new_recovery() { echo "$1.$(date -u +%Y%m%d-%H%M%S)"; }
+
+# announce ID
+announce() { kubectl annotate statefulset "$STATEFULSET" --overwrite "etcd-rust/recovery=$1"; }
+
+is_forcing() { [ "$(recorded '{.data.ETCD_FORCE_NEW_CLUSTER}')" = true ]; }
+
+# Prints its id, or nothing.
+unfinished_recovery() {
+  local id
+  id=$(recorded '{.data.POD_UNFINISHED_RECOVERY}') || return
+  if [ -z "$id" ] && is_forcing; then
+    # The procedures of chart 0.4 have begun it.
+    id=$(recorded '{.data.POD_RECOVERY}') || return
+  fi
+  echo "$id"
+}
+
+# These take an id, and print the line in which its pod says so.
+follows() { kubectl logs "${1%.*}" | grep -F "$1"; }
+skips() { kubectl logs "${1%.*}" | grep -o "skipping the recovery of ${1#*.}[^\"]*"; }
+
+# has_decided ID
+has_decided() {
+  local id=$1
+  follows "$id" && return
+  skips "$id" && return
+  echo "${id%.*} has not started anew: see kubectl describe pod" >&2
+  return 1
+}
+
+# await_first ID: waits until its pod has followed it. If the pod skips it, the recovery is called off.
+await_first() {
+  local id=$1
+  retry has_decided "$id" || return
+  if skips "$id" >&2; then
+    call_off_recovery || return
+    refuse "the earlier cluster has come back, so the recovery is called off"
+  fi
+}
+
+# Withdraws an unfinished recovery, unless its pod has followed it. This needs no quorum.
+call_off_recovery() {
+  local removed="POD_UNFINISHED_RECOVERY: null, ETCD_FORCE_NEW_CLUSTER: null"
+  local id finished
+  id=$(unfinished_recovery) || return
+  [ -n "$id" ] || refuse "no recovery is unfinished" || return
+  if follows "$id" &>/dev/null; then
+    refuse "${id%.*} has followed the recovery already: see runbook-lost-quorum.md#an-interrupted-recovery"
+    return
+  fi
+  finished=$(recorded '{.data.POD_RECOVERY}') || return
+  if [ "$finished" = "$id" ]; then
+    removed+=", POD_RECOVERY: null"
+  fi
+  kubectl patch configmap "$STATEFULSET-members" --patch "data: {$removed}"
+}

@@ -1,0 +1,86 @@
+# Gathers the pods' metrics, and lets `etcdctl pod --compare` judge them. That runs in a job, since no pod may run.
+
+# Prints a line for each pod: its name, its node's condition, and some of its metrics. A semicolon separates them.
+survey_pods() {
+  local wanted=(
+    -e '^this pod has no data'
+    -e '^etcd_server_proposals_committed_total '
+    -e '^etcd_raft_log_last_index '
+    -e '^etcd_debugging_mvcc_current_revision '
+    -e '^etcd_backup_newest_revision '
+    -e '^etcd_mvcc_db_total_size_in_use_in_bytes '
+    -e '^etcd_member_disk_free_bytes '
+  )
+  local places place pod node
+  places=$(lookup '{range .items[*]}{.metadata.name}/{.spec.nodeName} {end}' pod $(all_pods)) || return
+  for place in $places; do
+    pod=${place%/*}
+    node=${place#*/}
+    {
+      echo "$pod"
+      echo "node_ready $(readiness "node/$node" 2>/dev/null)"
+      metrics "$pod" | grep "${wanted[@]}" || true
+    } | paste -s -d ';' -
+  done
+}
+
+# check_pods [--force POD [--accept-loss]]: fails unless the image can follow a recovery, and each pod has room for
+# it. With --force, no other copy may have more writes.
+check_pods() {
+  local survey
+  survey=$(survey_pods) || return
+  check_survey "$survey" "$@"
+}
+
+# check_survey SURVEY [FLAG...]
+check_survey() {
+  local survey=$1
+  local job=$STATEFULSET-image
+  local command=(/usr/local/bin/etcdctl pod --compare "--statefulset=$STATEFULSET" "${@:2}")
+  local line verdict
+  check_chart || return
+  while read -r line; do
+    [ -z "$line" ] || command+=("$line")
+  done <<<"$survey"
+  image_job "${command[@]}" | await_job "$job" >/dev/null || refuse "the image does not start: correct it first" || return
+  verdict=$(kubectl logs "job/$job") || true
+  if has_succeeded "$job"; then
+    [ -z "$verdict" ] || echo "$verdict"
+    delete_job "$job" >/dev/null
+  elif [[ $verdict = *"changed nothing:"* ]]; then
+    delete_job "$job" >/dev/null
+    echo "$verdict" >&2
+    return 1
+  else
+    # An earlier image would ignore a recovery, and its successor follow it on live data.
+    refuse "the image does not start, or is older than the chart: see kubectl logs job/$job, and correct it first"
+  fi
+}
+
+check_chart() {
+  local variables
+  variables=$(lookup '{..env}' statefulset "$STATEFULSET") || return
+  [[ $variables = *POD_GRACE_SECONDS* ]] ||
+    refuse "this needs chart 0.4: upgrade with --no-hooks first, or use the procedures of your release"
+}
+
+# image_job COMMAND...: prints a job that runs it with the image that a new pod would get.
+image_job() {
+  local metadata pod container
+  metadata=$(fields_at metadata annotations) || return
+  pod=$(fields_at spec serviceAccountName imagePullSecrets securityContext nodeSelector tolerations) || return
+  container=$(fields_at 'spec.containers[0]' name image imagePullPolicy securityContext) || return
+  container+="command: [$(quoted "$@")], resources: {limits: {cpu: 100m, memory: 128Mi}}"
+  kubectl create job "$STATEFULSET-image" --image none --dry-run=client --output yaml |
+    patched "spec: {backoffLimit: 0, template: {metadata: {$metadata}, spec: {$pod containers: [{$container}]}}}" --type merge
+}
+
+# fields_at PATH FIELD...: prints these fields of the pods' template as entries of a YAML map.
+fields_at() {
+  local path=$1
+  local field template=
+  for field in "${@:2}"; do
+    template+="$field: {.spec.template.$path.$field} , "
+  done
+  lookup "$template" statefulset "$STATEFULSET"
+}
