@@ -199,7 +199,7 @@ check_recovery() {
   say "a wrong file name deletes nothing"
   refuses "the job failed" restore_snapshot missing.db
   prints "than the snapshot" ctl get later --print-value-only
-  documented runbook-lost-quorum/with-the-chart-3
+  documented runbook-lost-quorum/a-restore-with-the-chart-2
   intact 3
   prints "" ctl get later
   refuses compacted ctl get later --rev 1000000000

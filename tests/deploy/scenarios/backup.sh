@@ -1,6 +1,6 @@
 # The chart backs up to an S3 server with credentials and a private CA, and restore_backup restores from it.
 if [ ! -e $CHECK/bin/weed ]; then
-  skipped runbook-lost-quorum/with-the-chart-2 "it needs SeaweedFS"
+  skipped runbook-lost-quorum/a-restore-with-the-chart-1 "it needs SeaweedFS"
   return
 fi
 source $CHECK/scripts/control_plane.sh
@@ -46,7 +46,8 @@ timeline() { backup describe --write-out json | jq --exit-status --raw-output 'm
 first=$(timeline) wanted=$SECONDS
 for n in {1..15}; do ctl put tick $n; sleep 1; done
 ctl put later "than that time"
-TIME=$((SECONDS - wanted))s documented runbook-lost-quorum/with-the-chart-2
+: > jobs.log
+TIME=$((SECONDS - wanted))s documented runbook-lost-quorum/a-restore-with-the-chart-1
 intact 3
 prints "" ctl get later
 mapfile -t restored < <(grep ^restored jobs.log)

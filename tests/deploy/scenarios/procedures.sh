@@ -66,7 +66,7 @@ add() {
   documented runbook-lost-quorum/on-hosts-6
   on $1 documented runbook-lost-quorum/on-hosts-7
   again $1 runbook-lost-quorum/on-hosts-7
-  checked runbook-lost-quorum/on-hosts-8 2
+  checked runbook-lost-quorum/on-hosts-8 3
 }
 
 # A busy machine can cause findings, and doctor would wait out the long timeouts for each dead member.
@@ -196,7 +196,7 @@ say "the settings of the backup start no stopped member"
 on m1 documented guide/turn-the-continuous-backup-on-2
 is_stopped m1
 on m2 documented runbook-lost-quorum/on-hosts-3
-IP=10.0.0.2 checked runbook-lost-quorum/on-hosts-5 1
+IP=10.0.0.2 checked runbook-lost-quorum/on-hosts-5 2
 intact m2
 add m1
 add m3

@@ -27,6 +27,7 @@ is_restored() {
 has_run shell Environment=ETCD_DATA_DIR=/srv/shell "ExecStart=/bin/bash -c \"GOMAXPROCS=\$(nproc) $etcd\""
 is_restored
 on m1 etcdutl compare --unit $unit
+shows runbook-lost-quorum/on-hosts-1
 paste_on m1 "$(printed_after 'To do that')"
 prints saved ctl get greeting --print-value-only
 on m1 systemctl stop $unit
