@@ -152,14 +152,15 @@ fn lay_out(checkout: &Checkout, image: &Image, names: &[String], directory: &Pat
     let bin = directory.join("bin");
     fs::create_dir(&bin)?;
     kubernetes_programs::link(checkout, directory)?;
-    fs::hard_link(tools::go_etcd(checkout)?, bin.join("go-etcd"))?;
-    fs::hard_link(tools::go_etcdutl(checkout)?, bin.join("go-etcdutl"))?;
+    // Checkouts may share these through a mount, which no hard link crosses.
+    fs::copy(tools::go_etcd(checkout)?, bin.join("go-etcd"))?;
+    fs::copy(tools::go_etcdutl(checkout)?, bin.join("go-etcdutl"))?;
     let is_selected = |wanted: &str| names.iter().any(|name| name == wanted);
     if ["procedures", "backup", "values"].into_iter().any(is_selected) {
         provide_s3_server(checkout, &bin)?;
     }
     if is_selected("values") {
-        fs::hard_link(tools::steady(checkout)?, bin.join("steady"))?;
+        fs::copy(tools::steady(checkout)?, bin.join("steady"))?;
     }
     if is_selected("endurance") {
         fs::hard_link(kubernetes_programs::prometheus(checkout)?, bin.join("prometheus"))?;
