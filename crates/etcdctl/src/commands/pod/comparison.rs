@@ -15,7 +15,7 @@ pub(super) fn run(args: &ParsedArgs) -> Result {
     let forced = Some(args.text("force")).filter(|name| !name.is_empty());
     for PodCopy { name, data, .. } in &copies {
         if let Some(data) = data.filter(|data| data.revision > 0) {
-            print(&format!("{name} has revision {}\n", data.revision))?;
+            print(format!("{name} has revision {}\n", data.revision))?;
         }
     }
     let full = without_room(&copies, forced.as_deref());
