@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: f16215ec2fcb5086
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 111a63384ea935cc
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: a5aefda99b571b3c
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: c17b8b5b777cf189
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1
@@ -240,7 +240,8 @@ spec:
         severity: warning
     - alert: EtcdFileUnusable
       annotations:
-        description: It cannot use its files for {{ $labels.kind }}. Its log has the reason.
+        description: It cannot use its files for {{ $labels.kind }}. Its log has the
+          reason.
         runbook_url: deploy/manual/troubleshoot.md#a-file-would-stop-the-next-start
         summary: '{{ $labels.instance }} would not start again'
       expr: etcd_member_unusable_files > 0

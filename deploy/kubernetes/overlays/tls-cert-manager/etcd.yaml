@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 503aa3f229cd49dd
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: eda254005232c259
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 6288bdb7e1f3dd06
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 307bc34396d608f0
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
