@@ -49,10 +49,12 @@ await_first() {
 # Withdraws an unfinished recovery, unless its pod has followed it. This needs no quorum.
 call_off_recovery() {
   local removed="POD_UNFINISHED_RECOVERY: null, ETCD_FORCE_NEW_CLUSTER: null"
-  local id finished
+  local id log finished
   id=$(unfinished_recovery) || return
   [ -n "$id" ] || refuse "no recovery is unfinished" || return
-  if follows "$id" &>/dev/null; then
+  log=$(kubectl logs "${id%.*}") ||
+    refuse "${id%.*} may have followed the recovery, since its log cannot be read: start that pod, or recover again" || return
+  if grep -qF "$id" <<<"$log"; then
     refuse "${id%.*} has followed the recovery already: see runbook-lost-quorum.md#an-interrupted-recovery"
     return
   fi
