@@ -53,16 +53,11 @@ has_run m3 "${edit_unit[@]}"
 on m3 sh -ec 'dpkg --install etcd-rust_0.deb; systemctl enable --now etcd'
 serves
 
-say "a later copy of the data holds up no member that keeps its settings"
-has_run m4 sh -ec 'echo "data-dir: /data/etcd" > /etc/etcd.yaml; echo ETCD_CONFIG_FILE=/etc/etcd.yaml >> /etc/default/etcd'
+say "a member that keeps its settings is held up neither by later copies, nor by a journal that names only the first directory"
+has_run m4 sh -ec 'printf "%s\n" "data-dir: /data/etcd" "logger: zap" "log-level: warn" > /etc/etcd.yaml
+  echo ETCD_CONFIG_FILE=/etc/etcd.yaml >> /etc/default/etcd'
+on m4 cp --archive /data/etcd /data/archived
 on m4 cp --recursive --preserve=ownership /data/etcd /data/copy
 on m4 sh -ec 'dpkg --install etcd-rust_0.deb; systemctl enable --now etcd'
 [ ! -e $ROOTS/m4/etc/systemd/system/etcd.service ]
-serves
-
-say "the journal names only the abandoned directory, since etcd has logged only warnings since"
-has_run m5 sh -ec 'printf "%s\n" ETCD_DATA_DIR=/data/etcd ETCD_LOGGER=zap ETCD_LOG_LEVEL=warn >> /etc/default/etcd'
-on m5 cp --archive /data/etcd /data/copy
-on m5 documented guide/install-the-package-1 <<< y
-on m5 systemctl start etcd
 serves

@@ -1,6 +1,6 @@
 //! The order in which requests are served while lists have filled their pool.
 
-use super::calls::{Call, debug_page, enable_auth, everything, fill, log_in};
+use super::calls::{Call, enable_auth, everything, fill, log_in};
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::{PATIENCE, eventually};
@@ -58,10 +58,13 @@ fn the_list_of_one_user_passes_the_many_of_another() {
     let list = Call::grpc(&member.client_url, "KV/Range", &everything());
     let [flood, other] =
         ["flood", "root"].map(|user| list.clone().with_metadata("token", log_in(&member, user)));
+    let root_token = log_in(&member, "root");
     let lists = fill_pool(&member, &runtime, flood);
     let other = runtime.spawn(other.read(usize::MAX));
     eventually("the list of the other user", || {
-        (debug_page(&member).contains(" lists  root\n")).then_some(())
+        let url = format!("{}/debug/memory", member.client_url);
+        let page = http_client::request("GET", &url, &[("Authorization", &root_token)]);
+        page.expect("a page").body.contains(" lists  root\n").then_some(())
     });
     // The next lists of the flood stay unread too, and fill the pool again.
     drop(lists.admitted);
