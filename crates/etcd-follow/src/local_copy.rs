@@ -130,6 +130,7 @@ pub(crate) fn verify_checkpoint(
     revision: i64,
 ) -> Result<(), Error> {
     let storage = Storage::open(directory, StorageOptions::default())?;
+    storage.skip_flush_at_drop();
     let mut batch = Batch::new();
     Replica::load(&storage)?.compact(&mut batch, source.compact_revision.min(revision));
     storage.commit(batch)?;

@@ -65,12 +65,10 @@ impl Error {
         let lower = reason.to_ascii_lowercase();
         if lower.contains("no space left") || lower.contains("disk quota exceeded") {
             Error::NoSpace { path }
-        } else if lower.contains("while lock file") || lower.contains("lock hold by") {
-            if lower.contains("permission denied") {
-                Error::Io { path, reason }
-            } else {
-                Error::InUse { path }
-            }
+        } else if lower.contains("while lock file") && lower.contains("temporarily unavailable")
+            || lower.contains("lock hold by")
+        {
+            Error::InUse { path }
         } else if error.kind() == ErrorKind::Corruption
             || (lower.contains("while pread") || lower.contains("while reading"))
                 && lower.contains("input/output error")

@@ -55,8 +55,8 @@ pub(crate) fn check(storage: &Storage, applied: &Applied) -> Result<(), Error> {
     if changed > saved {
         return Err(Error::Damaged(format!(
             "the state has the changes of the entries up to {changed}, but the position {saved}, so commands would be \
-             applied twice: call Applied::save in each StateMachine::apply, and remove the state's directory, so that \
-             the log is applied anew"
+             applied twice: call Applied::save in each StateMachine::apply, and move the state's directory aside. \
+             Do not delete it: the log can replace it only if it has not been purged"
         )));
     }
     Ok(())

@@ -84,7 +84,7 @@ impl Generations {
         let keep = self.path(number);
         for entry in fs::read_dir(&self.root).into_iter().flatten().flatten() {
             let path = entry.path();
-            if path.is_dir() && path != keep {
+            if path.is_dir() && path != keep && entry.file_name() != SPARE_INODES {
                 let removed = fs::remove_dir_all(&path);
                 tracing::info!(path = %path.display(), ok = removed.is_ok(), "removed old state");
             }

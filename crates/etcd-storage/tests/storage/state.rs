@@ -451,3 +451,14 @@ fn the_journal_and_the_authors_are_not_part_of_the_database_size() {
     drop(storage);
     check(&open());
 }
+
+#[test]
+fn a_start_keeps_the_spare_inodes() {
+    let directory = tempfile::tempdir().expect("a directory");
+    drop(open(directory.path()).expect("a state"));
+    let spares = directory.path().join("spare-inodes");
+    std::fs::create_dir(&spares).expect("a directory");
+    std::fs::write(spares.join("0"), "").expect("a file");
+    open(directory.path()).and_then(|storage| storage.begin_to_write()).expect("a state");
+    assert!(spares.join("0").exists());
+}
