@@ -92,6 +92,11 @@ async fn follow_unfinished(context: &Context, id: &str, role: Role) -> Result<bo
     let answers = match role {
         _ if !pod.needs_answers() => Answers::default(),
         Role::Emptied if !pod.has_advanced => ask_until_leader(context).await,
+        // With peer TLS, the others refuse a new pod until its name resolves, but their metrics ports answer. No
+        // recovered cluster serves without this pod.
+        Role::Forced | Role::Restored if context.peers.ready_voter().await.is_some() => {
+            Answers { earlier: Cluster::HasLeader, ..Answers::default() }
+        }
         _ => ask(context).await,
     };
     // The shell takes a line with the whole id to mean that the volume has followed.
