@@ -55,7 +55,7 @@ spec:
             - name: snapshot
               # etcdctl replaces the file only when the new snapshot is complete.
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/even-days.db]
-              image: etcd-rust:3.7.5-0.1.6
+              image: etcd-rust:3.7.5-0.1.7
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
               securityContext:
@@ -128,7 +128,7 @@ spec:
             - name: snapshot
               # etcdctl replaces the file only when the new snapshot is complete.
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/hourly.db]
-              image: etcd-rust:3.7.5-0.1.6
+              image: etcd-rust:3.7.5-0.1.7
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
               securityContext:
@@ -201,7 +201,7 @@ spec:
             - name: snapshot
               # etcdctl replaces the file only when the new snapshot is complete.
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/odd-days.db]
-              image: etcd-rust:3.7.5-0.1.6
+              image: etcd-rust:3.7.5-0.1.7
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
               securityContext:
@@ -283,7 +283,7 @@ spec:
                 - --initial-cluster-token=$(POD_NAME)
                 - --bump-revision=1000000000
                 - --mark-compacted
-              image: etcd-rust:3.7.5-0.1.6
+              image: etcd-rust:3.7.5-0.1.7
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
               securityContext:

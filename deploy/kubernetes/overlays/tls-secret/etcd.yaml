@@ -298,7 +298,7 @@ spec:
             - --replica-domain=etcd-replica-peers.$(POD_NAMESPACE).svc
             - --
             - /usr/local/bin/etcd
-          image: etcd-rust:3.7.5-0.1.6
+          image: etcd-rust:3.7.5-0.1.7
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
