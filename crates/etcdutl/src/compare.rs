@@ -40,6 +40,8 @@ pub(crate) fn compare(parsed: &ParsedArgs, member: Option<&Settings>) -> Result<
             Err(failure) => failures.push(format!("cannot read {argument}: {}", failure.message)),
         }
     }
+    let is_data = |source: &Source| !matches!(source.kind, Kind::Snapshot | Kind::Backup);
+    let is_on_a_host = member.is_some() || sources.iter().any(is_data);
     let (different, mut pasts) = group(sources);
     for past in &mut pasts {
         failures.extend(sort_and_verify(parsed, past).err());
@@ -56,7 +58,7 @@ pub(crate) fn compare(parsed: &ParsedArgs, member: Option<&Settings>) -> Result<
     if !different.is_empty() {
         text += DIFFERENT_DATA;
     }
-    if member.is_some() && failures.is_empty() {
+    if is_on_a_host && failures.is_empty() {
         text += ONE_HOST;
     }
     match pasts.last().unwrap_or(&different).last() {

@@ -1,8 +1,29 @@
 //! Tests of the commands on a data directory of this project's server.
 
+use std::path::Path;
+
 use etcd_migration::{DataPaths, Defragmentation, EtcdDirectory};
 
 use crate::program::{assert_fails, fixture_dir, restore_two, succeed};
+
+/// Converts the data in `d`, as the server does at its first start.
+fn import(directory: &Path) -> DataPaths {
+    let paths = DataPaths { data_dir: directory.join("d"), wal_dir: None };
+    let found = EtcdDirectory::find(&paths, 1).expect("the data are valid");
+    found.expect("there are data of an etcd").import().expect("the import succeeds");
+    paths
+}
+
+#[test]
+fn a_comparison_of_a_directory_says_to_go_on_with_only_one_host() {
+    let directory = fixture_dir();
+    restore_two(directory.path(), "");
+    import(directory.path());
+    let text = succeed(directory.path(), "compare d");
+    assert!(text.contains("only one host") && text.contains("force-new-cluster"), "{text}");
+    let text = succeed(directory.path(), "compare new.db");
+    assert!(!text.contains("only one host"), "{text}");
+}
 
 #[test]
 fn this_servers_data_are_read_like_those_of_an_etcd() {
@@ -13,10 +34,7 @@ fn this_servers_data_are_read_like_those_of_an_etcd() {
     let keys = || stdout("snapshot status d").split(", ").nth(2).map(str::to_owned);
     let before = (hashes(), keys());
 
-    let data_dir = directory.path().join("d");
-    let paths = DataPaths { data_dir, wal_dir: None };
-    let found = EtcdDirectory::find(&paths, 1).expect("the data are valid");
-    found.expect("there are data of an etcd").import().expect("the import succeeds");
+    let paths = import(directory.path());
     assert_eq!((hashes(), keys()), before);
     stdout("defrag --data-dir d");
     assert_eq!((hashes(), keys()), before);
