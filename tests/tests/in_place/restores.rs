@@ -172,6 +172,30 @@ fn only_one_of_two_survivors_is_forced() {
 }
 
 #[test]
+fn a_restore_warns_of_a_forced_peer_but_not_of_another_cluster() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = pair();
+    cluster.start_all();
+    cluster.members.iter().for_each(save);
+    cluster.members.iter_mut().for_each(Member::kill);
+    let line = format!("{RESTORE} --initial-cluster={}", cluster.initial_cluster());
+    let [first, second] = &mut cluster.members[..] else { unreachable!() };
+    succeed(&mut on(first, "force-new-cluster"));
+    first.start_serving();
+    let printed = paste(second, &line).expect("a restore");
+    let warning = format!("still leads this member's earlier cluster at {}", first.peer_url);
+    assert!(printed.contains(&warning), "{printed}");
+
+    first.kill();
+    serve_alone(first);
+    first.start_serving();
+    let printed = paste(second, &line).expect("a restore");
+    assert!(!printed.contains("still leads"), "{printed}");
+}
+
+#[test]
 fn another_cluster_at_a_former_peers_address_prevents_no_forcing() {
     if !server_is_ours() {
         return;

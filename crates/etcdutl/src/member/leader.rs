@@ -29,20 +29,31 @@ struct Serving {
 }
 
 /// Fails if a cluster other than `restored` has a leader, and lists this member. Each of `clusters` is a list of peer
-/// URLs.
+/// URLs. If the earlier cluster leads without this member, that only gets a warning: a removed member may be restored
+/// for another purpose.
 pub(super) fn ensure_none(
     settings: &Settings,
     clusters: &[Vec<String>],
+    earlier: &Earlier,
     restored: ClusterId,
 ) -> Result<(), Failure> {
-    let is_wanted = move |cluster, lists_own| lists_own && cluster != restored;
-    serving(settings, clusters, is_wanted)?.first().map_or(Ok(()), |it| Err(still_serves(&it.url)))
+    let serving = serving(settings, clusters, move |cluster| cluster != restored)?;
+    if let Some(peer) = serving.iter().find(|it| it.lists_own) {
+        return Err(still_serves(&peer.url));
+    }
+    if let Some(Serving { url, .. }) = serving.iter().find(|it| earlier.is_of(it.cluster)) {
+        print_error(&format!(
+            "a former peer still leads this member's earlier cluster at {url}, and may have later writes. \
+             Stop it before you start this member, or two clusters take writes\n"
+        ));
+    }
+    Ok(())
 }
 
 /// Fails if one of these peers has a leader, and either lists this member or has its cluster id. A forced cluster keeps
 /// that id, and lists nobody else.
 pub(super) fn ensure_none_to_force(settings: &Settings, peers: Vec<String>) -> Result<(), Failure> {
-    let serving = serving(settings, &[peers], |_, _| true)?;
+    let serving = serving(settings, &[peers], |_| true)?;
     if let Some(peer) = serving.iter().find(|it| it.lists_own) {
         return Err(still_serves(&peer.url));
     } else if serving.is_empty() {
@@ -67,7 +78,7 @@ pub(super) fn of_restored(
     members: Vec<String>,
     restored: ClusterId,
 ) -> Result<Option<String>, Failure> {
-    let serving = serving(settings, &[members], move |cluster, _| cluster == restored)?;
+    let serving = serving(settings, &[members], move |cluster| cluster == restored)?;
     Ok(serving.into_iter().next().map(|it| it.url))
 }
 
@@ -85,12 +96,12 @@ fn still_serves(url: &str) -> Failure {
     ))
 }
 
-/// The peers that serve, as far as `is_wanted` takes their cluster id and whether they list this member. A list of
-/// `clusters` that lacks this member's URL is not asked, since this host then has only a copy of its data.
+/// The peers that serve, as far as `is_wanted` takes their cluster id. A list of `clusters` that lacks this member's
+/// URL is not asked, since this host then has only a copy of its data.
 fn serving(
     settings: &Settings,
     clusters: &[Vec<String>],
-    is_wanted: impl Fn(ClusterId, bool) -> bool + Copy + Send + 'static,
+    is_wanted: impl Fn(ClusterId) -> bool + Copy + Send + 'static,
 ) -> Result<Vec<Serving>, Failure> {
     let urls = clusters.iter().filter(|urls| has_own(settings, urls)).flatten();
     let urls = others(settings, urls.cloned().collect());
@@ -111,11 +122,11 @@ async fn if_serving(
     dialer: Dialer,
     url: String,
     own: Vec<String>,
-    is_wanted: impl Fn(ClusterId, bool) -> bool,
+    is_wanted: impl Fn(ClusterId) -> bool,
 ) -> Option<Serving> {
     let (cluster, members) = members_at(&dialer, &url).await?;
     let lists_own = urls_of(&members).iter().any(|it| own.contains(it));
-    if !is_wanted(cluster, lists_own) {
+    if !is_wanted(cluster) {
         return None;
     }
     // This is a linearizable read, also in etcd since 3.5.

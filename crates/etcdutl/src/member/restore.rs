@@ -30,7 +30,7 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
         )));
     }
     let peers = [earlier.peers.clone(), urls_of(stored), urls_of(cluster.members.iter())];
-    leader::ensure_none(&settings, &peers, cluster.id())?;
+    leader::ensure_none(&settings, &peers, &earlier, cluster.id())?;
     if cluster.members.len() > 1 {
         source.share(&cluster)?;
     }
