@@ -58,14 +58,24 @@ impl Peers {
     }
 
     pub(super) async fn health(&self, pod: Pod) -> Health {
-        // A failure of DNS must not make this member seem unwell too.
-        let host = if pod == self.own { "127.0.0.1".to_owned() } else { self.names.host(pod) };
-        match self.dialer.get(&format!("http://{host}:{METRICS_PORT}"), "/readyz", TIMEOUT).await {
+        match self.dialer.get(&self.metrics_url(pod), "/readyz", TIMEOUT).await {
             Ok(response) if response.status().is_success() => Health::Ready,
             Ok(response) if response.body() == NO_DATA => Health::Empty,
             Ok(response) if response.body() == FOREIGN_DATA => Health::Foreign,
             _ => Health::Unready,
         }
+    }
+
+    /// Whether a server runs there, with a leader or without.
+    pub(super) async fn is_live(&self, pod: Pod) -> bool {
+        let response = self.dialer.get(&self.metrics_url(pod), "/livez", TIMEOUT).await;
+        response.is_ok_and(|response| response.status().is_success())
+    }
+
+    fn metrics_url(&self, pod: Pod) -> String {
+        // A failure of DNS must not make this member seem unwell too.
+        let host = if pod == self.own { "127.0.0.1".to_owned() } else { self.names.host(pod) };
+        format!("http://{host}:{METRICS_PORT}")
     }
 
     /// The members as one of them knows them. That needs no quorum, so the list may be old.

@@ -13,9 +13,9 @@ use super::context::Context;
 use super::kubernetes;
 use super::names::Pod;
 use super::progress::INTERVAL;
-use super::rules::recovery::{Answers, Cluster, Role, Step, Unfinished};
+use super::rules::recovery::{Answer, Answers, Cluster, Role, Step, Unfinished};
 use super::rules::start::{FORCE, LIST};
-use super::survey::is_foreign;
+use super::survey::{Health, is_foreign};
 use crate::Result;
 use crate::log::log;
 
@@ -92,14 +92,10 @@ async fn follow_unfinished(context: &Context, id: &str, role: Role) -> Result<bo
     let answers = match role {
         _ if !pod.needs_answers() => Answers::default(),
         Role::Emptied if !pod.has_advanced => ask_until_leader(context).await,
-        // With peer TLS, the others refuse a new pod until its name resolves, but their metrics ports answer. No
-        // recovered cluster serves without this pod.
-        Role::Forced | Role::Restored if context.peers.ready_voter().await.is_some() => {
-            Answers { earlier: Cluster::HasLeader, ..Answers::default() }
-        }
-        _ => ask(context).await,
+        _ => ask(context, role).await,
     };
-    // The shell takes a line with the whole id to mean that the volume has followed.
+    // The shell takes a line with the whole id to mean that the volume has followed. It reads the other two by their
+    // first words.
     let (_, time) = split(id);
     match pod.next(answers) {
         Step::Follow => change_volume(context, id, role).map(|()| true),
@@ -132,7 +128,7 @@ fn change_volume(context: &Context, id: &str, role: Role) -> Result {
 async fn ask_until_leader(context: &Context) -> Answers {
     let start = Instant::now();
     loop {
-        let answers = ask(context).await;
+        let answers = ask(context, Role::Emptied).await;
         let has_leader = answers.earlier.max(answers.recovered) == Cluster::HasLeader;
         if has_leader || start.elapsed() >= LEADER_TIMEOUT {
             return answers;
@@ -141,20 +137,27 @@ async fn ask_until_leader(context: &Context) -> Answers {
     }
 }
 
-async fn ask(context: &Context) -> Answers {
+async fn ask(context: &Context, role: Role) -> Answers {
+    let others = Pod::voters().filter(|pod| *pod != context.own);
+    Answers::new(role, join_all(others.map(|pod| ask_voter(context, pod))).await)
+}
+
+async fn ask_voter(context: &Context, pod: Pod) -> Answer {
     let Context { own, peers, .. } = context;
-    let ask_one = async |pod| {
+    let at_peer_port = async {
         let members = peers.members(pod).await.filter(|members| !is_foreign(members))?;
         let state = if peers.has_leader(pod).await { Cluster::HasLeader } else { Cluster::Runs };
-        Some((members.iter().any(|member| member.pod == Some(*own)), state))
+        Some((state, members.iter().any(|member| member.pod == Some(*own))))
     };
-    let mut answers = Answers::default();
-    let others = Pod::voters().filter(|pod| pod != own);
-    for (lists_own, state) in join_all(others.map(ask_one)).await.into_iter().flatten() {
-        let cluster = if lists_own { &mut answers.earlier } else { &mut answers.recovered };
-        *cluster = state.max(*cluster);
-    }
-    answers
+    let (listed, health, is_live) =
+        tokio::join!(at_peer_port, peers.health(pod), peers.is_live(pod));
+    let (peer_port, lists_this_pod) = listed.unwrap_or_default();
+    let metrics_port = match health {
+        Health::Ready => Cluster::HasLeader,
+        _ if is_live => Cluster::Runs,
+        _ => Cluster::Silent,
+    };
+    Answer { peer_port, lists_this_pod, metrics_port }
 }
 
 fn variable(name: &str) -> Option<String> {

@@ -43,6 +43,16 @@ pub(crate) struct Answers {
     pub(crate) recovered: Cluster,
 }
 
+/// What one other voter answers.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Answer {
+    /// With peer TLS, this port refuses a new pod until its name resolves.
+    pub(crate) peer_port: Cluster,
+    /// Only the peer port tells this.
+    pub(crate) lists_this_pod: bool,
+    pub(crate) metrics_port: Cluster,
+}
+
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Cluster {
     #[default]
@@ -65,6 +75,24 @@ const HAS_LEADER: Step = Step::Skip("the earlier cluster has a leader");
 const HAS_ADVANCED: Step = Step::Skip("this member has run since then");
 /// A restore is ordered while no voter runs.
 const RUNS_AGAIN: Step = Step::Skip("a member of the earlier cluster runs again");
+
+impl Answers {
+    /// Sorts the voters into the two clusters, for a pod with this role.
+    pub(crate) fn new(role: Role, voters: impl IntoIterator<Item = Answer>) -> Answers {
+        let mut answers = Answers::default();
+        for Answer { peer_port, lists_this_pod, metrics_port } in voters {
+            let cluster =
+                if lists_this_pod { &mut answers.earlier } else { &mut answers.recovered };
+            *cluster = peer_port.max(*cluster);
+            // No member of a recovered cluster runs without its first pod. The other pods cannot tell whose metrics
+            // these are, and set nothing aside on silence.
+            if matches!(role, Role::Forced | Role::Restored) {
+                answers.earlier = metrics_port.max(answers.earlier);
+            }
+        }
+        answers
+    }
+}
 
 impl Unfinished {
     /// If not, [`Unfinished::next`] follows whatever the others answer. A forced pod forces anew at each start.
@@ -126,6 +154,26 @@ mod tests {
 
     fn empty(role: Role) -> Unfinished {
         Unfinished { has_data: false, ..untouched(role) }
+    }
+
+    #[test]
+    fn a_voter_that_refuses_a_new_pod_is_not_silent() {
+        for (role, metrics_port, expected) in [
+            (Forced, Silent, "Follow"),
+            (Forced, Runs, "Hold"),
+            (Forced, HasLeader, "Skip"),
+            (Restored, Silent, "Follow"),
+            (Restored, Runs, "Skip"),
+            (Restored, HasLeader, "Skip"),
+            // That may be the first pod, or one of the earlier cluster.
+            (BesideRestored, HasLeader, "Hold"),
+            (BesideForced, HasLeader, "Hold"),
+            (Emptied, HasLeader, "Skip"),
+        ] {
+            let voters = [Answer { metrics_port, ..Answer::default() }, Answer::default()];
+            let step = format!("{:?}", untouched(role).next(Answers::new(role, voters)));
+            assert!(step.starts_with(expected), "{role:?}, {metrics_port:?}: {step}");
+        }
     }
 
     #[test]
