@@ -189,7 +189,7 @@ check_recovery() {
   say "another pod is forced, although crashing pods cannot be compared"
   refuses "etcd-2 cannot be compared" check_pods --force etcd-2
   refuses interrupted eval 'replace_pods() { echo interrupted; false; }; force_new_cluster etcd-2 --accept-loss'
-  documented runbook-lost-quorum/with-the-chart-1
+  force_new_cluster etcd-2 --accept-loss
   say "the survivor restarts without forcing another cluster"
   kubectl delete pod etcd-2
   settled 3

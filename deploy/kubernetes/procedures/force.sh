@@ -1,20 +1,35 @@
 # Makes a cluster of one pod's data, after the quorum is lost.
 
 # force_new_cluster POD [--accept-loss]: once that pod serves, the others set their data aside. A second call goes on
-# where the first was interrupted.
+# where the first was interrupted. Until that pod is forced, each call compares the copies.
 force_new_cluster() {
   local survivor=$1
+  local option=${2-}
   local VIA=$survivor
-  local id others
+  local id others other_voters
   [[ $survivor = "$STATEFULSET"-[0-6] ]] || refuse "$survivor is no voter of the StatefulSet $STATEFULSET" || return
   kubectl get "pod/$survivor" "pvc/data-$survivor" >/dev/null || return
+  retry kubectl wait --for jsonpath='{.status.phase}'=Running "pod/$survivor" --timeout 5s || return
+  # A member that has just started needs a moment. One that stays silent is left to the comparison.
+  WAIT_SECONDS=20 retry metrics "$survivor" 2>/dev/null || true
 
+  other_voters=$(voter_pods | except "$survivor")
   id=$(unfinished_recovery) || return
   if is_forcing && [ "${id%.*}" = "$survivor" ]; then
-    none_serves $(voter_pods | except "$survivor") || refuse "another voter serves, so run call_off_recovery" || return
+    none_serves $other_voters || refuse "another voter serves, so run call_off_recovery" || return
   else
+    id=
+  fi
+
+  if [ -n "$id" ] && follows "$id" &>/dev/null; then
+    echo "$survivor is forced already"
+  elif [ -n "$id" ] && none_runs $other_voters; then
+    # The order stays, since the survivor may follow it at any moment.
+    compare_with "$survivor" "$option" || return
+  else
+    # A member that runs may have served since an earlier order, and would skip that.
     id=$(new_recovery "$survivor")
-    order_force "$id" "${2-}" || return
+    order_force "$id" "$option" || return
   fi
 
   # No other member may run when the survivor restarts.
@@ -36,20 +51,21 @@ order_force() {
   local option=$2
   local survivor=${id%.*}
   local has_quorum="a member is ready or serves, so the cluster has a quorum"
-  local flags=(--force "$survivor")
   local url
-  if [ "$option" = --accept-loss ]; then
-    flags+=(--accept-loss)
-  fi
   url=$(peer_url "$survivor") || return
-  retry kubectl wait --for jsonpath='{.status.phase}'=Running "pod/$survivor" --timeout 5s || return
-  # A member that has just started needs a moment. One that stays silent is left to the comparison.
-  WAIT_SECONDS=20 retry metrics "$survivor" 2>/dev/null || true
-
   none_serves $(voter_pods) || refuse "$has_quorum" || return
-  check_pods "${flags[@]}" || return
+  compare_with "$survivor" "$option" || return
   announce "$id" || return
   # The quorum may have come back during the comparison.
   none_serves $(voter_pods) || refuse "$has_quorum" || return
   set_members "$survivor=$url" ETCD_FORCE_NEW_CLUSTER=true "POD_UNFINISHED_RECOVERY=$id"
+}
+
+# compare_with POD OPTION: fails if another copy may have more writes, unless the option is --accept-loss.
+compare_with() {
+  local flags=(--force "$1")
+  if [ "$2" = --accept-loss ]; then
+    flags+=(--accept-loss)
+  fi
+  check_pods "${flags[@]}"
 }

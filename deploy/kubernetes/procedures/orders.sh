@@ -27,6 +27,20 @@ unfinished_recovery() {
 follows() { kubectl logs "${1%.*}" | grep -F "$1"; }
 skips() { kubectl logs "${1%.*}" | grep -o "skipping the recovery of ${1#*.}[^\"]*"; }
 
+# held_for POD: prints the pod that is being forced, if that order keeps this one from starting.
+held_for() {
+  local pod=$1
+  local id order log
+  is_forcing || return 0
+  id=$(unfinished_recovery) || return
+  order="the recovery of ${id#*.}"
+  # A container that has just restarted has yet to decide.
+  log=$(kubectl logs "$pod"; kubectl logs "$pod" --previous) || true
+  if [[ $log = *"$order is unfinished"* && $log != *"skipping $order"* ]]; then
+    echo "${id%.*}"
+  fi
+}
+
 # has_decided ID
 has_decided() {
   local id=$1

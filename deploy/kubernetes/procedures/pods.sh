@@ -41,6 +41,19 @@ all_serve() {
   done
 }
 
+# runs POD: a member runs there, with a leader or without.
+runs() { [[ $(metrics "$1" 2>/dev/null) = *etcd_raft* ]]; }
+
+# none_runs POD...
+none_runs() {
+  local pod
+  for pod; do
+    if runs "$pod"; then
+      return 1
+    fi
+  done
+}
+
 # none_serves POD...: a member serves without being ready after an alarm, and is ready but refuses etcdctl after a new password.
 none_serves() {
   local conditions pod
@@ -48,7 +61,7 @@ none_serves() {
   [[ $conditions != *True* ]] || return 1
   for pod; do
     # Where no member runs, etcdctl would wait for its timeout.
-    [[ $(metrics "$pod" 2>/dev/null) = *etcd_raft* ]] || continue
+    runs "$pod" || continue
     if serves "$pod" &>/dev/null; then
       return 1
     fi

@@ -1,6 +1,7 @@
 # Gathers the pods' metrics, and lets `etcdctl pod --compare` judge them. That runs in a job, since no pod may run.
 
-# Prints a line for each pod: its name, its node's condition, and some of its metrics. A semicolon separates them.
+# Prints a line for each pod: its name, its node's condition, and some of its metrics or else the pod for which it is
+# held. A semicolon separates them.
 survey_pods() {
   local wanted=(
     -e '^this pod has no data'
@@ -19,7 +20,7 @@ survey_pods() {
     {
       echo "$pod"
       echo "node_ready $(readiness "node/$node" 2>/dev/null)"
-      metrics "$pod" | grep "${wanted[@]}" || true
+      metrics "$pod" | grep "${wanted[@]}" || echo "held_for $(held_for "$pod" 2>/dev/null)"
     } | paste -s -d ';' -
   done
 }

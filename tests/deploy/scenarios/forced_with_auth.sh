@@ -14,6 +14,16 @@ eventually none_is_ready
 
 say "a pod without data is not forced"
 refuses "more writes than etcd-0" force_new_cluster etcd-0
+
+say "an interrupted recovery goes on, although its order keeps the others from being compared again"
+before_the_survivor_ends() {
+  kubectl() {
+    if [[ $* = "delete pod etcd-2 "* ]]; then refuse interrupted; else command kubectl "$@"; fi
+  }
+  "$@"
+}
+refuses interrupted before_the_survivor_ends force_new_cluster etcd-2
+for pod in etcd-0 etcd-1; do eventually logs $pod "another pod is being forced"; done
 documented runbook-lost-quorum/with-the-chart-1
 settled 3
 prints "" cat anonymous

@@ -49,6 +49,14 @@ has_most etcd-0 "$(survey_pods)"
 advice=$(kubectl exec etcd-2 -- etcdctl doctor --metrics-urls http://:2381 || true)
 [[ $advice = *force_new_cluster* && $advice != *systemctl* && $advice != *"has the most"* ]]
 
+say "nor is it by an earlier order, although the member that runs without a leader refuses its certificate"
+set_members "etcd-2=$(peer_url etcd-2)" ETCD_FORCE_NEW_CLUSTER=true POD_UNFINISHED_RECOVERY=etcd-2.stale
+WAIT_SECONDS=120 refuses "has more writes than etcd-2" force_new_cluster etcd-2
+kubectl delete pod etcd-2 --grace-period=1
+eventually logs etcd-2 "another member still runs"
+kubectl delete configmap etcd-members
+eventually metrics etcd-2 > /dev/null
+
 say "nor is any, while a volume is full"
 with_full_volumes() {
   curl() { command curl "$@" | sed 's/^etcd_member_disk_free_bytes .*/etcd_member_disk_free_bytes 1/'; }

@@ -41,8 +41,8 @@ fn refusal(reason: &str) -> Failure {
     Failure::error(format!("changed nothing: {reason}"))
 }
 
-/// Reads a pod's name, `node_ready` with that condition of its node, and the lines from its metrics port. A semicolon
-/// separates them.
+/// Reads a pod's name, `node_ready` with that condition of its node, `held_for` with a pod that is being forced, and
+/// the lines from its metrics port. A semicolon separates them.
 fn parse(names: &Names, text: &str) -> PodCopy {
     let lines = Vec::from_iter(text.split(';'));
     let metrics = Metrics(lines.join("\n"));
@@ -62,6 +62,7 @@ fn parse(names: &Names, text: &str) -> PodCopy {
         name: lines[0].to_owned(),
         is_replica: names.pod_named(lines[0]).is_some_and(|pod| pod.is_replica),
         is_on_dead_node: lines.contains(&"node_ready Unknown"),
+        held_for: lines.iter().find_map(|line| line.strip_prefix("held_for ")).map(str::to_owned),
         data,
     }
 }
@@ -79,7 +80,8 @@ mod tests {
         assert_eq!(revision(member), Some(1_000_000_012));
         assert_eq!(revision(&format!("etcd-0;node_ready True;{}", NO_DATA.trim_end())), Some(0));
         assert_eq!(revision("etcd-0;node_ready True"), None);
-        let silent = parse(&names(), "etcd-replica-1;node_ready Unknown");
+        let silent = parse(&names(), "etcd-replica-1;node_ready Unknown;held_for etcd-2");
         assert!(silent.is_replica && silent.is_on_dead_node);
+        assert_eq!(silent.held_for.as_deref(), Some("etcd-2"));
     }
 }

@@ -18,6 +18,8 @@ pub(crate) struct PodCopy {
     pub(crate) is_replica: bool,
     /// Whether Kubernetes has lost contact with its node.
     pub(crate) is_on_dead_node: bool,
+    /// The pod whose unfinished force keeps this one from starting. Their data were compared for that order.
+    pub(crate) held_for: Option<String>,
     /// `None` if the pod may have data, and does not show them.
     pub(crate) data: Option<Data>,
 }
@@ -50,8 +52,9 @@ pub(crate) fn losses(copies: &[PodCopy], forced: &str) -> Vec<String> {
         return vec![unknown(forced)];
     };
     let mut losses = Vec::new();
-    for PodCopy { name, is_replica, is_on_dead_node, data } in copies {
+    for PodCopy { name, is_replica, is_on_dead_node, held_for, data } in copies {
         match data {
+            None if held_for.as_deref() == Some(forced) => {}
             None if !is_on_dead_node => losses.push(unknown(name)),
             Some(data) if data.completeness() > own.completeness() => {
                 let remark = if *is_replica { ", but is no voter" } else { "" };
@@ -77,12 +80,13 @@ mod tests {
 
     fn pod(name: &str, data: Option<Data>) -> PodCopy {
         let is_replica = name.contains("replica");
-        PodCopy { name: name.to_owned(), is_replica, is_on_dead_node: false, data }
+        PodCopy { name: name.to_owned(), is_replica, is_on_dead_node: false, held_for: None, data }
     }
 
     #[test]
     fn a_pod_is_forced_only_if_no_copy_may_have_more() {
         let on_dead_node = |data| PodCopy { is_on_dead_node: true, ..pod("b", data) };
+        let held = |name: &str, data| PodCopy { held_for: Some(name.to_owned()), ..pod("b", data) };
         let with_backup = |backup_revision| Some(Data { backup_revision, ..at(1, 1) });
         for (other, expected) in [
             (pod("b", Some(at(5, 7))), ""),
@@ -100,6 +104,12 @@ mod tests {
             ),
             (on_dead_node(None), ""),
             (on_dead_node(Some(at(6, 6))), "b (revision 6) has more writes than a"),
+            (held("a", None), ""),
+            (held("a", Some(at(6, 6))), "b (revision 6) has more writes than a"),
+            (
+                held("c", None),
+                "the data of b cannot be compared, so a copy may have more writes than a",
+            ),
             (pod("b", with_backup(5)), ""),
             (pod("b", with_backup(6)), "the continuous backup (revision 6) has more writes than a"),
         ] {
