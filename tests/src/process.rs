@@ -29,13 +29,18 @@ pub fn server_program() -> PathBuf {
     program
 }
 
-/// Returns the path of a program of this project, `target/PROFILE/NAME`. The calling program must
-/// be in `target/PROFILE` or in its `deps` directory.
+/// Returns the path of a program of this project: beside its server in `ETCD_SERVER`, or else
+/// `target/PROFILE/NAME`. The calling program must be in `target/PROFILE` or in its `deps` directory.
 ///
 /// # Panics
 ///
 /// When the file does not exist.
 pub fn built_program(name: &str) -> PathBuf {
+    let server = std::env::var_os("ETCD_SERVER").filter(|_| server_is_ours());
+    let beside = server.map(|server| PathBuf::from(server).with_file_name(name));
+    if let Some(program) = beside.filter(|program| program.is_file()) {
+        return program;
+    }
     let own = std::env::current_exe().expect("a running program has a path");
     let mut directories = own.ancestors().skip(1).filter(|directory| !directory.ends_with("deps"));
     let program = directories.next().expect("programs are in a directory").join(name);

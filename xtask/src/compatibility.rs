@@ -72,6 +72,23 @@ pub(crate) struct Options {
     /// Only compile the release's programs.
     #[arg(long)]
     programs: bool,
+    /// Check only the release of this commit. The program of another workspace belongs to the newest one.
+    #[arg(long, value_parser = release)]
+    commit: Option<String>,
+}
+
+/// Returns the commit among the [`RELEASES`] that begins so.
+pub(crate) fn release(start: &str) -> Result<String> {
+    let found = Vec::from_iter(RELEASES.into_iter().filter(|commit| commit.starts_with(start)));
+    let [commit] = found[..] else {
+        bail!("the releases are {}", RELEASES.map(|commit| &commit[..8]).join(", "));
+    };
+    Ok(commit.to_owned())
+}
+
+/// Returns the given release, or else all.
+pub(crate) fn selected(commit: Option<&str>) -> Vec<&str> {
+    commit.map_or(RELEASES.into(), |commit| vec![commit])
 }
 
 /// Compiles each release's programs against the last commit, and compares the public items.
@@ -79,7 +96,8 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     let worktree = Worktree::new(checkout)?;
     rocksdb::provide(&worktree.checkout)?;
     worktree.add_dependencies()?;
-    for release in RELEASES {
+    let releases = selected(options.commit.as_deref());
+    for release in &releases {
         worktree.take_programs(release)?;
         worktree.add_imports()?;
         say!("Compiling the examples and tests of commit {release:.7}");
@@ -93,11 +111,11 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     }
     let current = worktree.document("HEAD")?;
     restore_names(&current)?;
-    for release in RELEASES.into_iter().rev() {
+    for release in releases.iter().rev() {
         say!("Comparing the public items with those of commit {release:.7}");
         compare_items(checkout, release, &worktree.document(release)?, &current)?;
     }
-    downstream::run(checkout)
+    if releases.last() == RELEASES.last() { downstream::run(checkout) } else { Ok(()) }
 }
 
 /// Compares two directories of rustdoc's JSON.

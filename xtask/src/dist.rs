@@ -22,6 +22,9 @@ use file_tree::FileTree;
 use programs::Programs;
 use release::Release;
 
+/// In the target directory. `--only-programs` fills it with a directory for each architecture.
+pub(crate) const KEPT_PROGRAMS: &str = "dist-programs";
+
 /// Options of `dist`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -32,6 +35,9 @@ pub(crate) struct Options {
     /// Build without profile-guided optimization: in half the time, but the server is slower.
     #[arg(long, conflicts_with = "programs")]
     no_pgo: bool,
+    /// Make no packages, and put the stripped programs into target/dist-programs, for a later `--programs`.
+    #[arg(long, conflicts_with = "programs")]
+    only_programs: bool,
 }
 
 /// Builds and packages the programs. Replaces the previous release only when all is done.
@@ -45,6 +51,11 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     let work = FileTree::create(checkout.target.join("dist-work"))?;
     let builds = directories.iter().map(|directory| Programs::strip(directory, &work));
     let builds = builds.collect::<Result<Vec<_>>>()?;
+    if options.only_programs {
+        let kept = FileTree::create(checkout.target.join(KEPT_PROGRAMS))?;
+        builds.iter().try_for_each(|programs| programs.keep(&kept))?;
+        return fs::remove_dir_all(&work.root).context("removing the intermediate files");
+    }
     let native = builds.iter().find(|programs| programs.target.is_host).context(
         "the version and the man pages come from running the programs: \
          also pass --programs for this machine's architecture",

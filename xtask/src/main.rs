@@ -5,6 +5,7 @@ extern crate xtask_launcher;
 
 mod process_stat;
 mod subprocess;
+mod left_out;
 mod native_config;
 mod cargo;
 mod target;
@@ -28,6 +29,7 @@ mod compatibility;
 mod upgrade;
 mod suites;
 mod readme_check;
+mod release;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -118,7 +120,9 @@ enum Command {
         #[arg(long)]
         server: Option<std::path::PathBuf>,
     },
-    /// Make a release: an archive, a Debian package, an OCI image and a bill of materials.
+    /// Build, check and package a release; it can be stopped and continued. Needs root.
+    Release(release::Options),
+    /// Make the packages: an archive, a Debian package, an OCI image and a bill of materials.
     Dist(dist::Options),
     /// Install and run what `dist` made, the package in a fresh Debian.
     DistCheck(deploy_check::packages::Options),
@@ -133,7 +137,7 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             let _ = writeln!(std::io::stderr(), "error: {error:#}");
-            ExitCode::FAILURE
+            if error.is::<left_out::Unable>() { left_out::UNABLE.into() } else { ExitCode::FAILURE }
         }
     }
 }
@@ -146,6 +150,10 @@ fn run(command: Command) -> Result<()> {
         Command::ClusterKill { member } => cluster::kill(&checkout, &member),
         Command::ClusterRestart { member } => cluster::restart(&checkout, &member),
         Command::ClusterDown => cluster::down(&checkout),
+        Command::Test(options) if options.release => {
+            say!("`test --full --release` is deprecated: use `cargo xtask release`");
+            release::run(&checkout, &release::Options::default())
+        }
         Command::Test(options) => test_all::run(&checkout, &options),
         Command::Tidy => tidy::run(&checkout),
         Command::Codegen(options) => codegen::run(&checkout, &options),
@@ -161,6 +169,7 @@ fn run(command: Command) -> Result<()> {
         Command::Suites(options) => suites::run(&checkout, &options),
         Command::DeployCheck(options) => deploy_check::run(&checkout, &options),
         Command::ManualCheck { server } => deploy_check::run_manual(&checkout, server),
+        Command::Release(options) => release::run(&checkout, &options),
         Command::Dist(options) => dist::run(&checkout, &options),
         Command::DistCheck(options) => deploy_check::packages::run(&checkout, &options),
         Command::ReadmeCheck(debian) => readme_check::run(&checkout, &debian),

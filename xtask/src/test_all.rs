@@ -9,7 +9,7 @@ mod report;
 mod disturbance;
 mod scheduler;
 mod features;
-mod checks;
+pub(crate) mod checks;
 
 use std::env;
 use std::num::NonZeroUsize;
@@ -19,10 +19,11 @@ use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, ensure};
+use clap::builder::PossibleValuesParser;
 
 use crate::checkout::Checkout;
 use crate::timings::Timings;
-use crate::{cargo, rocksdb, subprocess};
+use crate::{cargo, left_out, rocksdb, subprocess};
 use job::Job;
 use plan::Plan;
 use programs::{CLUSTER_TESTS, TestProgram};
@@ -51,9 +52,12 @@ pub(crate) struct Options {
     /// the hosts and routines of `sweep`, `upgrade`, `compatibility`, and the `suites` of Kubernetes and etcd.
     #[arg(long)]
     full: bool,
-    /// Also run all else that a release needs. This takes hours, and needs root.
+    /// Run only this check of the sources, and no tests.
+    #[arg(long, exclusive = true, value_parser = PossibleValuesParser::new(checks::names()))]
+    check: Option<String>,
+    /// Deprecated: with `--full`, the same as `cargo xtask release`.
     #[arg(long, requires = "full", conflicts_with = "suites")]
-    release: bool,
+    pub(crate) release: bool,
 }
 
 impl Options {
@@ -76,6 +80,15 @@ impl Options {
         self.has_whole_tiers() && (self.extended || self.full)
     }
 
+    /// Whether the run needs the test programs of all packages, and not only the cluster tests.
+    fn needs_all_programs(&self) -> bool {
+        let is_package = |suite: &String| {
+            suite.starts_with("xtask")
+                || suite.starts_with("etcd") && !suite.starts_with("etcdctl::")
+        };
+        self.suites.is_empty() || self.suites.iter().any(is_package)
+    }
+
     fn names(&self, test: &str) -> bool {
         self.suites.is_empty() || self.suites.iter().any(|suite| test.starts_with(suite))
     }
@@ -84,21 +97,12 @@ impl Options {
 /// Repeats a run of the random tests.
 const SEED_VARIABLE: &str = "ETCD_TEST_SEED";
 
-/// The commands of xtask that `--release` adds.
-const RELEASE_COMMANDS: [&str; 7] = [
-    "sweep",
-    "parity",
-    "deploy-check --control-plane",
-    "dist",
-    "dist-check",
-    "readme-check --suite=bookworm",
-    "readme-check --suite=trixie",
-];
-
 /// Runs the checks and then the tests, and prints how long each part took.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
-    let is_root = rustix::process::geteuid().is_root();
-    ensure!(is_root || !options.release, "`--release` needs root");
+    if let Some(name) = &options.check {
+        rocksdb::provide(checkout)?;
+        return checks::run_one(checkout, name);
+    }
     let plan = Plan::read(checkout, options.tiers())?;
     if options.suites.is_empty() {
         plan.print_unmet_needs();
@@ -110,28 +114,33 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     Timings::run_and_report(|timings| parts(checkout, options, plan, timings))
 }
 
+/// Returns what this machine lacks for the tests whose names start so.
+pub(crate) fn unmet_need(checkout: &Checkout, name: &str) -> Result<Option<String>> {
+    Ok(Plan::read(checkout, Tier::Base..=Tier::Full)?.unmet_need(name).map(str::to_owned))
+}
+
 fn parts(
     checkout: &Checkout,
     options: &Options,
     mut plan: Plan,
     timings: &mut Timings,
 ) -> Result<()> {
-    let mut jobs = if options.has_checks() { checks::jobs(checkout) } else { Vec::new() };
+    let mut jobs = if options.has_checks() { checks::jobs(checkout)? } else { Vec::new() };
     timings.part("rocksdb", || rocksdb::provide(checkout))?;
     if options.has_checks() || options.quick {
         checks::lints(checkout, timings)?;
     }
     if options.has_checks() && options.full {
-        timings.part("features", || features::check_each(checkout))?;
-        timings.part("crates alone", || features::check_crates_alone(checkout))?;
+        checks::builds(checkout, timings)?;
     }
     let programs = timings.part("build", || build(checkout, options))?;
     let mut tests = Vec::new();
     for program in &programs {
         tests.extend(program.tests()?);
     }
-    if options.has_checks() {
-        let names = tests.iter().map(|test| &test.name).chain(jobs.iter().map(|job| &job.name));
+    if (options.extended || options.full) && options.needs_all_programs() {
+        let checks = checks::of_programs(checkout);
+        let names = tests.iter().map(|test| &test.name).chain(checks.iter().map(|job| &job.name));
         plan.tiers.check_prefixes(&Vec::from_iter(names.map(String::as_str)))?;
     }
     tests.retain(|test| options.names(&test.name));
@@ -169,14 +178,16 @@ fn parts(
     let commands =
         if options.has_checks() && options.full { nightly(&mut plan) } else { Vec::new() };
     let result = timings.part("tests", || run_jobs(checkout, jobs, load));
-    plan.print_left_out();
+    plan.print_left_out()?;
     if let Some(seed) = seed {
         say!("{SEED_VARIABLE}={seed} repeats the random tests of this run");
     }
     result?;
-    ensure!(has_jobs || options.quick, "this machine can run none of these tests");
-    run_commands(checkout, &commands, timings)?;
-    if options.release { check_release(checkout, timings) } else { Ok(()) }
+    ensure!(
+        has_jobs || options.quick,
+        left_out::Unable("this machine can run none of these tests")
+    );
+    run_commands(checkout, &commands, timings)
 }
 
 /// Returns the given seed, or a new one for the full tier. Without one, the tests have fixed seeds.
@@ -186,7 +197,7 @@ fn seed(options: &Options) -> Result<Option<String>> {
 }
 
 /// The commands of xtask that the full tier adds. Those that need root run only where the tests of
-/// torture can.
+/// torture can. `release` has a part for each.
 fn nightly(plan: &mut Plan) -> Vec<&'static str> {
     let mut commands = vec![
         "torture",
@@ -202,12 +213,7 @@ fn nightly(plan: &mut Plan) -> Vec<&'static str> {
 
 /// Builds the test programs that the run can need.
 fn build(checkout: &Checkout, options: &Options) -> Result<Vec<TestProgram>> {
-    let is_package = |suite: &String| {
-        suite.starts_with("xtask") || suite.starts_with("etcd") && !suite.starts_with("etcdctl::")
-    };
-    let needs_all = options.suites.is_empty();
-    let needs_all = needs_all || options.suites.iter().any(is_package);
-    let targets = if needs_all { "--tests" } else { "--test=cluster" };
+    let targets = if options.needs_all_programs() { "--tests" } else { "--test=cluster" };
     let mut programs = TestProgram::build(checkout, targets)?;
     if options.quick {
         let changed = changed_files(&checkout.root)?;
@@ -231,19 +237,6 @@ fn run_jobs(checkout: &Checkout, jobs: Vec<Job>, load: Load) -> Result<()> {
     let failed = outcomes.iter().filter(|outcome| outcome.failure.is_some()).count();
     ensure!(failed == 0, "{failed} of {} tests failed", outcomes.len());
     Ok(())
-}
-
-fn check_release(checkout: &Checkout, timings: &mut Timings) -> Result<()> {
-    timings.part("large models", || {
-        let arguments = ["test", "--profile=trial", "--package=etcd-raft", "--lib", "model"];
-        let variable = ("ETCD_TEST_LARGE_MODELS", "1".into());
-        cargo::run_with(&checkout.root, &arguments, &[variable].into())
-    })?;
-    run_commands(checkout, &RELEASE_COMMANDS, timings)?;
-    timings.part("suites on the build of dist", || {
-        let server = format!("--server={}/release/etcd-server", checkout.target.display());
-        cargo::run(&checkout.root, &["xtask", "suites", &server])
-    })
 }
 
 fn run_commands(

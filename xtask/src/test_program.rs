@@ -41,11 +41,19 @@ pub(crate) fn torture(checkout: &Checkout, arguments: &[String]) -> Result<()> {
     if has(SIMULATION) { Ok(()) } else { run(checkout, "torture", arguments) }
 }
 
-/// Builds both programs and runs the binary `name` with the user's arguments.
+/// Builds both programs and runs the binary `name` with the user's arguments. Without `--release`, a server in
+/// `ETCD_SERVER` takes the place of the built one.
 pub(crate) fn run(checkout: &Checkout, name: &str, arguments: &[String]) -> Result<()> {
     let is_release = arguments.iter().any(|argument| argument == RELEASE);
     let profile = if is_release { Profile::Release } else { Profile::Dev };
-    let server = server_build::run(checkout, profile)?;
+    let server = match std::env::var_os(SERVER) {
+        Some(server) if !is_release => {
+            rocksdb::provide(checkout)?;
+            say!("Testing {}, which {SERVER} names", server.display());
+            std::path::absolute(server)?
+        }
+        _ => server_build::run(checkout, profile)?,
+    };
     // The torture run restores snapshots.
     if name == "torture" || arguments.iter().any(|argument| argument == MIGRATE) {
         cargo::build_program(&checkout.root, "etcdutl")?;

@@ -14,6 +14,9 @@ pub(crate) struct Options {
     /// The server of the earlier release. By default each earlier release is built.
     #[arg(long, value_name = "PATH")]
     from: Option<PathBuf>,
+    /// Build and check only the release of this commit.
+    #[arg(long, conflicts_with = "from", value_parser = compatibility::release)]
+    commit: Option<String>,
 }
 
 /// Checks the upgrade from the given server, or from each earlier release.
@@ -22,7 +25,7 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
         let earlier = path.canonicalize().with_context(|| format!("finding {}", path.display()))?;
         return check(checkout, &earlier);
     }
-    compatibility::RELEASES.into_iter().try_for_each(|commit| {
+    compatibility::selected(options.commit.as_deref()).into_iter().try_for_each(|commit| {
         say!("Upgrading from the release of commit {commit:.7}");
         check(checkout, &compatibility::build_release(checkout, commit)?)
     })

@@ -87,11 +87,10 @@ const GO_COMMANDS: &[&str] = &[
     "deploy-check",
 ];
 
-/// The packages that commands need beside [`BASE`].
+/// The packages that commands need beside [`BASE`]. Each part of `release` is a command of its own.
 const PACKAGES: &[(&str, &[&[Prerequisite]])] = &[
     ("test --extended", &[CLUSTER_TESTS, MANUAL, NODE, &[PYTHON]]),
     ("test --full", &[CLUSTER_TESTS, MANUAL, NODE, SUITES, &[QEMU]]),
-    ("test --full --release", &[DIST, DIST_CHECK]),
     ("parity", &[CLUSTER_TESTS]),
     ("sweep", &[CLUSTER_TESTS, &[NFT]]),
     ("figures", &[CLUSTER_TESTS]),
@@ -187,9 +186,9 @@ mod tests {
 
     #[test]
     fn flags_add_packages_in_any_order_but_a_suite_is_no_command() {
-        assert!(names("test --release --full").contains(&"umoci"));
-        assert!(names("test --release --full").contains(&"jq"));
-        assert!(!names("test --full").contains(&"umoci"));
+        assert!(names("deploy-check --without-image --control-plane").contains(&"jq"));
+        assert!(names("deploy-check --control-plane").contains(&"python3-venv"));
+        assert!(!names("deploy-check").contains(&"jq"));
         assert_eq!(names("test --release"), names("test"));
         assert_eq!(names("test torture"), names("test"));
     }

@@ -9,6 +9,7 @@ use anyhow::{Context, Result};
 use super::clear;
 use super::subprocess::run_checked;
 use crate::checkout::Checkout;
+use crate::left_out::Unable;
 
 /// Packages of conda-forge.
 const HELM: &[&str] = &["kubernetes-helm=4.2.0"];
@@ -69,9 +70,11 @@ fn debian(checkout: &Checkout, name: &str, packages: &[&str]) -> Result<PathBuf>
 
 fn conda(checkout: &Checkout, name: &str, packages: &[&str]) -> Result<PathBuf> {
     fetch_once(checkout, name, packages, |prefix| {
+        run_checked(Command::new("micromamba").arg("--version"))
+            .context(Unable("Kubernetes and Helm need micromamba"))?;
         let mut create = Command::new("micromamba");
         create.args(["create", "--yes", "--channel=conda-forge", "--prefix"]).arg(prefix);
-        run_checked(create.args(packages)).context("Kubernetes and Helm need micromamba")
+        run_checked(create.args(packages))
     })
 }
 

@@ -40,7 +40,8 @@ pub(crate) struct Options {
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     ensure!(rustix::process::geteuid().is_root(), "debootstrap needs root: run this with sudo");
     let dist = checkout.target.join("dist");
-    ensure!(dist.is_dir(), "there is no release yet; `cargo xtask dist` makes one");
+    let has_release = dist.join("SHA256SUMS").is_file();
+    ensure!(has_release, "there is no release yet; `cargo xtask dist` makes one");
     run_checked(Command::new("sha256sum").args(["--check", "SHA256SUMS"]).current_dir(&dist))?;
     let scratch = checkout.target.join("dist-check");
     clear(&scratch)?;

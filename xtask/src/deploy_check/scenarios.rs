@@ -1,7 +1,7 @@
 //! Runs the scenarios of `tests/deploy`, which execute the commands of the manual as they are
 //! written. They are shell scripts because those commands share one shell's variables and jobs.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -14,10 +14,13 @@ use super::{chart, command_blocks, kubernetes_programs, systemd_hosts, tools};
 use crate::checkout::Checkout;
 use crate::compatibility::RELEASES;
 use crate::dist::oci;
+use crate::left_out;
 use crate::timings::Timings;
 
 /// The scenario that needs a release.
 const PACKAGES: &str = "packages";
+/// The file to which scenarios add the name of each block of commands that they cover.
+const COVERED: &str = "covered";
 /// A scenario that sources one of these scripts runs a kubelet.
 const NODE_SCRIPTS: [&str; 2] = ["scripts/control_plane.sh", "scripts/kubeadm_hosts.sh"];
 /// A scenario that sources one of these scripts boots hosts with systemd.
@@ -46,7 +49,7 @@ pub(crate) fn run(
     selected: &[String],
     timings: &mut Timings,
 ) -> Result<()> {
-    let all = names(checkout)?;
+    let all = names(&checkout.root)?;
     for name in selected {
         ensure!(all.contains(name), "there is no scenario {name}, only {all:?}");
     }
@@ -56,7 +59,8 @@ pub(crate) fn run(
     if selected.is_empty() {
         timings.part("chart", || chart::check_output(&deploy, &directory.join("bin/helm")))?;
     }
-    let mut blocks = write_blocks(&deploy, &directory.join("blocks"))?;
+    write_blocks(&deploy, &directory.join("blocks"))?;
+    fs::write(directory.join(COVERED), "")?;
     let probe = run_checked(Command::new("bash").arg(directory.join("scripts/node/probe.sh")));
     let mut has_run_all = selected.is_empty();
     let mut hosts = None;
@@ -69,28 +73,51 @@ pub(crate) fn run(
         }
         match &probe {
             _ if hosts == Some(false) && sources(directory, name, &HOST_SCRIPTS)? => {
-                say!("Left out: {name}");
+                left_out::note(name)?;
                 has_run_all = false;
             }
             Err(reason) if sources(directory, name, &NODE_SCRIPTS)? => {
-                say!("Left out: {name}. This machine cannot run a Kubernetes node: {reason}");
+                left_out::note(&format!(
+                    "{name}. This machine cannot run a Kubernetes node: {reason}"
+                ))?;
                 has_run_all = false;
             }
             _ => timings.part(name, || run_scenario(directory, name))?,
         }
     }
     if has_run_all {
-        for covered in fs::read_to_string(directory.join("covered"))?.lines() {
-            blocks.remove(covered);
-        }
-        ensure!(blocks.is_empty(), "no scenario in tests/deploy covers the commands {blocks:?}");
+        check_coverage(&deploy, &fs::read_to_string(directory.join(COVERED))?)?;
     }
     Ok(())
 }
 
-fn names(checkout: &Checkout) -> Result<Vec<String>> {
+/// Keeps what the scenarios that have run in `directory` have covered.
+pub(super) fn save_coverage(directory: &Path, file: &Path) -> Result<()> {
+    file.parent().map_or(Ok(()), fs::create_dir_all)?;
+    fs::copy(directory.join(COVERED), file).context("saving the coverage")?;
+    Ok(())
+}
+
+/// Checks the files of [`save_coverage`], which have the names of their scenarios.
+pub(super) fn check_saved_coverage(root: &Path, directory: &Path) -> Result<()> {
+    let read = |name: &String| {
+        fs::read_to_string(directory.join(name)).with_context(|| format!("{name} has not run"))
+    };
+    let covered = names(root)?.iter().map(read).collect::<Result<String>>()?;
+    check_coverage(&root.join("deploy"), &covered)
+}
+
+fn check_coverage(deploy: &Path, covered: &str) -> Result<()> {
+    let mut names = Vec::from_iter(blocks(deploy)?.into_keys());
+    names.retain(|name| !covered.lines().any(|line| line == name));
+    ensure!(names.is_empty(), "no scenario in tests/deploy covers the commands {names:?}");
+    Ok(())
+}
+
+/// Returns the scenarios of `deploy-check --control-plane`.
+pub(crate) fn names(root: &Path) -> Result<Vec<String>> {
     let mut names = Vec::new();
-    for entry in fs::read_dir(checkout.root.join("tests/deploy/scenarios"))? {
+    for entry in fs::read_dir(root.join("tests/deploy/scenarios"))? {
         names.extend(entry?.file_name().to_string_lossy().strip_suffix(".sh").map(str::to_owned));
     }
     names.retain(|name| name != PACKAGES);
@@ -197,8 +224,7 @@ fn provide_s3_server(checkout: &Checkout, bin: &Path) -> Result<()> {
     let program = prefix.join("bin/weed");
     if !program.is_file() {
         if run_checked(Command::new("micromamba").arg("--version")).is_err() {
-            say!("Left out: backups to S3. Install micromamba, which fetches SeaweedFS");
-            return Ok(());
+            return left_out::note("backups to S3. Install micromamba, which fetches SeaweedFS");
         }
         let mut install = Command::new("micromamba");
         install.args(["create", "--yes", "--channel=conda-forge", "seaweedfs", "--prefix"]);
@@ -208,21 +234,28 @@ fn provide_s3_server(checkout: &Checkout, bin: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Writes each block to a file `PAGE/HEADING-N`, and returns these names.
-fn write_blocks(deploy: &Path, directory: &Path) -> Result<BTreeSet<String>> {
-    let mut names = BTreeSet::new();
+/// Returns the commands of each block, by its name `PAGE/HEADING-N`.
+fn blocks(deploy: &Path) -> Result<BTreeMap<String, String>> {
+    let mut blocks = BTreeMap::new();
     let manual = deploy.join("manual");
     for entry in fs::read_dir(&manual)? {
         let file = entry?.file_name();
         let Some(page) = file.to_str().and_then(|name| name.strip_suffix(".md")) else { continue };
-        fs::create_dir_all(directory.join(page))?;
         for (block, commands) in command_blocks::extract(&fs::read_to_string(manual.join(&file))?) {
-            let name = format!("{page}/{block}");
-            fs::write(directory.join(&name), commands)?;
-            names.insert(name);
+            blocks.insert(format!("{page}/{block}"), commands);
         }
     }
-    Ok(names)
+    Ok(blocks)
+}
+
+/// Writes each block to a file of its name.
+fn write_blocks(deploy: &Path, directory: &Path) -> Result<()> {
+    for (name, commands) in blocks(deploy)? {
+        let file = directory.join(name);
+        fs::create_dir_all(file.parent().context("a block has no page")?)?;
+        fs::write(file, commands)?;
+    }
+    Ok(())
 }
 
 fn run_scenario(directory: &Path, name: &str) -> Result<()> {
@@ -244,4 +277,30 @@ fn run_scenario(directory: &Path, name: &str) -> Result<()> {
     let status = command.stdin(Stdio::null()).status().context("running setpriv")?;
     ensure!(status.success(), "{status}; the logs are in {}", directory.join(name).display());
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_saved_coverage_needs_each_scenario_and_each_block() {
+        let root = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| {
+            let file = root.path().join(name);
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, text).unwrap();
+        };
+        let check = || check_saved_coverage(root.path(), &root.path().join("saved"));
+        write("deploy/manual/guide.md", "# A\n```sh\none\n```\n```sh\ntwo\n```\n");
+        write("tests/deploy/scenarios/first.sh", "");
+        write("tests/deploy/scenarios/second.sh", "");
+        write("saved/first", "guide/a-1\n");
+        write("saved/removed", "guide/a-2\n");
+        assert_eq!(check().unwrap_err().to_string(), "second has not run");
+        write("saved/second", "");
+        assert!(check().unwrap_err().to_string().ends_with(r#"["guide/a-2"]"#));
+        write("saved/second", "guide/a-2\n");
+        check().unwrap();
+    }
 }

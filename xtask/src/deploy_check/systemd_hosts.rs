@@ -10,6 +10,7 @@ use super::subprocess::run_checked;
 use crate::checkout::Checkout;
 use crate::debootstrap::Debootstrap;
 use crate::dist::debian;
+use crate::left_out;
 
 const PACKAGES: &[&str] = &["systemd", "etcd-server", "etcd-client"];
 
@@ -18,9 +19,9 @@ const PACKAGES: &[&str] = &["systemd", "etcd-server", "etcd-client"];
 pub(super) fn provide(checkout: &Checkout, programs: &Path, directory: &Path) -> Result<bool> {
     let probe = directory.join("scripts/host_probe.sh");
     if let Err(reason) = run_checked(Command::new("bash").arg(probe)) {
-        say!(
-            "Left out: the procedures for hosts. This machine cannot boot one with systemd: {reason}"
-        );
+        left_out::note(&format!(
+            "the procedures for hosts. This machine cannot boot one with systemd: {reason}"
+        ))?;
         return Ok(false);
     }
     let install = |root: &Path| Debootstrap::default().install(root, PACKAGES);

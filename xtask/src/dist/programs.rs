@@ -13,7 +13,7 @@ use super::pgo::{self, Profdata};
 use crate::checkout::Checkout;
 use crate::subprocess::{output, run_checked};
 use crate::target::Target;
-use crate::{cargo, rocksdb};
+use crate::{cargo, left_out, rocksdb};
 
 /// Cargo's packages, each with a binary of its name.
 pub(super) const PACKAGES: [&str; 3] = ["etcd-server", "etcdctl", "etcdutl"];
@@ -62,6 +62,13 @@ impl Programs {
         Ok(Programs { target, architecture, files })
     }
 
+    /// Copies the programs to a directory of `tree` that [`Programs::strip`] accepts.
+    pub(super) fn keep(&self, tree: &FileTree) -> Result<()> {
+        PACKAGES.into_iter().zip(NAMES).try_for_each(|(package, name)| {
+            tree.copy(&self.files.path(name), &format!("{}/{package}", self.architecture))
+        })
+    }
+
     /// Runs a command line such as `etcdctl get --help`, and returns what it prints.
     pub(super) fn output(&self, line: &str) -> Result<String> {
         let mut words = line.split(' ');
@@ -102,7 +109,8 @@ fn build_for_host(checkout: &Checkout, use_pgo: bool) -> Result<PathBuf> {
         return compile(checkout, &host, &[]);
     }
     let Some(profdata) = Profdata::find()? else {
-        say!("No profile-guided optimization: that needs the llvm-profdata of rustc's LLVM");
+        left_out::note("profile-guided optimization. It needs the llvm-profdata of rustc's LLVM")?;
+        ensure!(!left_out::is_recorded(), left_out::Unable("a release has no plain build"));
         return compile(checkout, &host, &[]);
     };
     // Unlike RUSTFLAGS, this adds to the flags of `.cargo/config.toml`.

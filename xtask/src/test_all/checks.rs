@@ -2,70 +2,129 @@
 
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 
 use super::features;
 use super::job::Job;
 use crate::checkout::Checkout;
 use crate::timings::Timings;
-use crate::{cargo, subprocess, tidy};
+use crate::{cargo, left_out, subprocess, tidy};
 
-/// Runs the checks that need no built program, the quickest first.
-pub(super) fn lints(checkout: &Checkout, timings: &mut Timings) -> Result<()> {
-    let root = &checkout.root;
-    timings.part("format", || cargo::run(root, &["fmt", "--all", "--check"]))?;
-    timings.part("tidy", || tidy::run(checkout))?;
-    timings.part("dependencies", || {
-        cargo::check_lock(root)?;
+/// A check's name and its work.
+type Check<T> = (&'static str, fn(&Checkout) -> Result<T>);
+
+/// The checks that run before the tests, the quickest first.
+const LINTS: [Check<()>; 4] = [
+    ("format", |checkout| cargo::run(&checkout.root, &["fmt", "--all", "--check"])),
+    ("tidy", tidy::run),
+    ("dependencies", |checkout| {
+        cargo::check_lock(&checkout.root)?;
         features::check_dev_dependencies(checkout)
-    })?;
-    timings.part("clippy", || {
-        cargo::run(root, &["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"])
-    })
+    }),
+    ("clippy", |checkout| {
+        let clippy = ["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"];
+        cargo::run(&checkout.root, &clippy)
+    }),
+];
+/// The checks of the sources that run beside the tests. One that this machine lacks has no command.
+const BESIDE_TESTS: [Check<Option<Command>>; 5] = [
+    ("actionlint", |checkout| linter(checkout, "actionlint")),
+    ("cargo-deny", |checkout| deny(checkout, &["licenses", "bans", "sources"])),
+    ("advisories", advisories),
+    ("rustdoc", |checkout| {
+        Ok(Some(rustdoc(checkout, &["doc", "--workspace", "--no-deps", "--lib", "--keep-going"])))
+    }),
+    ("doctests", |checkout| {
+        Ok(Some(rustdoc(checkout, &["test", "--workspace", "--doc", "--no-fail-fast"])))
+    }),
+];
+/// The checks that the full tier adds. They compile the workspace again.
+const BUILDS: [Check<()>; 2] =
+    [("features", features::check_each), ("crates-alone", features::check_crates_alone)];
+
+/// Returns the names of all checks that need no built program, the quickest first.
+pub(crate) fn names() -> Vec<&'static str> {
+    [&LINTS.map(|it| it.0)[..], &BESIDE_TESTS.map(|it| it.0), &BUILDS.map(|it| it.0)].concat()
 }
 
-/// Returns the checks that run beside the tests of the extended tier.
-pub(super) fn jobs(checkout: &Checkout) -> Vec<Job> {
+/// Whether the check with this name takes many minutes.
+pub(crate) fn is_slow(name: &str) -> bool {
+    BUILDS.iter().any(|check| check.0 == name)
+}
+
+/// Runs one of the checks of [`names`].
+pub(super) fn run_one(checkout: &Checkout, name: &str) -> Result<()> {
+    if let Some((_, run)) = LINTS.iter().chain(&BUILDS).find(|check| check.0 == name) {
+        return run(checkout);
+    }
+    let (_, command) = BESIDE_TESTS.iter().find(|it| it.0 == name).context("no such check")?;
+    let mut command =
+        command(checkout)?.context(left_out::Unable("this machine cannot run that check"))?;
+    let status = command.status().with_context(|| format!("starting {name}"))?;
+    ensure!(status.success(), "{name} failed: {status}");
+    Ok(())
+}
+
+pub(super) fn lints(checkout: &Checkout, timings: &mut Timings) -> Result<()> {
+    LINTS.iter().try_for_each(|(name, run)| timings.part(name, || run(checkout)))
+}
+
+pub(super) fn builds(checkout: &Checkout, timings: &mut Timings) -> Result<()> {
+    BUILDS.iter().try_for_each(|(name, run)| timings.part(name, || run(checkout)))
+}
+
+/// Returns the checks that run beside the tests of the extended tier, the slowest first.
+pub(super) fn jobs(checkout: &Checkout) -> Result<Vec<Job>> {
+    let mut jobs = of_programs(checkout);
+    for (name, command) in BESIDE_TESTS.iter().rev() {
+        jobs.extend(command(checkout)?.map(|command| Job::check(name, command)));
+    }
+    Ok(jobs)
+}
+
+/// Returns the checks that run the built programs. `release` has parts for their commands.
+pub(super) fn of_programs(checkout: &Checkout) -> Vec<Job> {
     let programs = checkout.target.join("debug");
     let xtask = |name, arguments: &[&str]| {
         let mut command = Command::new(programs.join("xtask"));
         command.args(arguments).arg("--server").arg(programs.join("etcd-server"));
         Job::check(name, command)
     };
-    let cargo = |name, arguments: &[&str]| {
-        let mut command = cargo::command(&checkout.root);
-        command.args(arguments).env("RUSTDOCFLAGS", "--deny=warnings");
-        Job::check(name, command)
-    };
     let mut proto = Command::new(programs.join("xtask-codegen"));
     proto.arg("--check").env("CARGO_MANIFEST_DIR", checkout.root.join("xtask/codegen"));
-    let mut jobs = vec![
-        cargo("doctests", &["test", "--workspace", "--doc", "--no-fail-fast"]),
+    vec![
         xtask("manual-check", &["manual-check"]),
         // Building an image would compile everything again.
         xtask("pods", &["deploy-check", "--without-image", "--control-plane", "--scenario=pods"]),
         xtask("deploy-check", &["deploy-check", "--without-image"]),
         xtask("codegen", &["codegen", "--check"]),
         Job::check("generated code", proto),
-        cargo("rustdoc", &["doc", "--workspace", "--no-deps", "--lib", "--keep-going"]),
-    ];
-    jobs.extend(deny(checkout));
-    jobs.extend(linter(checkout, "actionlint").map(|command| Job::check("actionlint", command)));
-    jobs
+    ]
 }
 
-fn deny(checkout: &Checkout) -> Option<Job> {
-    let mut check = linter(checkout, "cargo-deny")?;
-    check.args(["check", "licenses", "bans", "sources"]);
-    match subprocess::run_checked(linter(checkout, "cargo-deny")?.args(["fetch", "db"])) {
-        Ok(()) => _ = check.arg("advisories"),
-        Err(_) => say!("Left out: security advisories, since their database cannot be fetched"),
+fn rustdoc(checkout: &Checkout, arguments: &[&str]) -> Command {
+    let mut command = cargo::command(&checkout.root);
+    command.args(arguments).env("RUSTDOCFLAGS", "--deny=warnings");
+    command
+}
+
+fn deny(checkout: &Checkout, checks: &[&str]) -> Result<Option<Command>> {
+    let Some(mut deny) = linter(checkout, "cargo-deny")? else { return Ok(None) };
+    deny.arg("check").args(checks);
+    Ok(Some(deny))
+}
+
+fn advisories(checkout: &Checkout) -> Result<Option<Command>> {
+    let Some(mut fetch) = linter(checkout, "cargo-deny")? else { return Ok(None) };
+    if subprocess::run_checked(fetch.args(["fetch", "db"])).is_err() {
+        left_out::note("security advisories, since their database cannot be fetched")?;
+        return Ok(None);
     }
-    Some(Job::check("cargo-deny", check))
+    deny(checkout, &["advisories"])
 }
 
 /// Finds a linter on the search path, or else installs conda-forge's into the target directory.
-fn linter(checkout: &Checkout, name: &str) -> Option<Command> {
+fn linter(checkout: &Checkout, name: &str) -> Result<Option<Command>> {
     let prefix = checkout.target.join("linters").join(name);
     let find = || {
         let runs = |program: &_| subprocess::run_checked(Command::new(program).arg("--version"));
@@ -77,10 +136,10 @@ fn linter(checkout: &Checkout, name: &str) -> Option<Command> {
         subprocess::run_checked(&mut install).ok().and_then(|()| find())
     };
     let Some(program) = find().or_else(install) else {
-        say!("Left out: {name}. Install it, or micromamba, which fetches it");
-        return None;
+        left_out::note(&format!("{name}. Install it, or micromamba, which fetches it"))?;
+        return Ok(None);
     };
     let mut command = Command::new(program);
     command.current_dir(&checkout.root);
-    Some(command)
+    Ok(Some(command))
 }

@@ -14,7 +14,7 @@ use super::namespaces::Namespaces;
 use super::programs::Test;
 use super::tiers::{self, Tier, Tiers};
 use crate::checkout::Checkout;
-use crate::subprocess;
+use crate::{left_out, subprocess};
 
 const NAMESPACES: &str = "namespaces, which `unshare` cannot make here. A container needs --privileged. On Ubuntu, \
     `sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0` allows them until the next boot";
@@ -86,11 +86,15 @@ impl Plan {
 
     /// Whether the machine meets the needs of the test or check with this name.
     pub(super) fn admit_check(&mut self, name: &str) -> bool {
-        let mut unmet = self.unmet.iter().map(|index| &self.tiers.groups[*index]);
-        match unmet.find(|group| group.contains(name)) {
-            Some(group) => self.leave_out(format!("They need {}", group.needs)),
+        match self.unmet_need(name) {
+            Some(need) => self.leave_out(format!("They need {need}")),
             None => true,
         }
+    }
+
+    pub(super) fn unmet_need(&self, name: &str) -> Option<&str> {
+        let mut unmet = self.unmet.iter().map(|index| &self.tiers.groups[*index]);
+        Some(&unmet.find(|group| group.contains(name))?.needs)
     }
 
     fn leave_out(&mut self, reason: String) -> bool {
@@ -106,10 +110,9 @@ impl Plan {
         command
     }
 
-    pub(super) fn print_left_out(&self) {
-        for (reason, count) in &self.left_out {
-            say!("Left out: {count} tests. {reason}");
-        }
+    pub(super) fn print_left_out(&self) -> Result<()> {
+        let mut counts = self.left_out.iter();
+        counts.try_for_each(|(reason, count)| left_out::note(&format!("{count} tests. {reason}")))
     }
 }
 
