@@ -36,6 +36,9 @@ pub(crate) struct Arguments {
     /// The API server of the scenario `kubernetes`.
     #[arg(long, value_name = "PATH", default_value = "kube-apiserver")]
     kube_apiserver: PathBuf,
+    /// The server of an earlier release, from which `life` upgrades. Without it, that step is left out.
+    #[arg(long, value_name = "PATH")]
+    earlier: Option<PathBuf>,
     /// Runs of each scenario on each server. The default is 5, or 1 for opt-in scenarios.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     runs: Option<u16>,
@@ -48,7 +51,7 @@ pub(crate) struct Arguments {
     /// Number of keys in the large store. The stores and histories of `shapes` grow with it.
     #[arg(long, default_value_t = 1_000_000)]
     keys: u64,
-    /// Number of pods that `size` stores.
+    /// Number of pods that `size` and `life` store.
     #[arg(long, default_value_t = 390_000, value_parser = clap::value_parser!(u64).range(10..1_000_000_000))]
     pods: u64,
     /// Size of a pod in bytes.
@@ -189,6 +192,8 @@ impl Arguments {
             kubernetes: self.kubernetes,
             go_client: self.go_client,
             kube_apiserver: self.kube_apiserver.clone(),
+            earlier: self.earlier.clone(),
+            etcd: self.against.clone(),
             scratch: self.scratch.clone(),
             loads: self.load.clone(),
             purpose,

@@ -4,6 +4,7 @@
 pub(crate) mod tonic_connection;
 pub(crate) mod kv_requests;
 pub(crate) mod admin_client;
+pub(crate) mod metrics;
 pub(crate) mod login;
 pub(crate) mod kubernetes_client;
 mod frames;

@@ -1,6 +1,7 @@
 //! A cluster of one server program on loopback, with temporary data directories.
 
 mod delay;
+pub(crate) mod changes;
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -21,10 +22,13 @@ use crate::program::Program;
 use crate::resource_usage::{Usage, resident_bytes};
 use crate::syncs;
 
-const START_TIMEOUT: Duration = Duration::from_secs(600);
+const START_TIMEOUT: Duration = Duration::from_secs(1800);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 const PROXY_TIMEOUT: Duration = Duration::from_secs(30);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
+/// The data directories have settled when their size stays the same for this long.
+const SETTLED_FOR: Duration = Duration::from_secs(5);
+const SETTLE_ROUNDS_MAX: usize = 720;
 
 /// What is counted in the members.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -355,7 +359,19 @@ impl Cluster {
         Ok(self.disk_bytes_of_each()?.into_iter().sum())
     }
 
-    fn processes(&self) -> impl Iterator<Item = u32> {
+    /// Waits until background work no longer changes the size of the data directories, and returns it.
+    pub(crate) async fn settle(&self) -> Result<u64> {
+        for _ in 0..SETTLE_ROUNDS_MAX {
+            let before = self.disk_bytes()?;
+            tokio::time::sleep(SETTLED_FOR).await;
+            if self.disk_bytes()? == before {
+                return Ok(before);
+            }
+        }
+        bail!("the size of the data directory does not settle")
+    }
+
+    pub(crate) fn processes(&self) -> impl Iterator<Item = u32> {
         self.process_of_each().flatten().chain(self.proxy.as_ref().map(Child::id))
     }
 

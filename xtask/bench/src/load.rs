@@ -9,6 +9,8 @@ mod watch_cache;
 pub(crate) mod watchers;
 pub(crate) mod fill;
 pub(crate) mod pods;
+pub(crate) mod large_store;
+pub(crate) mod light;
 pub(crate) mod cluster_traffic;
 pub(crate) mod history;
 pub(crate) mod crowd;

@@ -6,10 +6,10 @@
 mod program;
 mod resource_usage;
 mod machine;
-mod syncs;
 mod copies;
 mod figures;
 mod client;
+mod syncs;
 mod cluster;
 mod api_server;
 mod load;

@@ -23,6 +23,18 @@ impl Program {
             .with_context(|| format!("running {}", self.path.display()))?;
         Ok(server_versions(&String::from_utf8_lossy(&output.stdout)))
     }
+
+    /// Whether it is a build of this project, and not etcd.
+    pub(crate) fn is_this_server(&self) -> Result<bool> {
+        Ok(self.version()?.contains("etcd-server"))
+    }
+
+    /// The etcdctl or etcdutl beside the server. For `etcd-3.7.5` that is `etcdctl-3.7.5`.
+    pub(crate) fn tool(&self, name: &str) -> PathBuf {
+        let server = self.path.file_name().unwrap_or_default().to_string_lossy();
+        self.path
+            .with_file_name(server.replacen("etcd-server", "etcd", 1).replacen("etcd", name, 1))
+    }
 }
 
 /// Extracts the server's versions. etcd also prints its Go version and platform.

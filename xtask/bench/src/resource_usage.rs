@@ -73,10 +73,24 @@ fn cpu_seconds(process: u32, first_field: usize) -> Result<f64> {
 
 /// Bytes of memory that the process has resident.
 pub(crate) fn resident_bytes(process: u32) -> Result<u64> {
+    memory_bytes(process, "VmRSS:")
+}
+
+/// The most that the process had resident since its start, or since [`reset_peak`].
+pub(crate) fn peak_resident_bytes(process: u32) -> Result<u64> {
+    memory_bytes(process, "VmHWM:")
+}
+
+pub(crate) fn reset_peak(process: u32) -> Result<()> {
+    fs::write(format!("/proc/{process}/clear_refs"), "5").context("resetting a peak of memory")
+}
+
+fn memory_bytes(process: u32, field: &str) -> Result<u64> {
     let status = read(process, "status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let line = status.lines().find_map(|line| line.strip_prefix(field));
     let kibibytes = line.and_then(|line| line.split_whitespace().next());
-    let kibibytes: u64 = kibibytes.context("the process status has no VmRSS")?.parse()?;
+    let kibibytes: u64 =
+        kibibytes.with_context(|| format!("the status has no {field}"))?.parse()?;
     Ok(kibibytes << 10)
 }
 

@@ -20,7 +20,7 @@ pub(crate) struct RunConfig {
     pub(crate) value_bytes: usize,
     /// The number of keys in the large store.
     pub(crate) keys: u64,
-    /// The contents of the store in the `size` scenario.
+    /// The contents of the store in `size`. `life` takes only their count.
     pub(crate) pods: Pods,
     /// The sizes of the `large-cluster` scenario.
     pub(crate) nodes: Vec<u64>,
@@ -30,6 +30,10 @@ pub(crate) struct RunConfig {
     pub(crate) go_client: bool,
     /// The program of the `kubernetes` scenario.
     pub(crate) kube_apiserver: PathBuf,
+    /// The server from which `life` upgrades.
+    pub(crate) earlier: Option<PathBuf>,
+    /// The etcd that `life` starts after the rollback.
+    pub(crate) etcd: Option<PathBuf>,
     /// Where members keep their data.
     pub(crate) scratch: PathBuf,
     /// The names of the loads to run. Empty means all.

@@ -8,6 +8,7 @@ mod kubernetes;
 mod lease_keep_alive;
 mod compaction;
 mod size;
+mod life;
 mod sampler;
 pub(crate) mod large_cluster;
 mod shapes;
@@ -69,6 +70,8 @@ pub(crate) enum Scenario {
     LargeCluster,
     /// One member with gigabytes of pods: disk, reads, snapshot, compaction, start. Opt-in.
     Size,
+    /// A large store: new members, snapshots, an upgrade, a backup, restores, the move out and in. Opt-in.
+    Life,
     /// Loads that strain one path: resumed watches, sorted ranges, logins, distance, a restart. Opt-in.
     Shapes,
 }
@@ -94,6 +97,7 @@ impl Scenario {
             Scenario::Kubernetes => kubernetes::run(program, config, progress).await?,
             Scenario::LargeCluster => large_cluster::run(program, config, progress).await?,
             Scenario::Size => size::run(program, config, progress).await?,
+            Scenario::Life => life::run(program, config, progress).await?,
             Scenario::Shapes => shapes::run(program, config).await?.into(),
         })
     }
@@ -108,7 +112,11 @@ impl Scenario {
     pub(crate) fn runs_by_default(self) -> bool {
         !matches!(
             self,
-            Scenario::Kubernetes | Scenario::LargeCluster | Scenario::Size | Scenario::Shapes
+            Scenario::Kubernetes
+                | Scenario::LargeCluster
+                | Scenario::Size
+                | Scenario::Life
+                | Scenario::Shapes
         )
     }
 
@@ -125,6 +133,7 @@ impl Scenario {
             Scenario::Kubernetes => kubernetes::LOADS.to_vec(),
             Scenario::LargeCluster => large_cluster::LOADS.to_vec(),
             Scenario::Size => size::LOADS.to_vec(),
+            Scenario::Life => life::LOADS.to_vec(),
             Scenario::Shapes => shapes::loads(),
             Scenario::EtcdsTool => etcd_benchmark::LOADS.to_vec(),
             Scenario::Idle
@@ -163,6 +172,7 @@ impl Scenario {
             Scenario::Leases | Scenario::Watch | Scenario::ControlPlane => config.load_duration(),
             Scenario::Compaction => fill(config.keys) + config.load_duration() * 2,
             Scenario::Size => fill(config.pods.count) * (8 + 3 * loads),
+            Scenario::Life => fill(config.pods.count) * (30 + 10 * loads),
             Scenario::Shapes => (fill(config.keys / 2) + config.load_duration()) * loads,
         };
         SETUP_TIME + work

@@ -98,6 +98,8 @@ mod tests {
             rate: None,
             value_bytes: 1,
             keys: 1,
+            earlier: None,
+            etcd: None,
             pods: crate::load::pods::Pods { count: 1, bytes: 1 },
             nodes: Vec::new(),
             pods_per_node: 0,

@@ -7,26 +7,18 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use anyhow::{Context, Result};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use anyhow::Result;
 
-const LOG_SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds_count ";
+use crate::client::metrics;
+
+const LOG_SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds_count";
 const SYSCALLS: [&str; 3] = ["fsync", "fdatasync", "msync"];
 
 /// The syncs of the members' logs since their starts, as the members count them.
 pub(crate) async fn of_logs(members: &[SocketAddr]) -> Result<f64> {
     let mut syncs = 0.0;
     for member in members {
-        let mut stream = TcpStream::connect(member).await?;
-        // With HTTP/1.0 the body has no chunks, and ends with the connection.
-        stream
-            .write_all(format!("GET /metrics HTTP/1.0\r\nHost: {member}\r\n\r\n").as_bytes())
-            .await?;
-        let mut metrics = String::new();
-        stream.read_to_string(&mut metrics).await?;
-        let count = metrics.lines().find_map(|line| line.strip_prefix(LOG_SYNCS));
-        syncs += count.context("a member has no metric of syncs")?.trim().parse::<f64>()?;
+        syncs += metrics::read(*member, LOG_SYNCS).await?;
     }
     Ok(syncs)
 }

@@ -4,10 +4,12 @@ use std::net::SocketAddr;
 
 use anyhow::{Context, Result};
 use etcd_proto::etcdserverpb::auth_client::AuthClient;
+use etcd_proto::etcdserverpb::cluster_client::ClusterClient;
 use etcd_proto::etcdserverpb::kv_client::KvClient;
 use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_proto::etcdserverpb::{
-    AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, CompactionRequest, PutRequest,
+    AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, CompactionRequest,
+    HashKvRequest, MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, PutRequest,
     RangeRequest, SnapshotRequest, StatusRequest, StatusResponse,
 };
 use tonic::Code;
@@ -63,6 +65,30 @@ impl AdminClient {
     pub(crate) async fn compact(&self, revision: i64, wait: Wait) -> Result<()> {
         let request = CompactionRequest { revision, physical: wait == Wait::UntilPhysical };
         KvClient::new(self.0.clone()).compact(request).await?;
+        Ok(())
+    }
+
+    /// Lets the member hash all its revisions.
+    pub(crate) async fn hash_kv(&self) -> Result<()> {
+        MaintenanceClient::new(self.0.clone()).hash_kv(HashKvRequest { revision: 0 }).await?;
+        Ok(())
+    }
+
+    /// Returns the id of the new member.
+    pub(crate) async fn add_learner(&self, peer_url: &str) -> Result<u64> {
+        let request = MemberAddRequest { peer_urls: vec![peer_url.to_owned()], is_learner: true };
+        let response = ClusterClient::new(self.0.clone()).member_add(request).await?;
+        Ok(response.into_inner().member.context("the response has no member")?.id)
+    }
+
+    /// Fails until the learner has caught up.
+    pub(crate) async fn promote(&self, id: u64) -> Result<()> {
+        ClusterClient::new(self.0.clone()).member_promote(MemberPromoteRequest { id }).await?;
+        Ok(())
+    }
+
+    pub(crate) async fn remove_member(&self, id: u64) -> Result<()> {
+        ClusterClient::new(self.0.clone()).member_remove(MemberRemoveRequest { id }).await?;
         Ok(())
     }
 

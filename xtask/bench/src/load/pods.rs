@@ -53,7 +53,7 @@ impl Pods {
 }
 
 /// Keys have 52 bytes, and their order is not that of the numbers.
-fn key(pod: u64) -> Bytes {
+pub(super) fn key(pod: u64) -> Bytes {
     let hash = pod.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let (namespace, owner) = (hash >> 54, (hash >> 30) & 0xff_ffff);
     format!("/registry/pods/tenant-{namespace:04}/workload-{owner:06x}-{pod:09}").into()

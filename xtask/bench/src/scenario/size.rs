@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use indicatif::ProgressBar;
 
 use crate::client::admin_client::{AdminClient, Wait};
@@ -28,9 +28,6 @@ pub(crate) const LOADS: [&str; 7] = [
 
 /// After this much the fill waits for compression, so that the disk need not hold all of it plain.
 const SLICE_BYTES: u64 = 5_000_000_000;
-/// The data directory has settled when its size stays the same for this long.
-const SETTLED_FOR: Duration = Duration::from_secs(5);
-const SETTLE_ROUNDS_MAX: usize = 200;
 /// The number of pods that are read often, and for how long before that is measured.
 const HOT_PODS: u64 = 5000;
 const HOT_WARM_UP: Duration = Duration::from_secs(15);
@@ -62,7 +59,7 @@ pub(crate) async fn run(
         run.set_message("compaction");
         config.pods.put(&run.cluster.addresses(), puts..puts + pods / 4).await?;
         puts += pods / 4;
-        settle(&run.cluster).await?;
+        run.cluster.settle().await?;
         let figures = timed(&run.cluster, compact(&admin)).await?;
         run.record("pod compaction", figures);
     }
@@ -95,7 +92,7 @@ async fn fill(run: &mut ScenarioRun<'_>) -> Result<u64> {
         pods.put(&cluster.addresses(), first..pods.count.min(first + slice)).await?;
         seconds += begin.elapsed().as_secs_f64();
         cpu_seconds += (cluster.usage()? - before).cpu_seconds;
-        bytes = settle(cluster).await?;
+        bytes = cluster.settle().await?;
     }
     let mut figures = Figures::default();
     figures.set("seconds", seconds);
@@ -122,7 +119,7 @@ async fn updates(
     for first in (0..10).map(|round| first_put + round * tenth) {
         pods.put(&run.cluster.addresses(), first..first + tenth).await?;
         unsettled = unsettled.max(run.cluster.disk_bytes()?);
-        disk = disk.max(settle(&run.cluster).await?);
+        disk = disk.max(run.cluster.settle().await?);
         size = size.max(admin.status().await?.db_size);
         let begin = Instant::now();
         compact(admin).await?;
@@ -151,16 +148,4 @@ async fn timed(cluster: &Cluster, work: impl Future<Output = Result<()>>) -> Res
     figures.set("CPU s", used.cpu_seconds);
     figures.set("written MiB", used.written_bytes as f64 / MIB);
     Ok(figures)
-}
-
-/// Waits until background work no longer changes the size of the data directory, and returns it.
-async fn settle(cluster: &Cluster) -> Result<u64> {
-    for _ in 0..SETTLE_ROUNDS_MAX {
-        let before = cluster.disk_bytes()?;
-        tokio::time::sleep(SETTLED_FOR).await;
-        if cluster.disk_bytes()? == before {
-            return Ok(before);
-        }
-    }
-    bail!("the size of the data directory does not settle")
 }
