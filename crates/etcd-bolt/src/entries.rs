@@ -50,10 +50,29 @@ impl BoltReader {
             budget: self.pages(),
         }
     }
+
+    /// The entry of a bucket with the greatest key. Reads only the pages on the way to it.
+    ///
+    /// # Errors
+    /// `Io`; `Damaged` if one of those pages is.
+    pub fn last_entry(&self, bucket: &Bucket) -> Result<Option<Entry>, Error> {
+        let mut entries = self.entries(bucket);
+        entries.open_root()?;
+        while let Some((page, _)) = entries.path.pop()
+            && let Some(last) = page.count.checked_sub(1)
+        {
+            match page.kind {
+                Kind::Branch => entries.descend(branch_child(&page, last)?)?,
+                Kind::Leaf | Kind::Meta => return leaf_entry(&page, last).map(Some),
+            }
+        }
+        // The last page is empty, but others may not be.
+        self.entries(bucket).last().transpose()
+    }
 }
 
 impl Entries<'_> {
-    fn advance(&mut self) -> Result<Option<Entry>, Error> {
+    fn open_root(&mut self) -> Result<(), Error> {
         match self.start.take() {
             Some(Root::Page(id)) => self.descend(id)?,
             Some(Root::Inline(bytes, parent_page)) => {
@@ -61,6 +80,11 @@ impl Entries<'_> {
             }
             None => {}
         }
+        Ok(())
+    }
+
+    fn advance(&mut self) -> Result<Option<Entry>, Error> {
+        self.open_root()?;
         while let Some((page, next)) = self.path.last_mut() {
             let at = *next;
             if at == page.count {

@@ -1,6 +1,6 @@
 //! Measures a file, and then writes it.
 
-use std::io::Write;
+use std::io::{Seek, Write};
 
 use crate::meta::Meta;
 use crate::page::PAGE_SIZE;
@@ -49,6 +49,21 @@ impl Layout {
             return Err(Error::Changed.into());
         }
         Ok(())
+    }
+
+    /// Writes the same file in one pass, to a sink that can seek. The meta pages come last.
+    ///
+    /// # Errors
+    /// The errors of `fill` and of [`BoltWriter`]. The output is then invalid.
+    pub fn write_unmeasured<E: From<Error>>(
+        sink: &mut (impl Write + Seek),
+        fill: impl FnOnce(&mut BoltWriter<'_>) -> Result<(), E>,
+    ) -> Result<Layout, E> {
+        sink.write_all(&[0; FIRST_PAGE as usize * PAGE_SIZE]).map_err(Error::from)?;
+        let layout = run(Some(sink), fill)?;
+        sink.rewind().map_err(Error::from)?;
+        layout.write_metas(sink)?;
+        Ok(layout)
     }
 
     pub(crate) fn write_metas(self, sink: &mut dyn Write) -> Result<(), Error> {

@@ -31,6 +31,10 @@ fn write(buckets: &Buckets) -> Vec<u8> {
         .write(&mut bytes, |writer| fill(buckets, writer))
         .expect("writing to a vector cannot fail");
     assert_eq!(bytes.len() as u64, layout.byte_size());
+    let mut in_one_pass = std::io::Cursor::new(Vec::new());
+    let unmeasured = Layout::write_unmeasured(&mut in_one_pass, |writer| fill(buckets, writer));
+    assert_eq!(unmeasured.expect("writing to a vector cannot fail"), layout);
+    assert!(in_one_pass.into_inner() == bytes);
     bytes
 }
 
@@ -154,6 +158,20 @@ fn large() -> Buckets {
 fn a_tree_of_several_levels_is_read_back() {
     let reader = BoltReader::of(file(&write(&large()))).expect("a valid file");
     assert_eq!(read(&reader).expect("a valid file"), large());
+}
+
+#[test]
+fn the_last_entry_is_found_in_buckets_of_any_size() {
+    let mut buckets = large();
+    buckets.insert(b"empty".to_vec(), Pairs::new());
+    buckets.insert(b"inline".to_vec(), [(vec![1], vec![2]), (vec![3], vec![4])].into());
+    let reader = BoltReader::of(file(&write(&buckets))).expect("a valid file");
+    for entry in reader.entries(&reader.root()) {
+        let entry = entry.expect("a valid file");
+        let Content::Bucket(bucket) = entry.content else { panic!("the root has only buckets") };
+        let last = reader.last_entry(&bucket).expect("a valid file").map(|it| it.key.to_vec());
+        assert_eq!(last.as_ref(), buckets[&*entry.key].keys().last());
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use etcd_bolt::{BoltReader, Bucket, Content};
+use etcd_bolt::{BoltReader, Bucket, Content, Entry};
 use etcd_proto::etcdserverpb::AlarmMember;
 use etcd_storage::Table;
 use prost::Message as _;
@@ -120,13 +120,21 @@ impl Database {
 
     /// The keys and values of a bucket in the order of the keys.
     pub(crate) fn pairs<'d>(&'d self, bucket: &Bucket) -> impl Iterator<Item = Pair> + use<'d> {
-        self.reader.entries(bucket).map(|entry| {
-            let entry = entry.map_err(Error::bolt(&self.path))?;
-            match entry.content {
-                Content::Value(value) => Ok((entry.key, value)),
-                Content::Bucket(_) => Err(Error::data(&self.path, "unexpected nested bucket")),
-            }
-        })
+        self.reader.entries(bucket).map(|entry| self.pair(entry))
+    }
+
+    /// The row of a table with the greatest key.
+    pub(crate) fn last_row(&self, table: Table) -> Option<Pair> {
+        let bucket = self.buckets.get(table.name().as_bytes())?;
+        self.reader.last_entry(bucket).transpose().map(|entry| self.pair(entry))
+    }
+
+    fn pair(&self, entry: Result<Entry, etcd_bolt::Error>) -> Pair {
+        let entry = entry.map_err(Error::bolt(&self.path))?;
+        match entry.content {
+            Content::Value(value) => Ok((entry.key, value)),
+            Content::Bucket(_) => Err(Error::data(&self.path, "unexpected nested bucket")),
+        }
     }
 
     /// The rows of a table in key order. A missing bucket counts as empty: etcd may have been

@@ -52,8 +52,8 @@ impl Defragmentation {
         let path = paths.etcd_database();
         let database = Database::open_with_timeout(&path, Lock::Exclusive, lock_timeout)?;
         let bytes = database.byte_size();
-        let rewrite = Rewrite::measure(database, Edits::default())?;
-        let size = DatabaseSize { bytes, bytes_in_use: rewrite.byte_size() };
+        let rewrite = Rewrite::new(database, Edits::default());
+        let size = DatabaseSize { bytes, bytes_in_use: rewrite.measure()? };
         Ok(Defragmentation { path, size, backend: Backend::Etcd(rewrite) })
     }
 
@@ -64,7 +64,7 @@ impl Defragmentation {
     pub fn run(self) -> Result<DatabaseSize, Error> {
         match self.backend {
             Backend::Etcd(rewrite) => {
-                let bytes = rewrite.byte_size();
+                let bytes = self.size.bytes_in_use;
                 replace(rewrite)?;
                 Ok(DatabaseSize { bytes, bytes_in_use: bytes })
             }

@@ -46,10 +46,16 @@ impl Change {
 
 /// Iterates over all changes in a database.
 pub(crate) fn changes(database: &Database) -> impl Iterator<Item = Result<Change, Error>> + '_ {
-    database.rows(Table::Key).map(|row| {
-        let (key, value) = row?;
-        Change::decode(&key, &value).map_err(|reason| Error::data(database.path(), reason))
-    })
+    database.rows(Table::Key).map(|row| change(database, &row?))
+}
+
+/// The last change in a database. It is found without reading the others.
+pub(crate) fn last_change(database: &Database) -> Result<Option<Change>, Error> {
+    database.last_row(Table::Key).map(|row| change(database, &row?)).transpose()
+}
+
+fn change(database: &Database, (key, value): &(Bytes, Bytes)) -> Result<Change, Error> {
+    Change::decode(key, value).map_err(|reason| Error::data(database.path(), reason))
 }
 
 /// The oldest readable revision; `None` if there was no compaction. A scheduled compaction counts

@@ -23,7 +23,7 @@ use crate::export::snapshot_file::save_snapshot;
 use crate::export::v2_members;
 use crate::export::working_copy::WorkingCopy;
 use crate::files::{self, parent, sync};
-use crate::tools::history::{SCHEDULED_COMPACTION, changes, compact_revision, encode_revision};
+use crate::tools::history::{SCHEDULED_COMPACTION, compact_revision, encode_revision, last_change};
 use crate::tools::rewrite::{Edits, Rewrite};
 use crate::{DataPaths, Error, EtcdDirectory, Provenance};
 
@@ -126,8 +126,7 @@ impl SnapshotRestore {
     /// # Errors
     /// The snapshot is corrupt.
     pub fn revision(&self) -> Result<i64, Error> {
-        let last = changes(&self.database).last().transpose()?;
-        let last = last.map_or(0, |change| change.revision.0);
+        let last = last_change(&self.database)?.map_or(0, |change| change.revision.0);
         // The last changes may have been deletions that a compaction removed.
         Ok(last.max(compact_revision(&self.database)?.unwrap_or_default()))
     }
@@ -167,8 +166,7 @@ impl SnapshotRestore {
         let index = member.members.len() as u64;
         edits.put(Table::Meta, CONSISTENT_INDEX, index.to_be_bytes().to_vec());
         edits.put(Table::Meta, TERM, FIRST_TERM.to_be_bytes().to_vec());
-        // This detects a corrupt snapshot before any file is created.
-        let rewrite = Rewrite::measure(self.database, self.edits)?;
+        let rewrite = Rewrite::new(self.database, self.edits);
 
         let mut directories = CreatedDirectories::default();
         directories.create(&paths.data_dir)?;

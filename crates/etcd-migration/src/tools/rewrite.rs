@@ -1,7 +1,4 @@
 //! Copies a database to a new file, with edits.
-//!
-//! A bbolt file is written sequentially, so the source is read twice: once to measure the new file,
-//! and once to write it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -30,12 +27,11 @@ struct BucketEdits {
     pairs: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
 }
 
-/// A measured copy that is ready to be written. The source stays locked until this is dropped.
+/// A copy that is ready to be written. The source stays locked until this is dropped.
 #[derive(Debug)]
 pub(crate) struct Rewrite {
     source: Database,
     edits: Edits,
-    layout: Layout,
 }
 
 /// Distinguishes errors of reading the source from errors of writing the new file.
@@ -70,23 +66,21 @@ impl Edits {
 }
 
 impl Rewrite {
-    /// Reads the whole source to find out how large the new file is.
-    ///
-    /// # Errors
-    /// The source is damaged.
-    pub(crate) fn measure(source: Database, edits: Edits) -> Result<Rewrite, Error> {
-        let layout = Layout::measure(|writer| fill(&source, &edits, writer));
-        let layout = layout.map_err(|error| error.with_path(source.path()))?;
-        Ok(Rewrite { source, edits, layout })
+    pub(crate) fn new(source: Database, edits: Edits) -> Rewrite {
+        Rewrite { source, edits }
     }
 
     pub(crate) fn source(&self) -> &Database {
         &self.source
     }
 
-    /// How large the new file will be.
-    pub(crate) fn byte_size(&self) -> u64 {
-        self.layout.byte_size()
+    /// Reads the whole source to find out how large the new file will be.
+    ///
+    /// # Errors
+    /// The source is damaged.
+    pub(crate) fn measure(&self) -> Result<u64, Error> {
+        let layout = Layout::measure(|writer| fill(&self.source, &self.edits, writer));
+        Ok(layout.map_err(|error| error.with_path(self.source.path()))?.byte_size())
     }
 
     /// Writes the new file, which is open and empty, and syncs it.
@@ -96,7 +90,7 @@ impl Rewrite {
     pub(crate) fn write(&self, path: &Path, file: File) -> Result<(), Error> {
         let mut sink = BufWriter::with_capacity(WRITE_BUFFER_BYTES, file);
         let written =
-            self.layout.write(&mut sink, |writer| fill(&self.source, &self.edits, writer));
+            Layout::write_unmeasured(&mut sink, |writer| fill(&self.source, &self.edits, writer));
         written.map_err(|error| error.with_path(path))?;
         sink.flush().and_then(|()| sink.get_ref().sync_all()).map_err(Error::io(path))
     }

@@ -65,7 +65,7 @@ impl VersionedStorage {
         } else {
             edits.remove(Table::Meta, STORAGE_VERSION);
         }
-        replace(Rewrite::measure(self.database, edits)?)
+        replace(Rewrite::new(self.database, edits))
     }
 }
 
