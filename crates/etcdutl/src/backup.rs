@@ -4,12 +4,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use etcd_backup::{Archive, Moment, Schedule, Target, Timeline, TimelineEnd, TimelineId};
-use etcd_cli::{Failure, Format, ParsedArgs, print_error, shell_word, size, time};
+use etcd_cli::{Failure, Format, ParsedArgs, shell_word, size, time};
 use etcd_follow::{RestoreOptions, RestoreOutput, Restored};
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 
 use crate::past::Past;
+use crate::progress::{self, print_error};
 use crate::report::Recovered;
 use crate::{arguments, follow};
 
@@ -43,6 +44,7 @@ pub(crate) fn verified(
     id: TimelineId,
 ) -> Result<Timeline, Failure> {
     let archive = with_retries(Archive::open(url, key_file).map_err(Failure::bad_arguments)?);
+    progress::end();
     let bar = ProgressBar::no_length();
     let verified = block_on(etcd_backup::verify(&archive, id, |bytes| bar.set_position(bytes)));
     bar.finish_and_clear();
@@ -161,6 +163,7 @@ fn run_restore(parsed: &ParsedArgs, used: i64) -> Result<(Target, Restored), Fai
     options.bumps_beyond_archive = !parsed.is_set("bump-revision");
     options.used_revision = used;
     options.cluster = follow::new_cluster(parsed);
+    progress::end();
     let done = block_on(etcd_follow::restore(&with_retries(open(parsed)?), &options))?;
     Ok((options.target, done))
 }

@@ -8,10 +8,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{env, fs};
 
-use etcd_cli::{Failure, ParsedArgs, print_error};
+use etcd_cli::{Failure, ParsedArgs};
 use etcd_migration::DataPaths;
 
 use self::source::{Kind, Source, data_directories, is_replaced, replaced_directories};
+use crate::progress::print_error;
 use crate::report::Recovered;
 use crate::settings::Settings;
 use crate::{arguments, backup, plan};

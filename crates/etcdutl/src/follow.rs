@@ -2,10 +2,11 @@
 
 use std::io::Write as _;
 
-use etcd_cli::{Failure, ParsedArgs, print_error};
+use etcd_cli::{Failure, ParsedArgs};
 use etcd_follow::{Credentials, CutOverOptions, Error, NewCluster, Options, SourceOptions};
 
 use crate::arguments;
+use crate::progress::print_error;
 
 const HOW_TO_LIFT: &str =
     "To give the move up, delete all new directories, and run `etcdctl alarm disarm` at the source";

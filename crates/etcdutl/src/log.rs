@@ -1,10 +1,11 @@
 //! Writes log lines to stderr in etcd's format.
 
-use std::io::Write as _;
 use std::panic::Location;
 
 use chrono::{Local, SecondsFormat};
 use serde_json::Value;
+
+use crate::progress::print_error;
 
 /// The names of a line's fields, with their values.
 pub(crate) type Fields<'f> = &'f [(&'f str, Value)];
@@ -31,9 +32,7 @@ fn write(level: &str, message: &str, fields: Fields<'_>) {
     let file = caller.file().rsplit('/').next().unwrap_or_default();
     let line = caller.line();
     let fields = if fields.is_empty() { String::new() } else { format!("\t{}", encode(fields)) };
-    // A failed write to stderr cannot be reported anywhere.
-    let _ =
-        writeln!(std::io::stderr(), "{time}\t{level}\tetcdutl/{file}:{line}\t{message}{fields}");
+    print_error(&format!("{time}\t{level}\tetcdutl/{file}:{line}\t{message}{fields}\n"));
 }
 
 /// Encodes fields as JSON with a space after each comma and colon.

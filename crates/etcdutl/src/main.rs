@@ -4,6 +4,7 @@
 
 mod command;
 mod arguments;
+mod progress;
 mod log;
 mod past;
 mod report;
@@ -43,6 +44,7 @@ fn main() -> ExitCode {
         Ok(args) => run(&args),
         Err(arg) => Err(Failure::error(format!("{arg:?} is not UTF-8"))),
     };
+    progress::end();
     let outcome = outcome.and_then(|text| {
         let written = std::io::stdout().write_all(text.as_bytes());
         written.map_err(|error| Failure::error(format!("write /dev/stdout: {error}")))
@@ -57,6 +59,9 @@ fn run(args: &[String]) -> Result<String, Failure> {
         Dispatch::Run(task, parsed) => (task, parsed),
     };
     exit_at_signals(task)?;
+    if !matches!(task, Task::Follow | Task::BackupRun | Task::BackupVerify) {
+        progress::begin();
+    }
     let (parsed, member) = match task {
         Task::Compare | Task::Salvage | Task::Verify => settings::with_copies(task, parsed)?,
         _ => (parsed, None),

@@ -1,8 +1,9 @@
 //! The command `rollback`.
 
-use etcd_cli::{Failure, ParsedArgs, print_error};
+use etcd_cli::{Failure, ParsedArgs};
 use etcd_migration::{DataPaths, EtcdVersion, Inspection, RollbackOptions, RollbackPlan};
 
+use crate::progress::print_error;
 use crate::settings::Settings;
 use crate::{arguments, checksum_alarm, debian};
 

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use etcd_cli::print_error;
 use etcd_membership::{ClusterId, Member, Members};
 use etcd_migration::{DataPaths, known_peers};
 
 use super::peers::{have_same_others, urls_of};
 use crate::compare::source::{Source, replaced_directories};
+use crate::progress::print_error;
 use crate::settings::Settings;
 
 /// Each is read in full. Two are the data of the last restore, and those that it has replaced.

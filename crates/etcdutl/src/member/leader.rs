@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use etcd_cli::{Failure, print_error, shell_word};
+use etcd_cli::{Failure, shell_word};
 use etcd_membership::{ClusterId, Member};
 use etcd_transport::{DialOptions, Dialer, ServerVerification, Tls};
 use serde_json::Value;
@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use super::earlier::Earlier;
 use super::peers::{has_own, others, own_urls, urls_of};
 use crate::backup::block_on;
+use crate::progress::print_error;
 use crate::settings::Settings;
 
 /// A peer that takes longer to list its members counts as down. All are asked at once.

@@ -1,12 +1,13 @@
 //! The members and the token of the cluster that a restore makes.
 
 use chrono::Utc;
-use etcd_cli::{Failure, ParsedArgs, print_error};
+use etcd_cli::{Failure, ParsedArgs};
 use etcd_config::InitialClusterState;
 use etcd_membership::{ClusterId, InitialCluster, Member, Members, cluster_id};
 
 use super::earlier::Earlier;
 use super::peers::{configured_peers, has_own, have_same_others, last_peers, others, own_urls};
+use crate::progress::print_error;
 use crate::settings::Settings;
 
 pub(super) struct NewCluster {

@@ -3,7 +3,7 @@
 //! Without a token, this is the first host: it decides the token, the members, the state and the revision, and prints
 //! them as the command for the other hosts. With a token, the flags alone decide, so all hosts get the same data.
 
-use etcd_cli::{Failure, ParsedArgs, print_error};
+use etcd_cli::{Failure, ParsedArgs};
 
 use super::earlier::Earlier;
 use super::new_cluster::NewCluster;
@@ -11,6 +11,7 @@ use super::peers::{confirm_own_url, urls_of};
 use super::source::RestoreSource;
 use super::{leader, next_steps};
 use crate::compare;
+use crate::progress::print_error;
 use crate::report::Recovered;
 use crate::settings::Settings;
 

@@ -9,3 +9,4 @@ mod invalid_files;
 mod defrag;
 mod server_data_dir;
 mod completion;
+mod progress;
