@@ -1,8 +1,8 @@
 //! Logs where failed logins, invalid tokens and changes of users and roles come from. Only the
 //! member that a client calls knows its address.
 
+use aws_lc_rs::digest::{SHA256, digest};
 use etcd_budget::Client;
-use sha2::{Digest as _, Sha256};
 
 use crate::Error;
 use crate::call::caller::Caller;
@@ -60,7 +60,8 @@ pub(crate) fn wrong_password(caller: &Caller, user: &str) {
 #[cold]
 pub(crate) fn refused_token(caller: &Caller, token: &str, error: &Error) {
     if matches!(error, Error::InvalidAuthToken) {
-        let hash = &Sha256::digest(token)[..FINGERPRINT_BYTES];
+        let hash = digest(&SHA256, token.as_bytes());
+        let hash = &hash.as_ref()[..FINGERPRINT_BYTES];
         let token_fingerprint: String = hash.iter().map(|byte| format!("{byte:02x}")).collect();
         tracing::warn!(token_fingerprint, remote = remote(caller), "invalid auth token");
     }

@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use aws_lc_rs::digest::{Context, SHA256};
 use bytes::{Bytes, BytesMut};
 use etcd_apply::{SnapshotParts, Views};
 use etcd_budget::{Budget, Client, Cost, Pool, Reservation};
@@ -10,7 +11,6 @@ use etcd_metrics::Stopwatch;
 use etcd_proto::etcdserverpb::{ResponseHeader, SnapshotResponse};
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
-use sha2::{Digest as _, Sha256};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
@@ -100,11 +100,11 @@ fn with_digest(parts: mpsc::Receiver<Result<Part, Status>>) -> Messages {
         let (messages, error) = part.map_or_else(|it| (Vec::new(), Some(it)), |it| (it, None));
         stream::iter(messages.into_iter().map(Ok).chain(error.map(Err)))
     });
-    let mut digest = Sha256::new();
+    let mut digest = Context::new(&SHA256);
     Box::pin(messages.map(move |message| {
         let mut message = message?;
         match message.blob.is_empty() {
-            true => message.blob = Bytes::copy_from_slice(&digest.finalize_reset()),
+            true => message.blob = Bytes::copy_from_slice(digest.clone().finish().as_ref()),
             false => digest.update(&message.blob),
         }
         Ok(message)

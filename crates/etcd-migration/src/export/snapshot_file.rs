@@ -4,8 +4,8 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
+use aws_lc_rs::digest::{Context, SHA256};
 use etcd_apply::Views;
-use sha2::{Digest as _, Sha256};
 
 use crate::{Error, files};
 
@@ -18,14 +18,14 @@ pub(crate) fn save_snapshot(views: &Views, scratch: &Path, target: &Path) -> Res
 }
 
 fn write_snapshot(views: &Views, file: &File, path: &Path) -> Result<(), Error> {
-    let mut sink = HashingWriter(BufWriter::new(file), Sha256::new());
+    let mut sink = HashingWriter(BufWriter::new(file), Context::new(&SHA256));
     views.buckets(|it| it.write(it.measure()?, &mut sink)).map_err(Error::state(path))?;
     let HashingWriter(mut sink, hasher) = sink;
-    let written = sink.write_all(&hasher.finalize()).and_then(|()| sink.flush());
+    let written = sink.write_all(hasher.finish().as_ref()).and_then(|()| sink.flush());
     written.and_then(|()| file.sync_all()).map_err(Error::io(path))
 }
 
-struct HashingWriter<W>(W, Sha256);
+struct HashingWriter<W>(W, Context);
 
 impl<W: Write> Write for HashingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek as _, SeekFrom};
 use std::path::Path;
 
-use sha2::{Digest as _, Sha256};
+use aws_lc_rs::digest::{Context, SHA256};
 
 use crate::Error;
 
@@ -47,7 +47,7 @@ fn check(path: &Path) -> io::Result<SnapshotDigest> {
         return Ok(SnapshotDigest::Missing);
     }
     let mut contents = (&mut file).take(size - DIGEST_BYTES as u64);
-    let mut hasher = Sha256::new();
+    let mut hasher = Context::new(&SHA256);
     let mut buffer = vec![0; READ_BUFFER_BYTES];
     loop {
         match contents.read(&mut buffer) {
@@ -57,7 +57,7 @@ fn check(path: &Path) -> io::Result<SnapshotDigest> {
             Err(error) => return Err(error),
         }
     }
-    let found = hasher.finalize().into();
+    let found = hasher.finish().as_ref().try_into().expect("a SHA-256 has 32 bytes");
     let mut expected = [0; DIGEST_BYTES];
     file.seek(SeekFrom::Start(size - DIGEST_BYTES as u64))?;
     file.read_exact(&mut expected)?;

@@ -4,15 +4,16 @@ use std::fs::File;
 use std::io::{BufReader, Read as _};
 use std::path::Path;
 
+use aws_lc_rs::digest::{Context, SHA256};
 use etcd_bolt::{BoltReader, Content};
 use etcd_cli::Failure;
 use etcd_proto::mvccpb::KeyValue;
 use prost::Message as _;
-use sha2::{Digest as _, Sha256};
 
 use crate::Result;
 use crate::past::keys::Keys;
 use crate::past::reader::{Values, detach};
+use crate::terminal::progress_bar;
 
 /// The length of a put's key in the bucket `key`. That of a deletion has one more byte.
 const REVISION_BYTES: usize = 17;
@@ -34,14 +35,16 @@ fn check_hash(file: &File) -> Result {
     if len.is_multiple_of(SECTOR_BYTES) {
         return Ok(());
     }
-    let (mut reader, mut hasher) = (BufReader::with_capacity(1 << 20, file), Sha256::new());
+    let bar = progress_bar(len as u64, "checking the snapshot {wide_bar} {eta} left");
+    let mut reader = BufReader::with_capacity(1 << 20, bar.wrap_read(file));
+    let mut hasher = Context::new(&SHA256);
     let (mut sector, mut hash) = ([0; SECTOR_BYTES], Vec::with_capacity(HASH_BYTES));
     for _ in 0..len / SECTOR_BYTES {
         reader.read_exact(&mut sector)?;
-        hasher.update(sector);
+        hasher.update(&sector);
     }
     reader.read_to_end(&mut hash)?;
-    if hash == hasher.finalize()[..] { Ok(()) } else { Err(Failure::error("its hash is wrong")) }
+    if hash == hasher.finish().as_ref() { Ok(()) } else { Err(Failure::error("its hash is wrong")) }
 }
 
 fn live_keys(file: File, keys: &Keys) -> Result<(i64, Values)> {
@@ -52,9 +55,11 @@ fn live_keys(file: File, keys: &Keys) -> Result<(i64, Values)> {
         return Err(Failure::error("it has no bucket of keys"));
     };
     let (mut revision, mut values) = (1, Values::new());
+    let bar = progress_bar(reader.byte_size(), "reading the snapshot {wide_bar} {eta} left");
     for entry in reader.entries(&bucket) {
         let entry = entry?;
         let Content::Value(record) = entry.content else { continue };
+        bar.inc(record.len() as u64);
         let kv = KeyValue::decode(record)?;
         revision = entry.key.first_chunk().map_or(revision, |main| i64::from_be_bytes(*main));
         if entry.key.len() > REVISION_BYTES {
