@@ -29,13 +29,12 @@ const HASH: &str = "hashkv";
 const SNAPSHOT: &str = "snapshot save";
 const UPGRADE: &str = "upgrade";
 const BACKUP: &str = "backup";
+const MOVE: &str = "move out and in";
 const RESTORE: &str = "snapshot restore";
-const ROLLBACK: &str = "rollback";
-const MOVE_IN: &str = "move in";
 
 /// The steps in their order.
-pub(crate) const LOADS: [&str; 10] =
-    [FRESH_SNAPSHOT, NEW_MEMBER, KILL, HASH, SNAPSHOT, UPGRADE, BACKUP, RESTORE, ROLLBACK, MOVE_IN];
+pub(crate) const LOADS: [&str; 9] =
+    [FRESH_SNAPSHOT, NEW_MEMBER, KILL, HASH, SNAPSHOT, UPGRADE, BACKUP, MOVE, RESTORE];
 
 /// The manual's advice for `--memory-limit`: this much, and for each key its length and [`BYTES_PER_KEY`].
 const BASE_MEMORY_BYTES: u64 = 256 << 20;
@@ -78,11 +77,11 @@ pub(crate) async fn run(
     }
     let backup = if is_ours && config.selects(BACKUP) { Some(life.back_up().await?) } else { None };
     life.run.cluster.shrink().await?;
+    if is_ours && config.selects(MOVE) {
+        life.move_out_and_in().await?;
+    }
     if config.selects(RESTORE) {
         life.restore_snapshot().await?;
-    }
-    if is_ours && (config.selects(ROLLBACK) || config.selects(MOVE_IN)) {
-        life.move_out_and_in().await?;
     }
     if let Some(backup) = backup {
         life.restore_to_time(backup).await?;
@@ -132,7 +131,7 @@ impl Life<'_> {
             self.leader().await?.hash_kv().await?;
             self.record(HASH, step).await?;
         }
-        if config.selects(SNAPSHOT) || config.selects(RESTORE) {
+        if config.selects(SNAPSHOT) {
             self.save(SNAPSHOT).await?;
         }
         Ok(())
@@ -195,11 +194,13 @@ impl Life<'_> {
 
     async fn restore_snapshot(&mut self) -> Result<()> {
         let file = self.snapshot_file();
+        if !file.exists() {
+            self.save("snapshot save for the restore").await?;
+        }
         let mut step = self.restore(words("snapshot restore", [text(&file)])).await?;
         step.pause(|| fs::remove_file(&file))?;
         self.run.cluster.start_members([0], &self.program.path).await?;
-        self.record(RESTORE, step).await?;
-        self.remove_kept_data()
+        self.record(RESTORE, step).await
     }
 
     async fn restore_to_time(&mut self, Backup { url, time, revision }: Backup) -> Result<()> {
@@ -225,17 +226,14 @@ impl Life<'_> {
 
     /// Converts the lone member's data for etcd, starts etcd on them if there is one, and imports them again.
     async fn move_out_and_in(&mut self) -> Result<()> {
-        self.run.set_message(ROLLBACK);
+        self.run.set_message("rollback");
         self.run.cluster.stop_member(0, Signal::TERM)?;
         let mut step = Step::outage();
         let arguments = words("rollback --data-dir", [text(self.run.cluster.data_dir())]);
         step.run(&self.program.tool("etcdutl"), &arguments).await?;
         let figures = step.finish(&self.run.cluster).await?;
-        self.judge(ROLLBACK, figures, 0);
+        self.judge("rollback", figures, 0);
         self.remove_kept_data()?;
-        if !self.run.config.selects(MOVE_IN) {
-            return Ok(());
-        }
         if let Some(etcd) = &self.run.config.etcd {
             self.run.cluster.set_flag("memory-limit", None);
             let step = Step::outage();
@@ -247,10 +245,11 @@ impl Life<'_> {
             let limit = self.memory_limit.map(|bytes| bytes.to_string());
             self.run.cluster.set_flag("memory-limit", limit.as_deref());
         }
-        self.run.set_message(MOVE_IN);
+        self.run.set_message("move in");
         let step = Step::outage();
         self.run.cluster.start_members([0], &self.program.path).await?;
-        self.record(MOVE_IN, step).await
+        self.record("move in", step).await?;
+        self.remove_kept_data()
     }
 
     /// Removes the earlier data that a conversion has kept in the lone member's directory, such as `snap.etcd`.
