@@ -229,7 +229,7 @@ impl Life<'_> {
         self.run.set_message("rollback");
         self.run.cluster.stop_member(0, Signal::TERM)?;
         let mut step = Step::outage();
-        let arguments = words("rollback --data-dir", [text(self.run.cluster.data_dir())]);
+        let arguments = words("rollback --target-version=3.7 --data-dir", [text(self.run.cluster.data_dir())]);
         step.run(&self.program.tool("etcdutl"), &arguments).await?;
         let figures = step.finish(&self.run.cluster).await?;
         self.judge("rollback", figures, 0);
