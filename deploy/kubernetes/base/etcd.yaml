@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 111a63384ea935cc
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 4a026b4a845f79bb
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

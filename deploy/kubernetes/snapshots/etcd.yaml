@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: fd7ce6c2c6cc2581
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 47b00cf2a5cbd826
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: c17b8b5b777cf189
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5e5361684e81a9a2
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 307bc34396d608f0
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5168363c31a67481
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
