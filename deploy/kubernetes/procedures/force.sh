@@ -6,7 +6,7 @@ force_new_cluster() {
   local survivor=$1
   local option=${2-}
   local VIA=$survivor
-  local id others other_voters
+  local id others other_voters survey
   [[ $survivor = "$STATEFULSET"-[0-6] ]] || refuse "$survivor is no voter of the StatefulSet $STATEFULSET" || return
   kubectl get "pod/$survivor" "pvc/data-$survivor" >/dev/null || return
   retry kubectl wait --for jsonpath='{.status.phase}'=Running "pod/$survivor" --timeout 5s || return
@@ -25,7 +25,8 @@ force_new_cluster() {
     echo "$survivor is forced already"
   elif [ -n "$id" ] && none_runs $other_voters; then
     # The order stays, since the survivor may follow it at any moment.
-    compare_with "$survivor" "$option" || return
+    survey=$(survey_pods) || return
+    compare_with "$survivor" "$option" "$survey" || return
   else
     # A member that runs may have served since an earlier order, and would skip that.
     id=$(new_recovery "$survivor")
@@ -51,21 +52,27 @@ order_force() {
   local option=$2
   local survivor=${id%.*}
   local has_quorum="a member is ready or serves, so the cluster has a quorum"
-  local url
+  local url survey compared
   url=$(peer_url "$survivor") || return
   none_serves $(voter_pods) || refuse "$has_quorum" || return
-  compare_with "$survivor" "$option" || return
+  survey=$(survey_pods) || return
+  compare_with "$survivor" "$option" "$survey" || return
+  compared=$(compared_pods "$survey")
   announce "$id" || return
   # The quorum may have come back during the comparison.
   none_serves $(voter_pods) || refuse "$has_quorum" || return
-  set_members "$survivor=$url" ETCD_FORCE_NEW_CLUSTER=true "POD_UNFINISHED_RECOVERY=$id"
+  set_members "$survivor=$url" ETCD_FORCE_NEW_CLUSTER=true "POD_UNFINISHED_RECOVERY=$id" "COMPARED_PODS=$compared"
 }
 
-# compare_with POD OPTION: fails if another copy may have more writes, unless the option is --accept-loss.
+# compare_with POD OPTION SURVEY: fails if another copy may have more writes, unless the option is --accept-loss.
 compare_with() {
   local flags=(--force "$1")
   if [ "$2" = --accept-loss ]; then
     flags+=(--accept-loss)
   fi
-  check_pods "${flags[@]}"
+  check_survey "$3" "${flags[@]}" && return
+  if is_forcing; then
+    echo "A pod that the unfinished recovery holds shows no data. To compare it, run call_off_recovery, delete that pod, and force again." >&2
+  fi
+  return 1
 }

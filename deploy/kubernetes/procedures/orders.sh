@@ -27,11 +27,13 @@ unfinished_recovery() {
 follows() { kubectl logs "${1%.*}" | grep -F "$1"; }
 skips() { kubectl logs "${1%.*}" | grep -o "skipping the recovery of ${1#*.}[^\"]*"; }
 
-# held_for POD: prints the pod that is being forced, if that order keeps this one from starting.
+# held_for POD: prints the pod that is being forced, if this one was compared for that order, and is kept from starting by it.
 held_for() {
   local pod=$1
-  local id order log
+  local compared id order log
   is_forcing || return 0
+  compared=$(recorded '{.data.COMPARED_PODS}') || return
+  [[ " $compared " = *" $pod "* ]] || return 0
   id=$(unfinished_recovery) || return
   order="the recovery of ${id#*.}"
   # A container that has just restarted has yet to decide.

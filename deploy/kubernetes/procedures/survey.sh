@@ -25,6 +25,14 @@ survey_pods() {
   done
 }
 
+# compared_pods SURVEY: prints the names of its pods, except those that a comparison passes over because their node is dead.
+compared_pods() {
+  local line
+  while read -r line; do
+    [[ $line = *";node_ready Unknown;held_for"* ]] || printf '%s ' "${line%%;*}"
+  done <<<"$1"
+}
+
 # check_pods [--force POD [--accept-loss]]: fails unless the image can follow a recovery, and each pod has room for
 # it. With --force, no other copy may have more writes.
 check_pods() {
