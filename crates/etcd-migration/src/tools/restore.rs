@@ -121,10 +121,18 @@ impl SnapshotRestore {
         }
     }
 
-    /// The last revision of the snapshot.
+    /// Reads all keys, as [`SnapshotRestore::write`] would.
     ///
     /// # Errors
     /// The snapshot is corrupt.
+    pub fn verify(&self) -> Result<(), Error> {
+        self.database.rows(Table::Key).try_for_each(|row| row.map(drop))
+    }
+
+    /// The last revision of the snapshot.
+    ///
+    /// # Errors
+    /// The pages that lead to it are corrupt.
     pub fn revision(&self) -> Result<i64, Error> {
         let last = last_change(&self.database)?.map_or(0, |change| change.revision.0);
         // The last changes may have been deletions that a compaction removed.

@@ -97,6 +97,7 @@ impl Source {
     /// A snapshot, or the database in a directory of etcd.
     pub(crate) fn database(path: &Path, lock_timeout: Option<Duration>) -> Result<Source, Failure> {
         let snapshot = SnapshotRestore::open(path, lock_timeout)?;
+        snapshot.verify()?;
         let (revision, provenance) = (snapshot.revision()?, snapshot.provenance());
         Ok(Source {
             revision,

@@ -1,8 +1,12 @@
 //! Tests that corrupt or locked files are rejected with their path, and that nothing is written.
 
 use std::fs::{self, File};
+use std::io::Cursor;
 
-use crate::program::{assert_fails, fixture_dir, restore_two};
+use etcd_bolt::{Layout, PAGE_SIZE};
+use sha2::{Digest as _, Sha256};
+
+use crate::program::{assert_fails, etcdutl, fixture_dir, restore_two};
 
 #[test]
 fn a_damaged_snapshot_is_not_restored_and_leaves_nothing() {
@@ -58,4 +62,32 @@ fn a_database_that_a_member_uses_is_left_alone() {
     }
     assert_eq!(fs::read(&database).expect("it can be read"), before);
     assert!(!directory.path().join("new").exists());
+}
+
+/// etcd gives a right digest to the snapshot of a damaged database.
+#[test]
+fn a_damaged_page_under_a_right_digest_is_neither_advised_nor_restored() {
+    let mut bytes = Cursor::new(Vec::new());
+    Layout::write_unmeasured(&mut bytes, |writer| {
+        writer.bucket(b"key")?;
+        (2..1000_u64).try_for_each(|main| {
+            writer.pair(&[&main.to_be_bytes()[..], b"_", &[0; 8]].concat(), b"\x0a\x01k")
+        })
+    })
+    .expect("the keys are in order");
+    let mut bytes = bytes.into_inner();
+    bytes[3 * PAGE_SIZE..4 * PAGE_SIZE].fill(0);
+    bytes.extend(Sha256::digest(&bytes));
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    fs::write(directory.path().join("gap.db"), bytes).expect("the write succeeds");
+
+    let compared = etcdutl(directory.path(), "compare gap.db");
+    assert!(!compared.status.success());
+    assert!(String::from_utf8_lossy(&compared.stderr).contains("gap.db: page 3 is damaged"));
+    assert_fails(
+        directory.path(),
+        "snapshot restore gap.db --data-dir d",
+        "gap.db: page 3 is damaged",
+    );
+    assert!(!directory.path().join("d").exists());
 }
