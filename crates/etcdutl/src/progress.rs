@@ -2,17 +2,18 @@
 //!
 //! The kernel counts both, so no command has to report them.
 
-use std::io::{self, IsTerminal as _};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
-use std::{fs, thread};
+use std::{fs, io, thread};
 
-use etcd_cli::size;
 use indicatif::{FormattedDuration, ProgressBar};
+use rustix::process::getpgrp;
+use rustix::termios::tcgetpgrp;
 
 /// A shorter command shows nothing.
 const DELAY: Duration = Duration::from_secs(2);
-const INTERVAL: Duration = Duration::from_millis(250);
+const INTERVAL: Duration = Duration::from_secs(1);
+const MB: u64 = 1_000_000;
 
 enum Line {
     Due,
@@ -22,9 +23,9 @@ enum Line {
 
 static LINE: Mutex<Line> = Mutex::new(Line::Due);
 
-/// Shows the line on stderr until [`end`], if that is a terminal.
+/// Shows the line on stderr until [`end`], if that is a terminal and the process is in its foreground.
 pub(crate) fn begin() {
-    if io::stderr().is_terminal() {
+    if tcgetpgrp(io::stderr()) == Ok(getpgrp()) {
         let begin = Instant::now();
         // The command works without the line too.
         let _ = thread::Builder::new().spawn(move || {
@@ -58,8 +59,9 @@ fn show(elapsed: Duration) -> bool {
         *line = Line::Shown(ProgressBar::new_spinner());
     }
     let Line::Shown(bar) = &*line else { return false };
+    // Smaller units would show this thread's own reads and writes as progress.
     let bytes = transferred()
-        .map(|(read, written)| format!(", {} read, {} written", size(read), size(written)));
+        .map(|(read, written)| format!(", {} MB read, {} MB written", read / MB, written / MB));
     bar.set_message(format!("{}{}", FormattedDuration(elapsed), bytes.unwrap_or_default()));
     bar.tick();
     true
