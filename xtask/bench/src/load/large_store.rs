@@ -41,7 +41,7 @@ impl LargeStore {
         self.pods + self.events()
     }
 
-    fn events(self) -> u64 {
+    pub(crate) fn events(self) -> u64 {
         self.pods * EVENTS_PER_POD
     }
 

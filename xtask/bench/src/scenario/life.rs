@@ -36,9 +36,10 @@ const RESTORE: &str = "snapshot restore";
 pub(crate) const LOADS: [&str; 9] =
     [FRESH_SNAPSHOT, NEW_MEMBER, KILL, HASH, SNAPSHOT, UPGRADE, BACKUP, MOVE, RESTORE];
 
-/// The manual's advice for `--memory-limit`: this much, and for each key its length and [`BYTES_PER_KEY`].
+/// The manual's advice for `--memory-limit` is the sum of these. Each row of a key also counts its length.
 const BASE_MEMORY_BYTES: u64 = 256 << 20;
 const BYTES_PER_KEY: u64 = 100;
+const BYTES_PER_LEASED_KEY: u64 = 50;
 
 struct Life<'s> {
     run: ScenarioRun<'s>,
@@ -65,7 +66,9 @@ pub(crate) async fn run(
 ) -> Result<Outcome> {
     let store = LargeStore { pods: config.pods.count };
     let is_ours = program.is_this_server()?;
-    let advised = BASE_MEMORY_BYTES + store.keys() * (LargeStore::KEY_BYTES + BYTES_PER_KEY);
+    let advised = BASE_MEMORY_BYTES
+        + store.keys() * (LargeStore::KEY_BYTES + BYTES_PER_KEY)
+        + store.events() * (LargeStore::KEY_BYTES + BYTES_PER_LEASED_KEY);
     let run = ScenarioRun::start(program, 1, config, progress).await?.with_logged_figures();
     let memory_limit = is_ours.then_some(advised);
     let mut life = Life { run, program, store, memory_limit, broken: Vec::new() };
@@ -229,7 +232,8 @@ impl Life<'_> {
         self.run.set_message("rollback");
         self.run.cluster.stop_member(0, Signal::TERM)?;
         let mut step = Step::outage();
-        let arguments = words("rollback --target-version=3.7 --data-dir", [text(self.run.cluster.data_dir())]);
+        let arguments =
+            words("rollback --target-version=3.7 --data-dir", [text(self.run.cluster.data_dir())]);
         step.run(&self.program.tool("etcdutl"), &arguments).await?;
         let figures = step.finish(&self.run.cluster).await?;
         self.judge("rollback", figures, 0);
