@@ -20,8 +20,8 @@ use etcd_tests::sweep::{self, Cell, Counts};
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask sweep")]
 struct Arguments {
-    /// Run only the rows whose names contain this text. Those of slow clusters begin with "slow:", those of routines
-    /// with "routine", and those of hosts with "host:".
+    /// Run only the rows whose names contain this text. Those of routines begin with "routine", and those of hosts
+    /// with "host:". The text "slow:" selects all slow clusters.
     #[arg(long, default_value = "")]
     only: String,
     /// The clusters that run at the same time. They mostly wait.
@@ -47,7 +47,7 @@ fn main() -> Result<()> {
 
 /// Returns for each point whether this server is worse.
 fn slow_clusters(arguments: &Arguments) -> Result<Vec<bool>> {
-    let is_selected = |name: &str| format!("slow: {name}").contains(&arguments.only);
+    let is_selected = |name: &str| arguments.only == "slow:" || name.contains(&arguments.only);
     let rows = sweep::rows().into_iter().filter(|row| is_selected(&row.name));
     let points = rows.flat_map(|row| row.points.into_iter().map(move |it| (row.name.clone(), it)));
     let (etcd, heading) = (Release::V3_7.server(), "puts / failed calls / elections");
