@@ -6,6 +6,7 @@ pub(crate) mod stream;
 pub(crate) mod config;
 mod diagnosis;
 mod balancer;
+pub(crate) mod member_urls;
 pub(crate) mod metrics;
 pub(crate) mod metrics_urls;
 pub(crate) mod watcher;

@@ -16,6 +16,7 @@ use crate::arguments::{exactly, peer_urls};
 use crate::client::Client;
 use crate::client::config::Config;
 use crate::client::error::Error;
+use crate::client::member_urls::without_shared;
 use crate::settings::connect;
 use crate::terminal::print;
 
@@ -97,7 +98,7 @@ impl Replacement {
     /// Tries the next step, and returns a line about it. `None` at the end.
     async fn step(&mut self) -> Result<Option<String>> {
         let members = match self.client.timed().call(LIST).await {
-            Ok(list) => list.members,
+            Ok(list) => without_shared(list.members),
             Err(error) => return waiting(error).map(Some),
         };
         let voters: Vec<_> = members.iter().filter(|member| !member.is_learner).collect();

@@ -16,6 +16,7 @@ use super::unlisted;
 use crate::Result;
 use crate::client::Client;
 use crate::client::config::{Config, Credentials};
+use crate::client::member_urls::without_shared;
 use crate::client::metrics_urls::MetricsUrls;
 
 pub(super) struct Survey {
@@ -272,7 +273,9 @@ async fn list_twice(client: &Client) -> Result<(pb::MemberListResponse, bool)> {
     let urls = local.members.iter().flat_map(|it| &it.client_urls).chain(endpoints).collect();
     // The first list may come from a member that is cut off.
     let confirmed = list(client, urls, CONFIRMED, local.header.map(|it| it.cluster_id)).await;
-    Ok(confirmed.map_or((local, false), |current| (current, true)))
+    let (mut list, is_confirmed) = confirmed.map_or((local, false), |current| (current, true));
+    list.members = without_shared(list.members);
+    Ok((list, is_confirmed))
 }
 
 /// The first list that any of `urls` returns. There must be at least one. From here, an advertised URL may lead to

@@ -15,6 +15,7 @@ use super::layout::table;
 use crate::Result;
 use crate::client::Client;
 use crate::client::config::Config;
+use crate::client::member_urls::without_shared;
 use crate::client::metrics::{Metrics, label};
 use crate::client::metrics_urls::MetricsUrls;
 
@@ -45,7 +46,8 @@ struct Member {
 
 /// The request needs no quorum.
 async fn list(client: &Client) -> Result<Vec<pb::Member>> {
-    Ok(client.timed().call(MemberListRequest { linearizable: false }).await?.members)
+    let list = client.timed().call(MemberListRequest { linearizable: false }).await?;
+    Ok(without_shared(list.members))
 }
 
 impl Members {
