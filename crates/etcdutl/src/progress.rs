@@ -25,7 +25,8 @@ static LINE: Mutex<Line> = Mutex::new(Line::Due);
 
 /// Shows the line on stderr until [`end`], if that is a terminal and the process is in its foreground.
 pub(crate) fn begin() {
-    if tcgetpgrp(io::stderr()) == Ok(getpgrp()) {
+    // A PID namespace may hide both groups. `tcgetpgrp` fails then, but `getpgrp` must not be called.
+    if tcgetpgrp(io::stderr()).is_ok_and(|foreground| foreground == getpgrp()) {
         let begin = Instant::now();
         // The command works without the line too.
         let _ = thread::Builder::new().spawn(move || {

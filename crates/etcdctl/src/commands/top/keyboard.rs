@@ -21,7 +21,9 @@ impl Drop for SavedMode {
 
 /// Completes at `q` or a signal. It leaves the input alone unless this process has the terminal.
 pub(super) async fn quit() -> Result {
-    if !io::stdout().is_terminal() || tcgetpgrp(io::stdin()) != Ok(getpgrp()) {
+    // A PID namespace may hide both groups. `tcgetpgrp` fails then, but `getpgrp` must not be called.
+    let is_foreground = tcgetpgrp(io::stdin()).is_ok_and(|foreground| foreground == getpgrp());
+    if !io::stdout().is_terminal() || !is_foreground {
         return pending().await;
     }
     let interrupted = interruption()?;
