@@ -1,14 +1,8 @@
 //! Builds consecutive leaves of a bucket. They can be measured from the lengths of their values alone.
 
 use crate::Error;
-use crate::node::Node;
+use crate::node::{Node, leaf_takes};
 use crate::page::{ELEMENT_BYTES, HEADER_BYTES, Kind, PAGE_SIZE};
-
-/// A leaf gets overflow pages until it has this many pairs; bbolt does not split such a leaf
-/// either. The pairs share the padding of one page.
-const LEAF_PAIRS_MIN: usize = 4;
-/// A leaf of this size gets no more overflow pages, since its padding hardly counts.
-const LARGE_LEAF_BYTES: usize = 16 * PAGE_SIZE;
 
 /// The leaf pages of consecutive pairs, for [`BoltWriter::leaves`](crate::BoltWriter::leaves).
 #[derive(Debug)]
@@ -128,7 +122,6 @@ impl Leaf {
     }
 
     fn takes(&self, bytes: usize) -> bool {
-        self.bytes + bytes <= self.pages() * PAGE_SIZE
-            || (self.pairs < LEAF_PAIRS_MIN && self.bytes < LARGE_LEAF_BYTES)
+        leaf_takes(self.pairs, self.bytes, bytes)
     }
 }

@@ -6,6 +6,18 @@ use crate::page::{BUCKET_BYTES, ELEMENT_BYTES, HEADER_BYTES, Header, Kind, PAGE_
 /// The maximum size of a page that is stored inline, in its bucket's value.
 const INLINE_BYTES: usize = PAGE_SIZE / 4;
 
+/// A leaf gets overflow pages until it has this many pairs; bbolt does not split such a leaf
+/// either. The pairs share the padding of one page.
+const LEAF_PAIRS_MIN: usize = 4;
+/// A leaf of this size gets no more overflow pages, since its padding hardly counts.
+const LARGE_LEAF_BYTES: usize = 16 * PAGE_SIZE;
+
+/// Whether a leaf with these pairs and bytes takes one more pair, which needs `added` bytes with its element.
+pub(crate) fn leaf_takes(pairs: usize, bytes: usize, added: usize) -> bool {
+    bytes.saturating_add(added) <= bytes.next_multiple_of(PAGE_SIZE)
+        || (pairs < LEAF_PAIRS_MIN && bytes < LARGE_LEAF_BYTES)
+}
+
 /// The elements of one page in key order, with their keys and values concatenated.
 #[derive(Debug)]
 pub(crate) struct Node {

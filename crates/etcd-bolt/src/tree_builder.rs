@@ -2,8 +2,8 @@
 
 use std::io::Write;
 
-use crate::node::{Node, bucket_value};
-use crate::page::{Kind, PAGE_SIZE};
+use crate::node::{Node, bucket_value, leaf_takes};
+use crate::page::{ELEMENT_BYTES, Kind, PAGE_SIZE};
 use crate::{Error, LeafRun, RunLayout};
 
 /// The minimum number of elements in a branch, as in bbolt.
@@ -84,7 +84,8 @@ impl Tree {
         }
         self.last_key.clear();
         self.last_key.extend_from_slice(key);
-        if self.leaf.len() > 0 && !self.leaf.fits(key.len(), value.len()) {
+        let added = ELEMENT_BYTES + key.len() + value.len();
+        if !leaf_takes(self.leaf.len(), self.leaf.byte_size(), added) {
             self.write_leaf(pages)?;
         }
         self.leaf.push(u64::from(flags), key, value)

@@ -183,6 +183,13 @@ fn a_value_of_megabytes_overflows_its_page() {
 }
 
 #[test]
+fn large_values_share_their_padding() {
+    let pairs = (0..1000_u32).map(|number| (number.to_be_bytes().to_vec(), vec![7; 4200]));
+    let buckets = Buckets::from([(b"key".to_vec(), pairs.collect())]);
+    assert!(write(&buckets).len() < 1000 * 4200 * 5 / 4);
+}
+
+#[test]
 fn a_file_without_buckets_is_valid() {
     let bytes = write(&Buckets::new());
     assert_eq!(bytes.len(), 3 * PAGE_SIZE);
