@@ -23,6 +23,8 @@ use crate::terminal::{print, progress_bar};
 /// A snapshot is a multiple of this size, followed by a digest.
 const SECTOR_BYTES: u64 = 512;
 const DIGEST_BYTES: u64 = 32;
+/// The file goes to the disk in steps of this size.
+const WRITEBACK_BYTES: u64 = 8 << 20;
 
 pub(super) const SNAPSHOT: Command = Command {
     name: "snapshot",
@@ -133,6 +135,9 @@ async fn download(client: &Client, mut file: File, path: &str) -> Result<String>
     while let Some(SnapshotResponse { blob, .. }) = next {
         file.write_all(&blob).map_err(|error| failed("write", reason("write", error)))?;
         bytes += blob.len() as u64;
+        if bytes % WRITEBACK_BYTES < blob.len() as u64 {
+            start_writeback(&file);
+        }
         bar.set_position(bytes);
         next = client
             .limit(stream.next())
@@ -154,6 +159,14 @@ async fn download(client: &Client, mut file: File, path: &str) -> Result<String>
         &[endpoint, ("size", &size(bytes)), ("took", &took), ("etcd-version", &version)],
     );
     Ok(version)
+}
+
+/// Lets the kernel write the file's new pages now, and drop the written ones from its cache. One sync of gigabytes
+/// would delay the log of a member on the same disk for seconds. Syncs in steps would make some file systems for
+/// backups upload the whole file each time.
+fn start_writeback(file: &File) {
+    // This is only advice, and a pipe takes none. The sync at the end reports a failed write.
+    let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
 }
 
 /// Gives the complete file its name.
