@@ -44,7 +44,7 @@ pub use tools::decompress::decompress;
 pub use tools::defrag::{DatabaseSize, Defragmentation};
 pub use tools::hash_kv::KeyHistory;
 pub use tools::provenance::Provenance;
-pub use tools::restore::{BumpedRevision, NewMember, SnapshotRestore};
+pub use tools::restore::{BumpedRevision, NewMember, PreparedRestore, SnapshotRestore};
 pub use tools::salvage::{DamageReport, salvage, try_salvage, verify};
 pub use tools::snapshot_digest::SnapshotDigest;
 pub use tools::status::SnapshotStatus;

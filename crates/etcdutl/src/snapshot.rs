@@ -1,11 +1,13 @@
 //! The commands `snapshot status` and `snapshot restore`.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fs, thread};
 
 use etcd_cli::{Failure, Format, ParsedArgs, quote, size};
 use etcd_membership::{InitialCluster, PeerUrls, cluster_id, member_id};
-use etcd_migration::{DataPaths, NewMember, SnapshotDigest, SnapshotRestore, SnapshotStatus};
+use etcd_migration::{
+    DataPaths, NewMember, PreparedRestore, SnapshotDigest, SnapshotRestore, SnapshotStatus,
+};
 use serde::Serialize;
 use serde_json::json;
 
@@ -13,6 +15,8 @@ use crate::arguments::{snapshot_source, warn_without_log};
 use crate::past::Past;
 use crate::report::{Recovered, Report, render};
 use crate::{log, plan};
+
+const MISSING_DIGEST: &str = "snapshot missing hash but --skip-hash-check=false";
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -79,7 +83,7 @@ pub(crate) fn restore_beyond(parsed: &ParsedArgs, used: Option<i64>) -> Result<R
         return Err(Failure::bad_arguments("snapshot restore requires exactly one argument"));
     };
     let snapshot = snapshot_source(snapshot);
-    let mut bump = parsed.uint("bump-revision");
+    let bump = parsed.uint("bump-revision");
     if (bump > 0) != parsed.is_true("mark-compacted") {
         let message = "--mark-compacted required if --revision-bump > 0";
         return Err(Failure::bad_arguments(message));
@@ -95,16 +99,51 @@ pub(crate) fn restore_beyond(parsed: &ParsedArgs, used: Option<i64>) -> Result<R
         ("initial-memory-map-size", json!(parsed.uint("initial-memory-map-size"))),
     ];
     log::info("restoring snapshot", &fields);
-    fs::File::open(snapshot).map_err(|error| Failure::io("open", snapshot, &error))?;
+    let file = fs::File::open(snapshot).and_then(|file| file.metadata());
+    let file = file.map_err(|error| Failure::io("open", snapshot, &error))?;
     let timeout = parsed.time_limit("timeout");
-    let mut restore = if snapshot.is_dir() {
-        SnapshotRestore::open_directory(snapshot, &paths.data_dir, timeout)?
-    } else {
-        if !parsed.is_true("skip-hash-check") {
-            check_digest(snapshot)?;
-        }
-        SnapshotRestore::open(snapshot, timeout)?
+    let prepare = || {
+        let restore = match file.is_dir() {
+            true => SnapshotRestore::open_directory(snapshot, &paths.data_dir, timeout)?,
+            false => SnapshotRestore::open(snapshot, timeout)?,
+        };
+        prepare(restore, &paths, &member, bump, used)
     };
+    let (prepared, recovered) = if file.is_dir() || parsed.is_true("skip-hash-check") {
+        prepare()?
+    } else if SnapshotDigest::fits(file.len()) {
+        beside_digest(snapshot, prepare)?
+    } else {
+        return Err(Failure::error(MISSING_DIGEST));
+    };
+    prepared.commit()?;
+    log::info("restored snapshot", &fields);
+    Ok(recovered)
+}
+
+/// Checks the digest while `work` runs, since both take about as long. A wrong digest explains any other error.
+fn beside_digest<T>(
+    snapshot: &Path,
+    work: impl FnOnce() -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    thread::scope(|scope| {
+        let checking = thread::Builder::new().spawn_scoped(scope, || check_digest(snapshot));
+        let result = work();
+        match checking {
+            Ok(checking) => checking.join().expect("hashing does not panic")?,
+            Err(_) => check_digest(snapshot)?,
+        }
+        result
+    })
+}
+
+fn prepare(
+    mut restore: SnapshotRestore,
+    paths: &DataPaths,
+    member: &NewMember,
+    mut bump: u64,
+    used: Option<i64>,
+) -> Result<(PreparedRestore, Recovered), Failure> {
     log::info("Trimming membership information from the backend...", &[]);
     let revision = if bump > 0 {
         if let Some(used) = used {
@@ -134,10 +173,9 @@ pub(crate) fn restore_beyond(parsed: &ParsedArgs, used: Option<i64>) -> Result<R
         log::info("added member", &fields);
     }
     let past = revision.map(|it| Past::of_data(&restore.provenance(), it)).unwrap_or_default();
-    restore.write(&paths, &member)?;
-    log::info("restored snapshot", &fields);
+    let prepared = restore.prepare(paths, member)?;
     let state_flags = Vec::from_iter(revision.map(|it| format!("--to-revision={it}")));
-    Ok(Recovered { output: String::new(), revision, past, bump, state_flags })
+    Ok((prepared, Recovered { output: String::new(), revision, past, bump, state_flags }))
 }
 
 /// Derives the restored member and its cluster from the flags.
@@ -179,9 +217,7 @@ pub(crate) fn check_digest(snapshot: &Path) -> Result<(), Failure> {
     let list = |digest: &[u8]| digest.iter().map(u8::to_string).collect::<Vec<_>>().join(" ");
     match SnapshotDigest::check(snapshot)? {
         SnapshotDigest::Valid => Ok(()),
-        SnapshotDigest::Missing => {
-            Err(Failure::error("snapshot missing hash but --skip-hash-check=false"))
-        }
+        SnapshotDigest::Missing => Err(Failure::error(MISSING_DIGEST)),
         SnapshotDigest::Mismatch { expected, found } => Err(Failure::error(format!(
             "expected sha256 [{}], got [{}]: {} is damaged or truncated, take another snapshot",
             list(&expected),

@@ -164,7 +164,19 @@ impl SnapshotRestore {
     ///
     /// # Errors
     /// The snapshot is corrupt, or an I/O error occurs. Partial output is removed.
-    pub fn write(mut self, paths: &DataPaths, member: &NewMember) -> Result<(), Error> {
+    pub fn write(self, paths: &DataPaths, member: &NewMember) -> Result<(), Error> {
+        self.prepare(paths, member)?.commit()
+    }
+
+    /// Like [`SnapshotRestore::write`], but no server can start on the data before [`PreparedRestore::commit`].
+    ///
+    /// # Errors
+    /// As [`SnapshotRestore::write`].
+    pub fn prepare(
+        mut self,
+        paths: &DataPaths,
+        member: &NewMember,
+    ) -> Result<PreparedRestore, Error> {
         let SnapshotRestore { edits, .. } = &mut self;
         edits.clear(Table::Members);
         edits.clear(Table::MembersRemoved);
@@ -178,7 +190,7 @@ impl SnapshotRestore {
 
         let mut directories = CreatedDirectories::default();
         directories.create(&paths.data_dir)?;
-        let _lock = lock(&paths.data_dir)?;
+        let lock = lock(&paths.data_dir)?;
         let directory = paths.data_dir.join(UNFINISHED);
         let snap = directory.join("snap");
         directories.create(&snap)?;
@@ -186,6 +198,30 @@ impl SnapshotRestore {
         let mut options = OpenOptions::new();
         let file = options.write(true).create_new(true).mode(0o600).open(&database);
         rewrite.write(&database, file.map_err(Error::io(&database))?)?;
+        let (paths, member, source) = (paths.clone(), member.clone(), self.source);
+        Ok(PreparedRestore { directories, _lock: lock, paths, member, source })
+    }
+}
+
+/// A restore whose database is written. Dropping it removes the output.
+#[derive(Debug)]
+pub struct PreparedRestore {
+    directories: CreatedDirectories,
+    _lock: File,
+    paths: DataPaths,
+    member: NewMember,
+    source: Option<PathBuf>,
+}
+
+impl PreparedRestore {
+    /// Writes the log, and makes the `member` directory appear.
+    ///
+    /// # Errors
+    /// An I/O error occurs. The output is removed.
+    pub fn commit(mut self) -> Result<(), Error> {
+        let PreparedRestore { directories, paths, member, source, .. } = &mut self;
+        let directory = paths.data_dir.join(UNFINISHED);
+        let snap = directory.join("snap");
         // etcd does not start with a WAL but no database. With a database but no WAL it would
         // bootstrap again.
         let wal = match &paths.wal_dir {
@@ -196,7 +232,7 @@ impl SnapshotRestore {
         directories.create(parent(&wal))?;
         write_log(&wal, &snap, member)?;
         directories.created.push(wal);
-        if let Some(source) = &self.source {
+        if let Some(source) = source {
             directories.created.iter().rev().try_for_each(|it| files::copy_owner(source, it))?;
         }
         sync(&snap)?;

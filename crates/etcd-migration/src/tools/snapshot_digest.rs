@@ -31,6 +31,11 @@ pub enum SnapshotDigest {
 }
 
 impl SnapshotDigest {
+    /// Whether a file of this many bytes ends with a digest.
+    pub fn fits(file_bytes: u64) -> bool {
+        file_bytes % SECTOR_BYTES == DIGEST_BYTES as u64
+    }
+
     /// Hashes a snapshot, and compares the result with its digest.
     ///
     /// # Errors
@@ -43,7 +48,7 @@ impl SnapshotDigest {
 fn check(path: &Path) -> io::Result<SnapshotDigest> {
     let mut file = File::open(path)?;
     let size = file.metadata()?.len();
-    if size % SECTOR_BYTES != DIGEST_BYTES as u64 {
+    if !SnapshotDigest::fits(size) {
         return Ok(SnapshotDigest::Missing);
     }
     let mut contents = (&mut file).take(size - DIGEST_BYTES as u64);
