@@ -30,7 +30,7 @@ use std::sync::Arc;
 
 use etcd_cli::{Dispatch, Failure, dispatch};
 use rustix::fs::Mode;
-use rustix::process::umask;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag::register_conditional_shutdown;
 
@@ -39,6 +39,7 @@ use crate::command::{PROGRAM, Task};
 fn main() -> ExitCode {
     // Data directories and snapshots hold values, password hashes and tokens.
     umask(Mode::RWXG | Mode::RWXO);
+    raise_open_files();
     let args = std::env::args_os().skip(1).map(std::ffi::OsString::into_string);
     let outcome = match args.collect::<Result<Vec<_>, _>>() {
         Ok(args) => run(&args),
@@ -50,6 +51,13 @@ fn main() -> ExitCode {
         written.map_err(|error| Failure::error(format!("write /dev/stdout: {error}")))
     });
     outcome.map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+}
+
+/// Raises the limit of open files, as the Go runtime does. A state needs one for each 32 MiB of data.
+fn raise_open_files() {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    // Most commands work within the old limit, and the others report it.
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
 /// Runs the command, and returns its output.

@@ -1,6 +1,7 @@
 //! Tests of the commands on a data directory of this project's server.
 
 use std::path::Path;
+use std::process::Command;
 
 use etcd_migration::{DataPaths, Defragmentation, EtcdDirectory};
 
@@ -45,4 +46,14 @@ fn this_servers_data_are_read_like_those_of_an_etcd() {
     for args in ["hashkv d --timeout 1ms", "defrag --data-dir d --timeout 1ms"] {
         assert_fails(directory.path(), args, "d/member/state is in use by a running etcd");
     }
+}
+
+#[test]
+fn a_state_may_have_more_files_than_the_soft_limit_allows() {
+    let directory = fixture_dir();
+    restore_two(directory.path(), "");
+    import(directory.path());
+    let script = ["-c", r#"ulimit -Sn 6 && exec "$0" hashkv d"#, env!("CARGO_BIN_EXE_etcdutl")];
+    let output = Command::new("sh").args(script).current_dir(&directory).output().expect("it runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
