@@ -2,6 +2,7 @@
 
 mod slow_log;
 mod refusal_log;
+mod state_machine;
 #[cfg(test)]
 mod lease_tests;
 #[cfg(test)]
@@ -25,7 +26,6 @@ use etcd_auth::{Auth, Identity, Store};
 use etcd_budget::Budget;
 use etcd_journal::{Journal, JournalWriter};
 use etcd_lease::{Clock, Lessor};
-use etcd_membership::Members;
 use etcd_metrics::Stopwatch;
 use etcd_mvcc::{Mvcc, Writer};
 use etcd_nesting::with_stack;
@@ -35,10 +35,7 @@ use etcd_proto::etcdserverpb::{
     TxnRequest,
 };
 use etcd_proto::historypb::Author;
-use etcd_raft::{
-    Applied, Entry, Membership, Payload, Position, Proposal, RunningChecksum, StateHasher,
-    StateMachine, StateMachineError,
-};
+use etcd_raft::{Applied, Entry, Membership, Payload, Position, Proposal, RunningChecksum};
 use etcd_storage::{Batch, Storage};
 use etcd_watch::EventBatch;
 use prost::Message as _;
@@ -112,7 +109,8 @@ impl Applier {
         let (mvcc, writer) = Mvcc::open(storage.clone())?;
         let cluster = Arc::new(Cluster::load(&storage)?);
         let applied = Applied::load(&storage)?.position;
-        let (lessor, leases) = Lessor::open(&storage, mvcc.leased_keys()?, Clock::machine())?;
+        let (lessor, leases) =
+            leases::with_keys(&mvcc, |it| Lessor::open(&storage, it, Clock::machine()))?;
         let auth = Arc::new(Store::open(&storage)?);
         let published_auth = Auth::new(Arc::clone(&auth));
         let views = Views::new(
@@ -157,7 +155,7 @@ impl Applier {
     }
 
     /// Makes the checksum cover the current state, unless it covers entries already. Members that were restored each by
-    /// itself then find out whether they have got the same state. Reads all current keys.
+    /// itself then find out whether they have got the same state. Reads the index files.
     ///
     /// # Errors
     /// Fails if the storage fails.
@@ -495,100 +493,6 @@ fn batch_bytes(entry: &Entry) -> usize {
             lengths.map(|len| len + RECORD_OVERHEAD_BYTES.max(len / 4)).sum()
         }
         Payload::Blank | Payload::Membership(_) => 0,
-    }
-}
-
-impl StateMachine for Applier {
-    type Reply = Reply;
-
-    fn storage(&self) -> &Storage {
-        &self.storage
-    }
-
-    fn budget(&self) -> Budget {
-        self.views.budget().clone()
-    }
-
-    fn apply(
-        &mut self,
-        entries: &[Entry],
-        applied: &Applied,
-    ) -> Result<Vec<Reply>, StateMachineError> {
-        self.apply_timed(entries, &[], applied)
-    }
-
-    fn apply_timed(
-        &mut self,
-        entries: &[Entry],
-        times_micros: &[i64],
-        applied: &Applied,
-    ) -> Result<Vec<Reply>, StateMachineError> {
-        let mut stopwatch = Stopwatch::start();
-        let replies = self.execute_and_commit(entries, times_micros, applied, &mut stopwatch)?;
-        self.publish_keys();
-        self.publish_rest(applied.position);
-        // The time since the last command was spent on committing and publishing the batch.
-        let took = stopwatch.lap();
-        if took > self.views.metrics().slow_threshold() {
-            self.log_slow(took, entries.iter().flat_map(slow_log::commands));
-        }
-        Ok(replies)
-    }
-
-    fn checksum(&self) -> Option<RunningChecksum> {
-        Some(self.checksum.clone())
-    }
-
-    fn hash_state(&self) -> Result<StateHasher, StateMachineError> {
-        let mut hash = outcome::StateHash::begin(&self.views.mvcc, &self.storage)?;
-        Ok(Box::new(move || Ok(hash.step()?)))
-    }
-
-    fn is_brief(&self, command: &[u8]) -> bool {
-        crate::command::brevity::is_brief(command)
-    }
-
-    /// A command needs disk space if it counts against the quota.
-    fn needs_disk_space(command: &[u8]) -> bool {
-        let command = Command::decode(Bytes::copy_from_slice(command));
-        command.is_ok_and(|(_, command)| command.cost() > 0)
-    }
-
-    fn may_overtake(command: &[u8]) -> bool {
-        crate::command::overtaking::may_overtake(command)
-    }
-
-    fn members(&self) -> Members {
-        self.cluster.members.clone()
-    }
-
-    fn tracks_members(&self) -> bool {
-        true
-    }
-
-    fn hold(&mut self) {
-        self.writer.pin_storage();
-    }
-
-    fn reload(&mut self) -> Result<(), StateMachineError> {
-        // Users and roles must be loaded first, as readers see the keys as soon as they are loaded.
-        self.auth = Arc::new(Store::open(&self.storage).map_err(Error::from)?);
-        self.views.auth.announce(&self.auth);
-        self.writer.reload_from(&self.storage).map_err(Error::from)?;
-        self.views.auth.replace(&self.auth);
-        let leased = self.views.mvcc.leased_keys().map_err(Error::from)?;
-        self.leases.reload(&self.storage, leased).map_err(Error::from)?;
-        self.cluster = Arc::new(Cluster::load(&self.storage).map_err(StateMachineError::from)?);
-        let applied = Applied::load(&self.storage)?.position;
-        self.views.advance(&self.cluster, applied);
-        self.journal.reload();
-        self.checksum.reload(&self.storage)?;
-        self.views.hub.reload(self.writer.revision());
-        self.views.quota.invalidate();
-        (self.clock, self.authors) = (LogClock::load(&self.storage)?, AuthorWriter::default());
-        self.quotas = QuotaTracker::load(&self.storage, &self.writer.reader())?;
-        self.views.publish_quotas(&self.quotas.0);
-        Ok(())
     }
 }
 

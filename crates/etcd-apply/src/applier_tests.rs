@@ -16,6 +16,8 @@ use proptest::test_runner::TestRunner;
 use prost::Message as _;
 use std::cell::RefCell;
 
+use etcd_raft::StateMachine as _;
+
 use super::*;
 use crate::harness::{Harness, ProposedBy, delete, nested, put, put_request, value_is};
 

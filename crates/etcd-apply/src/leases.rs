@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use etcd_lease::LeaseWriter;
-use etcd_mvcc::{KeyRange, Previous};
+use etcd_mvcc::{KeyRange, Mvcc, Previous};
 use etcd_proto::etcdserverpb::{
     LeaseCheckpointRequest, LeaseExpireRequest, LeaseGrantRequest, LeaseGrantResponse,
 };
@@ -48,4 +48,16 @@ pub(crate) fn checkpoint(
     for checkpoint in &request.checkpoints {
         leases.checkpoint(checkpoint.id, checkpoint.remaining_ttl, batch);
     }
+}
+
+/// Calls `load` with the live keys that have a lease. They are never all in a list, as there may be millions.
+pub(crate) fn with_keys<T>(
+    mvcc: &Mvcc,
+    load: impl FnOnce(&mut dyn Iterator<Item = (Bytes, i64)>) -> Result<T, etcd_lease::Error>,
+) -> Result<T, Error> {
+    let mut outcome = Ok(());
+    let steps = mvcc.leased_key_steps();
+    let steps = steps.map_while(|step| step.map_err(|error| outcome = Err(error)).ok());
+    let loaded = load(&mut steps.flatten())?;
+    Ok(outcome.map(|()| loaded)?)
 }

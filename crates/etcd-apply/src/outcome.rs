@@ -6,7 +6,7 @@
 use std::ops::ControlFlow;
 
 use crc32c::crc32c_append;
-use etcd_mvcc::{Mvcc, RangePages, RangeQuery};
+use etcd_mvcc::{LiveChecksum, Mvcc};
 use etcd_proto::authpb::User;
 use etcd_storage::{Batch, BatchPosition, Storage, Table, TableId};
 use prost::Message as _;
@@ -16,10 +16,6 @@ use crate::buckets::AUTH_REVISION;
 
 /// The tables that count beside the keys. Others depend on batches or on the member's flags, or are Raft's own.
 const TABLES: [Table; 4] = [Table::Lease, Table::Auth, Table::AuthUsers, Table::AuthRoles];
-const PAGE_KEYS: usize = 1024;
-const PAGE_BYTES: usize = 4 << 20;
-/// The keys of a page if their values are large.
-const LARGE_PAGE_KEYS: usize = 8;
 
 /// The hash of the changes after a place of a batch.
 pub(crate) fn of_changes(batch: &Batch, since: BatchPosition) -> u32 {
@@ -44,42 +40,29 @@ pub(crate) fn of_state(mvcc: &Mvcc, storage: &Storage) -> Result<u32, Error> {
 
 /// The same in steps. It leaves out what differs between good copies of one revision, such as past revisions.
 pub(crate) struct StateHash {
-    pages: RangePages,
-    /// The keys that are not in `crc` yet.
-    left: i64,
-    crc: u32,
+    keys: LiveChecksum,
     /// What counts of the other tables. They have no revisions, so they are read at the beginning.
     rows: Vec<u8>,
 }
 
 impl StateHash {
     pub(crate) fn begin(mvcc: &Mvcc, storage: &Storage) -> Result<StateHash, Error> {
-        let all = RangeQuery { key: "\0".into(), range_end: "\0".into(), ..RangeQuery::default() };
-        let (pages, mut rows) = (mvcc.range_pages(&all)?, Vec::new());
+        let mut rows = Vec::new();
         for table in TABLES {
             storage.scan(table, &[]..&[], |key, value| {
                 visit_row(table, key, Some(value), |part| rows.extend_from_slice(part));
                 ControlFlow::Continue(())
             })?;
         }
-        let crc = crc32c::crc32c(&pages.revision().to_be_bytes());
-        Ok(StateHash { left: pages.count(), pages, crc, rows })
+        Ok(StateHash { keys: mvcc.live_checksum(), rows })
     }
 
-    /// Adds one page of keys. Returns the hash if none is left.
+    /// Adds some of the keys. Returns the hash if none is left.
     ///
     /// # Errors
-    /// A value is damaged, or the revision was compacted since the beginning.
+    /// The state is damaged, or the revision was compacted since the beginning.
     pub(crate) fn step(&mut self) -> Result<Option<u32>, Error> {
-        if self.left > 0 {
-            let page = match self.pages.next_page_within(PAGE_KEYS, PAGE_BYTES)? {
-                Some(page) => page,
-                None => self.pages.next_page(LARGE_PAGE_KEYS)?,
-            };
-            self.crc = page.chunks.iter().fold(self.crc, |crc, chunk| crc32c_append(crc, chunk));
-            self.left -= page.keys.max(1) as i64;
-        }
-        Ok((self.left <= 0).then(|| crc32c_append(self.crc, &self.rows)))
+        Ok(self.keys.step()?.map(|crc| crc32c_append(crc, &self.rows)))
     }
 }
 

@@ -38,6 +38,7 @@ mod writer;
 mod compactor;
 mod large_range;
 mod mvcc;
+mod live_checksum;
 mod deprecated;
 
 pub use compactor::{Compactor, CompactorOptions, Hashing};
@@ -51,6 +52,7 @@ pub use key_range::KeyRange;
 pub use large_range::frozen_range::FrozenRange;
 pub use large_range::frozen_versions::FrozenVersions;
 pub use large_range::range_pages::RangePages;
+pub use live_checksum::LiveChecksum;
 pub use load::write_indexes;
 pub use metrics::{Metrics, Operations};
 pub use mvcc::Mvcc;

@@ -258,19 +258,27 @@ impl Mvcc {
     /// As [`Reader::lease`].
     pub fn leased_keys(&self) -> Result<Vec<(Bytes, i64)>, Error> {
         let mut leased = Vec::new();
+        self.leased_key_steps().try_for_each(|step| step.map(|keys| leased.extend(keys)))?;
+        Ok(leased)
+    }
+
+    /// The same keys, a few at a time. Stop at the first error.
+    pub fn leased_key_steps(&self) -> impl Iterator<Item = Result<Vec<(Bytes, i64)>, Error>> {
         let mut cursor = Cursor::new(KeyRange::everything(), self.revision());
-        while !cursor.is_done() {
-            let mut found = Vec::new();
-            cursor.step(&self.store, usize::MAX, |key, state| {
-                if state.lease != Some(0) {
-                    found.push((Bytes::copy_from_slice(key), state));
-                }
-            })?;
-            for (key, state) in found {
-                match self.reader().lease(&state)? {
-                    0 => {}
-                    lease => leased.push((key, lease)),
-                }
+        std::iter::from_fn(move || (!cursor.is_done()).then(|| self.next_leased_keys(&mut cursor)))
+    }
+
+    fn next_leased_keys(&self, cursor: &mut Cursor) -> Result<Vec<(Bytes, i64)>, Error> {
+        let (mut found, mut leased) = (Vec::new(), Vec::new());
+        cursor.step(&self.store, usize::MAX, |key, state| {
+            if state.lease != Some(0) {
+                found.push((Bytes::copy_from_slice(key), state));
+            }
+        })?;
+        for (key, state) in found {
+            match self.reader().lease(&state)? {
+                0 => {}
+                lease => leased.push((key, lease)),
             }
         }
         Ok(leased)

@@ -41,7 +41,7 @@ fn one_value_one_lease_or_one_user_changes_the_checksum() {
         assert!(other.0 != checksum && other.1 != state, "{value} {lease} {user}");
     }
     // If this changes, members of two releases would take each other for corrupt: see the module `outcome`.
-    assert_eq!((&checksum[25..], state), (&0x1_835e_874b_u64.to_be_bytes()[..], 2_734_169_172));
+    assert_eq!((&checksum[25..], state), (&0x1_835e_874b_u64.to_be_bytes()[..], 3_905_461_171));
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod range;
 mod frozen_range;
 mod compaction;
 mod hash;
+mod live_checksum;
 mod history;
 mod model;
 mod concurrency;

@@ -18,7 +18,7 @@ pub(crate) struct TestStore {
     pub(crate) storage: Storage,
     /// Declared last, so that the storage is closed before its files are removed. Otherwise closing
     /// it takes seconds.
-    directory: TempDir,
+    pub(crate) directory: TempDir,
 }
 
 impl TestStore {

@@ -32,7 +32,8 @@ pub(crate) enum Covers {
     OnlyEntries = 1,
     /// The state at its start, which this member has hashed itself. Release 0.1.3 has the value 2 for that, but its
     /// members also take checksums from their leader. Releases 0.1.4 to 0.1.6 have 3, and hash the TTLs of leases.
-    State = 4,
+    /// Unreleased builds with 4 hash the keys in their order.
+    State = 5,
 }
 
 /// The checksum after one entry. It is the sum of a hash of each entry, so it does not depend on batches.
@@ -348,7 +349,7 @@ mod tests {
         assert_eq!(checksum.up_to(2), Some(second));
         assert_eq!([1, last + 1].map(|index| checksum.up_to(index)), [Some(checksum.latest()); 2]);
         assert_eq!(Checksum::from_bytes(&second.to_bytes()), Some(second));
-        for tag in [1, 2, 3, 5] {
+        for tag in [1, 2, 3, 4, 6] {
             assert_eq!(
                 Checksum::from_bytes(&[tag; CHECKSUM_BYTES]),
                 None,

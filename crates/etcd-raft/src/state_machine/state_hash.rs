@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::tasks::Tasks;
 use crate::{RunningChecksum, StateHasher, StateMachineError};
 
-/// The pause after a failure, since each attempt makes all members read their whole state.
+/// The pause after a failure, since each attempt makes all members hash their whole state.
 const RETRY_PAUSE: Duration = Duration::from_secs(600);
 
 /// Adds the hash to the checksum that starts at `start`. Ends early if another one takes its place.

@@ -31,12 +31,22 @@ pub struct RowSummary<'r> {
     pub value_len: u32,
     /// The CRC-32C of key and value; `None` if `summary` is the value.
     checksum: Option<u32>,
+    is_lost: bool,
 }
 
 impl<'r> RowSummary<'r> {
     /// A row with its whole value.
     pub fn whole(key: &'r [u8], value: &'r [u8]) -> RowSummary<'r> {
-        RowSummary { key, summary: value, value_len: len_of(value), checksum: None }
+        RowSummary { key, summary: value, value_len: len_of(value), checksum: None, is_lost: false }
+    }
+
+    /// The CRC-32C of the whole value; `None` if the value was read, and is damaged.
+    pub fn value_crc(&self) -> Option<u32> {
+        (!self.is_lost).then(|| match self.checksum {
+            // Combining adds without carries, so a second time it takes the key out again.
+            Some(both) => crc_combine::combine(crc32c::crc32c(self.key), both, self.value_len),
+            None => crc32c::crc32c(self.summary),
+        })
     }
 
     /// Continues a CRC-32C with the key and the whole value.
@@ -127,7 +137,7 @@ impl Contents {
             if number < file.rows && !file.deleted.contains(number) {
                 let value_len = summary.try_get_u32_le().ok()?;
                 let checksum = Some(summary.try_get_u32_le().ok()?);
-                flow = visit(RowSummary { key, summary, value_len, checksum });
+                flow = visit(RowSummary { key, summary, value_len, checksum, is_lost: false });
             }
             Some(flow)
         });
@@ -150,7 +160,10 @@ impl Contents {
     ) -> Result<(), Error> {
         BlockReader::with(|reader| {
             while let Some(rows) = self.rows(location, reader)?
-                && rows.live().all(|row| visit(RowSummary::whole(row.key, row.value)).is_continue())
+                && rows.live().all(|Row { key, value }| {
+                    let is_lost = rows.check(key).is_err();
+                    visit(RowSummary { is_lost, ..RowSummary::whole(key, value) }).is_continue()
+                })
             {
                 location = self.next(location);
             }
