@@ -14,7 +14,7 @@ use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest};
 use etcd_raft::{Identity, Raft};
 use etcd_transport::Dialer;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use prost::Message as _;
 use serde::Deserialize;
 use tokio::time::Instant;
@@ -23,7 +23,7 @@ use tokio::time::Instant;
 const PATH: &str = "/members/hashkv";
 /// The header with the cluster id of the requesting member.
 const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
-/// The timeout for the hash of another member (etcd: 7 s).
+/// The timeout for the hash of another member (etcd: 7 s), beside twice the time of this member's own hash.
 const HASH_TIMEOUT: Duration = Duration::from_secs(7);
 /// The maximum number of attempts of the initial check while the members are at different
 /// revisions.
@@ -87,8 +87,7 @@ impl CorruptionChecker {
         Box::pin(async move {
             tracing::info!("starting initial corruption check");
             for attempt in 1..=INITIAL_CHECK_ATTEMPTS {
-                let own = self.own_hash().await?;
-                let peers = self.fetch_hashes(own.hash_revision).await;
+                let (own, peers) = self.all_hashes().await?;
                 self.ensure_hashes_match(&own, &peers)?;
                 let uncompared = peers.iter().filter(|(_, result)| !is_comparable(&own, result));
                 if uncompared.clone().next().is_none() {
@@ -169,8 +168,7 @@ impl CorruptionChecker {
         raft: &Raft<Reply>,
         timeout: Duration,
     ) -> Result<Option<MemberId>, String> {
-        let before = self.own_hash().await.map_err(|error| error.to_string())?;
-        let peers = self.fetch_hashes(before.hash_revision).await;
+        let (before, peers) = self.all_hashes().await.map_err(|error| error.to_string())?;
         raft.wait_for_read_index(Instant::now() + timeout)
             .await
             .map_err(|error| error.to_string())?;
@@ -209,7 +207,7 @@ impl CorruptionChecker {
                 let hashes = self.views.mvcc.compaction_hashes();
                 let mut number = 0;
                 for own in hashes.iter().take_while(|hash| hash.hash_revision > checked) {
-                    let fetch = || self.fetch_hashes(own.hash_revision);
+                    let fetch = || self.fetch_hashes(own.hash_revision, HASH_TIMEOUT);
                     let peers = fetch_until_majority(self.member, own, fetch).await;
                     number += 1;
                     match self.compare_compaction(&raft, own, &peers, timeout).await {
@@ -265,6 +263,14 @@ impl CorruptionChecker {
         }
     }
 
+    /// Hashes the current revision, and asks the other members for their hashes of it.
+    async fn all_hashes(&self) -> Result<(KeyValueHash, Vec<PeerResult>), Error> {
+        let started = Instant::now();
+        let own = self.own_hash().await?;
+        let timeout = HASH_TIMEOUT + 2 * started.elapsed();
+        Ok((own, self.fetch_hashes(own.hash_revision, timeout).await))
+    }
+
     async fn own_hash(&self) -> Result<KeyValueHash, Error> {
         let mvcc = self.views.mvcc.clone();
         let hash = tokio::task::spawn_blocking(move || mvcc.hash_now()).await;
@@ -273,28 +279,33 @@ impl CorruptionChecker {
     }
 
     /// Asks all other members for their hashes at `revision`.
-    async fn fetch_hashes(&self, revision: i64) -> Vec<PeerResult> {
+    async fn fetch_hashes(&self, revision: i64, timeout: Duration) -> Vec<PeerResult> {
         let cluster = self.views.cluster();
-        let mut hashes = Vec::new();
-        for peer in cluster.members.iter().filter(|peer| peer.id != self.member) {
+        let peers = cluster.members.iter().filter(|peer| peer.id != self.member);
+        let hashes = peers.map(|peer| async move {
             let mut result = Err(HashError::Unreachable("it has no peer URL".to_owned()));
             for url in &peer.peer_urls {
-                result = self.fetch_hash(url, revision).await;
+                result = self.fetch_hash(url, revision, timeout).await;
                 if result.is_ok() {
                     break;
                 }
             }
-            hashes.push((peer.id, result));
-        }
-        hashes
+            (peer.id, result)
+        });
+        join_all(Vec::from_iter(hashes)).await
     }
 
-    async fn fetch_hash(&self, url: &str, revision: i64) -> Result<PeerHash, HashError> {
+    async fn fetch_hash(
+        &self,
+        url: &str,
+        revision: i64,
+        timeout: Duration,
+    ) -> Result<PeerHash, HashError> {
         let cluster = HeaderValue::from_str(&self.cluster.to_string());
         let cluster = cluster.expect("an id is hexadecimal");
         let headers = HeaderMap::from_iter([(CLUSTER_ID, cluster)]);
         let body = Bytes::from(format!("{{\"revision\":{revision}}}"));
-        let response = self.dialer.get_with(url, PATH, headers, body, HASH_TIMEOUT).await;
+        let response = self.dialer.get_with(url, PATH, headers, body, timeout).await;
         let response = response.map_err(|error| HashError::Unreachable(error.to_string()))?;
         if !response.status().is_success() {
             let text = String::from_utf8_lossy(response.body());

@@ -4,10 +4,14 @@ use std::io::{self, BufRead as _, Read as _, Write as _};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use etcd_cli::Failure;
 use indicatif::{ProgressBar, ProgressStyle};
-use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
+use rustix::process::getpgrp;
+use rustix::termios::{
+    LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcgetpgrp, tcsetattr,
+};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag::register_conditional_shutdown;
 use tokio::signal::unix::{SignalKind, signal};
@@ -16,6 +20,7 @@ use crate::Result;
 
 /// What a shell reports for a process that SIGPIPE killed.
 const BROKEN_PIPE: u8 = 141;
+const SPINNER_INTERVAL: Duration = Duration::from_secs(1);
 
 static EXITS_AT_SIGNALS: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(true.into()));
 
@@ -70,6 +75,22 @@ fn read_password(prompt: &str, interrupt: Option<u8>) -> Result<String> {
 pub(crate) fn progress_bar(length: u64, template: &str) -> ProgressBar {
     let style = ProgressStyle::with_template(template).expect("the templates are constants");
     ProgressBar::new(length).with_style(style)
+}
+
+/// Shows for how long `work` has been running, after a second, and while the process is in a terminal's foreground.
+pub(crate) async fn with_spinner<T>(message: String, work: impl Future<Output = T>) -> T {
+    // Dropping it clears its line.
+    let spinner = progress_bar(0, "{spinner} {prefix}, {elapsed}").with_prefix(message);
+    let mut work = std::pin::pin!(work);
+    loop {
+        if let Ok(result) = tokio::time::timeout(SPINNER_INTERVAL, &mut work).await {
+            return result;
+        }
+        // A PID namespace may hide both groups. `tcgetpgrp` fails then, but `getpgrp` must not be called.
+        if tcgetpgrp(io::stderr()).is_ok_and(|foreground| foreground == getpgrp()) {
+            spinner.tick();
+        }
+    }
 }
 
 /// Lets SIGINT and SIGTERM end the first process of a container, until [`interruption`] catches them. The kernel

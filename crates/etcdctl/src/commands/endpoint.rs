@@ -1,6 +1,6 @@
 //! The commands that ask each endpoint: those below `endpoint`, and `defrag`.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, print_error, size};
 use etcd_config::duration;
@@ -12,11 +12,12 @@ use crate::Result;
 use crate::client::Client;
 use crate::client::config::Config;
 use crate::client::error::Error;
-use crate::client::method::Unary;
-use crate::output::Printer;
 use crate::output::endpoint::{Health, Reply};
 use crate::settings::Settings;
-use crate::terminal::print;
+use crate::terminal::{print, with_spinner};
+
+/// `hashkv` waits at least as long as a member takes at this rate. A member has to decompress its values.
+const MIN_HASHED_BYTES_PER_SECOND: u64 = 50_000_000;
 
 pub(super) const ENDPOINT: Command = Command {
     name: "endpoint",
@@ -102,7 +103,7 @@ const STATUS_COLUMNS: [&str; 16] = [
 ];
 
 async fn health(args: &ParsedArgs) -> Result {
-    let (config, printer) = targets(args).await?;
+    let Settings { config, printer, .. } = targets(args).await?;
     // Invalid TLS files are not the fault of an endpoint.
     config.dialer()?;
     let mut results =
@@ -163,8 +164,9 @@ async fn check_health(config: &Config, endpoint: &str) -> Health {
 }
 
 async fn status(args: &ParsedArgs) -> Result {
-    let (config, printer) = targets(args).await?;
-    let (replies, error) = ask_each(&config, pb::StatusRequest {}, "status").await?;
+    let Settings { config, printer, .. } = targets(args).await?;
+    let ask = async |client: Client| client.timed().call(pb::StatusRequest {}).await;
+    let (replies, error) = ask_each(&config, "status", ask).await?;
     printer.print_rows(
         &replies,
         &STATUS_COLUMNS,
@@ -198,9 +200,21 @@ fn status_row(Reply { endpoint, response: status }: &Reply<pb::StatusResponse>) 
 }
 
 async fn hashkv(args: &ParsedArgs) -> Result {
-    let (config, printer) = targets(args).await?;
-    let (replies, error) =
-        ask_each(&config, pb::HashKvRequest { revision: args.int("rev") }, "hash").await?;
+    let Settings { args, config, printer } = targets(args).await?;
+    let ask = async |client: Client| {
+        let mut limit = config.command_timeout;
+        if !args.is_set("command-timeout") {
+            let bytes = match client.timed().call(pb::StatusRequest {}).await {
+                Err(Error::DeadlineExceeded) => return Err(Error::DeadlineExceeded),
+                status => status.map_or(0, |status| status.db_size.unsigned_abs()),
+            };
+            limit += Duration::from_secs(bytes / MIN_HASHED_BYTES_PER_SECOND);
+        }
+        let message = format!("hashing {}", client.config.endpoints[0]);
+        let request = pb::HashKvRequest { revision: args.int("rev") };
+        with_spinner(message, client.within(limit).call(request)).await
+    };
+    let (replies, error) = ask_each(&config, "hash", ask).await?;
     let rows = replies.iter().map(|Reply { endpoint, response }| {
         vec![endpoint.clone(), response.hash.to_string(), response.hash_revision.to_string()]
     });
@@ -213,12 +227,13 @@ async fn hashkv(args: &ParsedArgs) -> Result {
 }
 
 async fn defrag(args: &ParsedArgs) -> Result {
-    let (config, _) = targets(args).await?;
+    let Settings { config, .. } = targets(args).await?;
     let mut outcome = Ok(());
     for endpoint in &config.endpoints {
         let client = Client::connect(config.only(endpoint)).await?;
         let start = Instant::now();
-        let response = client.timed().call(pb::DefragmentRequest {}).await;
+        let message = format!("defragmenting {endpoint}");
+        let response = with_spinner(message, client.timed().call(pb::DefragmentRequest {})).await;
         let took = duration::format(start.elapsed());
         if let Err(error) = response {
             print_error(&format!(
@@ -233,14 +248,14 @@ async fn defrag(args: &ParsedArgs) -> Result {
 }
 
 /// Returns the responses, and the last of the errors, which it prints.
-async fn ask_each<R: Unary + Copy>(
+async fn ask_each<R>(
     config: &Config,
-    request: R,
     what: &str,
-) -> Result<(Vec<Reply<R::Response>>, Option<Error>)> {
+    ask: impl AsyncFn(Client) -> Result<R, Error>,
+) -> Result<(Vec<Reply<R>>, Option<Error>)> {
     let (mut replies, mut last_error) = (Vec::new(), None);
     for endpoint in &config.endpoints {
-        match Client::connect(config.only(endpoint)).await?.timed().call(request).await {
+        match ask(Client::connect(config.only(endpoint)).await?).await {
             Ok(response) => replies.push(Reply { endpoint: endpoint.clone(), response }),
             Err(error) => {
                 print_error(&format!(
@@ -254,7 +269,7 @@ async fn ask_each<R: Unary + Copy>(
 }
 
 /// Reads the settings. With `--cluster` the endpoints are those of all members.
-async fn targets(args: &ParsedArgs) -> Result<(Config, Printer)> {
+async fn targets(args: &ParsedArgs) -> Result<Settings> {
     let Settings { args, mut config, printer } = Settings::read(args).await?;
     if args.is_true("cluster") {
         let client = Client::connect(config.clone())
@@ -268,5 +283,5 @@ async fn targets(args: &ParsedArgs) -> Result<(Config, Printer)> {
         })?;
         config.endpoints = list.members.into_iter().flat_map(|member| member.client_urls).collect();
     }
-    Ok((config, printer))
+    Ok(Settings { args, config, printer })
 }

@@ -13,7 +13,7 @@ use super::{Command, KEY_VALUE};
 use crate::Result;
 use crate::arguments::{bad_id, exactly, exclusive, parse_int, warn_of_surplus};
 use crate::settings::connect;
-use crate::terminal::print;
+use crate::terminal::{print, with_spinner};
 
 /// The time to cancel the deletion of a range.
 const GRACE_PERIOD: Duration = Duration::from_secs(2);
@@ -154,6 +154,7 @@ async fn compaction(args: &ParsedArgs) -> Result {
     let [revision] = exactly(args, "compaction command needs 1 argument")?;
     let revision = parse_int(&revision, 10).map_err(Failure::error)?;
     let (client, _) = connect(args).await?;
-    client.timed().call(CompactionRequest { revision, physical: args.is_true("physical") }).await?;
+    let request = CompactionRequest { revision, physical: args.is_true("physical") };
+    with_spinner("compacting".to_owned(), client.timed().call(request)).await?;
     print(format!("compacted revision {revision}\n"))
 }
