@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 
@@ -167,11 +167,7 @@ impl Cluster {
     /// Stops all members with SIGTERM and restarts them. Returns the time from spawning the
     /// processes until every member has served a read.
     pub(crate) async fn restart(&mut self) -> Result<Duration> {
-        for member in &mut self.members {
-            let process = Pid::from_child(&member.process);
-            kill_process(process, Signal::TERM)?;
-            member.process.wait()?;
-        }
+        (0..self.members.len()).try_for_each(|index| self.stop_member(index, Signal::TERM))?;
         self.start_again().await
     }
 
@@ -439,7 +435,7 @@ pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>> {
 }
 
 /// Drops the contents of all files under `path` from the kernel's cache.
-fn evict(path: &Path) -> Result<()> {
+pub(crate) fn evict(path: &Path) -> Result<()> {
     if path.is_dir() {
         return fs::read_dir(path)?.try_for_each(|entry| evict(&entry?.path()));
     }

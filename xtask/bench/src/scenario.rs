@@ -172,7 +172,7 @@ impl Scenario {
             Scenario::Leases | Scenario::Watch | Scenario::ControlPlane => config.load_duration(),
             Scenario::Compaction => fill(config.keys) + config.load_duration() * 2,
             Scenario::Size => fill(config.pods.count) * (8 + 3 * loads),
-            Scenario::Life => fill(config.pods.count) * (30 + 10 * loads),
+            Scenario::Life => fill(config.pods.count) * (70 + 15 * loads),
             Scenario::Shapes => (fill(config.keys / 2) + config.load_duration()) * loads,
         };
         SETUP_TIME + work

@@ -45,6 +45,10 @@ impl LargeStore {
         self.pods * EVENTS_PER_POD
     }
 
+    pub(crate) fn value_bytes(self) -> u64 {
+        self.pods * VERSIONS * POD_BYTES as u64 + self.events() * EVENT_BYTES as u64
+    }
+
     /// Writes all objects. Each txn has one version of a pod, and a few events.
     pub(crate) async fn fill(self, member: SocketAddr, progress: &ProgressBar) -> Result<()> {
         let connections = &TonicConnection::open_many(&[member], CONNECTIONS).await?;
@@ -122,5 +126,6 @@ mod tests {
         assert_eq!(keys.len() as u64, store.keys());
         assert_eq!(keys.iter().map(|key| key.len() as u64).max(), Some(LargeStore::KEY_BYTES));
         assert_eq!(puts.iter().map(|put| put.value.len()).sum::<usize>(), 7 * 36_000);
+        assert_eq!(store.value_bytes(), 7 * 36_000);
     }
 }

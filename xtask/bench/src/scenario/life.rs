@@ -14,6 +14,7 @@ use rustix::process::Signal;
 use crate::client::admin_client::AdminClient;
 use crate::client::metrics;
 use crate::cluster::changes::retry;
+use crate::cluster::evict;
 use crate::figures::Figures;
 use crate::load::large_store::LargeStore;
 use crate::outcome::Outcome;
@@ -23,6 +24,7 @@ use crate::scenario::scenario_run::ScenarioRun;
 use step::Step;
 
 const FRESH_SNAPSHOT: &str = "snapshot save after the fill";
+const RESTORE: &str = "snapshot restore";
 const NEW_MEMBER: &str = "new member";
 const KILL: &str = "start after a kill";
 const HASH: &str = "hashkv";
@@ -30,16 +32,16 @@ const SNAPSHOT: &str = "snapshot save";
 const UPGRADE: &str = "upgrade";
 const BACKUP: &str = "backup";
 const MOVE: &str = "move out and in";
-const RESTORE: &str = "snapshot restore";
 
 /// The steps in their order.
 pub(crate) const LOADS: [&str; 9] =
-    [FRESH_SNAPSHOT, NEW_MEMBER, KILL, HASH, SNAPSHOT, UPGRADE, BACKUP, MOVE, RESTORE];
+    [FRESH_SNAPSHOT, RESTORE, NEW_MEMBER, KILL, HASH, SNAPSHOT, UPGRADE, BACKUP, MOVE];
 
 /// The manual's advice for `--memory-limit` is the sum of these. Each row of a key also counts its length.
 const BASE_MEMORY_BYTES: u64 = 256 << 20;
 const BYTES_PER_KEY: u64 = 100;
 const BYTES_PER_LEASED_KEY: u64 = 50;
+const BYTES_PER_GB: u64 = 16 << 20;
 
 struct Life<'s> {
     run: ScenarioRun<'s>,
@@ -53,7 +55,7 @@ struct Life<'s> {
 
 /// A backup, and what a restore to one of its times must have.
 struct Backup {
-    url: String,
+    archive: PathBuf,
     time: SystemTime,
     revision: i64,
 }
@@ -68,11 +70,20 @@ pub(crate) async fn run(
     let is_ours = program.is_this_server()?;
     let advised = BASE_MEMORY_BYTES
         + store.keys() * (LargeStore::KEY_BYTES + BYTES_PER_KEY)
-        + store.events() * (LargeStore::KEY_BYTES + BYTES_PER_LEASED_KEY);
+        + store.events() * (LargeStore::KEY_BYTES + BYTES_PER_LEASED_KEY)
+        + store.value_bytes().div_ceil(1_000_000_000) * BYTES_PER_GB;
     let run = ScenarioRun::start(program, 1, config, progress).await?.with_logged_figures();
     let memory_limit = is_ours.then_some(advised);
     let mut life = Life { run, program, store, memory_limit, broken: Vec::new() };
     life.fill(progress).await?;
+    if config.selects(FRESH_SNAPSHOT) || config.selects(RESTORE) {
+        life.save(FRESH_SNAPSHOT).await?;
+        if config.selects(RESTORE) {
+            life.restore_snapshot().await?;
+        } else {
+            fs::remove_file(life.snapshot_file())?;
+        }
+    }
     life.serve().await?;
     if let Some(earlier) = config.earlier.as_deref().filter(|_| is_ours && config.selects(UPGRADE))
     {
@@ -80,14 +91,11 @@ pub(crate) async fn run(
     }
     let backup = if is_ours && config.selects(BACKUP) { Some(life.back_up().await?) } else { None };
     life.run.cluster.shrink().await?;
-    if is_ours && config.selects(MOVE) {
-        life.move_out_and_in().await?;
-    }
-    if config.selects(RESTORE) {
-        life.restore_snapshot().await?;
-    }
     if let Some(backup) = backup {
         life.restore_to_time(backup).await?;
+    }
+    if is_ours && config.selects(MOVE) {
+        life.move_out_and_in().await?;
     }
     ensure!(life.broken.is_empty(), "{}", life.broken.join("; "));
     Ok(life.run.finish())
@@ -108,9 +116,6 @@ impl Life<'_> {
     /// The steps that both servers take while they serve.
     async fn serve(&mut self) -> Result<()> {
         let config = self.run.config;
-        if config.selects(FRESH_SNAPSHOT) {
-            self.save(FRESH_SNAPSHOT).await?;
-        }
         self.run.set_message("compression");
         let step = Step::outage();
         self.run.cluster.settle().await?;
@@ -136,24 +141,17 @@ impl Life<'_> {
         }
         if config.selects(SNAPSHOT) {
             self.save(SNAPSHOT).await?;
+            fs::remove_file(self.snapshot_file())?;
         }
         Ok(())
     }
 
-    /// Saves the leader's snapshot. Without a restore it is discarded, so that the disk need not hold it.
+    /// Saves the leader's snapshot, to the disk of the members.
     async fn save(&mut self, name: &'static str) -> Result<()> {
-        let file = self.snapshot_file();
-        if file.exists() {
-            fs::remove_file(&file)?;
-        }
+        let endpoint = format!("--endpoints={}", self.run.cluster.leader_address().await?);
+        let arguments = words("snapshot save", [text(&self.snapshot_file()), endpoint]);
         let mut step = self.begin(name).await?;
-        if self.run.config.selects(RESTORE) {
-            let endpoint = format!("--endpoints={}", self.run.cluster.leader_address().await?);
-            let arguments = words("snapshot save", [text(&file), endpoint]);
-            step.run(&self.program.tool("etcdctl"), &arguments).await?;
-        } else {
-            self.leader().await?.read_snapshot().await?;
-        }
+        step.run(&self.program.tool("etcdctl"), &arguments).await?;
         self.record(name, step).await
     }
 
@@ -179,15 +177,14 @@ impl Life<'_> {
     async fn back_up(&mut self) -> Result<Backup> {
         let archive = self.run.cluster.directory().join("archive");
         fs::create_dir(&archive)?;
-        let url = format!("file://{}", archive.display());
-        self.run.cluster.set_flag("backup-url", Some(&url));
+        self.run.cluster.set_flag("backup-url", Some(&url(&archive)));
         self.restart_all(&self.program.path).await?;
         let (admin, leader) = (self.leader().await?, self.run.cluster.leader_address().await?);
         let is_restorable = |revision: i64| reach(leader, "etcd_backup_revision", revision as f64);
         let step = self.begin(BACKUP).await?;
         is_restorable(admin.revision().await?).await?;
         self.record("base of the backup", step).await?;
-        let backup = Backup { url, revision: admin.revision().await?, time: SystemTime::now() };
+        let backup = Backup { archive, revision: admin.revision().await?, time: SystemTime::now() };
         admin.put("after the time", "").await?;
         is_restorable(admin.revision().await?).await?;
         self.run.cluster.set_flag("backup-url", None);
@@ -195,32 +192,42 @@ impl Life<'_> {
         Ok(backup)
     }
 
+    /// Replaces the lone member's data. The later steps work on the restored ones.
     async fn restore_snapshot(&mut self) -> Result<()> {
         let file = self.snapshot_file();
-        if !file.exists() {
-            self.save("snapshot save for the restore").await?;
-        }
+        self.run.cluster.stop_member(0, Signal::KILL)?;
+        fs::remove_dir_all(self.run.cluster.data_dir())?;
+        evict(&file)?;
         let mut step = self.restore(words("snapshot restore", [text(&file)])).await?;
         step.pause(|| fs::remove_file(&file))?;
         self.run.cluster.start_members([0], &self.program.path).await?;
-        self.record(RESTORE, step).await
+        self.record(RESTORE, step).await?;
+        self.remove_kept_data()
     }
 
-    async fn restore_to_time(&mut self, Backup { url, time, revision }: Backup) -> Result<()> {
+    /// Afterwards the lone member has its own data again, which are compressed and so leave room for the move.
+    async fn restore_to_time(&mut self, Backup { archive, time, revision }: Backup) -> Result<()> {
+        let data = self.run.cluster.data_dir().to_owned();
+        let own_data = data.with_extension("own");
+        self.run.cluster.stop_member(0, Signal::TERM)?;
+        fs::rename(&data, &own_data)?;
+        evict(&archive)?;
         let time = format!("--to-time={}", humantime::format_rfc3339_micros(time));
-        let step = self.restore(words("backup restore --bump-revision=0", [url, time])).await?;
+        let arguments = words("backup restore --bump-revision=0", [url(&archive), time]);
+        let step = self.restore(arguments).await?;
         self.run.cluster.start_members([0], &self.program.path).await?;
         self.record("restore to a time", step).await?;
         let restored = self.leader().await?.revision().await?;
         ensure!(restored == revision, "the restore has revision {restored}, not {revision}");
-        Ok(())
+        self.run.cluster.stop_member(0, Signal::KILL)?;
+        [&data, &archive].into_iter().try_for_each(fs::remove_dir_all)?;
+        fs::rename(&own_data, &data)?;
+        self.run.cluster.start_members([0], &self.program.path).await
     }
 
-    /// Deletes the lone member's data, and lets etcdutl write new ones.
+    /// Lets etcdutl write the data of the lone member, which has none.
     async fn restore(&mut self, mut arguments: Vec<String>) -> Result<Step> {
         self.run.set_message("restore");
-        self.run.cluster.stop_member(0, Signal::KILL)?;
-        fs::remove_dir_all(self.run.cluster.data_dir())?;
         arguments.extend(self.run.cluster.restore_flags()?);
         let mut step = Step::outage();
         step.run(&self.program.tool("etcdutl"), &arguments).await?;
@@ -336,6 +343,10 @@ async fn reach(member: SocketAddr, metric: &str, least: f64) -> Result<()> {
 
 fn words<const N: usize>(command: &str, more: [String; N]) -> Vec<String> {
     command.split(' ').map(str::to_owned).chain(more).collect()
+}
+
+fn url(directory: &Path) -> String {
+    format!("file://{}", directory.display())
 }
 
 fn text(path: &Path) -> String {
