@@ -1,6 +1,7 @@
 //! Standard input and output, password prompts, progress bars and Ctrl-C.
 
 use std::io::{self, BufRead as _, Read as _, Write as _};
+use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -86,11 +87,16 @@ pub(crate) async fn with_spinner<T>(message: String, work: impl Future<Output = 
         if let Ok(result) = tokio::time::timeout(SPINNER_INTERVAL, &mut work).await {
             return result;
         }
-        // A PID namespace may hide both groups. `tcgetpgrp` fails then, but `getpgrp` must not be called.
-        if tcgetpgrp(io::stderr()).is_ok_and(|foreground| foreground == getpgrp()) {
+        if is_foreground(io::stderr()) {
             spinner.tick();
         }
     }
+}
+
+/// Whether `stream` is a terminal that has this process in its foreground.
+pub(crate) fn is_foreground(stream: impl AsFd) -> bool {
+    // A PID namespace may hide both groups. `tcgetpgrp` fails then, but `getpgrp` must not be called.
+    tcgetpgrp(stream).is_ok_and(|foreground| foreground == getpgrp())
 }
 
 /// Lets SIGINT and SIGTERM end the first process of a container, until [`interruption`] catches them. The kernel

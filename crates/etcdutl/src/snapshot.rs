@@ -111,8 +111,8 @@ pub(crate) fn restore_beyond(parsed: &ParsedArgs, used: Option<i64>) -> Result<R
     };
     let (prepared, recovered) = if file.is_dir() || parsed.is_true("skip-hash-check") {
         prepare()?
-    } else if SnapshotDigest::fits(file.len()) {
-        beside_digest(snapshot, prepare)?
+    } else if SnapshotDigest::is_present(file.len()) {
+        while_checking_digest(snapshot, prepare)?
     } else {
         return Err(Failure::error(MISSING_DIGEST));
     };
@@ -122,7 +122,7 @@ pub(crate) fn restore_beyond(parsed: &ParsedArgs, used: Option<i64>) -> Result<R
 }
 
 /// Checks the digest while `work` runs, since both take about as long. A wrong digest explains any other error.
-fn beside_digest<T>(
+fn while_checking_digest<T>(
     snapshot: &Path,
     work: impl FnOnce() -> Result<T, Failure>,
 ) -> Result<T, Failure> {

@@ -32,7 +32,7 @@ pub enum SnapshotDigest {
 
 impl SnapshotDigest {
     /// Whether a file of this many bytes ends with a digest.
-    pub fn fits(file_bytes: u64) -> bool {
+    pub fn is_present(file_bytes: u64) -> bool {
         file_bytes % SECTOR_BYTES == DIGEST_BYTES as u64
     }
 
@@ -48,7 +48,7 @@ impl SnapshotDigest {
 fn check(path: &Path) -> io::Result<SnapshotDigest> {
     let mut file = File::open(path)?;
     let size = file.metadata()?.len();
-    if !SnapshotDigest::fits(size) {
+    if !SnapshotDigest::is_present(size) {
         return Ok(SnapshotDigest::Missing);
     }
     let mut contents = (&mut file).take(size - DIGEST_BYTES as u64);

@@ -3,11 +3,10 @@
 use std::future::pending;
 use std::io::{self, IsTerminal as _, Read as _};
 
-use rustix::process::getpgrp;
-use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcgetpgrp, tcsetattr};
+use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
 use crate::Result;
-use crate::terminal::interruption;
+use crate::terminal::{interruption, is_foreground};
 
 /// Restores the terminal when it is dropped.
 struct SavedMode(Termios);
@@ -21,9 +20,7 @@ impl Drop for SavedMode {
 
 /// Completes at `q` or a signal. It leaves the input alone unless this process has the terminal.
 pub(super) async fn quit() -> Result {
-    // A PID namespace may hide both groups. `tcgetpgrp` fails then, but `getpgrp` must not be called.
-    let is_foreground = tcgetpgrp(io::stdin()).is_ok_and(|foreground| foreground == getpgrp());
-    if !io::stdout().is_terminal() || !is_foreground {
+    if !io::stdout().is_terminal() || !is_foreground(io::stdin()) {
         return pending().await;
     }
     let interrupted = interruption()?;
