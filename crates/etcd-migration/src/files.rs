@@ -107,11 +107,16 @@ pub(crate) fn remove(path: &Path) -> Result<(), Error> {
 /// Gives `path` and all in it the owner of `model`, if this process may. A directory comes after its
 /// contents, so that the new owner cannot swap them meanwhile.
 pub(crate) fn copy_owner(model: &Path, path: &Path) -> Result<(), Error> {
-    let owner = fs::metadata(model).map_err(Error::io(model))?;
-    let found = fs::symlink_metadata(path).map_err(Error::io(path))?;
-    if found.is_dir() {
+    if fs::symlink_metadata(path).map_err(Error::io(path))?.is_dir() {
         names(path)?.iter().try_for_each(|name| copy_owner(model, &path.join(name)))?;
     }
+    copy_owner_without_contents(model, path)
+}
+
+/// Gives only `path` the owner of `model`, if this process may.
+pub(crate) fn copy_owner_without_contents(model: &Path, path: &Path) -> Result<(), Error> {
+    let owner = fs::metadata(model).map_err(Error::io(model))?;
+    let found = fs::symlink_metadata(path).map_err(Error::io(path))?;
     if found.uid() == owner.uid() {
         return Ok(());
     }

@@ -2,9 +2,9 @@
 //!
 //! Keys, leases and users are the snapshot's. The members are new, and so is their log.
 
-use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
+use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::ErrorKind;
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -22,7 +22,8 @@ use crate::export::etcd_member::write_database;
 use crate::export::snapshot_file::save_snapshot;
 use crate::export::v2_members;
 use crate::export::working_copy::WorkingCopy;
-use crate::files::{self, parent, sync};
+use crate::files::{parent, sync};
+use crate::tools::created_directories::CreatedDirectories;
 use crate::tools::history::{SCHEDULED_COMPACTION, compact_revision, encode_revision, last_change};
 use crate::tools::rewrite::{Edits, Rewrite};
 use crate::{DataPaths, Error, EtcdDirectory, Provenance};
@@ -193,6 +194,7 @@ impl SnapshotRestore {
         let lock = lock(&paths.data_dir)?;
         let directory = paths.data_dir.join(UNFINISHED);
         let snap = directory.join("snap");
+        directories.own(directory);
         directories.create(&snap)?;
         let database = snap.join("db");
         let mut options = OpenOptions::new();
@@ -231,14 +233,14 @@ impl PreparedRestore {
         };
         directories.create(parent(&wal))?;
         write_log(&wal, &snap, member)?;
-        directories.created.push(wal);
+        directories.own(wal);
         if let Some(source) = source {
-            directories.created.iter().rev().try_for_each(|it| files::copy_owner(source, it))?;
+            directories.copy_owner(source)?;
         }
         sync(&snap)?;
         sync(&directory)?;
         guard::replace(&paths.member(), &directory)?;
-        directories.created.clear();
+        directories.keep();
         sync(&paths.data_dir)
     }
 }
@@ -311,34 +313,5 @@ fn lock(data_dir: &Path) -> Result<File, Error> {
     match fs::remove_dir_all(&unfinished) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(Error::io(&unfinished)(error)),
         _ => Ok(lock),
-    }
-}
-
-/// A guard that removes the created directories in reverse order when it is dropped.
-#[derive(Debug, Default)]
-struct CreatedDirectories {
-    created: Vec<PathBuf>,
-}
-
-impl CreatedDirectories {
-    /// Creates a directory and its missing parents.
-    fn create(&mut self, directory: &Path) -> Result<(), Error> {
-        let missing =
-            directory.ancestors().take_while(|it| !it.as_os_str().is_empty() && !it.exists());
-        for directory in missing.collect::<Vec<_>>().into_iter().rev() {
-            DirBuilder::new().mode(0o700).create(directory).map_err(Error::io(directory))?;
-            self.created.push(directory.to_owned());
-            sync(parent(directory))?;
-        }
-        Ok(())
-    }
-}
-
-impl Drop for CreatedDirectories {
-    fn drop(&mut self) {
-        for directory in self.created.iter().rev() {
-            // The cleanup is best effort: the original error is reported.
-            let _ = fs::remove_dir_all(directory);
-        }
     }
 }
