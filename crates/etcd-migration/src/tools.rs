@@ -4,7 +4,7 @@ mod history;
 mod rewrite;
 mod replace;
 mod source;
-mod created_directories;
+mod restore_target;
 pub(crate) mod hash_kv;
 pub(crate) mod defrag;
 pub(crate) mod decompress;

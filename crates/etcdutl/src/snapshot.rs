@@ -101,6 +101,10 @@ pub(crate) fn restore_beyond(parsed: &ParsedArgs, used: Option<i64>) -> Result<R
     log::info("restoring snapshot", &fields);
     let file = fs::File::open(snapshot).and_then(|file| file.metadata());
     let file = file.map_err(|error| Failure::io("open", snapshot, &error))?;
+    if !file.is_dir() {
+        // No member must start empty here if the snapshot turns out to be damaged.
+        SnapshotRestore::reserve(&paths.data_dir)?;
+    }
     let timeout = parsed.time_limit("timeout");
     let prepare = || {
         let restore = match file.is_dir() {

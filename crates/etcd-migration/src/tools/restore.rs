@@ -2,7 +2,7 @@
 //!
 //! Keys, leases and users are the snapshot's. The members are new, and so is their log.
 
-use std::fs::{self, File, OpenOptions, TryLockError};
+use std::fs::{self, OpenOptions};
 use std::io::ErrorKind;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
@@ -16,15 +16,15 @@ use etcd_wal::{Metadata, SnapshotFile, Wal, WalWriter};
 use prost::Message as _;
 
 use crate::database::{CONSISTENT_INDEX, Database, Lock, TERM};
-use crate::directory::guard::{self, UNFINISHED};
+use crate::directory::guard::UNFINISHED;
 use crate::directory::member_lock::MemberLock;
 use crate::export::etcd_member::write_database;
 use crate::export::snapshot_file::save_snapshot;
 use crate::export::v2_members;
 use crate::export::working_copy::WorkingCopy;
-use crate::files::{parent, sync};
-use crate::tools::created_directories::CreatedDirectories;
+use crate::files::{self, parent};
 use crate::tools::history::{SCHEDULED_COMPACTION, compact_revision, encode_revision, last_change};
+use crate::tools::restore_target::RestoreTarget;
 use crate::tools::rewrite::{Edits, Rewrite};
 use crate::{DataPaths, Error, EtcdDirectory, Provenance};
 
@@ -107,8 +107,8 @@ impl SnapshotRestore {
         save_snapshot(&copy.views, scratch.path(), &target)
     }
 
-    /// Whether data can be written to a directory: it is missing, or holds at most what an
-    /// interrupted restore left.
+    /// Whether data can be written to a directory: it is missing, or holds at most what a
+    /// failed or interrupted restore left.
     pub fn can_write_to(data_dir: &Path) -> bool {
         match fs::read_dir(data_dir) {
             Ok(mut entries) => {
@@ -120,6 +120,14 @@ impl SnapshotRestore {
             }
             Err(error) => error.kind() == ErrorKind::NotFound,
         }
+    }
+
+    /// Creates a data directory that every server refuses until a restore to it has succeeded.
+    ///
+    /// # Errors
+    /// The directory has a member, another process restores to it, or an I/O error occurs.
+    pub fn reserve(data_dir: &Path) -> Result<(), Error> {
+        RestoreTarget::lock(data_dir, None).map(drop)
     }
 
     /// Reads all keys, as [`SnapshotRestore::write`] would.
@@ -164,7 +172,8 @@ impl SnapshotRestore {
     /// Writes the data of `member`. The `member` directory appears only when it is complete.
     ///
     /// # Errors
-    /// The snapshot is corrupt, or an I/O error occurs. Partial output is removed.
+    /// The snapshot is corrupt, or an I/O error occurs. Partial output is removed, and the directory
+    /// stays [reserved](SnapshotRestore::reserve).
     pub fn write(self, paths: &DataPaths, member: &NewMember) -> Result<(), Error> {
         self.prepare(paths, member)?.commit()
     }
@@ -189,59 +198,34 @@ impl SnapshotRestore {
         edits.put(Table::Meta, TERM, FIRST_TERM.to_be_bytes().to_vec());
         let rewrite = Rewrite::new(self.database, self.edits);
 
-        let mut directories = CreatedDirectories::default();
-        directories.create(&paths.data_dir)?;
-        let lock = lock(&paths.data_dir)?;
-        let directory = paths.data_dir.join(UNFINISHED);
-        let snap = directory.join("snap");
-        directories.own(directory);
-        directories.create(&snap)?;
+        let target = RestoreTarget::lock(&paths.data_dir, self.source)?;
+        let snap = target.unfinished().join("snap");
+        files::create(&snap)?;
         let database = snap.join("db");
         let mut options = OpenOptions::new();
         let file = options.write(true).create_new(true).mode(0o600).open(&database);
         rewrite.write(&database, file.map_err(Error::io(&database))?)?;
-        let (paths, member, source) = (paths.clone(), member.clone(), self.source);
-        Ok(PreparedRestore { directories, _lock: lock, paths, member, source })
+        Ok(PreparedRestore { target, wal_dir: paths.etcd_wal(), member: member.clone() })
     }
 }
 
-/// A restore whose database is written. Dropping it removes the output.
+/// A restore whose database is written. Dropping it removes the database.
 #[derive(Debug)]
 pub struct PreparedRestore {
-    directories: CreatedDirectories,
-    _lock: File,
-    paths: DataPaths,
+    target: RestoreTarget,
+    wal_dir: PathBuf,
     member: NewMember,
-    source: Option<PathBuf>,
 }
 
 impl PreparedRestore {
     /// Writes the log, and makes the `member` directory appear.
     ///
     /// # Errors
-    /// An I/O error occurs. The output is removed.
+    /// An I/O error occurs. The database is removed.
     pub fn commit(mut self) -> Result<(), Error> {
-        let PreparedRestore { directories, paths, member, source, .. } = &mut self;
-        let directory = paths.data_dir.join(UNFINISHED);
-        let snap = directory.join("snap");
-        // etcd does not start with a WAL but no database. With a database but no WAL it would
-        // bootstrap again.
-        let wal = match &paths.wal_dir {
-            // Strip a trailing slash: the writer derives the name of a sibling directory from it.
-            Some(wal_dir) => wal_dir.components().collect(),
-            None => directory.join("wal"),
-        };
-        directories.create(parent(&wal))?;
-        write_log(&wal, &snap, member)?;
-        directories.own(wal);
-        if let Some(source) = source {
-            directories.copy_owner(source)?;
-        }
-        sync(&snap)?;
-        sync(&directory)?;
-        guard::replace(&paths.member(), &directory)?;
-        directories.keep();
-        sync(&paths.data_dir)
+        let wal = self.target.place_wal(&self.wal_dir)?;
+        write_log(&wal, &self.target.unfinished().join("snap"), &self.member)?;
+        self.target.commit(&wal)
     }
 }
 
@@ -300,18 +284,4 @@ fn write_log(wal: &Path, snap: &Path, member: &NewMember) -> Result<(), Error> {
     let conf_state = Some(conf_state);
     writer.snapshot(&Snapshot { index: commit, term: FIRST_TERM, conf_state })?;
     Ok(writer.finish()?)
-}
-
-/// Locks a directory against concurrent restores, and removes what an interrupted restore left.
-fn lock(data_dir: &Path) -> Result<File, Error> {
-    let lock = File::open(data_dir).map_err(Error::io(data_dir))?;
-    // On a file system without locks, a concurrent restore cannot be detected.
-    if let Err(TryLockError::WouldBlock) = lock.try_lock() {
-        return Err(Error::data(data_dir, "another process restores to it"));
-    }
-    let unfinished = data_dir.join(UNFINISHED);
-    match fs::remove_dir_all(&unfinished) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(Error::io(&unfinished)(error)),
-        _ => Ok(lock),
-    }
 }

@@ -1,15 +1,23 @@
-//! Tests that corrupt or locked files are rejected with their path, and that nothing is written.
+//! Tests that corrupt or locked files are rejected with their path, and that no data are written.
 
 use std::fs::{self, File};
 use std::io::Cursor;
+use std::path::Path;
 
 use etcd_bolt::{Layout, PAGE_SIZE};
 use sha2::{Digest as _, Sha256};
 
-use crate::program::{assert_fails, etcdutl, fixture_dir, restore_two};
+use crate::program::{assert_fails, etcdutl, fixture_dir, restore_two, succeed};
+
+/// No server starts in a data directory whose `member` is a file.
+#[track_caller]
+fn assert_only_guard(data_dir: &Path) {
+    assert!(data_dir.join("member").is_file());
+    assert_eq!(fs::read_dir(data_dir).expect("a directory").count(), 1);
+}
 
 #[test]
-fn a_damaged_snapshot_is_not_restored_and_leaves_nothing() {
+fn a_damaged_snapshot_leaves_a_directory_that_only_another_restore_takes() {
     let directory = fixture_dir();
     let check = |args: &str, reason: &str| {
         assert_fails(
@@ -17,15 +25,19 @@ fn a_damaged_snapshot_is_not_restored_and_leaves_nothing() {
             &format!("snapshot restore {args} --data-dir new/d"),
             reason,
         );
-        assert!(!directory.path().join("new").exists(), "{args}");
+        assert_only_guard(&directory.path().join("new/d"));
+        succeed(directory.path(), "snapshot restore new.db --data-dir new/d");
+        fs::remove_dir_all(directory.path().join("new")).expect("a directory");
     };
     check("changed.db", "changed.db is damaged or truncated");
     check("cut.db", "snapshot missing hash but --skip-hash-check=false");
     check("cut.db --skip-hash-check", "cut.db: ");
     check("text.db --skip-hash-check", "text.db: not a bbolt file");
     check("empty.db --skip-hash-check", "empty.db: not a bbolt file");
-    check("missing.db", "open missing.db: no such file or directory");
     check("new.db --bump-revision 9223372036854775807 --mark-compacted", "new.db: its revision 8");
+    let args = "snapshot restore missing.db --data-dir new/d";
+    assert_fails(directory.path(), args, "open missing.db: no such file or directory");
+    assert!(!directory.path().join("new").exists());
 }
 
 #[test]
@@ -61,7 +73,7 @@ fn a_database_that_a_member_uses_is_left_alone() {
         assert_fails(directory.path(), &format!("{args} --timeout 1ms"), reason);
     }
     assert_eq!(fs::read(&database).expect("it can be read"), before);
-    assert!(!directory.path().join("new").exists());
+    assert_only_guard(&directory.path().join("new"));
 }
 
 /// etcd gives a right digest to the snapshot of a damaged database.
@@ -89,5 +101,5 @@ fn a_damaged_page_under_a_right_digest_is_neither_advised_nor_restored() {
         "snapshot restore gap.db --data-dir d",
         "gap.db: page 3 is damaged",
     );
-    assert!(!directory.path().join("d").exists());
+    assert_only_guard(&directory.path().join("d"));
 }

@@ -83,6 +83,17 @@ fn the_log_only_adds_the_members() {
 }
 
 #[test]
+fn the_wal_dir_may_be_in_the_member_directory() {
+    for wal_dir in ["d/member/wal", "./d/../d/member/logs/wal/"] {
+        let directory = fixture_dir();
+        restore_two(directory.path(), &format!(" --wal-dir {wal_dir}"));
+        let wal = Wal::open(&directory.path().join(wal_dir)).expect("it is a log");
+        assert_eq!(wal.metadata().node_id, SECOND);
+        assert!(directory.path().join("d/member/snap/db").is_file());
+    }
+}
+
+#[test]
 fn what_an_interrupted_restore_left_is_replaced() {
     let directory = fixture_dir();
     let left = directory.path().join("d/member.tmp/snap");
