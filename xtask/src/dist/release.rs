@@ -66,6 +66,8 @@ impl<'a> Release<'a> {
         for (source, name) in DOCUMENTS {
             documents.copy(&self.sources.join(source), name)?;
         }
+        // The READMEs link to the manual by its path in the checkout.
+        std::os::unix::fs::symlink("Documentation", documents.path("deploy"))?;
         for package in ["libc6", "libstdc++6"] {
             let copyright = Path::new("/usr/share/doc").join(package).join("copyright");
             documents.copy(&copyright, &format!("{SYSTEM_LICENSES}/{package}"))?;
