@@ -24,6 +24,7 @@ use super::relative_revision::Position;
 use super::service_response::ServiceResponse;
 use super::version_quirks::is_sort_known;
 use super::watch_stream::Stream;
+use crate::Release;
 use crate::wait::eventually;
 
 /// The number of operations in a sequence.
@@ -60,19 +61,20 @@ pub struct Acknowledged {
 }
 
 impl Load {
-    /// Starts the clients of the members at `urls`, which must have authentication disabled.
+    /// Starts the clients of the members at `urls`, which must have authentication disabled, and behave like `release`.
     ///
     /// # Panics
     ///
     /// When no thread can be started.
-    pub fn start(urls: Vec<String>, seed: u64) -> Load {
+    pub fn start(urls: Vec<String>, release: Release, seed: u64) -> Load {
         let progress = Arc::new(Progress::default());
         let shared = Arc::clone(&progress);
         let work = move || {
             block_on(async {
                 let mut generated = Sender::new(&urls);
                 let mut leased = Sender::new(&urls);
-                tokio::join!(generated.send_sequences(seed, &shared), leased.put_leased(&shared));
+                let sequences = generated.send_sequences(release, seed, &shared);
+                tokio::join!(sequences, leased.put_leased(&shared));
                 let mut all = generated.acknowledged;
                 all.revision = all.revision.max(leased.acknowledged.revision);
                 all.puts.extend(leased.acknowledged.puts);
@@ -133,7 +135,7 @@ impl Sender {
         }
     }
 
-    async fn send_sequences(&mut self, seed: u64, progress: &Progress) {
+    async fn send_sequences(&mut self, release: Release, seed: u64, progress: &Progress) {
         // Without the admin, nobody might be able to disable authentication again.
         for operation in create_admin() {
             while !is_done(&self.call(0, None, &operation).await) && !progress.is_over.load(Relaxed)
@@ -147,7 +149,13 @@ impl Sender {
                 if progress.is_over.load(Relaxed) {
                     return;
                 }
-                if self.send(tree.current()).await {
+                let mut step = tree.current();
+                if let (Operation::Txn(txn), false) =
+                    (&mut step.operation, release == Release::V3_7)
+                {
+                    remove_reads(txn);
+                }
+                if self.send(step).await {
                     progress.generated.fetch_add(1, Relaxed);
                 }
             }
@@ -274,6 +282,8 @@ fn is_done(result: &CallResult) -> bool {
 fn is_harmful(operation: &Operation) -> bool {
     match operation {
         Operation::Call(Call::RoleDelete(delete)) => delete.role == "root",
+        // etcd 3.4 crashes on a grant without a permission.
+        Operation::Call(Call::RoleGrantPermission(grant)) => grant.perm.is_none(),
         // etcd up to 3.5 crashes on an unknown sort target.
         Operation::Range(range) | Operation::RangeStream(range) => !is_sort_known(range),
         Operation::Txn(txn) => {
@@ -286,6 +296,14 @@ fn is_harmful(operation: &Operation) -> bool {
                 || has_request(txn, is_open_ended) && has_request(txn, is_put)
         }
         _ => false,
+    }
+}
+
+/// Up to etcd 3.6, only the member that serves a txn runs its top-level reads. If one fails, such as at a compacted
+/// revision, the other members still apply the writes, and from then on acknowledge other revisions.
+fn remove_reads(txn: &mut pb::TxnRequest) {
+    for branch in [&mut txn.success, &mut txn.failure] {
+        branch.retain(|it| !matches!(it.request, Some(Request::RequestRange(_))));
     }
 }
 

@@ -66,23 +66,23 @@ fn move_in_and_back(release: Release, version: &str, hosts: Hosts) {
         }
         cluster.start_all();
 
-        let acknowledged = stop_under_load(&mut cluster, random);
+        let acknowledged = stop_under_load(&mut cluster, release, random);
         move_in(&mut cluster, hosts);
         check(&mut cluster, &acknowledged);
-        // Earlier releases leave members different by themselves, and apply some requests in other ways.
+        // Earlier releases apply some requests in other ways, so a member that was behind can differ.
         for member in cluster.members.iter().filter(|_| release == Release::V3_7) {
             assert!(!member.data_dir.join("member.damaged").exists(), "{} differed", member.name);
         }
 
-        let acknowledged = stop_under_load(&mut cluster, random);
+        let acknowledged = stop_under_load(&mut cluster, Release::V3_7, random);
         move_back(&mut cluster, release, version);
         check(&mut cluster, &acknowledged);
     }
 }
 
 /// Stops the members in a random order, which they have afterwards.
-fn stop_under_load(cluster: &mut Cluster, random: &mut StdRng) -> Acknowledged {
-    let load = Load::start(cluster.client_urls(), random.next_u64());
+fn stop_under_load(cluster: &mut Cluster, release: Release, random: &mut StdRng) -> Acknowledged {
+    let load = Load::start(cluster.client_urls(), release, random.next_u64());
     load.wait_for(random.random_range(100..300));
     cluster.members.shuffle(random);
     for (number, member) in cluster.members.iter_mut().enumerate() {
