@@ -14,6 +14,7 @@ use etcd_proto::etcdserverpb::request_op::Request as Operation;
 use etcd_proto::etcdserverpb::{ResponseHeader, TxnRequest, TxnResponse};
 use etcd_proto::mvccpb::KeyValue;
 use etcd_watch::{Filter, Interest, Notification};
+use prost::Message as _;
 use tonic::Status;
 
 use super::client::{Client, without_code};
@@ -90,24 +91,29 @@ impl Client {
                 Ok(WaitOutcome::First(response.header))
             }
             Some(_) => Ok(WaitOutcome::Rewritten),
-            None if self.was_put_after(&contender.key, queued.mod_revision).await? => {
+            None if self.was_rewritten_after(contender, queued.mod_revision).await? => {
                 Ok(WaitOutcome::Rewritten)
             }
             None => Ok(WaitOutcome::Deleted),
         }
     }
 
-    /// Whether the first change of a key after this revision was a put. Returns `false` if that
-    /// revision is compacted.
-    async fn was_put_after(&self, key: &Bytes, revision: i64) -> Result<bool, Status> {
-        let range = KeyRange::new(key.clone(), Bytes::new());
+    /// Whether the first change of the contender's key after this revision was a put with its lease.
+    /// Returns `false` if that revision is compacted.
+    async fn was_rewritten_after(
+        &self,
+        contender: &Contender,
+        revision: i64,
+    ) -> Result<bool, Status> {
+        let range = KeyRange::new(contender.key.clone(), Bytes::new());
         let (start_revision, filter) = (revision + 1, Filter::default());
         let mut stream = self.watch(Interest { range, start_revision, filter })?;
         loop {
             match stream.next().await.map_err(Error::other)? {
                 Notification::Changed(changed) => {
-                    let first = changed.iter().next();
-                    return Ok(first.is_some_and(|change| change.kind == Kind::Put));
+                    let put = changed.iter().next().filter(|change| change.kind == Kind::Put);
+                    let put = put.and_then(|put| KeyValue::decode(put.record.clone()).ok());
+                    return Ok(put.is_some_and(|put| put.lease == contender.lease));
                 }
                 Notification::Compacted { .. } => return Ok(false),
                 Notification::Progress { .. } => {}

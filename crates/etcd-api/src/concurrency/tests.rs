@@ -260,6 +260,22 @@ async fn a_campaign_fails_when_the_candidates_key_is_deleted() {
     assert_eq!(keys(&harness, "vote/", "vote0").await, [""; 0]);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn waiting_for_a_lock_fails_when_another_client_overwrites_and_deletes_the_key() {
+    let harness = Harness::alone().await;
+    grant(&harness, 1).await;
+    grant(&harness, 2).await;
+    let (first, _) = locked(&harness, 1).await;
+    let second = lock(&harness, 2);
+    wait_for_keys(&harness, "lock/", "lock0", &["lock/1=", "lock/2="]).await;
+    let without_lease = PutRequest { key: "lock/2".into(), ..PutRequest::default() };
+    harness.kv().put(without_lease).await.expect("no error");
+    delete(&harness, "lock/2").await;
+    unlock(&harness, &first).await;
+    let refused = refused(with_timeout(second).await.expect("no panic"));
+    assert_eq!(refused, (Code::Unknown, "mutex: session is expired".to_owned()));
+}
+
 /// An earlier call of the same client on another member may write the key late, and then delete it,
 /// since that call has ended.
 #[tokio::test(flavor = "multi_thread")]
