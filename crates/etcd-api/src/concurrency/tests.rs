@@ -219,14 +219,20 @@ async fn a_member_that_stops_first_deletes_the_keys_of_waiting_callers() {
     }
 }
 
+/// Returns the key of lease 1, which holds the lock, and the waiting call of lease 2.
+async fn holder_and_waiter(harness: &Harness) -> (Bytes, JoinHandle<Result<LockResponse, Status>>) {
+    grant(harness, 1).await;
+    grant(harness, 2).await;
+    let (first, _) = locked(harness, 1).await;
+    let second = lock(harness, 2);
+    wait_for_keys(harness, "lock/", "lock0", &["lock/1=", "lock/2="]).await;
+    (first, second)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn waiting_for_a_lock_fails_when_the_lease_ends() {
     let harness = Harness::alone().await;
-    grant(&harness, 1).await;
-    grant(&harness, 2).await;
-    let (first, _) = locked(&harness, 1).await;
-    let second = lock(&harness, 2);
-    wait_for_keys(&harness, "lock/", "lock0", &["lock/1=", "lock/2="]).await;
+    let (first, second) = holder_and_waiter(&harness).await;
     revoke(&harness, 2).await;
     unlock(&harness, &first).await;
     let status = with_timeout(second).await.expect("no panic").expect_err("no lease, no lock");
@@ -263,11 +269,7 @@ async fn a_campaign_fails_when_the_candidates_key_is_deleted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn waiting_for_a_lock_fails_when_another_client_overwrites_and_deletes_the_key() {
     let harness = Harness::alone().await;
-    grant(&harness, 1).await;
-    grant(&harness, 2).await;
-    let (first, _) = locked(&harness, 1).await;
-    let second = lock(&harness, 2);
-    wait_for_keys(&harness, "lock/", "lock0", &["lock/1=", "lock/2="]).await;
+    let (first, second) = holder_and_waiter(&harness).await;
     let without_lease = PutRequest { key: "lock/2".into(), ..PutRequest::default() };
     harness.kv().put(without_lease).await.expect("no error");
     delete(&harness, "lock/2").await;

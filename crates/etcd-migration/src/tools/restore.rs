@@ -223,7 +223,7 @@ impl PreparedRestore {
     /// # Errors
     /// An I/O error occurs. The database is removed.
     pub fn commit(mut self) -> Result<(), Error> {
-        let wal = self.target.place_wal(&self.wal_dir)?;
+        let wal = self.target.prepare_wal_dir(&self.wal_dir)?;
         write_log(&wal, &self.target.unfinished().join("snap"), &self.member)?;
         self.target.commit(&wal)
     }

@@ -44,11 +44,11 @@ impl RestoreTarget {
     }
 
     /// Returns where to write the WAL, and creates the parent of that.
-    pub(super) fn place_wal(&mut self, wal_dir: &Path) -> Result<PathBuf, Error> {
+    pub(super) fn prepare_wal_dir(&mut self, wal_dir: &Path) -> Result<PathBuf, Error> {
         let member = self.data_dir.join("member");
         let member = member.canonicalize().map_err(Error::io(&member))?;
-        let spelled = wal_dir.ancestors().find(|it| it.canonicalize().is_ok_and(|it| it == member));
-        let wal = match spelled.and_then(|member| wal_dir.strip_prefix(member).ok()) {
+        let prefix = wal_dir.ancestors().find(|it| it.canonicalize().is_ok_and(|it| it == member));
+        let wal = match prefix.and_then(|member| wal_dir.strip_prefix(member).ok()) {
             Some(name) => self.unfinished().join(name),
             None => wal_dir.to_owned(),
         };
@@ -64,7 +64,7 @@ impl RestoreTarget {
             files::copy_owner(model, wal)?;
             files::copy_owner(model, &unfinished)?;
         }
-        self.hand_over_created()?;
+        self.chown_created_directories()?;
         sync(&unfinished.join("snap"))?;
         sync(&unfinished)?;
         guard::replace(&self.data_dir.join("member"), &unfinished)?;
@@ -72,7 +72,7 @@ impl RestoreTarget {
     }
 
     /// Gives the created directories to their owner, each after its contents.
-    fn hand_over_created(&mut self) -> Result<(), Error> {
+    fn chown_created_directories(&mut self) -> Result<(), Error> {
         let Some(model) = &self.model else { return Ok(()) };
         self.created
             .drain(..)
@@ -85,7 +85,7 @@ impl Drop for RestoreTarget {
     /// The cleanup is best effort: the original error is reported.
     fn drop(&mut self) {
         // The next restore will not know that these directories are new.
-        let _ = self.hand_over_created();
+        let _ = self.chown_created_directories();
         let _ = files::remove(&self.unfinished());
     }
 }
