@@ -12,7 +12,7 @@ use super::fault::Fault;
 use super::nemesis::{Nemesis, TIMEOUT};
 use super::violation::{Property, Violation};
 use crate::disks::data_directory::{self, DataCopy};
-use crate::{Member, NetworkNamespace, growth};
+use crate::{Member, NetworkNamespace, Signal, growth};
 
 /// The run's clients know only port 2379.
 const HIDDEN_PORT: &str = ":12379";
@@ -153,8 +153,10 @@ impl Operator<'_> {
     }
 
     fn force_new_cluster(&mut self) -> Result<(), Violation> {
-        // The put proves that the member has every write that a client has seen.
-        self.without_clients(|operator| operator.put("forced"))?;
+        // After the put, the member has applied every write that a client has seen. After the stop, its log has them.
+        self.without_clients(|operator| {
+            operator.put("forced").map(|()| operator.member().stop(Signal::TERM))
+        })?;
         let member = self.member();
         let original = member.arguments.clone();
         member.set_flag("--force-new-cluster", "true");

@@ -2,6 +2,7 @@
 
 use super::source_cluster::{self, ClusterSpec};
 use super::successor;
+use etcd_tests::wait::eventually;
 use etcd_tests::{History, Release, Signal};
 
 const PREFIX: &str = "survivor/";
@@ -12,8 +13,10 @@ fn the_last_member_of_an_etcd_becomes_a_single_member_cluster() {
     let history = History::start(&cluster.client_urls(), 2, PREFIX);
     history.wait_for_more(200);
     let record = history.finish();
-    cluster.wait_for_same_revision();
-    for member in &mut cluster.members {
+    // A member can apply entries before its own log has them. Without the third one, a commit needs that log.
+    cluster.members[2].stop(Signal::KILL);
+    eventually("a put", || cluster.members[0].client().put("last", "").ok());
+    for member in &mut cluster.members[..2] {
         member.stop(Signal::KILL);
     }
     cluster.members.truncate(1);
