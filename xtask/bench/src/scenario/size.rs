@@ -31,6 +31,8 @@ const SLICE_BYTES: u64 = 5_000_000_000;
 /// The number of pods that are read often, and for how long before that is measured.
 const HOT_PODS: u64 = 5000;
 const HOT_WARM_UP: Duration = Duration::from_secs(15);
+/// etcd deletes its old WAL files only this often. Until then they double the size of its directory.
+const WAL_PURGE_INTERVAL: Duration = Duration::from_secs(30);
 const MIB: f64 = (1 << 20) as f64;
 
 /// Runs the scenario once.
@@ -86,19 +88,21 @@ async fn fill(run: &mut ScenarioRun<'_>) -> Result<u64> {
     run.set_message("fill");
     let (pods, cluster) = (run.config.pods, &run.cluster);
     let slice = (SLICE_BYTES / pods.bytes.max(1) as u64).max(1);
-    let (mut seconds, mut cpu_seconds, mut bytes) = (0.0, 0.0, 0);
+    let (mut seconds, mut cpu_seconds) = (0.0, 0.0);
     for first in (0..pods.count).step_by(slice as usize) {
         let (begin, before) = (Instant::now(), cluster.usage()?);
         pods.put(&cluster.addresses(), first..pods.count.min(first + slice)).await?;
         seconds += begin.elapsed().as_secs_f64();
         cpu_seconds += (cluster.usage()? - before).cpu_seconds;
-        bytes = cluster.settle().await?;
+        cluster.settle().await?;
     }
     let mut figures = Figures::default();
     figures.set("seconds", seconds);
     figures.set("CPU s", cpu_seconds);
     figures.set("CPU s until settled", cluster.usage()?.cpu_seconds);
     figures.set("resident MiB", cluster.resident_bytes()? as f64 / MIB);
+    tokio::time::sleep(WAL_PURGE_INTERVAL).await;
+    let bytes = cluster.settle().await?;
     figures.set("disk MiB", bytes as f64 / MIB);
     run.record("pod fill", figures);
     Ok(bytes)
