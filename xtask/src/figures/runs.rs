@@ -21,16 +21,18 @@ const DIRECTORY: &str = "figures";
 
 /// The benchmark's arguments for each run beside etcd. Each lasts long enough to give its published
 /// percentiles a thousand samples. The templates state the durations.
-const BESIDE_ETCD: [&str; 9] = [
+const BESIDE_ETCD: [&str; 11] = [
     "--only=kubernetes --runs=3 --duration=10",
-    "--only=idle,ordinary-day,control-plane,requests,watch,leases --runs=3 --duration=5",
-    "--load=put, Go library --load=get by etcd's benchmark --runs=3 --duration=3",
+    "--only=idle,ordinary-day,control-plane,requests,watch,leases --runs=5 --duration=5",
+    "--load=put, Go library --load=get by etcd's benchmark --runs=10 --duration=3",
     "--only=large-cluster --load=three members --nodes=1000 --go-client --runs=3 --duration=20",
     "--only=large-cluster --load=three members --nodes=1000 --go-client --kubernetes=1.38 --runs=3 --duration=20",
     "--only=large-cluster --load=three members --nodes=2500,10000,20000 --duration=300",
     "--only=large --runs=1 --duration=20",
     "--only=compaction --runs=1 --duration=5",
-    "--only=size --pods=200000 --load=pod start --load=pod get --load=pod page --duration=4",
+    "--only=size --pods=200000 --load=pod start --load=pod get --load=pod page --load=pod updates --duration=4",
+    "--only=life --pods=20000 --load=hashkv --runs=3",
+    "--only=shapes --load=logins --runs=3",
 ];
 
 /// This server runs with each of these sets of variables, beside itself without them. `$cluster` is a
@@ -39,7 +41,7 @@ const OPTIONS: [(&str, &str); 2] = [
     ("audit", "ETCD_AUDIT_LOG=$cluster/audit-$$.log"),
     ("backup", "ETCD_BACKUP_URL=file://$cluster/archive ETCD_BACKUP_KEY_FILE=${0%/*}/backup.key"),
 ];
-const WITH_OPTIONS: &str = "--only=requests --load=put --runs=3 --duration=3";
+const WITH_OPTIONS: &str = "--only=requests --load=put --runs=10 --duration=3";
 
 const FAILOVERS: &str =
     "--faults=kill,stop,partition --leader-percent=100 --fault-ms=3000 --rounds=3";
