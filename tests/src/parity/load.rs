@@ -150,8 +150,8 @@ impl Sender {
                     return;
                 }
                 let mut step = tree.current();
-                if let (Operation::Txn(txn), false) =
-                    (&mut step.operation, release == Release::V3_7)
+                if release != Release::V3_7
+                    && let Operation::Txn(txn) = &mut step.operation
                 {
                     remove_reads(txn);
                 }
