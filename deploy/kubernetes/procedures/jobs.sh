@@ -25,7 +25,9 @@ await_job() {
   retry kubectl wait --for jsonpath='{.status.conditions[0].type}' "job/$job" --timeout 60s
 }
 
-has_succeeded() { [ "$(lookup '{.status.succeeded}' job "$1")" = 1 ]; }
+# has_succeeded NAME: asks the conditions. Kubernetes sets SuccessCriteriaMet before it counts the pod as succeeded.
+has_succeeded() { [[ $(lookup '{.status.conditions[*].type}' job "$1") =~ SuccessCriteriaMet|Complete ]]; }
+
 delete_job() { kubectl delete job "$1" --ignore-not-found --cascade=foreground; }
 
 # suspend_snapshots true|false

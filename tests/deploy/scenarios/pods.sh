@@ -20,3 +20,22 @@ prints "$members" ctl member list
 say "two pods leave at once"
 render --set replicaCount=1
 settled 1
+
+say "a job has succeeded, although Kubernetes has not counted its pod yet"
+# The controller counts a pod only after it has removed the pod's finalizer.
+kubectl create --filename - <<END
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: keep-finalizers}
+spec:
+  matchConstraints: {resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [UPDATE], resources: [pods]}]}
+  validations: [{expression: "has(object.metadata.finalizers)"}]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: keep-finalizers}
+spec: {policyName: keep-finalizers, validationActions: [Deny]}
+END
+eventually eval '! kubectl label pod etcd-0 probe=1 --dry-run=server'
+image_job /usr/local/bin/etcdctl version | complete_job etcd-image
+prints "" lookup '{.status.succeeded}' job etcd-image
