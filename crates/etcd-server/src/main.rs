@@ -16,15 +16,32 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 #[allow(unsafe_code, reason = "jemalloc reads a pointer of this name before `main` runs")]
 #[unsafe(export_name = "malloc_conf")]
 #[used]
-static ALLOCATOR_SETTINGS: &[u8; 70] =
-    b"background_thread:true,narenas:4,dirty_decay_ms:4000,muzzy_decay_ms:0\0";
+static ALLOCATOR_SETTINGS: &[u8; 47] = b"narenas:4,dirty_decay_ms:4000,muzzy_decay_ms:0\0";
 
 fn main() -> ExitCode {
+    #[cfg(feature = "jemalloc")]
+    start_purging_threads();
     #[cfg(feature = "jemalloc")]
     let run = || etcd_server::run_with_allocator(allocated_bytes);
     #[cfg(not(feature = "jemalloc"))]
     let run = etcd_server::run;
     etcd_server::run_proxy().unwrap_or_else(run)
+}
+
+/// Starts the threads with which jemalloc returns freed memory, also while the member is idle.
+///
+/// As a setting, they would start at the first `malloc`. A static glibc still makes each stack executable then, which
+/// systemd's `MemoryDenyWriteExecute` forbids.
+#[cfg(feature = "jemalloc")]
+fn start_purging_threads() {
+    use tikv_jemalloc_ctl::background_thread;
+
+    let is_chosen =
+        std::env::var("MALLOC_CONF").is_ok_and(|settings| settings.contains("background_thread:"));
+    if !is_chosen && background_thread::write(true).is_err() {
+        // jemalloc would leave the work to the threads that have not started, and return nothing.
+        let _ = background_thread::write(false);
+    }
 }
 
 #[cfg(feature = "jemalloc")]

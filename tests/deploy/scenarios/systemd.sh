@@ -61,6 +61,8 @@ etcd --name etcd02 --initial-cluster "$(sed --quiet 's/^ETCD_INITIAL_CLUSTER="\(
   --peer-{cert-file=peer.crt,key-file=peer.key,trusted-ca-file=peer-ca.crt} &> etcd02.log &
 on m4 documented install/systemd-2
 ETCDCTL_ENDPOINTS=https://10.0.52.13:2379 eventually etcdctl put greeting service
+# The unit's restrictions leave the allocator the threads that return freed memory.
+on m4 sh -c 'grep jemalloc /proc/$(systemctl show etcd --property MainPID --value)/task/*/comm'
 refuses "" curl --silent --cacert ca.crt https://10.0.52.13:2379/health
 refuses "" curl --silent --cacert peer-ca.crt --cert root.crt --key root.key https://10.0.52.13:2380/members
 curl --silent --fail --cacert peer-ca.crt --cert peer.crt --key peer.key https://10.0.52.13:2380/members

@@ -1,4 +1,6 @@
-//! The metrics of memory tell a cache from other allocations.
+//! The metrics of memory tell a cache from other allocations, and the allocator can return freed memory.
+
+use std::fs;
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::client::Consistency;
@@ -50,4 +52,22 @@ fn caches_are_counted_and_a_compaction_frees_the_blocks_of_its_files() {
     eventually("a cache without the removed blocks", || {
         (cached(&Scrape::of(&member.client_url), "revisions") < 0.01 * data_bytes).then_some(())
     });
+}
+
+/// systemd's `MemoryDenyWriteExecute` refuses a thread whose stack is executable.
+#[test]
+fn the_allocator_has_its_threads_and_no_memory_is_writable_and_executable() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&[]);
+    let process = format!("/proc/{}", member.process().id());
+    eventually("a thread of jemalloc", || {
+        let threads = fs::read_dir(format!("{process}/task")).expect("the threads").flatten();
+        let mut names = threads.filter_map(|it| fs::read_to_string(it.path().join("comm")).ok());
+        names.find(|name| name.starts_with("jemalloc"))
+    });
+    let mappings = fs::read_to_string(format!("{process}/maps")).expect("the mappings");
+    assert!(!mappings.contains(" rwxp "), "{mappings}");
 }
