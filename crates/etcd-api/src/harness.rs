@@ -21,9 +21,12 @@ use etcd_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use etcd_raft::{Identity, Membership, Options, Raft, RaftMember, ReadError};
 use etcd_storage::{Batch, Log, LogOptions, Storage, StorageOptions, Table};
 use etcd_transport::{DialOptions, Dialer};
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt as _, TryFutureExt as _};
 use prost::Message as _;
 use tempfile::TempDir;
 use tokio::time::Instant;
+use tonic::{Response, Status, Streaming};
 
 use crate::{
     ApiOptions, Authentication, AuthenticationOptions, Defragmenting, Detail, Health, LeaseOptions,
@@ -240,4 +243,11 @@ fn options(log: Log, bootstrap: Option<Membership>) -> Options {
         pre_vote: true,
         max_learners: 1,
     }
+}
+
+/// The responses of a call that begins with the first wait for one. Its headers come only with a message.
+pub(crate) fn responses<M: 'static>(
+    call: impl Future<Output = Result<Response<Streaming<M>>, Status>> + Send + 'static,
+) -> BoxStream<'static, Result<M, Status>> {
+    call.map_ok(Response::into_inner).try_flatten_stream().boxed()
 }

@@ -42,3 +42,4 @@ pub use metrics::Metrics;
 pub use notification::{Changed, Notification};
 pub use watch_stream::{Created, WatchStream};
 pub use watcher::{Filter, Interest};
+pub use watcher_group::RESPONSE_BYTES;

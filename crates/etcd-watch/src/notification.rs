@@ -24,13 +24,24 @@ pub enum Notification {
     },
 }
 
+impl Notification {
+    /// The watcher that it is for; `None` for all watchers of the stream.
+    pub fn watcher(&self) -> Option<i64> {
+        match self {
+            Notification::Changed(changed) => Some(changed.id),
+            Notification::Compacted { id, .. } => Some(*id),
+            Notification::Progress { id, .. } => *id,
+        }
+    }
+}
+
 /// The changes of one or more revisions for one watcher, in order. A revision is never split.
 #[derive(Debug)]
 pub struct Changed {
     /// The watcher.
     pub id: i64,
-    /// For a synced watcher the revision of the changes, for one that reads history the store's current
-    /// revision.
+    /// The last revision that this covers: the watcher has all its changes up to here, and no later one.
+    /// Many clients resume after it.
     pub revision: i64,
     pub(crate) parts: Parts,
 }
@@ -51,17 +62,6 @@ impl Changed {
     /// The changes, in order.
     pub fn iter(&self) -> impl Iterator<Item = &Change> {
         self.parts().iter().flat_map(SelectedChanges::iter)
-    }
-
-    /// The earlier and the later half of the revisions; `None` for a single revision.
-    pub fn halves(&self) -> Option<[Changed; 2]> {
-        let (earlier, later) = self.parts().split_at(self.parts().len() / 2);
-        let half = |parts: &[SelectedChanges]| Changed {
-            id: self.id,
-            revision: self.revision,
-            parts: Parts::Many(parts.to_vec()),
-        };
-        (!earlier.is_empty()).then(|| [half(earlier), half(later)])
     }
 
     fn parts(&self) -> &[SelectedChanges] {

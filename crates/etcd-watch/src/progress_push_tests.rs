@@ -68,11 +68,23 @@ async fn progress_is_pushed_while_the_revision_rises_and_the_request_is_recent()
     harness.put("busy", "");
     harness.put("quiet", "");
     assert_eq!(next(&mut stream).await, "0@4: 4:quiet+");
-    assert_eq!(next(&mut stream).await, "all progress 4");
+    harness.put("busy", "");
+    assert_eq!(next(&mut stream).await, "all progress 5");
     assert_eq!(started.elapsed(), STREAM_INTERVAL);
     advance(WINDOW).await;
     harness.put("busy", "");
     assert!(is_silent(&mut stream).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_push_repeats_the_revision_of_an_event() {
+    let mut harness = pushing();
+    let mut stream = asking(&harness, 1).await;
+    harness.put("quiet", "");
+    assert_eq!(next(&mut stream).await, "0@2: 2:quiet+");
+    assert!(is_silent(&mut stream).await);
+    harness.put("busy", "");
+    assert_eq!(next(&mut stream).await, "all progress 3");
 }
 
 #[tokio::test(start_paused = true)]

@@ -39,6 +39,21 @@ pub(crate) struct ProgressNotice {
     pub(crate) revision: i64,
     /// How many watchers the stream had created by then. The notice does not hold for later ones.
     pub(crate) created: u64,
+    pub(crate) origin: Origin,
+}
+
+/// Whether the client has asked for a progress notice.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    Request,
+    Push,
+}
+
+impl ProgressNotice {
+    /// Whether it answers a request for the progress of the whole stream.
+    pub(crate) fn is_awaited(self) -> bool {
+        self.id.is_none() && self.origin == Origin::Request
+    }
 }
 
 #[derive(Debug, Default)]

@@ -126,7 +126,7 @@ impl Expected {
         }
         assert!(last > 0 && last <= changed.revision);
         if let Some((revision, _, _)) = self.expected(&changes) {
-            assert!(*revision > last, "a revision is never split");
+            assert!(*revision > changed.revision, "{revision} is covered, but still to come");
         }
     }
 

@@ -16,7 +16,7 @@ use crate::hub::Hub;
 use crate::notification::{Changed, Notification, Parts};
 use crate::progress_push::ProgressPush;
 use crate::recent_changes::Tail;
-use crate::stream_queue::{ProgressNotice, Pushed, Queued, StreamQueue};
+use crate::stream_queue::{Origin, ProgressNotice, Pushed, Queued, StreamQueue};
 use crate::watcher::{Interest, Unsynced, Watcher};
 use crate::watcher_group::{self, WatcherGroup};
 
@@ -36,7 +36,7 @@ pub struct WatchStream {
     next_id: i64,
     /// How many watchers were created.
     created: u64,
-    /// Progress notices for the whole stream in `queue`.
+    /// Requested progress notices for the whole stream in `queue`.
     queued_notices: usize,
     /// Watchers that read history, in the order in which they are served.
     unsynced: VecDeque<Unsynced>,
@@ -45,6 +45,8 @@ pub struct WatchStream {
     /// The history read in progress.
     reading: Option<Reading>,
     push: Option<ProgressPush>,
+    /// The revision of the last changes from `queue`.
+    event_revision: i64,
 }
 
 struct StreamWatcher {
@@ -113,6 +115,7 @@ impl Hub {
             ready: VecDeque::new(),
             reading: None,
             push: None,
+            event_revision: 0,
         }
     }
 }
@@ -176,7 +179,7 @@ impl WatchStream {
         drop(state);
         self.queue.forget(&watcher);
         self.unsynced.retain(|unsynced| !Arc::ptr_eq(&unsynced.watcher, &watcher));
-        self.ready.retain(|notification| watcher_of(notification) != Some(id));
+        self.ready.retain(|notification| notification.watcher() != Some(id));
         Some(revision)
     }
 
@@ -188,8 +191,7 @@ impl WatchStream {
     /// Requests a progress notification for all watchers. As in etcd, there is none if a watcher is
     /// unsynced or starts in the future, if there are no watchers, or if the queue is full.
     pub fn request_progress(&mut self) {
-        let ids: Vec<_> = self.watchers.keys().copied().collect();
-        self.push_progress(None, &ids);
+        self.queue_progress(None, Origin::Request);
     }
 
     /// Like [`WatchStream::request_progress`]. If the hub [allows it](Hub::enable_progress_push) and the last call
@@ -209,10 +211,11 @@ impl WatchStream {
 
     /// Requests a progress notification for one watcher.
     pub fn request_progress_of(&mut self, id: i64) {
-        self.push_progress(Some(id), &[id]);
+        self.queue_progress(Some(id), Origin::Request);
     }
 
-    fn push_progress(&mut self, id: Option<i64>, ids: &[i64]) {
+    fn queue_progress(&mut self, id: Option<i64>, origin: Origin) {
+        let ids = id.map_or_else(|| self.watchers.keys().copied().collect(), |id| vec![id]);
         // The lock is held to the end, as no newer event may be queued before the notice.
         let hub = self.hub.shared.lock();
         let is_synced = |id: &i64| {
@@ -224,9 +227,9 @@ impl WatchStream {
         };
         if self.reading.is_none() && !ids.is_empty() && ids.iter().all(is_synced) {
             let (revision, created) = (hub.revision, self.created);
-            let pushed = self.queue.push_progress(ProgressNotice { id, revision, created });
-            if id.is_none() && pushed == Pushed::Queued {
-                self.queued_notices += 1;
+            let notice = ProgressNotice { id, revision, created, origin };
+            if self.queue.push_progress(notice) == Pushed::Queued {
+                self.queued_notices += usize::from(notice.is_awaited());
             }
         }
     }
@@ -239,7 +242,7 @@ impl WatchStream {
 
     /// Whether a notice is valid for all current watchers. It is not valid for a watcher that was created after it
     /// and starts in the past, or for one that has got later history: its client would resume too early.
-    fn is_valid(&self, ProgressNotice { id, revision, created }: ProgressNotice) -> bool {
+    fn is_valid(&self, ProgressNotice { id, revision, created, .. }: ProgressNotice) -> bool {
         let is_ahead = |watcher: &StreamWatcher| watcher.history_revision > revision;
         let lacks_history = |later: &StreamWatcher| {
             later.number >= created && (1..=revision).contains(&later.watcher.start_revision)
@@ -266,13 +269,31 @@ impl WatchStream {
                 (None, None) => self.queue.wait().await,
                 (None, Some(push)) => tokio::select! {
                     () = self.queue.wait() => {}
-                    () = push.due(&self.hub, self.watchers.len()) => self.request_progress(),
+                    () = push.due(&self.hub, self.watchers.len()) => self.queue_progress(None, Origin::Push),
                 },
                 (Some(reading), _) => tokio::select! {
                     () = self.queue.wait() => {}
                     read = reading => self.finish_read(read)?,
                 },
             }
+        }
+    }
+
+    /// Like [`WatchStream::next`], but returns `None` once no watcher waits for history.
+    ///
+    /// # Errors
+    /// As [`WatchStream::next`].
+    pub async fn next_while_unsynced(&mut self) -> Result<Option<Notification>, Error> {
+        loop {
+            if self.ready.is_empty() {
+                self.catch_up();
+            }
+            if !self.ready.is_empty() {
+                return Ok(self.next_ready());
+            }
+            let Some(reading) = &mut self.reading else { return Ok(None) };
+            let read = reading.await;
+            self.finish_read(read)?;
         }
     }
 
@@ -313,13 +334,16 @@ impl WatchStream {
             self.unsynced.extend(unsynced.filter(|unsynced| exists(&self.watchers, unsynced)));
             match popped.item {
                 Some(Queued::Progress(notice)) => {
-                    self.queued_notices -= usize::from(notice.id.is_none());
+                    self.queued_notices -= usize::from(notice.is_awaited());
                     if self.is_valid(notice) {
                         let ProgressNotice { id, revision, .. } = notice;
                         if let (None, Some(push)) = (id, &mut self.push) {
                             push.schedule(&self.hub, revision);
                         }
-                        return Some(Notification::Progress { id, revision });
+                        // Some clients resume at the revision of a notification, and would get its events twice.
+                        if notice.origin == Origin::Request || revision > self.event_revision {
+                            return Some(Notification::Progress { id, revision });
+                        }
                     }
                 }
                 Some(Queued::Changed(watcher, part)) => {
@@ -328,6 +352,7 @@ impl WatchStream {
                     if is_current(&self.watchers, &watcher) {
                         metrics.events.add(count);
                         let (id, revision) = (watcher.id, part.changes.revision);
+                        self.event_revision = revision;
                         let parts = Parts::One(part);
                         return Some(Notification::Changed(Changed { id, revision, parts }));
                     }
@@ -383,19 +408,20 @@ impl WatchStream {
             }
             let mut group = WatcherGroup::new(cached);
             let tail = state.recent.tail(group.first(), newest);
-            let is_short =
-                tail.revisions <= MAX_REVISIONS_UNDER_LOCK && tail.bytes <= watcher_group::BYTES;
+            let is_short = tail.revisions <= MAX_REVISIONS_UNDER_LOCK
+                && tail.bytes <= watcher_group::RESPONSE_BYTES;
             if is_short || tail.revisions <= 1 {
                 revisions(&tail).for_each(|changes| group.add(changes));
-                for Unsynced { watcher, next } in group.finish(newest, &mut self.ready, |_| true) {
-                    state.insert(watcher, next.max(newest + 1), &self.queue);
+                group.advance_to(newest + 1);
+                for Unsynced { watcher, next } in group.finish(&mut self.ready, |_| true) {
+                    state.insert(watcher, next, &self.queue);
                 }
                 return;
             }
             state.recent.keep_from(group.first());
             drop(state);
             group.fill(revisions(&tail), tail.end);
-            self.unsynced.extend(group.finish(newest, &mut self.ready, |_| true));
+            self.unsynced.extend(group.finish(&mut self.ready, |_| true));
         }
     }
 
@@ -455,9 +481,7 @@ impl WatchStream {
             Err(_) if shared.reloads.load(Ordering::Acquire) != reloads => {}
             Err(error) => return Err(error),
         }
-        let (revision, watchers) = (shared.mvcc.revision(), &self.watchers);
-        let grouped =
-            group.finish(revision, &mut self.ready, |unsynced| exists(watchers, unsynced));
+        let grouped = group.finish(&mut self.ready, |unsynced| exists(&self.watchers, unsynced));
         self.unsynced.extend(grouped);
         Ok(())
     }
@@ -487,14 +511,6 @@ fn is_current(watchers: &BTreeMap<i64, StreamWatcher>, watcher: &Arc<Watcher>) -
 
 fn exists(watchers: &BTreeMap<i64, StreamWatcher>, unsynced: &Unsynced) -> bool {
     is_current(watchers, &unsynced.watcher)
-}
-
-fn watcher_of(notification: &Notification) -> Option<i64> {
-    match notification {
-        Notification::Changed(changed) => Some(changed.id),
-        Notification::Compacted { id, .. } => Some(*id),
-        Notification::Progress { id, .. } => *id,
-    }
 }
 
 #[cfg(test)]

@@ -93,24 +93,47 @@ async fn history_comes_in_one_notification_before_new_events() {
     assert_pending(&mut stream);
 }
 
-#[tokio::test]
-async fn long_history_comes_in_batches_of_a_thousand_revisions() {
-    let mut harness = Harness::new();
-    let put = |number: u64| vec![(Bytes::from(format!("k{number}")), Some(Bytes::new()))];
-    harness.batch((0..2500).map(put).collect(), |_| {});
-    let mut stream = harness.hub.stream();
-    stream.watch(0, interest("k", "l", 1)).expect("a watcher");
-    let mut counts = Vec::new();
-    for _ in 0..3 {
-        let crate::Notification::Changed(changed) = stream.next().await.expect("a notification")
-        else {
-            panic!()
-        };
-        assert_eq!(changed.revision, 2501);
-        counts.push(changed.count());
+/// The revision of each notification, and that of its last change, up to the store's revision.
+async fn batches(stream: &mut WatchStream, harness: &Harness) -> Vec<(i64, i64)> {
+    let mut batches: Vec<(i64, i64)> = Vec::new();
+    while batches.last().is_none_or(|(_, last)| *last < harness.mvcc.revision()) {
+        let Ok(Notification::Changed(changed)) = stream.next().await else { panic!("changes") };
+        batches.push((changed.revision, changed.iter().last().expect("a change").kv.mod_revision));
     }
-    assert_eq!(counts, [1000, 1000, 500]);
-    assert_pending(&mut stream);
+    batches
+}
+
+#[tokio::test]
+async fn history_is_split_by_size_and_each_part_has_the_last_revision_that_it_covers() {
+    for (puts, bytes, count) in [(2500, 0, 1), (10_000, 0, 3), (300, 10_000, 3)] {
+        for is_cached in [false, true] {
+            let mut harness = Harness::new();
+            let _keeps_changes = is_cached.then(|| harness.hub.stream());
+            let value = Bytes::from(vec![7; bytes]);
+            let put = |number| vec![(Bytes::from(format!("k{number}")), Some(value.clone()))];
+            harness.batch((0..puts).map(put).collect(), |_| {});
+            let mut stream = harness.hub.stream();
+            stream.watch(0, interest("k", "l", 2)).expect("a watcher");
+            let batches = batches(&mut stream, &harness).await;
+            assert_eq!(batches.len(), count, "{batches:?}");
+            assert!(batches.iter().all(|(covered, last)| covered == last), "{batches:?}");
+            assert_pending(&mut stream);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_notification_does_not_cover_what_was_written_after_its_read() {
+    let mut harness = Harness::new();
+    harness.put("a", "1");
+    let mut stream = harness.hub.stream();
+    stream.watch(0, interest("a", "", 1)).expect("a watcher");
+    assert!(stream.next_ready().is_none());
+    let read = stream.reading.as_mut().expect("a read of the storage").await;
+    harness.put("a", "2");
+    stream.finish_read(read).expect("a readable store");
+    assert_eq!(next(&mut stream).await, "0@2: 2:a+");
+    assert_eq!(next(&mut stream).await, "0@3: 3:a+");
 }
 
 #[tokio::test]
@@ -139,12 +162,8 @@ async fn a_slow_watcher_becomes_unsynced_and_misses_nothing() {
     for revision in 2..2 + QUEUE_ITEMS {
         assert_eq!(next(&mut stream).await, format!("0@{revision}: {revision}:a+"));
     }
-    let rest: String =
-        (2 + QUEUE_ITEMS as i64..=last).map(|r| format!(" {r}:a+")).take(1000).collect();
+    let rest: String = (2 + QUEUE_ITEMS as i64..=last).map(|r| format!(" {r}:a+")).collect();
     assert_eq!(next(&mut stream).await, format!("0@{last}:{rest}"));
-    if 9 * QUEUE_ITEMS > 1000 {
-        next(&mut stream).await;
-    }
     assert_pending(&mut stream);
     harness.put("a", "2");
     assert_eq!(next(&mut stream).await, format!("0@{0}: {0}:a+", last + 1));
@@ -202,7 +221,7 @@ async fn a_queue_is_bounded_in_bytes_too() {
     for expected in ["0@2: 2:a+", "0@3: 3:a+"] {
         assert_eq!(next(&mut stream).await, expected);
     }
-    for expected in ["0@7: 4:a+ 5:a+", "0@7: 6:a+ 7:a+"] {
+    for expected in ["0@5: 4:a+ 5:a+", "0@7: 6:a+ 7:a+"] {
         assert_eq!(next(&mut stream).await, expected);
     }
     assert_pending(&mut stream);

@@ -12,10 +12,10 @@ use crate::index::Index;
 use crate::notification::{Changed, Notification, Parts};
 use crate::watcher::Unsynced;
 
-/// The maximum number of revisions of history in one response, as in etcd.
-const REVISIONS: usize = 1000;
-/// No more revisions are added once the changes have this size in bytes.
-pub(crate) const BYTES: usize = 1 << 20;
+/// Bounds the work of one read of the storage. Even the smallest changes reach [`RESPONSE_BYTES`] first.
+const REVISIONS: usize = 4096;
+/// A response gets no further revision once its changes have this size in bytes.
+pub const RESPONSE_BYTES: usize = 1 << 20;
 
 /// The size of a page of history while memory is tight.
 pub(crate) const TIGHT_BYTES: usize = 64 << 10;
@@ -55,12 +55,17 @@ impl WatcherGroup {
         mut end: i64,
     ) {
         for changes in revisions {
-            if self.is_full() {
+            if self.bytes >= RESPONSE_BYTES {
                 end = changes.revision;
                 break;
             }
             self.add(changes);
         }
+        self.advance_to(end);
+    }
+
+    /// Records that the watchers have every change before `end`.
+    pub(crate) fn advance_to(&mut self, end: i64) {
         for unsynced in &mut self.watchers {
             unsynced.next = unsynced.next.max(end);
         }
@@ -81,10 +86,6 @@ impl WatcherGroup {
         });
     }
 
-    fn is_full(&self) -> bool {
-        self.bytes >= BYTES || self.parts.iter().any(|parts| parts.len() >= REVISIONS)
-    }
-
     /// Reads a bounded part of the history from storage, from the first revision that a watcher
     /// needs. If that does not fit into `memory`, it adds nothing and returns the bytes that it needs.
     pub(crate) fn read(
@@ -93,8 +94,8 @@ impl WatcherGroup {
         mut memory: Reservation,
     ) -> Result<Option<usize>, Error> {
         let unsent = 2 * memory.budget().send_buffer_bytes();
-        let is_roomy = memory.try_spare(memory.bytes() + 2 * BYTES);
-        let bytes = if is_roomy { BYTES } else { TIGHT_BYTES };
+        let is_roomy = memory.try_spare(memory.bytes() + 2 * RESPONSE_BYTES);
+        let bytes = if is_roomy { RESPONSE_BYTES } else { TIGHT_BYTES };
         let limits = HistoryLimits { revisions: REVISIONS, bytes, ..Default::default() };
         let mut ranges = Vec::from_iter(self.watchers.iter().map(|it| &it.watcher.range));
         ranges.dedup();
@@ -103,7 +104,7 @@ impl WatcherGroup {
         let page = Changes::of_history(history.events)?;
         let bytes: usize = page.iter().map(|changes| changes.byte_size).sum();
         let references =
-            (self.watchers.len() * page.len() * size_of::<SelectedChanges>()).min(BYTES);
+            (self.watchers.len() * page.len() * size_of::<SelectedChanges>()).min(RESPONSE_BYTES);
         let needed = bytes + references + unsent.min(2 * bytes);
         if !memory.try_resize(needed) {
             return Ok(Some(needed));
@@ -117,18 +118,19 @@ impl WatcherGroup {
     }
 
     /// Moves the changes of watchers that still exist to `ready`, and returns these watchers.
-    /// `revision` is the store's current revision.
     pub(crate) fn finish(
         self,
-        revision: i64,
         ready: &mut VecDeque<Notification>,
         is_alive: impl Fn(&Unsynced) -> bool,
     ) -> Vec<Unsynced> {
         let WatcherGroup { mut watchers, parts, .. } = self;
         for (unsynced, parts) in watchers.iter().zip(parts) {
             if !parts.is_empty() && is_alive(unsynced) {
-                let (id, parts) = (unsynced.watcher.id, Parts::Many(parts));
-                ready.push_back(Notification::Changed(Changed { id, revision, parts }));
+                ready.push_back(Notification::Changed(Changed {
+                    id: unsynced.watcher.id,
+                    revision: unsynced.next - 1,
+                    parts: Parts::Many(parts),
+                }));
             }
         }
         watchers.retain(is_alive);

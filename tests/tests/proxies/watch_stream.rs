@@ -5,15 +5,17 @@ use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use etcd_tests::Member;
 use etcd_tests::wait::PATIENCE;
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt as _, TryFutureExt as _, TryStreamExt as _};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Endpoint;
-use tonic::{Request, Status, Streaming};
+use tonic::{Request, Response, Status};
 
 pub(crate) struct WatchStream {
     requests: UnboundedSender<WatchRequest>,
-    responses: Streaming<WatchResponse>,
+    responses: BoxStream<'static, Result<WatchResponse, Status>>,
     runtime: Runtime,
 }
 
@@ -25,12 +27,12 @@ impl WatchStream {
         for (name, value) in metadata {
             request.metadata_mut().insert(*name, value.parse().expect("ASCII"));
         }
-        let responses = runtime.block_on(async {
-            let endpoint = Endpoint::from_shared(server.client_url.clone()).expect("a URL");
-            let client = WatchClient::new(endpoint.connect().await.expect("a connection"));
-            client.max_decoding_message_size(usize::MAX).watch(request).await.expect("a call")
-        });
-        WatchStream { requests, responses: responses.into_inner(), runtime }
+        let endpoint = Endpoint::from_shared(server.client_url.clone()).expect("a URL");
+        let client = WatchClient::new(runtime.block_on(endpoint.connect()).expect("a connection"));
+        // The headers come with the first response.
+        let call = async move { client.max_decoding_message_size(usize::MAX).watch(request).await };
+        let responses = call.map_ok(Response::into_inner).try_flatten_stream().boxed();
+        WatchStream { requests, responses, runtime }
     }
 
     pub(crate) fn send(&self, request: RequestUnion) {
@@ -50,7 +52,7 @@ impl WatchStream {
     }
 
     pub(crate) fn next(&mut self) -> Result<WatchResponse, Status> {
-        let response = async { tokio::time::timeout(PATIENCE, self.responses.message()).await };
+        let response = async { tokio::time::timeout(PATIENCE, self.responses.try_next()).await };
         Ok(self.runtime.block_on(response).expect("a response in time")?.expect("an open call"))
     }
 

@@ -129,3 +129,24 @@ fn progress_comes_after_exactly_the_events_up_to_its_revision() {
         }
     });
 }
+
+#[test]
+fn a_client_that_resumes_after_the_revision_of_each_header_gets_every_event() {
+    let cluster = single();
+    let proxy = grpc_proxy(&cluster, &[]);
+    let client = cluster.members[0].client();
+    let value = "v".repeat(100_000);
+    let written = [(); 40].map(|()| client.put("k", &value).unwrap());
+    for server in [&cluster.members[0], &proxy] {
+        let mut seen = Vec::new();
+        let mut start = written[0];
+        while start <= written[39] {
+            let mut stream = WatchStream::open(server, &[]);
+            assert_eq!(stream.create("k", start).header.unwrap().revision, written[39]);
+            let response = stream.next().unwrap();
+            seen.extend(revisions(&response));
+            start = response.header.unwrap().revision + 1;
+        }
+        assert_eq!(seen, written);
+    }
+}

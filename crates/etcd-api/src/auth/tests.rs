@@ -376,6 +376,21 @@ impl WatchClient {
 }
 
 #[tokio::test]
+async fn a_client_that_would_not_report_a_revoked_watcher_loses_its_stream() {
+    for (name, value) in [("client-api-version", "3.7"), ("user-agent", "grpc-python/1.70.0")] {
+        let AuthFixture { harness, root, ann } = AuthFixture::start().await;
+        let mut request = with_token(&ann, tokio_stream::iter([create("a", "")]));
+        request.metadata_mut().insert(name, value.parse().expect("ASCII"));
+        let mut responses = harness.watch().watch(request).await.expect("a stream").into_inner();
+        assert!(responses.message().await.expect("no error").expect("a response").created);
+        let revoke = AuthUserRevokeRoleRequest { name: "ann".to_owned(), role: "r".to_owned() };
+        harness.auth().user_revoke_role(with_token(&root, revoke)).await.expect("revoked");
+        harness.kv().put(with_token(&root, put("a", "1"))).await.expect("a put");
+        assert_eq!(responses.message().await.expect_err(name).code(), Code::Unavailable);
+    }
+}
+
+#[tokio::test]
 async fn a_watcher_is_canceled_before_it_sends_an_event_without_the_right() {
     let fixture = AuthFixture::start().await;
     let (harness, root) = (&fixture.harness, &fixture.root);

@@ -1,5 +1,5 @@
 //! Encodes the responses of a watch stream as fast as its client reads. Responses that are ready
-//! share a frame, and a long one is never copied as a whole.
+//! share a buffer, and a long one is never copied as a whole.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

@@ -1,6 +1,7 @@
 //! Encodes many or long events page by page, and reads their previous values as the client takes them.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
@@ -9,7 +10,7 @@ use etcd_grpc::unary_fast_path::check_len;
 use etcd_mvcc::{FrozenVersions, Mvcc, field_bytes};
 use etcd_proto::etcdserverpb::WatchResponse;
 use etcd_proto::grpc_framing::put_prefix;
-use etcd_watch::{Change, Changed};
+use etcd_watch::{Change, Changed, RESPONSE_BYTES};
 use prost::Message as _;
 use tonic::Status;
 
@@ -39,7 +40,7 @@ pub(crate) struct Wanted {
     pub(crate) max_bytes: Option<usize>,
 }
 
-/// The unsent part of a response, or of its fragments.
+/// The unsent part of the responses with some changes, or of their fragments.
 pub(crate) struct PagedEvents {
     changed: Changed,
     previous: Option<FrozenVersions>,
@@ -120,41 +121,20 @@ impl PagedEvents {
         let previous = wanted.previous.as_ref().map(|mvcc| mvcc.reader().frozen_versions(versions));
         let (heads, parts) = Default::default();
         let mut events = PagedEvents { changed, previous, heads, next: 0, unread: 0, parts };
-        events.unread = events.lens(0).sum();
-        let messages = events.messages(wanted);
-        for (number, (first, len)) in messages.iter().enumerate() {
-            let fragment = number + 1 < messages.len();
-            let mut fields = Vec::new();
-            wanted.header.put_field(&mut fields);
-            WatchResponse { watch_id: events.changed.id, fragment, ..WatchResponse::default() }
-                .encode_raw(&mut fields);
-            check_len(fields.len() + len)?;
-            let mut head = BytesMut::new();
-            put_prefix(fields.len() + len, &mut head);
-            head.put_slice(&fields);
-            events.heads.push_back((*first, head));
-        }
-        Ok(events)
-    }
-
-    /// The index of the first event of each message, and the length of its events. Fragments end where those of etcd do.
-    fn messages(&self, wanted: &Wanted) -> Vec<(usize, usize)> {
-        let (header, watch_id) = (Some(wanted.header.fields), self.changed.id);
-        let empty = |fragment| {
-            WatchResponse { header, watch_id, fragment, ..WatchResponse::default() }.encoded_len()
-        };
-        let Some(max_bytes) = wanted.max_bytes.filter(|max| empty(false) + self.unread >= *max)
-        else {
-            return vec![(0, self.unread)];
-        };
-        let (mut messages, room) = (Vec::new(), max_bytes.saturating_sub(empty(true)));
-        for (index, len) in self.lens(0).enumerate() {
-            match messages.last_mut() {
-                Some((_, bytes)) if *bytes + len < room => *bytes += len,
-                _ => messages.push((index, len)),
+        let lens = Vec::from_iter(events.lens(0));
+        events.unread = lens.iter().sum();
+        for (response, revision) in responses(&events.changed, &lens) {
+            let mut header = wanted.header;
+            header.fields.revision = revision;
+            let id = events.changed.id;
+            let messages = fragments(header, id, &lens[response.clone()], wanted.max_bytes);
+            for (number, (first, len)) in messages.iter().enumerate() {
+                let fragment = number + 1 < messages.len();
+                let fields = WatchResponse { watch_id: id, fragment, ..WatchResponse::default() };
+                events.heads.push_back((response.start + first, head(header, &fields, *len)?));
             }
         }
-        messages
+        Ok(events)
     }
 
     /// The lengths of the events from `first` on.
@@ -189,6 +169,65 @@ impl PagedEvents {
         (self.next, self.unread) = (end, self.unread - bytes);
         Ok(())
     }
+}
+
+/// Divides events of these lengths into responses, each with the last revision that it covers. The hub has
+/// not counted previous values, and most gRPC clients refuse a message of over 4 MiB.
+fn responses(changed: &Changed, lens: &[usize]) -> Vec<(Range<usize>, i64)> {
+    let mut responses = Vec::new();
+    let mut first = 0;
+    let mut bytes = 0;
+    let mut last_revision = 0;
+    for (index, (change, len)) in changed.iter().zip(lens).enumerate() {
+        let revision = change.kv.mod_revision;
+        if bytes >= RESPONSE_BYTES && revision > last_revision {
+            responses.push((first..index, revision - 1));
+            first = index;
+            bytes = 0;
+        }
+        bytes += len;
+        last_revision = revision;
+    }
+    responses.push((first..lens.len(), changed.revision));
+    responses
+}
+
+/// The index of the first event of each message of a response, and the length of its events. Fragments end
+/// where those of etcd do.
+fn fragments(
+    header: Header,
+    watch_id: i64,
+    lens: &[usize],
+    max_bytes: Option<usize>,
+) -> Vec<(usize, usize)> {
+    let header = Some(header.fields);
+    let empty = |fragment| {
+        WatchResponse { header, watch_id, fragment, ..WatchResponse::default() }.encoded_len()
+    };
+    let bytes = lens.iter().sum();
+    let Some(max_bytes) = max_bytes.filter(|max| empty(false) + bytes >= *max) else {
+        return vec![(0, bytes)];
+    };
+    let room = max_bytes.saturating_sub(empty(true));
+    let mut messages = Vec::new();
+    for (index, &len) in lens.iter().enumerate() {
+        match messages.last_mut() {
+            Some((_, bytes)) if *bytes + len < room => *bytes += len,
+            _ => messages.push((index, len)),
+        }
+    }
+    messages
+}
+
+/// What precedes the events of a message, which have `len` bytes.
+fn head(header: Header, fields: &WatchResponse, len: usize) -> Result<BytesMut, Status> {
+    let len = header.field_len() + fields.encoded_len() + len;
+    check_len(len)?;
+    let mut head = BytesMut::new();
+    put_prefix(len, &mut head);
+    header.put_field(&mut head);
+    fields.encode_raw(&mut head);
+    Ok(head)
 }
 
 /// Appends an event to `page`. A long record is not copied: it follows the page in `parts`.

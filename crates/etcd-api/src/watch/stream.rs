@@ -1,46 +1,44 @@
 //! One call of Watch: requests that create and cancel watchers, and the responses of all of them.
 
+mod events;
+mod ending;
+
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use etcd_apply::{Reply, Views};
-use etcd_budget::{Client, Cost, Pool, Reservation};
+use etcd_budget::{Client, Pool, Reservation};
 use etcd_grpc::proxy::NO_PROGRESS_PUSH;
-use etcd_grpc::response_body::Held;
 use etcd_grpc::status_compat;
 use etcd_grpc::status_compat::is_failure;
 use etcd_metrics::Stopwatch;
-use etcd_mvcc::{KeyRange, Mvcc};
+use etcd_mvcc::KeyRange;
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use etcd_raft::Raft;
 use etcd_spans::LongStep;
-use etcd_watch::{Changed, Created, Filter, Interest, Notification, WatchStream};
+use etcd_watch::{Created, Filter, Interest, Notification, WatchStream};
 use futures_util::future::{BoxFuture, OptionFuture};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use tonic::{Status, Streaming};
 
-use crate::admission::accounting::{Admission, SMALL_BYTES};
+use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::request_metrics::ClientStream;
 use crate::call::require_leader::Cancellation;
 use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
-use crate::watch::encoder::{EncodedWatchResponse, PrevKvs};
+use crate::watch::encoder::EncodedWatchResponse;
 use crate::watch::frames::WatchFrames;
-use crate::watch::paged_events::{ReservedEvents, Wanted};
-use crate::watch::permit::{WatchPermit, status_for_revocation};
+use crate::watch::paged_events::ReservedEvents;
+use crate::watch::permit::{WatchPermit, is_python, status_for_revocation};
 use crate::{Error, Limits, Metrics, Stopping};
 
 /// The watch id in responses that reject a watcher or concern the whole stream.
 const NO_WATCHER: i64 = -1;
-/// The maximum number of previous values that are read on the task of the stream. More are paged.
-const INLINE_PREVIOUS: usize = 64;
 
 /// The maximum number of responses that are made in a row: polling for requests costs more than a
 /// response.
@@ -55,12 +53,6 @@ const WATCHER_BYTES: usize = 768;
 const GUARANTEED_WATCHERS: usize = 4;
 /// The reason for which a watcher beyond `--max-watchers` is rejected.
 const TOO_MANY_WATCHERS: &str = "etcdserver: too many watchers";
-/// The memory of an event without its key-values. It also covers the bytes that encoding adds.
-const EVENT_BYTES: usize = 256;
-/// The most that events with previous values take unless they are paged. No fragment has to be shorter.
-const INLINE_BYTES: usize = 500 << 10;
-/// Events are recorded for the debug page in portions of this length.
-const RECORDED_BYTES: usize = 1 << 20;
 
 /// What all calls of Watch share.
 pub(crate) struct WatchService {
@@ -117,6 +109,10 @@ pub(crate) struct WatchCall {
     /// Watchers whose progress notification is due, until the queue has room for it.
     due: VecDeque<i64>,
     cancellation: Cancellation,
+    /// The start revisions of watchers that start in the past, and have had nothing but `created`.
+    unserved: BTreeMap<i64, i64>,
+    /// The status with which the call is about to end.
+    end: Option<Status>,
 }
 
 /// Options of a watcher that concern its responses.
@@ -171,6 +167,8 @@ impl WatchCall {
             progress,
             due: VecDeque::new(),
             cancellation,
+            unserved: BTreeMap::new(),
+            end: None,
         }
     }
 
@@ -185,33 +183,43 @@ impl WatchCall {
                 (part, self.paged) = Box::pin(paged.next()).await?;
                 return Ok(EncodedWatchResponse::Part(part));
             }
-            self.request_due_progress();
-            // etcd answers a progress request even if more requests follow.
-            let takes_requests = !self.stream.has_pending_progress() && self.postponed.is_none();
-            tokio::select! {
-                request = next_request(&mut self.requests), if takes_requests =>
-                match self.count_failure(request)? {
-                    Some(request) if self.lacks_memory(&request) => self.postpone(request),
-                    Some(request) => self.execute(request).await?,
-                    None => self.requests = None,
-                },
-                Some(request) = OptionFuture::from(self.postponed.as_mut()) => {
-                    self.postponed = None;
-                    // Clients give up a watcher that is canceled, but resume a stream that is unavailable.
-                    if self.lacks_memory(&request) {
-                        return Err(Error::from(etcd_budget::Error::Exhausted).into());
-                    }
-                    self.execute(request).await?;
-                }
-                next = self.stream.next() => match next {
-                    Ok(notification) => self.respond_to_all(notification).await?,
-                    Err(error) => return Err(Error::other(error.to_string()).into()),
-                },
-                () = self.permit.outdated(&self.service.authorizer) => self.reauthorize().await?,
-                _ = self.progress.tick() => self.tick(),
-                error = &mut self.cancellation => return Err(error.into()),
+            let step = match &self.end {
+                None => self.step().await,
+                Some(status) if self.unserved.is_empty() => return Err(status.clone()),
+                Some(_) => Box::pin(self.serve_before_end()).await,
+            };
+            if let Err(status) = step {
+                self.fail(status);
             }
         }
+    }
+
+    /// Waits for a request, a notification or a timer, and handles it.
+    async fn step(&mut self) -> Result<(), Status> {
+        self.request_due_progress();
+        // etcd answers a progress request even if more requests follow.
+        let takes_requests = !self.stream.has_pending_progress() && self.postponed.is_none();
+        tokio::select! {
+            request = next_request(&mut self.requests), if takes_requests =>
+            match self.count_failure(request)? {
+                Some(request) if self.lacks_memory(&request) => self.postpone(request),
+                Some(request) => self.execute(request).await,
+                None => self.requests = None,
+            },
+            Some(request) = OptionFuture::from(self.postponed.as_mut()) => {
+                self.postponed = None;
+                match self.lacks_memory(&request) {
+                    // Clients give up a watcher that is canceled, but resume a stream that is unavailable.
+                    true => self.end = Some(Error::from(etcd_budget::Error::Exhausted).into()),
+                    false => self.execute(request).await,
+                }
+            }
+            next = self.stream.next() => self.respond_to_all(next.map_err(unreadable)?).await?,
+            () = self.permit.outdated(&self.service.authorizer) => self.reauthorize().await,
+            _ = self.progress.tick() => self.tick(),
+            error = &mut self.cancellation => self.end = Some(error.into()),
+        }
+        Ok(())
     }
 
     /// Counts a stream that broke, unless its client meant to end it.
@@ -240,16 +248,18 @@ impl WatchCall {
         }));
     }
 
-    async fn execute(&mut self, request: WatchRequest) -> Result<(), Status> {
+    async fn execute(&mut self, request: WatchRequest) {
         self.yield_in_burst(&request).await;
-        self.reauthorize().await?;
+        self.reauthorize().await;
+        if self.end.is_some() {
+            return;
+        }
         let (started, before) = (Stopwatch::start(), self.responses.len());
         self.execute_request(request).await;
         if self.responses.len() > before {
             let metrics = self.service.metrics.requests();
             metrics.watch_control.record_duration(started.elapsed());
         }
-        Ok(())
     }
 
     /// Lets other clients run between the requests of a burst.
@@ -298,8 +308,10 @@ impl WatchCall {
             progress: if request.progress_notify { Progress::Due } else { Progress::Unwanted },
             bytes: WATCHER_BYTES + request.key.len() + request.range_end.len(),
         };
+        let start = request.start_revision;
         let response = match self.create_watcher(request).await {
             Ok(Created { id, revision }) => {
+                self.unserved.extend((1..=revision).contains(&start).then_some((id, start)));
                 self.watcher_memory.resize(self.watcher_memory.bytes() + options.bytes);
                 self.watchers.insert(id, options);
                 let traced = self.caller.traced().zip(attributes);
@@ -307,6 +319,10 @@ impl WatchCall {
                 self.steps.extend(step.map(|step| (id, step)));
                 let response = WatchResponse { watch_id: id, ..self.response(revision) };
                 WatchResponse { created: true, ..response }
+            }
+            Err(reason) if reason == TOO_MANY_WATCHERS && is_python(&self.caller) => {
+                self.end = Some(Status::unavailable(reason));
+                return;
             }
             Err(cancel_reason) => WatchResponse {
                 watch_id: NO_WATCHER,
@@ -348,10 +364,10 @@ impl WatchCall {
 
     /// Cancels watchers whose client has lost the permission to read their keys, with the reason
     /// that would reject a new watcher. etcd lets such watchers continue.
-    async fn reauthorize(&mut self) -> Result<(), Status> {
+    async fn reauthorize(&mut self) {
         let authorizer = &self.service.authorizer;
         if !self.permit.is_outdated(authorizer) {
-            return Ok(());
+            return;
         }
         self.permit.mark_checked(authorizer);
         for id in Vec::from_iter(self.watchers.keys().copied()) {
@@ -359,22 +375,33 @@ impl WatchCall {
             let check = self.permit.reauthorize(&self.service.authorizer, &self.caller, range);
             // Boxed: it is rare, and would make the future of every response larger.
             if let Err(reason) = Box::pin(check).await {
-                status_for_revocation(&self.caller).map_or(Ok(()), Err)?;
-                self.cancel(id, reason);
+                match status_for_revocation(&self.caller) {
+                    Some(status) => {
+                        self.remove(id);
+                        self.end = Some(status);
+                    }
+                    None => self.cancel(id, reason),
+                }
             }
         }
-        Ok(())
     }
 
     /// Cancels a watcher. An unknown id gets no response, as in etcd.
     fn cancel(&mut self, id: i64, cancel_reason: String) {
-        if let Some(revision) = self.stream.cancel(id) {
-            let freed = self.watchers.remove(&id).map_or(0, |options| options.bytes);
-            self.watcher_memory.resize(self.watcher_memory.bytes() - freed);
-            self.steps.remove(&id);
+        if let Some(revision) = self.remove(id) {
             let response = self.response(revision);
             self.send(WatchResponse { watch_id: id, canceled: true, cancel_reason, ..response });
         }
+    }
+
+    /// Ends a watcher without a response. Returns the store's revision, if there was such a watcher.
+    fn remove(&mut self, id: i64) -> Option<i64> {
+        let revision = self.stream.cancel(id)?;
+        let freed = self.watchers.remove(&id).map_or(0, |options| options.bytes);
+        self.watcher_memory.resize(self.watcher_memory.bytes() - freed);
+        self.steps.remove(&id);
+        self.unserved.remove(&id);
+        Some(revision)
     }
 
     /// Responds to a notification, and to those that are ready after it.
@@ -384,6 +411,7 @@ impl WatchCall {
         // The next response may wait for the memory that this one holds until it is sent.
         while self.responses.len() < RESPONSES_AT_ONCE
             && self.paged.is_none()
+            && self.end.is_none()
             && !self.responses.back().is_some_and(EncodedWatchResponse::has_reservation)
         {
             let Some(next) = self.stream.next_ready() else { break };
@@ -407,11 +435,12 @@ impl WatchCall {
     }
 
     async fn respond(&mut self, notification: Notification) -> Result<(), Status> {
-        self.reauthorize().await?;
+        self.reauthorize().await;
+        let id = notification.watcher();
         match notification {
             Notification::Changed(changed) => {
                 self.record_usage(&changed);
-                return self.respond_with_events(changed).await;
+                self.respond_with_events(changed).await?;
             }
             Notification::Compacted { id, .. } | Notification::Progress { id: Some(id), .. }
                 if !self.watchers.contains_key(&id) => {}
@@ -422,82 +451,19 @@ impl WatchCall {
                 // The revision is left out here, and only here (behaviour of etcd 3.7.5).
                 ..self.response(0)
             }),
+            // It would also advance a watcher that was removed without a response.
+            Notification::Progress { .. } if self.end.is_some() => return Ok(()),
             Notification::Progress { id, revision } => {
                 let watch_id = id.unwrap_or(NO_WATCHER);
                 let response = self.response(revision);
                 self.send(WatchResponse { watch_id, ..response });
             }
         }
+        match id {
+            Some(id) => _ = self.unserved.remove(&id),
+            None => self.unserved.clear(),
+        }
         Ok(())
-    }
-
-    /// Records the bytes of events in portions of `RECORDED_BYTES`. Each portion is attributed to
-    /// the key of its last event.
-    fn record_usage(&mut self, changed: &Changed) {
-        for change in changed.iter() {
-            self.unrecorded_bytes += change.record.len();
-            if self.unrecorded_bytes >= RECORDED_BYTES {
-                let cost = Cost { requests: 0, bytes: take(&mut self.unrecorded_bytes) as u64 };
-                self.service.admission.budget().usage().record(
-                    &self.client,
-                    "Watch",
-                    &change.kv.key,
-                    cost,
-                );
-            }
-        }
-    }
-
-    async fn respond_with_events(&mut self, changed: Changed) -> Result<(), Status> {
-        let (id, revision) = (changed.id, changed.revision);
-        let Some(options) = self.watchers.get_mut(&id) else { return Ok(()) };
-        if options.progress == Progress::Due {
-            options.progress = Progress::Elided;
-        }
-        let header = self.service.headers.with_leader(self.service.headers.header(revision));
-        let WatchOptions { previous, fragments: fragmented, .. } = *options;
-        // Such a response has nothing to read or to split, and the hub has counted its memory.
-        if !previous && (!fragmented || changed.count() == 1) {
-            self.responses.push_back(EncodedWatchResponse::Changed(header, changed, None));
-            return Ok(());
-        }
-        let mvcc = previous.then_some(&self.service.views.mvcc);
-        if let Some(prev_kvs) = self.inline_prev_kvs(&changed, mvcc) {
-            self.responses.push_back(EncodedWatchResponse::Changed(
-                header,
-                changed,
-                Some(prev_kvs),
-            ));
-            return Ok(());
-        }
-        let max_bytes = fragmented.then(|| self.service.limits.max_message_bytes());
-        let wanted = Wanted { header, previous: mvcc.cloned(), max_bytes };
-        let budget = self.service.admission.budget();
-        self.paged =
-            Some(Box::pin(ReservedEvents::new(changed, wanted, budget, &self.client)).await?);
-        Ok(())
-    }
-
-    /// Reads the previous records of a few short events at once. Unless they are small, they need memory to spare.
-    fn inline_prev_kvs(&self, changed: &Changed, mvcc: Option<&Mvcc>) -> Option<Box<PrevKvs>> {
-        let count = Some(changed.count()).filter(|count| *count <= INLINE_PREVIOUS)?;
-        let (mut previous, mut bytes) = (Vec::with_capacity(count), 0);
-        for change in changed.iter() {
-            let record = mvcc.and_then(|mvcc| change.previous_record(mvcc));
-            bytes += EVENT_BYTES + change.record.len() + record.as_ref().map_or(0, Bytes::len);
-            if bytes > INLINE_BYTES {
-                return None;
-            }
-            previous.push(record);
-        }
-        if bytes <= SMALL_BYTES {
-            return Some(Box::new(PrevKvs { previous, memory: None }));
-        }
-        let budget = self.service.admission.budget();
-        let mut memory = budget.reservation(Pool::Responses, self.client.clone());
-        // They are encoded into a buffer, too.
-        let has_memory = memory.try_spare(2 * bytes);
-        has_memory.then(|| Box::new(PrevKvs { previous, memory: Some(Held::new(memory)) }))
     }
 
     fn send(&mut self, response: WatchResponse) {
@@ -549,6 +515,10 @@ async fn next_request(
         Some(requests) => requests.message().await.map_err(status_compat::convert_stream_status),
         None => std::future::pending().await,
     }
+}
+
+fn unreadable(error: etcd_watch::Error) -> Status {
+    Error::other(error.to_string()).into()
 }
 
 /// Adds up to a tenth, so that streams opened together do not send their notifications together.

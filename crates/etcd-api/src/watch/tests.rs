@@ -3,35 +3,41 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use etcd_budget::{Options, Pool};
+use etcd_budget::{Options, Pool, Reservation};
 use etcd_proto::etcdserverpb::request_op::Request as Operation;
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{
-    CompactionRequest, DeleteRangeRequest, RequestOp, TxnRequest, WatchCancelRequest,
+    CompactionRequest, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest, WatchCancelRequest,
     WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
 use etcd_proto::mvccpb::Event;
-use futures_util::FutureExt as _;
+use futures_util::stream::BoxStream;
+use futures_util::{FutureExt as _, TryStreamExt as _};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
-use tonic::{Code, Streaming};
+use tonic::{Code, Status};
 
 use crate::Limits;
-use crate::harness::{CLUSTER, Harness, MEMBER, Start, put};
+use crate::harness::{CLUSTER, Harness, MEMBER, Start, put, responses};
 
 /// A client's stream.
 struct Client {
     requests: mpsc::UnboundedSender<WatchRequest>,
-    responses: Streaming<WatchResponse>,
+    responses: BoxStream<'static, Result<WatchResponse, Status>>,
 }
 
 impl Client {
-    async fn open(harness: &Harness) -> Client {
+    fn open(harness: &Harness) -> Client {
+        Client::open_as(harness, "a-test")
+    }
+
+    fn open_as(harness: &Harness, user_agent: &'static str) -> Client {
         let (requests, receiver) = mpsc::unbounded_channel();
-        let stream = UnboundedReceiverStream::new(receiver);
-        let responses = harness.watch().watch(stream).await.expect("a stream").into_inner();
-        Client { requests, responses }
+        let mut request = tonic::Request::new(UnboundedReceiverStream::new(receiver));
+        request.metadata_mut().insert("user-agent", user_agent.parse().expect("ASCII"));
+        let mut client = harness.watch();
+        Client { requests, responses: responses(async move { client.watch(request).await }) }
     }
 
     fn send(&self, request: RequestUnion) {
@@ -52,7 +58,7 @@ impl Client {
     }
 
     async fn next(&mut self) -> WatchResponse {
-        self.responses.message().await.expect("no error").expect("an open stream")
+        self.responses.try_next().await.expect("no error").expect("an open stream")
     }
 
     /// The next response as text, without the ids in its header.
@@ -74,7 +80,7 @@ impl Client {
     }
 
     fn assert_no_response(&mut self) {
-        if let Some(response) = self.responses.message().now_or_never() {
+        if let Some(response) = self.responses.try_next().now_or_never() {
             panic!("{response:?}");
         }
     }
@@ -112,7 +118,7 @@ async fn compact(harness: &Harness, revision: i64) {
 async fn a_watcher_is_created_gets_events_and_is_canceled() {
     let harness = Harness::alone().await;
     harness.put("a", "1").await;
-    let mut client = Client::open(&harness).await;
+    let mut client = Client::open(&harness);
     client.create(on("a"));
     assert_eq!(client.text().await, "0 @2 created");
     harness.put("a", "2").await;
@@ -128,7 +134,7 @@ async fn a_watcher_is_created_gets_events_and_is_canceled() {
 }
 
 #[tokio::test]
-async fn history_has_the_current_revision_and_previous_values() {
+async fn history_has_its_revision_and_previous_values() {
     let harness = Harness::alone().await;
     harness.put("a", "1").await;
     harness.put("a", "2").await;
@@ -140,7 +146,7 @@ async fn history_has_the_current_revision_and_previous_values() {
     ];
     harness.kv().txn(TxnRequest { success, ..TxnRequest::default() }).await.expect("a txn");
     harness.put("c", "4").await;
-    let mut client = Client::open(&harness).await;
+    let mut client = Client::open(&harness);
     let all = WatchCreateRequest { range_end: "\0".into(), prev_kv: true, ..from("", 3) };
     client.create(all.clone());
     assert_eq!(client.text().await, "0 @5 created");
@@ -157,7 +163,7 @@ async fn previous_values_of_a_long_history_are_read_on_another_thread() {
     for _ in 0..100 {
         harness.put("a", "1").await;
     }
-    let mut client = Client::open(&harness).await;
+    let mut client = Client::open(&harness);
     client.create(WatchCreateRequest { prev_kv: true, ..from("a", 1) });
     assert_eq!(client.text().await, "0 @101 created");
     let events = client.next().await.events;
@@ -166,9 +172,76 @@ async fn previous_values_of_a_long_history_are_read_on_another_thread() {
 }
 
 #[tokio::test]
+async fn previous_values_count_for_the_size_of_a_response() {
+    let harness = Harness::alone().await;
+    let keys = ["k1", "k2", "k3", "k4", "k5"];
+    for key in keys {
+        let large = PutRequest { value: vec![7; 600_000].into(), ..put(key, "") };
+        harness.kv().put(large).await.expect("a put");
+    }
+    for key in keys {
+        delete(&harness, key).await;
+        harness.put("other", "").await;
+    }
+    let mut client = Client::open(&harness);
+    client.create(WatchCreateRequest { range_end: "l".into(), prev_kv: true, ..from("k", 7) });
+    assert_eq!(client.text().await, "0 @16 created");
+    for expected in [(10, 2), (14, 2), (16, 1)] {
+        let response = client.next().await;
+        assert_eq!((response.header.expect("a header").revision, response.events.len()), expected);
+    }
+}
+
+/// A client whose watcher has had only `created`. Its history waits until the charge is dropped.
+async fn waiting_for_history(harness: &Harness) -> (Client, Reservation) {
+    harness.put("a", "1").await;
+    harness.put("b", "1").await;
+    let budget = harness.views.budget();
+    budget.configure(Options { memory_bytes: 0, ..Options::UNLIMITED });
+    let mut others = budget.reservation(Pool::History, etcd_budget::Client::default());
+    others.resize(Pool::MIN_BYTES);
+    let mut client = Client::open(harness);
+    client.create(from("a", 2));
+    assert_eq!(client.text().await, "0 @3 created");
+    (client, others)
+}
+
+#[tokio::test]
+async fn a_stopping_member_sends_the_first_events_of_a_watcher_before_it_ends_the_stream() {
+    let harness = Harness::alone().await;
+    let (mut client, others) = waiting_for_history(&harness).await;
+    harness.stopping.stop();
+    client.assert_no_response();
+    drop(others);
+    assert_eq!(client.text().await, "0 @3 2:a=1");
+    assert_eq!(client.responses.try_next().await.expect_err("ended").code(), Code::Unavailable);
+}
+
+#[tokio::test]
+async fn a_stream_that_fails_takes_the_revision_of_created_back() {
+    let harness = Harness::alone().await;
+    let (mut client, _others) = waiting_for_history(&harness).await;
+    client.create(WatchCreateRequest { key: vec![b'k'; 3 << 20].into(), ..on("") });
+    assert_eq!(client.text().await, "0 @1");
+    client.responses.try_next().await.expect_err("too large a request");
+}
+
+#[tokio::test]
+async fn a_client_that_ignores_a_refused_watcher_loses_its_stream() {
+    let harness = Harness::alone().await;
+    harness.views.budget().configure(Options { max_watchers: 0, ..Options::UNLIMITED });
+    let mut client = Client::open(&harness);
+    client.create(on("a"));
+    assert_eq!(client.text().await, "-1 @1 created canceled (etcdserver: too many watchers)");
+    let mut client = Client::open_as(&harness, "grpc-python-asyncio/1.70.0 grpc-c/45.0.0");
+    client.create(on("a"));
+    assert_eq!(client.responses.try_next().await.expect_err("ended").code(), Code::Unavailable);
+}
+
+#[tokio::test]
 async fn an_invalid_watcher_is_rejected_without_ending_the_stream() {
     let harness = Harness::alone().await;
-    let mut client = Client::open(&harness).await;
+    let mut client = Client::open(&harness);
     client.create(WatchCreateRequest { watch_id: 5, ..on("a") });
     assert_eq!(client.text().await, "5 @1 created");
     let taken = WatchCreateRequest { watch_id: 5, ..on("a") };
@@ -195,7 +268,7 @@ async fn a_watcher_from_a_compacted_revision_is_created_and_canceled() {
         harness.put("a", value).await;
     }
     compact(&harness, 4).await;
-    let mut client = Client::open(&harness).await;
+    let mut client = Client::open(&harness);
     client.create(from("a", 3));
     assert_eq!(client.text().await, "0 @4 created");
     assert_eq!(client.text().await, "0 @0 canceled compacted 4");
@@ -212,7 +285,7 @@ async fn a_watcher_from_a_compacted_revision_is_created_and_canceled() {
 #[tokio::test]
 async fn a_client_that_has_closed_its_side_still_gets_events() {
     let harness = Harness::alone().await;
-    let client = Client::open(&harness).await;
+    let client = Client::open(&harness);
     client.create(on("a"));
     let Client { requests, responses } = client;
     drop(requests);
@@ -233,7 +306,7 @@ async fn progress_notifications_come_periodically_unless_there_were_events() {
     let period = Duration::from_millis(100);
     let limits = Limits { watch_progress_interval: period, ..Limits::default() };
     let harness = Harness::start(Start::Alone, limits).await;
-    let mut client = Client::open(&harness).await;
+    let mut client = Client::open(&harness);
     client.create(WatchCreateRequest { watch_id: 9, ..on("b") });
     client.create(WatchCreateRequest { progress_notify: true, ..on("a") });
     assert_eq!(client.text().await, "9 @1 created");
@@ -258,7 +331,7 @@ async fn each_of_many_watchers_gets_progress_notifications() {
     let limits =
         Limits { watch_progress_interval: Duration::from_millis(100), ..Limits::default() };
     let harness = Harness::start(Start::Alone, limits).await;
-    let mut client = Client::open(&harness).await;
+    let mut client = Client::open(&harness);
     for _ in 0..MANY {
         client.create(WatchCreateRequest { progress_notify: true, ..on("a") });
     }
@@ -274,7 +347,7 @@ async fn each_of_many_watchers_gets_progress_notifications() {
 #[tokio::test]
 async fn a_progress_request_is_answered_before_later_requests() {
     let harness = Harness::alone().await;
-    let mut client = Client::open(&harness).await;
+    let mut client = Client::open(&harness);
     client.create(on("a"));
     assert_eq!(client.text().await, "0 @1 created");
     harness.put("a", "1").await;
@@ -295,10 +368,10 @@ async fn long_responses_are_fragmented_on_request() {
     for _ in 0..2 {
         let value = vec![7; 650_000].into();
         harness.kv().put(put("a", "")).await.expect("a put");
-        let large = etcd_proto::etcdserverpb::PutRequest { value, ..put("a", "") };
+        let large = PutRequest { value, ..put("a", "") };
         harness.kv().put(large).await.expect("a put");
     }
-    let mut client = Client::open(&harness).await;
+    let mut client = Client::open(&harness);
     client.create(WatchCreateRequest { fragment: true, ..from("a", 1) });
     client.create(from("a", 1));
     let mut parts = Vec::new();
@@ -315,9 +388,9 @@ async fn long_responses_are_fragmented_on_request() {
 async fn a_request_that_is_too_large_ends_the_stream_with_etcds_status() {
     let limits = Limits { max_request_bytes: 1000, ..Limits::default() };
     let harness = Harness::start(Start::Alone, limits).await;
-    let mut client = Client::open(&harness).await;
+    let mut client = Client::open(&harness);
     client.create(WatchCreateRequest { key: vec![b'k'; 600_000].into(), ..on("") });
-    let status = client.responses.message().await.expect_err("refused");
+    let status = client.responses.try_next().await.expect_err("refused");
     assert_eq!(status.code(), Code::ResourceExhausted);
     let text = "grpc: received message larger than max (600008 vs. 525288)";
     assert_eq!(status.message(), text);
@@ -326,12 +399,12 @@ async fn a_request_that_is_too_large_ends_the_stream_with_etcds_status() {
 #[tokio::test]
 async fn streams_end_when_the_member_stops() {
     let harness = Harness::alone().await;
-    let mut client = Client::open(&harness).await;
+    let mut client = Client::open(&harness);
     client.create(on("a"));
     assert_eq!(client.text().await, "0 @1 created");
     client.assert_no_response();
     harness.stopping.stop();
-    let status = client.responses.message().await.expect_err("ended");
+    let status = client.responses.try_next().await.expect_err("ended");
     assert_eq!(
         (status.code(), status.message()),
         (Code::Unavailable, "etcdserver: server stopped")
@@ -341,7 +414,7 @@ async fn streams_end_when_the_member_stops() {
 #[tokio::test]
 async fn a_burst_of_requests_takes_more_than_one_poll() {
     let harness = Harness::alone().await;
-    let mut client = Client::open(&harness).await;
+    let mut client = Client::open(&harness);
     client.create(on("a"));
     // These have no responses, so flow control does not interrupt them.
     (1..100).for_each(|unknown_id| client.cancel(unknown_id));
@@ -357,7 +430,7 @@ async fn a_watcher_without_memory_gets_a_second_try_and_then_a_code_from_which_c
     let budget = harness.views.budget();
     budget.configure(Options { memory_bytes: 0, ..Options::UNLIMITED });
     let others = budget.charge(Pool::Watchers, Pool::MIN_BYTES);
-    let mut client = Client::open(&harness).await;
+    let mut client = Client::open(&harness);
     for id in 0..4 {
         client.create(on("a"));
         assert_eq!(client.text().await, format!("{id} @1 created"));
@@ -369,6 +442,6 @@ async fn a_watcher_without_memory_gets_a_second_try_and_then_a_code_from_which_c
     assert_eq!([client.text().await, client.text().await], ["4 @1 created", "4 @1 canceled"]);
     let _others = budget.charge(Pool::Watchers, Pool::MIN_BYTES);
     client.create(on("a"));
-    let status = client.responses.message().await.expect_err("no memory");
+    let status = client.responses.try_next().await.expect_err("no memory");
     assert_eq!(status.code(), Code::Unavailable);
 }

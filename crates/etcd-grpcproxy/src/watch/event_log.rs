@@ -12,13 +12,15 @@ use tonic::Status;
 const MAX_BYTES: usize = 4 << 20;
 /// How many revisions a watcher may be ahead of a watch that is not synced, and still wait for it.
 const MAX_LEAD: i64 = 1000;
+/// etcd ends a response after this many revisions, and still gives it the store's revision.
+const ETCD_BATCH_REVISIONS: usize = 1000;
 
 /// What the watch at the member is doing.
 #[derive(Debug, Clone)]
 pub(crate) enum Phase {
     Connecting,
-    /// The member sends history.
-    Unsynced,
+    /// The member sends history. It had this revision when it created the watch.
+    Unsynced(i64),
     Synced,
     /// The watch is closed, because even the fastest reader is too far behind.
     Paused,
@@ -31,7 +33,7 @@ pub(crate) enum Phase {
 /// What a reader finds in the log.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Read {
-    /// The events of whole revisions.
+    /// The events of whole revisions. The header has the last revision that they cover.
     Events(ResponseHeader, Vec<Event>),
     /// Events that it has not read were dropped.
     Lagged,
@@ -97,7 +99,7 @@ impl EventLog {
         start >= self.first.max(self.resumed_at)
             && match self.phase {
                 Phase::Synced => true,
-                Phase::Connecting | Phase::Unsynced => start - self.next <= MAX_LEAD,
+                Phase::Connecting | Phase::Unsynced(_) => start - self.next <= MAX_LEAD,
                 Phase::Paused | Phase::Canceled(_) | Phase::Failed(_) => false,
             }
     }
@@ -134,7 +136,8 @@ impl EventLog {
             let events: Vec<Event> = unread.cloned().collect();
             if let Some(last) = events.last() {
                 *next = revision(last) + 1;
-                return Read::Events(batch.header, events);
+                let revision = batch.header.revision.min(end - 1);
+                return Read::Events(ResponseHeader { revision, ..batch.header }, events);
             }
         }
         *next = self.next.min(end).max(*next);
@@ -142,14 +145,18 @@ impl EventLog {
     }
 
     /// Appends the events that are new.
-    pub(crate) fn push(&mut self, header: ResponseHeader, mut events: Vec<Event>) {
+    pub(crate) fn push(&mut self, mut header: ResponseHeader, mut events: Vec<Event>) {
+        let may_be_cut_short = events.len() >= ETCD_BATCH_REVISIONS;
         events.retain(|event| revision(event) >= self.next);
         let Some(last_revision) = events.last().map(revision) else { return };
+        if may_be_cut_short {
+            header.revision = last_revision;
+        }
         let bytes = events.iter().map(|event| size_of::<Event>() + event.encoded_len()).sum();
         self.batches.push_back(Batch { header, events, last_revision, bytes });
         self.bytes += bytes;
         self.next = last_revision + 1;
-        if last_revision >= header.revision {
+        if matches!(self.phase, Phase::Unsynced(created) if header.revision >= created) {
             self.phase = Phase::Synced;
         }
     }
@@ -225,6 +232,27 @@ mod tests {
         assert_eq!(read(&mut log, late, i64::MAX), [5, 8]);
         log.trim();
         assert_eq!((log.bytes, log.admits(8), log.admits(9)), (0, false, true));
+    }
+
+    /// The revision in the header of what a new reader gets of one response of a member.
+    fn covered(revisions: std::ops::Range<i64>, header: i64, end: i64) -> i64 {
+        let mut log = EventLog::new(1);
+        let reader = log.add_reader(1, Waker::noop().clone());
+        let event = |mod_revision| Event {
+            kv: Some(KeyValue { mod_revision, ..KeyValue::default() }),
+            ..Event::default()
+        };
+        let header = ResponseHeader { revision: header, ..ResponseHeader::default() };
+        log.push(header, revisions.map(event).collect());
+        let Read::Events(header, _) = log.read(reader, end) else { panic!("there are events") };
+        header.revision
+    }
+
+    #[test]
+    fn a_header_names_no_revision_whose_events_are_still_to_come() {
+        assert_eq!(covered(1..9, 20, i64::MAX), 20);
+        assert_eq!(covered(1..9, 20, 5), 4);
+        assert_eq!(covered(1..1001, 5000, i64::MAX), 1000);
     }
 
     #[test]

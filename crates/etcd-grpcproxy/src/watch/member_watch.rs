@@ -177,7 +177,8 @@ impl MemberWatch {
     /// Reads responses until the log is full or the watch is canceled. It never waits for a
     /// watcher, since unread responses would hold up the connection.
     async fn receive(&self, mut call: Call) -> Result<Phase, Status> {
-        self.update(|log| log.phase = Phase::Unsynced);
+        let created = call.created.header.unwrap_or_default().revision;
+        self.update(|log| log.phase = Phase::Unsynced(created));
         let mut ask_at = Instant::now();
         loop {
             let message = tokio::select! {
