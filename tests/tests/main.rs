@@ -24,6 +24,7 @@ mod flags_effects;
 mod follow;
 mod foreign_peers;
 mod gateway;
+mod grpc_frames;
 mod health;
 mod history;
 mod hostile;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use axum::http::HeaderMap;
 use etcd_proto::grpc_timeout;
 use etcd_proto::grpc_timeout::GRPC_TIMEOUT;
 use tokio::time::Instant;
@@ -51,20 +52,28 @@ impl Deadline {
     /// Takes the client's deadline for a request that the member does not limit. Removes the
     /// timeout from the metadata, because every step of the request would restart it.
     pub fn take_client_deadline(metadata: &mut MetadataMap) -> Option<Instant> {
-        let value = metadata.remove(GRPC_TIMEOUT)?;
-        Instant::now().checked_add(grpc_timeout::parse(value.to_str().ok()?).ok()?)
+        let deadline = Deadline::of_client(metadata.as_ref());
+        metadata.remove(GRPC_TIMEOUT);
+        deadline
+    }
+
+    /// The client's deadline for a request that arrives now.
+    pub fn of_client(headers: &HeaderMap) -> Option<Instant> {
+        Instant::now().checked_add(client_timeout(headers)?)
     }
 
     fn after(now: Instant, metadata: &MetadataMap, limit: Duration) -> Deadline {
-        let timeout =
-            find_header(metadata.as_ref(), GRPC_TIMEOUT).and_then(|value| value.to_str().ok());
-        match timeout.and_then(|text| grpc_timeout::parse(text).ok()) {
+        match client_timeout(metadata.as_ref()) {
             Some(timeout) if timeout < limit => {
                 Deadline { started: now, at: now + timeout, set_by: SetBy::Client }
             }
             _ => Deadline { started: now, at: now + limit, set_by: SetBy::Member },
         }
     }
+}
+
+fn client_timeout(headers: &HeaderMap) -> Option<Duration> {
+    grpc_timeout::parse(find_header(headers, GRPC_TIMEOUT)?.to_str().ok()?).ok()
 }
 
 #[cfg(test)]

@@ -20,4 +20,6 @@ pub mod method_metrics;
 pub mod call_metrics;
 pub mod request_counter;
 pub mod response_body;
+pub mod response_stream;
+pub mod gzip;
 pub mod proxy;

@@ -3,14 +3,16 @@
 use std::future::Future;
 
 use axum::http::{Request, Response};
+use etcd_budget::{Budget, Client};
 use tonic::body::Body;
 
 use crate::call_metrics::CallMetrics;
+use crate::deadline::Deadline;
 use crate::method_metrics::Call;
 use crate::methods::RpcType;
 use crate::request_counter::count_request_messages;
-use crate::response_body::{ResponseBody, count_response};
-use crate::{header_checks, methods, status_compat};
+use crate::response_body::{ResponseBody, count_response, refusal};
+use crate::{gzip, header_checks, methods, response_stream, status_compat};
 
 /// The metadata with which a call of Watch declines progress that it has not asked for.
 pub const NO_PROGRESS_PUSH: &str = "no-progress-push";
@@ -27,13 +29,20 @@ pub async fn serve<F: Future<Output = Response<Body>>>(
     });
     let method = match method {
         Ok(method) => method,
-        Err(status) => return status.into_http().map(ResponseBody::uncounted),
+        Err(status) => return refusal(status),
     };
     let call = Call::start(method.clone());
     if method.rpc_type == RpcType::BidiStream {
         request = count_request_messages(request, method.clone());
     }
-    count_response(status_compat::convert_response(service(request).await, &method.path), call)
+    let is_gzip = gzip::is_used(request.headers());
+    let deadline = Deadline::of_client(request.headers());
+    let response = match method.rpc_type {
+        RpcType::Unary => service(request).await,
+        _ => response_stream::respond(service(request), deadline).await,
+    };
+    let response = count_response(status_compat::convert_response(response, &method.path), call);
+    if is_gzip { gzip::compress(response, Budget::default(), Client::default()) } else { response }
 }
 
 /// Whether the method at a path has one request and one response.

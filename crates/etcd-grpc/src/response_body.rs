@@ -16,6 +16,7 @@ use tonic::{Code, Status};
 
 use crate::method_metrics::{Call, grpc_status};
 use crate::methods::RpcType;
+use crate::status_compat::convert_text;
 
 /// A frame of more than twice this length is sent in parts. Otherwise the transport would buffer
 /// the whole frame for a client that does not read, and neither the budget nor the stall timeout
@@ -26,7 +27,8 @@ const PART_BYTES: usize = 64 << 10;
 pub type Held = Arc<Reservation>;
 
 /// Counts the response of a call: a single message at once, a stream when its status has passed.
-pub fn count_response(response: Response<Body>, mut call: Call) -> Response<ResponseBody> {
+pub fn count_response(mut response: Response<Body>, mut call: Call) -> Response<ResponseBody> {
+    convert_text(response.headers_mut());
     let status = grpc_status(response.headers());
     if call.method().rpc_type == RpcType::Unary {
         call.end(status.unwrap_or(Code::Ok));
@@ -39,6 +41,13 @@ pub fn count_response(response: Response<Body>, mut call: Call) -> Response<Resp
         }
         None => count_response_messages(response, call).map(ResponseBody::uncounted),
     }
+}
+
+/// The response to a call that no service gets. It is not counted, as in etcd.
+pub fn refusal(status: Status) -> Response<ResponseBody> {
+    let mut response = status.into_http();
+    convert_text(response.headers_mut());
+    response.map(ResponseBody::uncounted)
 }
 
 fn count_response_messages(response: Response<Body>, mut call: Call) -> Response<Body> {
@@ -98,7 +107,10 @@ impl ResponseBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let ResponseBody { body, counted, .. } = self;
-        let frame = ready!(Pin::new(body).poll_frame(cx));
+        let mut frame = ready!(Pin::new(body).poll_frame(cx));
+        if let Some(trailers) = frame.as_mut().and_then(|it| it.as_mut().ok()?.trailers_mut()) {
+            convert_text(trailers);
+        }
         if let (Some((call, counter)), Some(Ok(frame))) = (counted, &frame)
             && let Some(data) = frame.data_ref()
         {

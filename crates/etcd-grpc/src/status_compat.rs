@@ -2,7 +2,8 @@
 
 use std::error::Error as _;
 
-use axum::http::Response;
+use axum::http::{HeaderMap, HeaderValue, Response};
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode, percent_encode};
 use tonic::body::Body;
 use tonic::{Code, Status};
 
@@ -29,6 +30,23 @@ const INVALID_UTF8: &str = "string field contains invalid UTF-8";
 const UNARY_CONTEXT: &str = "grpc: error unmarshalling request";
 /// The prefix of grpc-go's text for a streaming call.
 const STREAM_CONTEXT: &str = "grpc: failed to unmarshal the received message";
+
+/// The ASCII characters that grpc-go escapes in the text of a status.
+const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+
+/// Writes the text of a status as grpc-go does: even if it is empty, and with plain spaces. Erlang's client
+/// compares the field as it arrives, for example to notice that its token has expired.
+pub(crate) fn convert_text(headers: &mut HeaderMap) {
+    if !headers.contains_key(Status::GRPC_STATUS) {
+        return;
+    }
+    let text = headers.entry(Status::GRPC_MESSAGE).or_insert(HeaderValue::from_static(""));
+    if !text.is_empty() {
+        let plain = Vec::from_iter(percent_decode(text.as_bytes()));
+        let escaped = percent_encode(&plain, ESCAPED).to_string();
+        *text = HeaderValue::try_from(escaped).expect("control characters are escaped");
+    }
+}
 
 /// Converts the response to a call of `path`, if tonic has rejected the call.
 pub fn convert_response(response: Response<Body>, path: &str) -> Response<Body> {
@@ -187,6 +205,18 @@ mod tests {
         assert_eq!(text("/etcdserverpb.KV/RangeStream"), stream);
         let status = Status::internal(format!("{MALFORMED}wrong"));
         assert_eq!(convert_stream_status(status).message(), stream);
+    }
+
+    #[test]
+    fn a_text_is_escaped_as_by_grpc_go() {
+        for (text, sent) in [("", ""), ("a \"b\" {c}", "a \"b\" {c}"), ("1 %\né", "1 %25%0A%C3%A9")]
+        {
+            let mut headers = HeaderMap::new();
+            Status::unknown(text).add_header(&mut headers).expect("a valid status");
+            convert_text(&mut headers);
+            assert_eq!(headers[Status::GRPC_MESSAGE], sent);
+            assert_eq!(Status::from_header_map(&headers).expect("a status").message(), text);
+        }
     }
 
     #[test]

@@ -21,7 +21,7 @@ use crate::header_lookup::find_header;
 /// The maximum number of bytes of a response message, as in etcd.
 pub const MAX_SENT_BYTES: usize = i32::MAX as usize;
 /// The header that names the compression of messages.
-const ENCODING: &str = "grpc-encoding";
+pub(crate) const ENCODING: &str = "grpc-encoding";
 
 /// The frames that were read of a request which tonic has to decode: it may arrive in several frames, be
 /// compressed, too large or malformed.
@@ -199,7 +199,7 @@ impl HttpBody for UnaryBody {
 
 /// Trailers with the status `Ok`.
 fn ok_trailers() -> HeaderMap {
-    let mut trailers = HeaderMap::with_capacity(1);
+    let mut trailers = HeaderMap::with_capacity(2);
     trailers.insert(Status::GRPC_STATUS, HeaderValue::from_static("0"));
     trailers
 }

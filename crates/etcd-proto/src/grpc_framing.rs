@@ -35,6 +35,11 @@ pub fn only_message(data: &[u8]) -> Option<&[u8]> {
     (*flag == 0 && message_bytes(len)? == message.len()).then_some(message)
 }
 
+/// The length of the message whose prefix begins `data`.
+pub fn announced_bytes(data: &[u8]) -> Option<usize> {
+    message_bytes(data.get(1..PREFIX_BYTES)?)
+}
+
 /// The length of a message, from the bytes of the prefix after the flag.
 fn message_bytes(len: &[u8]) -> Option<usize> {
     Some(u32::from_be_bytes(len.try_into().ok()?) as usize)
@@ -59,7 +64,7 @@ impl MessageReader {
     /// The next message, if it has arrived completely. The caller has not offered to accept compressed
     /// messages, so the flag is ignored.
     pub fn next_message(&mut self) -> Option<Bytes> {
-        let end = PREFIX_BYTES + message_bytes(self.data.get(1..PREFIX_BYTES)?)?;
+        let end = PREFIX_BYTES + announced_bytes(&self.data)?;
         if self.data.len() < end {
             return None;
         }
@@ -86,6 +91,21 @@ impl MessageCounter {
         messages
     }
 
+    /// Reads the next chunk only up to the end of a message, and returns how many bytes it has read.
+    pub fn read_message(&mut self, data: &[u8]) -> usize {
+        let prefix = if self.remaining == 0 { PREFIX_BYTES - self.prefix.len() } else { 0 };
+        let (prefix, rest) = data.split_at(prefix.min(data.len()));
+        self.count(prefix);
+        let skipped = self.remaining.min(rest.len());
+        self.remaining -= skipped;
+        prefix.len() + skipped
+    }
+
+    /// Whether the next byte begins a message.
+    pub fn is_between_messages(&self) -> bool {
+        self.remaining == 0 && self.prefix.is_empty()
+    }
+
     /// Reads the next chunk. For each prefix that it completes, `visit` gets whether the message is
     /// compressed, and its length.
     pub fn visit(&mut self, mut data: &[u8], mut visit: impl FnMut(bool, usize)) {
@@ -96,7 +116,7 @@ impl MessageCounter {
             let (prefix, rest) = data.split_at(data.len().min(PREFIX_BYTES - self.prefix.len()));
             self.prefix.extend_from_slice(prefix);
             data = rest;
-            if let Some(bytes) = self.prefix.get(1..).and_then(message_bytes) {
+            if let Some(bytes) = announced_bytes(&self.prefix) {
                 self.remaining = bytes;
                 visit(self.prefix[0] != 0, bytes);
                 self.prefix.clear();

@@ -7,8 +7,10 @@ use etcd_config::ServerConfig;
 use etcd_proto::etcdserverpb::cluster_client::ClusterClient;
 use etcd_proto::etcdserverpb::kv_client::KvClient;
 use etcd_proto::etcdserverpb::watch_client::WatchClient;
+use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{
-    MemberListRequest, MemberRemoveRequest, PutRequest, RangeRequest, WatchRequest,
+    MemberListRequest, MemberRemoveRequest, PutRequest, RangeRequest, WatchCreateRequest,
+    WatchRequest,
 };
 use etcd_server::{Error, Server};
 use futures_util::stream;
@@ -69,8 +71,11 @@ async fn a_failed_member_drops_its_clients_while_nobody_awaits_the_failure() {
     let directory = tempfile::tempdir().unwrap();
     let flags = ["--snapshot-count=20"];
     let member = Server::embed_cluster(1, directory.path(), &flags).await.unwrap().remove(0);
-    let watch = WatchClient::new(channel(&member)).watch(stream::pending::<WatchRequest>()).await;
+    let create = WatchCreateRequest { key: "quiet".into(), ..Default::default() };
+    let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let watch = WatchClient::new(channel(&member)).watch(stream::iter([create])).await;
     let mut watch = watch.unwrap().into_inner();
+    assert!(watch.message().await.unwrap().unwrap().created);
 
     // The flush for the next snapshot fails.
     let state = directory.path().join("m1/member/state");

@@ -2,9 +2,9 @@
 
 use crate::wait::PATIENCE;
 use bytes::{BufMut, Bytes, BytesMut};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
-use hyper::body::{Body, Frame};
+use hyper::body::{Body, Frame, Incoming};
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use std::collections::VecDeque;
@@ -237,7 +237,19 @@ impl RawClient {
         }
     }
 
-    fn outcome(&self, call: Call) -> impl Future<Output = Outcome> + Send + 'static {
+    /// Sends a call, and returns the headers of its response and then each frame as it has arrived.
+    /// Returns `None`, or ends the frames, if the stream is reset.
+    pub fn frames(&self, call: Call) -> Option<(HeaderMap, impl Iterator<Item = Frame<Bytes>>)> {
+        let (head, mut body) = self.wait(self.request(call))?.into_parts();
+        Some((head.headers, std::iter::from_fn(move || self.wait(body.frame())?.ok())))
+    }
+
+    fn wait<T>(&self, future: impl Future<Output = T>) -> T {
+        let limited = async { tokio::time::timeout(PATIENCE, future).await };
+        self.runtime.block_on(limited).expect("the member sends something")
+    }
+
+    fn request(&self, call: Call) -> impl Future<Output = Option<Response<Incoming>>> + use<> {
         let mut sender = self.sender.clone();
         let uri = format!("http://{}{}", self.address, call.path);
         let body = RequestBody { chunks: call.chunks, ending: call.ending };
@@ -245,10 +257,15 @@ impl RawClient {
         let mut request = request.expect("a request");
         *request.headers_mut() = call.headers;
         async move {
-            let response = async {
-                sender.ready().await.ok()?;
-                read(sender.send_request(request).await.ok()?).await
-            };
+            sender.ready().await.ok()?;
+            sender.send_request(request).await.ok()
+        }
+    }
+
+    fn outcome(&self, call: Call) -> impl Future<Output = Outcome> + Send + 'static {
+        let request = self.request(call);
+        async move {
+            let response = async { read(request.await?).await };
             match tokio::time::timeout(PATIENCE, response).await {
                 Ok(outcome) => outcome.unwrap_or(Outcome::Broken),
                 Err(_) => Outcome::Timeout,
@@ -258,7 +275,7 @@ impl RawClient {
 }
 
 /// Reads a response. Returns `None` if the stream breaks.
-async fn read(response: http::Response<hyper::body::Incoming>) -> Option<Outcome> {
+async fn read(response: Response<Incoming>) -> Option<Outcome> {
     let (head, body) = response.into_parts();
     if let Some(outcome) = status(&head.headers) {
         return Some(outcome);

@@ -2,14 +2,15 @@
 
 use super::history::{History, Lease};
 use etcd_proto::etcdserverpb as pb;
+use futures_util::{TryFutureExt as _, TryStreamExt as _};
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use std::collections::{BTreeSet, VecDeque};
+use std::pin::pin;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::time::{sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Streaming;
 use tonic::transport::{Channel, Endpoint};
 
 /// A client fails over after this long without a response.
@@ -103,15 +104,16 @@ impl KeepAliveClient {
         let (requests, stream) = mpsc::channel(capacity);
         self.send_due_renewals(&requests);
         let mut client = LeaseClient::new(channel);
-        let responses = with_timeout(client.lease_keep_alive(ReceiverStream::new(stream))).await?;
-        let mut responses: Streaming<pb::LeaseKeepAliveResponse> = responses.into_inner();
+        // The headers come with the first response.
+        let call = client.lease_keep_alive(ReceiverStream::new(stream));
+        let mut responses = pin!(call.map_ok(tonic::Response::into_inner).try_flatten_stream());
         let mut last_response = Instant::now();
         loop {
             let next_renewal = self.schedule.first().map(|(at, _)| *at);
             let deadline =
                 self.in_flight.front().map(|(_, sent)| last_response.max(*sent) + RESPONSE_TIMEOUT);
             tokio::select! {
-                response = responses.message() => match response {
+                response = responses.try_next() => match response {
                     Ok(Some(response)) => {
                         last_response = Instant::now();
                         self.handle_response(&response);

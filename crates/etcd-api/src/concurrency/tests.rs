@@ -439,8 +439,7 @@ async fn an_observer_gets_every_leader_and_all_its_values() {
     let harness = Harness::alone().await;
     grant(&harness, 1).await;
     grant(&harness, 2).await;
-    let mut early = observe(&harness).await;
-    let (first, _) = elected(&harness, 1, "one").await;
+    let (mut early, (first, _)) = tokio::join!(observe(&harness), elected(&harness, 1, "one"));
     assert_eq!(observed(&mut early).await, response("vote/1", "one", 2));
     harness.put("other", "x").await;
     let mut late = observe(&harness).await;

@@ -7,11 +7,13 @@ use etcd_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
     LeaseRevokeRequest, LeaseTimeToLiveRequest, PutRequest,
 };
+use futures_util::TryStreamExt as _;
+use futures_util::stream::BoxStream;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Code, Request, Status, Streaming};
+use tonic::{Code, Request, Status};
 
-use crate::harness::{CLUSTER, Harness, MEMBER, Start, get, leases as options, put};
+use crate::harness::{CLUSTER, Harness, MEMBER, Start, get, leases as options, put, responses};
 use crate::lease::time_to_live::LeaseReply;
 use crate::{LeaseOptions, Limits};
 
@@ -49,14 +51,15 @@ fn refused<T: std::fmt::Debug>(result: Result<T, Status>) -> (Code, String) {
 /// A stream of renewals.
 struct KeepAlive {
     requests: mpsc::Sender<LeaseKeepAliveRequest>,
-    responses: Streaming<LeaseKeepAliveResponse>,
+    responses: BoxStream<'static, Result<LeaseKeepAliveResponse, Status>>,
 }
 
 impl KeepAlive {
-    async fn open(harness: &Harness) -> KeepAlive {
+    fn open(harness: &Harness) -> KeepAlive {
         let (requests, stream) = mpsc::channel(4);
-        let responses = harness.lease().lease_keep_alive(ReceiverStream::new(stream)).await;
-        KeepAlive { requests, responses: responses.expect("a stream").into_inner() }
+        let mut client = harness.lease();
+        let call = async move { client.lease_keep_alive(ReceiverStream::new(stream)).await };
+        KeepAlive { requests, responses: responses(call) }
     }
 
     async fn send(&self, id: i64) {
@@ -64,7 +67,7 @@ impl KeepAlive {
     }
 
     async fn response(&mut self) -> Result<Option<LeaseKeepAliveResponse>, Status> {
-        let response = tokio::time::timeout(TIMEOUT, self.responses.message()).await;
+        let response = tokio::time::timeout(TIMEOUT, self.responses.try_next()).await;
         response.expect("a response in time")
     }
 
@@ -123,7 +126,7 @@ async fn renewals_are_answered_in_order_and_end_with_the_requests() {
     let harness = Harness::alone().await;
     grant(&harness, 7, 60).await.expect("a lease");
     grant(&harness, 8, 70).await.expect("a lease");
-    let mut stream = KeepAlive::open(&harness).await;
+    let mut stream = KeepAlive::open(&harness);
     for id in [8, 1, 7, 8] {
         stream.send(id).await;
     }
@@ -133,7 +136,7 @@ async fn renewals_are_answered_in_order_and_end_with_the_requests() {
     }
     let KeepAlive { requests, mut responses } = stream;
     drop(requests);
-    assert_eq!(responses.message().await.expect("no error"), None);
+    assert_eq!(responses.try_next().await.expect("no error"), None);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -146,7 +149,7 @@ async fn a_lease_expires_with_its_keys_unless_it_is_renewed() {
     for (key, lease) in [("lost-1", 7), ("lost-2", 7), ("kept", 8)] {
         put_leased(&harness, key, lease).await;
     }
-    let mut stream = KeepAlive::open(&harness).await;
+    let mut stream = KeepAlive::open(&harness);
     let gone = async {
         while harness.views.lessor.contains(7) {
             assert_eq!(stream.renew(8).await, 2);
@@ -168,7 +171,7 @@ async fn renewing_an_expired_lease_waits_until_it_is_revoked() {
     // The task that revokes expired leases does not run in this test.
     grant(&harness, 7, 2).await.expect("a lease");
     put_leased(&harness, "a", 7).await;
-    let mut stream = KeepAlive::open(&harness).await;
+    let mut stream = KeepAlive::open(&harness);
     assert_eq!(stream.renew(7).await, 2);
     let expired = async {
         while time_to_live(&harness, 7).await.0 > 0 || {
@@ -180,7 +183,7 @@ async fn renewing_an_expired_lease_waits_until_it_is_revoked() {
     };
     tokio::time::timeout(TIMEOUT, expired).await.expect("it expires");
     stream.send(7).await;
-    let early = tokio::time::timeout(Duration::from_millis(200), stream.responses.message()).await;
+    let early = tokio::time::timeout(Duration::from_millis(200), stream.responses.try_next()).await;
     assert!(early.is_err(), "it waits: {early:?}");
     harness.lease().lease_revoke(LeaseRevokeRequest { id: 7 }).await.expect("revoked");
     let response = stream.response().await.expect("a response").expect("an open stream");
@@ -314,7 +317,7 @@ async fn a_batch_renews_leases_that_need_only_their_clock_set() {
 async fn without_a_leader_requests_for_leases_fail() {
     let limits = Limits { request_timeout: Duration::from_millis(300), ..Limits::default() };
     let harness = Harness::start(Start::Leaderless, limits).await;
-    let mut stream = KeepAlive::open(&harness).await;
+    let mut stream = KeepAlive::open(&harness);
     stream.send(7).await;
     let no_leader = (Code::Unavailable, "etcdserver: no leader".to_owned());
     assert_eq!(refused(stream.response().await), no_leader);
@@ -340,7 +343,7 @@ async fn a_stream_that_needs_a_leader_ends_without_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn streams_end_when_the_member_stops() {
     let harness = Harness::alone().await;
-    let mut stream = KeepAlive::open(&harness).await;
+    let mut stream = KeepAlive::open(&harness);
     assert_eq!(stream.renew(7).await, 0);
     harness.stopping.stop();
     let text = "etcdserver: server stopped; renew at another member";

@@ -11,16 +11,20 @@ use axum::http::{Request, Response};
 use bytes::Bytes;
 use etcd_apply::Reply;
 use etcd_audit::AuditLog;
+use etcd_grpc::deadline::Deadline;
 use etcd_grpc::method_metrics::{Call, MethodMetrics};
-use etcd_grpc::response_body::{ResponseBody, count_response};
-use etcd_grpc::status_compat;
+use etcd_grpc::methods::RpcType;
+use etcd_grpc::response_body::{ResponseBody, count_response, refusal};
+use etcd_grpc::{gzip, response_stream, status_compat};
 use etcd_raft::Raft;
 use etcd_spans::{Incoming, Spans};
 use etcd_transport::Connection;
 use futures_util::future::BoxFuture;
+use futures_util::{FutureExt as _, TryFutureExt as _};
 use tonic::Status;
 use tower_service::Service;
 
+use crate::call::caller::Caller;
 use crate::call::require_leader::requires_leader;
 use crate::components::Components;
 use crate::routes::audit_guard::AuditGuard;
@@ -71,14 +75,21 @@ where
             let method = self.0.metrics.calls.method(request.uri().path())?;
             Some(AuditGuard::begin(log, &self.0.handlers.admission, method, &mut request))
         });
+        let gzip_client = gzip::is_used(request.headers())
+            .then(|| self.0.handlers.admission.client(&Caller::peek(&request)));
         let response = match &self.0.spans {
             None => self.0.respond(request),
             Some(spans) => self.0.respond_traced(spans, request),
         };
-        match guard {
+        let response = match guard {
             None => response,
             guard => ResponseFuture(State::Audited(Box::new(response), guard)),
-        }
+        };
+        let Some(client) = gzip_client else { return response };
+        let budget = self.0.handlers.admission.budget().clone();
+        ResponseFuture(State::Compressed(Box::pin(async move {
+            Ok(gzip::compress(response.await?, budget, client))
+        })))
     }
 }
 
@@ -127,8 +138,8 @@ impl Router {
     {
         let method = self.metrics.calls.method(request.uri().path());
         let rpc_type = method.map(|method| method.rpc_type);
-        if let Err(refusal) = self.interceptor.check(&request, rpc_type) {
-            return ResponseFuture(State::Refused(refusal));
+        if let Err(status) = self.interceptor.check(&request, rpc_type) {
+            return ResponseFuture(State::Refused(status));
         }
         if requires_leader(request.headers()) && self.raft.leader().is_none() {
             return self.clone().respond_after_election(method.cloned(), request);
@@ -171,7 +182,14 @@ impl Router {
             )));
         };
         let call = Call::start(method.clone());
-        ResponseFuture(State::Counted(self.handlers.clone().call(method, request), Some(call)))
+        let handlers = self.handlers.clone();
+        if method.rpc_type == RpcType::Unary {
+            return ResponseFuture(State::Counted(handlers.call(method, request), Some(call)));
+        }
+        let deadline = Deadline::of_client(request.headers());
+        let response = handlers.call(method, request).unwrap_or_else(|refused| refused);
+        let response = response_stream::respond(response, deadline).map(Ok);
+        ResponseFuture(State::Counted(Box::pin(response), Some(call)))
     }
 }
 
@@ -189,6 +207,8 @@ enum State {
     Traced(Box<ResponseFuture>, Option<TraceGuard>),
     /// Any of the others, which is logged when it ends.
     Audited(Box<ResponseFuture>, Option<AuditGuard>),
+    /// Any of the others, whose messages are compressed.
+    Compressed(BoxFuture<'static, Result<Response<ResponseBody>, Infallible>>),
 }
 
 impl Future for ResponseFuture {
@@ -200,7 +220,8 @@ impl Future for ResponseFuture {
                 self.0 = ready!(next.as_mut().poll(cx));
                 return self.poll(cx);
             }
-            State::Refused(refusal) => refusal.clone().into_http().map(ResponseBody::uncounted),
+            State::Compressed(response) => return response.as_mut().poll(cx),
+            State::Refused(status) => refusal(status.clone()),
             State::Counted(response, call) => {
                 let (Ok(response) | Err(response)) = ready!(response.as_mut().poll(cx));
                 let call = call.take().expect("a future that is ready is not polled again");

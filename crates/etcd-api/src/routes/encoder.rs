@@ -22,7 +22,7 @@ use crate::kv::range_encoder::EncodedRangeResponse;
 use crate::kv::range_stream;
 use crate::kv::response_stream::ReadResponse;
 
-/// The messages of a stream that are ready share a frame until it has this length.
+/// The messages of a stream that are ready share a buffer until it has this length.
 const FRAME_BYTES: usize = 32 << 10;
 
 /// The result of a handler.
