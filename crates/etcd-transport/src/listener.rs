@@ -1,6 +1,7 @@
 //! The client and peer listeners. They bind their addresses first and start serving later.
 
 mod half_close;
+mod header_timer;
 pub(crate) mod mux;
 pub(crate) mod options;
 mod handshake_limiter;

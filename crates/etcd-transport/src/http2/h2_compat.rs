@@ -21,8 +21,8 @@ use crate::socket::read_adapter::{PollRead, ReadAdapter};
 
 /// Rewrites the frames that are read from a stream. A read fails if there is no memory for its headers.
 ///
-/// etcd ignores the `:authority` of a request, and some of its clients send URLs, escaped paths and lists
-/// there. h2 resets such requests, and has no setting for it. The rewritten value keeps its length; valid
+/// etcd ignores the `:authority` of a request, and some of its clients send URLs, escaped paths, lists or
+/// nothing there. h2 resets such requests, and has no setting for it. The rewritten value keeps its length; valid
 /// ones stay.
 pub(crate) fn h2_compat<S>(stream: S, account: Arc<Account>) -> ReadAdapter<S, FrameReader> {
     let headers = account.reservation();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use axum::{BoxError, Router};
 use bytes::Bytes;
-use http::{HeaderMap, Method, Request, Response, Version, header};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, Version, header};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as HttpBody, Incoming};
 use hyper::upgrade::OnUpgrade;
@@ -139,6 +139,10 @@ fn refusal(request: &Request<Incoming>) -> Response<Body> {
     }
     let mut response = Response::new(Body::new(text));
     *response.status_mut() = http::StatusCode::SERVICE_UNAVAILABLE;
+    if request.version() < Version::HTTP_2 && !request.body().is_end_stream() {
+        // Nobody reads the body, so no further request can follow it.
+        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+    }
     response
 }
 
@@ -156,7 +160,7 @@ mod tests {
 
     fn check(version: Version, kind: &'static str) -> bool {
         let mut headers = HeaderMap::new();
-        headers.insert(header::CONTENT_TYPE, http::HeaderValue::from_static(kind));
+        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
         is_grpc(version, &headers)
     }
 

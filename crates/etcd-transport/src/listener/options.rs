@@ -24,6 +24,7 @@ pub struct ListenOptions {
     /// Without a limit they could use up `max_connections`.
     pub max_handshakes: usize,
     /// How long a client may take for its first bytes, and for the headers of an HTTP/1 request.
+    /// A connection that is idle between requests stays open.
     pub header_read_timeout: Duration,
     /// How long open requests may take to end after the shutdown began. A watch never ends by
     /// itself, so with open watches this is how long a shutdown takes.

@@ -30,6 +30,7 @@ use crate::http2::time_slice::{Scheduler, TimeSlice};
 use crate::listener::half_close::HalfClose;
 use crate::listener::handshake::{AcceptPolicy, Established, Rejection, establish};
 use crate::listener::handshake_limiter::HandshakeLimiter;
+use crate::listener::header_timer::HeaderTimer;
 use crate::listener::mux::{Mux, Routers};
 use crate::listener::options::ListenOptions;
 use crate::listener::rejected_connections::{RejectedConnections, Role};
@@ -115,13 +116,18 @@ impl Limits {
     }
 
     /// Configures HTTP for one connection, which spawns its requests on `new_requests`.
-    fn http(&self, connection: &Connection, new_requests: NewRequests) -> Builder<NewRequests> {
+    fn http(
+        &self,
+        connection: &Connection,
+        new_requests: NewRequests,
+        header_timer: HeaderTimer,
+    ) -> Builder<NewRequests> {
         let max_header_list_size = match connection.tls {
             Some(_) => MAX_HEADER_LIST_SIZE_TLS,
             None => MAX_HEADER_LIST_SIZE,
         };
         let mut http = Builder::new(new_requests);
-        http.http1().timer(TokioTimer::new()).header_read_timeout(self.header_read_timeout);
+        http.http1().timer(header_timer).header_read_timeout(self.header_read_timeout);
         http.http2()
             .timer(TokioTimer::new())
             .max_concurrent_streams(self.max_streams())
@@ -372,11 +378,12 @@ async fn serve_requests(
     account: &Arc<Account>,
 ) -> Option<OnUpgrade> {
     let half_close = Arc::new(HalfClose::default());
-    let stream = half_close.wrap(stream);
+    let header_timer = HeaderTimer::default();
+    let stream = header_timer.wrap(half_close.wrap(stream));
     let (io, flusher) =
         coalesce(h2_compat(stream, Arc::clone(account)), account.write_buffer_bytes());
     let new_requests = NewRequests::new(Arc::clone(account));
-    let http = shared.limits.http(connection, new_requests.clone());
+    let http = shared.limits.http(connection, new_requests.clone(), header_timer);
     let upgrade = (shared.role == Role::Peer).then(Arc::default);
     let mux = Mux {
         routers: Arc::clone(&shared.routers),

@@ -7,6 +7,13 @@ const AUTHORITY_INDEX: u32 = 1;
 const AUTHORITY: &[u8] = b":authority";
 const AUTHORITY_HUFFMAN: &[u8] = &[0xb8, 0x3b, 0x53, 0x39, 0xec, 0x32, 0x7d, 0x7f];
 
+/// The field of the static table that has the name `:authority` and an empty value. Go sends it so.
+const EMPTY_AUTHORITY: u8 = 0x81;
+/// An empty `set-cookie`, which means nothing in a request: indexed, and as a literal that is added to the
+/// dynamic table. Its name is as long as `:authority`, so its entry there has the same size.
+const FILLER: u8 = 0x80 | 55;
+const FILLER_WITH_INDEXING: [u8; 2] = [0x40 | 55, 0];
+
 /// The maximum number of bits of an integer after its first byte, as in the HTTP library.
 const MAX_INTEGER_BITS: u32 = 28;
 
@@ -20,6 +27,9 @@ pub(crate) struct Malformed;
 /// entries at the same indices. The rewriter therefore needs no table: an indexed field was
 /// rewritten when it was sent as a literal. A value is missed only if its name is an index into the
 /// dynamic table, which no encoder has a reason to use for a name in the static table.
+///
+/// An empty value has no byte to rewrite, so its whole field becomes an ordinary one. That helps if it is
+/// the last pseudo-header, as in Go's gRPC, and if the field comes in one piece, as Go's single byte does.
 #[derive(Debug, Default)]
 pub(crate) struct HeaderBlock {
     next: Next,
@@ -75,12 +85,21 @@ impl HeaderBlock {
     /// # Errors
     ///
     /// Fails if the bytes are malformed. The rewriter cannot be used after that.
-    pub(crate) fn rewrite(&mut self, mut bytes: &mut [u8]) -> Result<usize, Malformed> {
+    pub(crate) fn rewrite(&mut self, piece: &mut [u8]) -> Result<usize, Malformed> {
         let mut fields = 0;
-        while let [first, ..] = *bytes {
+        let mut at = 0;
+        let mut field_start = None;
+        while let Some(&first) = piece.get(at) {
+            let ends_empty_authority = match self.next {
+                Next::Field => first == EMPTY_AUTHORITY,
+                Next::Length(StringOf::Authority) => first & 0x7f == 0,
+                _ => false,
+            };
+            let bytes = &mut piece[at..];
             let taken = match &mut self.next {
                 Next::Field => {
                     self.next = field(first);
+                    field_start = Some(at);
                     fields += 1;
                     1
                 }
@@ -126,9 +145,21 @@ impl HeaderBlock {
                     taken
                 }
             };
-            bytes = &mut bytes[taken..];
+            at += taken;
+            if let Some(start) = field_start.filter(|_| ends_empty_authority) {
+                replace_with_filler(&mut piece[start..at]);
+            }
         }
         Ok(fields)
+    }
+}
+
+/// Overwrites a field with ones that have no effect. It adds an entry to the dynamic table if the field did.
+fn replace_with_filler(field: &mut [u8]) {
+    let is_added = field[0] & 0xc0 == 0x40;
+    field.fill(FILLER);
+    if is_added {
+        field[..2].copy_from_slice(&FILLER_WITH_INDEXING);
     }
 }
 
@@ -216,7 +247,7 @@ mod tests {
             Just("http://127.0.0.1:2379".to_owned()),
             Just("localhost:2379".to_owned()),
             Just("%2Ftmp%2Fx.sock".to_owned()),
-            r##"[ "%/:.@a-z0-9;=-]{0,40}"##,
+            r##"[ "%/:.@a-z0-9;=-]{1,40}"##,
             r"\[[%:a-f0-9]{0,8}[\[/:a-z\]]{0,20}",
         ];
         let name = prop_oneof![
