@@ -14,6 +14,7 @@ use http::header::{
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use std::sync::Arc;
 
+use crate::gateway::has_credentials;
 use crate::http_methods::text;
 
 const WILDCARD: &str = "*";
@@ -45,8 +46,8 @@ impl Access {
         Access { origins: origins.into(), hosts: hosts.into(), views: None, admin_check: None }
     }
 
-    /// Rejects gateway requests whose client certificate has a common name while authentication is
-    /// enabled. The gateway ignores the common name, and the client might rely on it.
+    /// While authentication is enabled, rejects gateway requests that have neither a password nor a token, but a
+    /// certificate with a common name. The gateway ignores that name, and the client seems to rely on it.
     #[must_use]
     pub fn refusing_names(self, views: Views) -> Access {
         Access { views: Some(views), ..self }
@@ -69,10 +70,15 @@ impl Access {
         }
     }
 
-    fn rejects_common_name(&self, tls: &TlsInfo, path: &str) -> bool {
+    fn rejects_common_name(&self, tls: &TlsInfo, request: &Request) -> bool {
         let has_name = tls.common_name.as_ref().is_some_and(|name| !name.is_empty());
-        let is_json = path.starts_with("/v3/") || path.starts_with("/v3beta/");
-        has_name && is_json && self.views.as_ref().is_some_and(|views| views.auth.is_enabled())
+        let path = request.uri().path();
+        let method = path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/"));
+        // A browser's preflight never has credentials.
+        has_name
+            && request.method() != Method::OPTIONS
+            && method.is_some_and(|method| !has_credentials(method, request.headers()))
+            && self.views.as_ref().is_some_and(|views| views.auth.is_enabled())
     }
 
     fn allows_host(&self, host: &str) -> bool {
@@ -104,7 +110,7 @@ pub(crate) async fn check(State(access): State<Access>, request: Request, next: 
                 return text(StatusCode::MISDIRECTED_REQUEST, host_error(host));
             }
         }
-        Some(tls) if access.rejects_common_name(tls, request.uri().path()) => {
+        Some(tls) if access.rejects_common_name(tls, &request) => {
             return text(StatusCode::BAD_REQUEST, COMMON_NAME_IGNORED);
         }
         Some(_) => {}

@@ -33,6 +33,7 @@ use crate::gateway::grpc_call::{Services, call};
 use crate::gateway::json_reader::JsonReader;
 use crate::gateway::json_response::JsonResponse;
 use crate::gateway::metadata::Metadata;
+use crate::request_body::StreamsRequests;
 
 /// The maximum ratio of JSON size to protobuf size. base64 adds a third; the rest is for field
 /// names and whitespace.
@@ -43,6 +44,11 @@ const DEFAULT_MESSAGE_BYTES: usize = 2 << 20;
 const METHOD_OVERRIDE: &str = "x-http-method-override";
 /// The method override applies only to requests with this content type.
 const FORM: &str = "application/x-www-form-urlencoded";
+/// The method whose request has a password.
+const LOGIN_PATH: &str = "auth/authenticate";
+/// The headers from which a call can get its token.
+const TOKEN_HEADERS: [&str; 3] =
+    ["authorization", "grpc-metadata-authorization", "grpc-metadata-token"];
 /// Without this header, nginx may hold the end of a message back until the next one arrives.
 const NGINX_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
@@ -113,20 +119,24 @@ impl Gateway {
             Err(error) => return error.into_response(),
         };
         let client = client(metadata.remote);
-        let is_http2 = parts.version == Version::HTTP_2;
-        let body = match is_http2 && binding.method.is_client_streaming() {
+        let streams_requests = binding.method.is_client_streaming();
+        let body = match streams_requests && parts.version == Version::HTTP_2 {
             true => Body::new(read_ahead(body, &self.budget, client.clone())),
             false => body,
         };
         let mut reader = JsonReader::new(body, self.json_limit, self.budget.clone(), client);
-        if is_http2 && !binding.method.is_client_streaming() {
+        if !streams_requests {
             reader.drop_body_after_first_value();
         }
         let result = match binding.method.is_server_streaming() {
             true => self.stream(&binding, metadata, reader).await,
             false => self.unary(&binding, metadata, reader).await,
         };
-        result.unwrap_or_else(GatewayError::into_response)
+        let mut response = result.unwrap_or_else(GatewayError::into_response);
+        if streams_requests {
+            response.extensions_mut().insert(StreamsRequests);
+        }
+        response
     }
 
     async fn unary(
@@ -184,6 +194,16 @@ impl Gateway {
     }
 }
 
+/// Whether a request to `path` below `/v3/` carries a password or a token.
+pub(crate) fn has_credentials(path: &str, headers: &HeaderMap) -> bool {
+    let is_set = |name: &str| headers.get(name).is_some_and(|value| !value.is_empty());
+    path == LOGIN_PATH
+        || match websocket::is_upgrade(headers) {
+            true => websocket::has_auth_token(headers),
+            false => TOKEN_HEADERS.into_iter().any(is_set),
+        }
+}
+
 /// Returns the effective HTTP method and the body. A request with a method override has a form as
 /// its body, which is discarded.
 fn apply_method_override(parts: &Parts, body: Body) -> (Method, Body) {
@@ -212,7 +232,7 @@ async fn single_message(
 }
 
 /// Transcodes the messages of a request stream as they arrive. An invalid message ends the requests.
-/// A refusal of the budget fails the call, so that its client does not wait for lost requests.
+/// A refusal for its size or by the budget fails the call, so that its client does not wait for lost requests.
 fn message_stream(message: MessageDescriptor, reader: JsonReader) -> Body {
     let messages = stream::unfold((message, reader), async |(message, mut reader)| {
         let next = match reader.next().await {
@@ -277,6 +297,10 @@ mod tests {
         };
         let refused = ending(Status::unavailable("no room")).await.expect_err("a refusal");
         assert_eq!((refused.code(), refused.message()), (Code::Unavailable, "no room"));
+        let reader =
+            JsonReader::new(Body::from(" ".repeat(101)), 100, Budget::default(), Client::default());
+        let too_long = tonic::body::Body::new(message_stream(input.clone(), reader)).collect();
+        assert_eq!(too_long.await.expect_err("a refusal").code(), Code::ResourceExhausted);
         let ended = ending(Status::cancelled("")).await.expect("the requests so far");
         assert_eq!(ended.to_bytes(), with_prefix(&[]));
     }

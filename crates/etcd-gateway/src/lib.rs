@@ -18,6 +18,7 @@
 mod probe_metrics;
 mod app_state;
 mod http_methods;
+mod request_body;
 mod version;
 mod health;
 mod metrics;

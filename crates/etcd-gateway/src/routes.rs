@@ -22,7 +22,7 @@ use crate::peer::promote::{self, Promote};
 use crate::peer::rejoin::rejoin;
 use crate::version::{peer_version, version};
 use crate::{Access, AppState, Gateway};
-use crate::{access, debug, redirects};
+use crate::{access, debug, redirects, request_body};
 
 /// The router of the client listeners. Without a `gateway`, `/v3/` is not served.
 pub fn client_routes(state: AppState, access: Access, gateway: Option<Gateway>) -> Router {
@@ -34,13 +34,17 @@ pub fn client_routes(state: AppState, access: Access, gateway: Option<Gateway>) 
         .fallback(not_found)
         .layer(middleware::from_fn(redirects::redirect_to_clean))
         .layer(middleware::from_fn_with_state(access, access::check))
+        .layer(middleware::from_fn(request_body::read_to_end))
         .with_state(state)
 }
 
 /// The router of the metrics listeners (`--listen-metrics-urls`): only metrics and health checks.
 pub fn metrics_routes(state: AppState) -> Router {
-    let router = monitoring_routes().fallback(not_found);
-    router.layer(middleware::from_fn(redirects::redirect_to_clean)).with_state(state)
+    monitoring_routes()
+        .fallback(not_found)
+        .layer(middleware::from_fn(redirects::redirect_to_clean))
+        .layer(middleware::from_fn(request_body::read_to_end))
+        .with_state(state)
 }
 
 fn monitoring_routes() -> Router<AppState> {
@@ -72,5 +76,6 @@ pub fn peer_routes(
         .route("/version", get(peer_version))
         .fallback(not_found)
         .layer(middleware::from_fn(redirects::redirect_to_clean))
+        .layer(middleware::from_fn(request_body::read_to_end))
         .with_state(state)
 }

@@ -217,3 +217,51 @@ fn while_memory_is_short_an_event_waits_and_stays_one_frame() {
         }
     });
 }
+
+#[test]
+fn a_websocket_message_over_the_limit_gets_an_error_and_a_close_frame() {
+    // etcd reads a message of any length.
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&[]);
+    let mut socket = Connection::watching(&member);
+    let len = 20_u64 << 20;
+    let frame = [&[TEXT, 0xff][..], &len.to_be_bytes(), &vec![0; 4 + len as usize]].concat();
+    socket.socket.get_mut().write_all(&frame).expect("the member reads all of it");
+    assert_eq!(socket.message()["error"]["code"], 8);
+    assert_eq!(socket.frame(), (CLOSE, 1009_u16.to_be_bytes().into()));
+}
+
+#[test]
+fn a_connection_stays_usable_after_a_request_whose_last_chunk_is_late() {
+    let fixture = Fixture::new();
+    let member = fixture.start(&[]);
+    let address = member.client_url.strip_prefix("http://").expect("a plain URL");
+    let mut socket = BufReader::new(TcpStream::connect(address).expect("the member listens"));
+    socket.get_ref().set_read_timeout(Some(PATIENCE)).expect("a time limit");
+    let key = r#"{"key":"aw=="}"#;
+    for (request, body, status) in [
+        ("POST /v3/kv/put", key, 200),
+        ("POST /v3/kv/put", "}", 400),
+        ("POST /v3/nothing", key, 404),
+        ("POST /nothing", key, 404),
+        ("PUT /v3/kv/range", key, 501),
+        ("OPTIONS /v3/kv/range", key, 200),
+        ("GET /version", key, 200),
+    ] {
+        let head = format!("{request} HTTP/1.1\r\nHost: {address}\r\nTransfer-Encoding: chunked");
+        let start = format!("{head}\r\n\r\n{:x}\r\n{body}\r\n", body.len());
+        socket.get_mut().write_all(start.as_bytes()).expect("an open connection");
+        // The member has had the time to answer.
+        member.client().put("other", "").expect("a put");
+        socket.get_mut().write_all(b"0\r\n\r\n").expect("an open connection");
+        let mut head = String::new();
+        while socket.read_line(&mut head).expect("a response") > "\r\n".len() {}
+        assert!(head.starts_with(&format!("HTTP/1.1 {status} ")), "{request}: {head}");
+        let len = head.lines().find_map(|line| line.strip_prefix("Content-Length: "));
+        let len = len.expect("a length").parse().expect("a number");
+        socket.read_exact(&mut vec![0; len]).expect("the body");
+    }
+}

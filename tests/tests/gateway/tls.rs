@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::PATIENCE;
 use etcd_tests::{Certificates, Cluster, ClusterConfig, http_client};
 use http::{Request, StatusCode};
@@ -18,6 +19,9 @@ use tokio_rustls::TlsConnector;
 
 const H1: &[u8] = b"http/1.1";
 const H2: &[u8] = b"h2";
+/// The common name of the client certificate.
+const CLIENT_NAME: &str = "etcd client";
+const RANGE: (&str, &str) = ("kv/range", r#"{"key":"YQ=="}"#);
 
 /// Adds the user `root`, enables authentication, and returns a token for root.
 pub(crate) fn enable_auth(url: &str) -> String {
@@ -51,17 +55,22 @@ fn client_config(certificates: &Certificates, protocol: &[u8]) -> ClientConfig {
     config
 }
 
-/// Sends a range request with the client certificate and `token`.
-async fn range(cluster: &Cluster, protocol: &[u8], token: &str) -> (StatusCode, String) {
+/// Sends a request with the client certificate and `token`.
+async fn post(
+    cluster: &Cluster,
+    protocol: &[u8],
+    (path, body): (&str, &'static str),
+    token: &str,
+) -> (StatusCode, String) {
     let address = cluster.members[0].advertised_url.strip_prefix("https://").expect("TLS");
     let stream = TcpStream::connect(address).await.expect("the member listens");
     let config = client_config(super::certificates(cluster), protocol);
     let name = ServerName::try_from("127.0.0.1").expect("an address");
     let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await.expect("TLS");
-    let request = Request::post(format!("https://{address}/v3/kv/range"))
+    let request = Request::post(format!("https://{address}/v3/{path}"))
         .header("host", address)
         .header("authorization", token)
-        .body(Full::new(Bytes::from_static(b"{\"key\":\"YQ==\"}")))
+        .body(Full::new(Bytes::from(body)))
         .expect("a request");
     let response = if protocol == H2 {
         let io = TokioIo::new(stream);
@@ -81,23 +90,37 @@ async fn range(cluster: &Cluster, protocol: &[u8], token: &str) -> (StatusCode, 
 }
 
 #[test]
-fn a_certificate_with_a_common_name_is_rejected_once_auth_is_enabled() {
+fn a_certificate_with_a_common_name_needs_a_password_or_a_token_and_adds_no_right() {
     let cluster = Cluster::start(&ClusterConfig::loopback(1).client_tls().flag("--bcrypt-cost=4"));
     let runtime = Runtime::new().expect("a runtime");
-    let send = |protocol, token: &str| {
+    let send = |protocol, request, token: &str| {
         runtime.block_on(async {
-            timeout(PATIENCE, range(&cluster, protocol, token)).await.expect("no timeout")
+            timeout(PATIENCE, post(&cluster, protocol, request, token)).await.expect("no timeout")
         })
     };
     for protocol in [H1, H2] {
-        let (status, body) = send(protocol, "");
+        let (status, body) = send(protocol, RANGE, "");
         assert_eq!(status, StatusCode::OK, "{body}");
         assert!(body.contains("\"revision\""), "{body}");
     }
-    let token = enable_auth(&cluster.members[0].client_url);
+    let client = cluster.members[0].client();
+    client.add_user("ann", "secret").expect("a user");
+    client.add_user(CLIENT_NAME, "secret").expect("a user");
+    client.grant_role(CLIENT_NAME, "root").expect("a grant");
+    let root_token = enable_auth(&cluster.members[0].client_url);
     let rejection = "CommonName of client sending a request against gateway will be ignored and \
                     not used as expected\n";
-    for (protocol, token) in [(H1, ""), (H2, ""), (H1, &token)] {
-        assert_eq!(send(protocol, token), (StatusCode::BAD_REQUEST, rejection.to_owned()));
+    for protocol in [H1, H2] {
+        assert_eq!(send(protocol, RANGE, ""), (StatusCode::BAD_REQUEST, rejection.to_owned()));
+        // etcd refuses these too.
+        if server_is_ours() {
+            assert_eq!(send(protocol, RANGE, &root_token).0, StatusCode::OK);
+            assert_eq!(send(protocol, RANGE, "wrong").0, StatusCode::UNAUTHORIZED);
+            let login = ("auth/authenticate", r#"{"name":"ann","password":"secret"}"#);
+            let login: serde_json::Value =
+                serde_json::from_str(&send(protocol, login, "").1).expect("JSON");
+            let token = login["token"].as_str().expect("a token");
+            assert_eq!(send(protocol, RANGE, token).0, StatusCode::FORBIDDEN);
+        }
     }
 }

@@ -54,9 +54,19 @@ impl GatewayError {
         GatewayError::new(Code::Unimplemented, "Method Not Allowed")
     }
 
-    /// The status, if the request may succeed later.
+    /// A request has more than `limit` bytes of JSON.
+    pub(crate) fn too_long(limit: usize) -> GatewayError {
+        let reason = format!(
+            "request body too large: {limit} bytes of JSON are allowed, which --max-request-bytes raises"
+        );
+        GatewayError::new(Code::ResourceExhausted, reason)
+    }
+
+    /// The status, if a limit has refused the request.
     pub(crate) fn into_refusal(self) -> Option<Status> {
-        (self.code == Code::Unavailable as i32).then(|| Status::unavailable(self.message))
+        let code = Code::from(self.code);
+        matches!(code, Code::Unavailable | Code::ResourceExhausted)
+            .then(|| Status::new(code, self.message))
     }
 
     pub(crate) fn into_response(self) -> Response {

@@ -1,7 +1,5 @@
 //! Splits a request body into JSON values as it arrives.
 
-use std::time::Duration;
-
 use axum::body::{Body, HttpBody as _};
 use bytes::{Bytes, BytesMut};
 use etcd_budget::{Budget, Client, Pool, Reservation};
@@ -14,6 +12,7 @@ use tonic::{Code, Status};
 use crate::gateway::error::GatewayError;
 use crate::json::scanner::{ScanResult, Scanner};
 use crate::json::to_proto::transcode;
+use crate::request_body::discard;
 
 /// A value up to this length needs no reservation.
 const SMALL_BYTES: usize = 48 << 10;
@@ -23,8 +22,6 @@ const INLINE_BYTES: usize = 32 << 10;
 const COPIES: usize = 2;
 /// The task yields after this many values, since one read may bring thousands.
 const VALUES_PER_YIELD: usize = 16;
-/// How long the rest of a refused request is read.
-const DISCARD_TIME: Duration = Duration::from_secs(30);
 
 /// Reads JSON values from a body.
 pub(crate) struct JsonReader {
@@ -59,7 +56,7 @@ impl JsonReader {
         JsonReader { body, limit, buffer, values: 0, has_ended: false, drops_body: false, memory }
     }
 
-    /// Discards what follows the first value. HTTP/2 would otherwise buffer it until the call ends.
+    /// Lets go of the body after the first value, so that the rest is discarded during the call.
     pub(crate) fn drop_body_after_first_value(&mut self) {
         self.drops_body = true;
     }
@@ -97,7 +94,7 @@ impl JsonReader {
             }
             scanned = self.buffer.len();
             if scanned > limit {
-                return Err(self.too_long());
+                return Err(GatewayError::too_long(limit));
             }
             if self.has_ended {
                 return match self.buffer.trim_ascii().is_empty() {
@@ -159,26 +156,9 @@ impl JsonReader {
         }
         self.buffer = BytesMut::new();
         // A client that is still sending would see a reset in place of the refusal.
-        let (body, limit) = (&mut self.body, self.limit);
-        let discard = async {
-            let mut discarded = 0;
-            while discarded < limit
-                && let Some(Ok(frame)) = body.frame().await
-            {
-                discarded += frame.data_ref().map_or(0, Bytes::len);
-            }
-        };
         let refusal = self.memory.budget().refuse(Pool::UnreadRequests, self.memory.client());
-        let (error, _) = tokio::join!(refusal, tokio::time::timeout(DISCARD_TIME, discard));
+        let (error, _) = tokio::join!(refusal, discard(&mut self.body, self.limit));
         Err(refused(error))
-    }
-
-    fn too_long(&self) -> GatewayError {
-        let reason = format!(
-            "request body too large: {} bytes of JSON are allowed, which --max-request-bytes raises",
-            self.limit
-        );
-        GatewayError::new(Code::ResourceExhausted, reason)
     }
 
     fn take(&mut self, length: usize, scanner: &Scanner) -> Value {
@@ -231,6 +211,7 @@ fn scan(scanner: &mut Scanner, json: &[u8], start: usize) -> Result<Option<usize
 mod tests {
     use std::convert::Infallible;
     use std::pin::pin;
+    use std::time::Duration;
 
     use super::*;
 

@@ -10,6 +10,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -22,8 +23,11 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use tokio::io::{Join, ReadHalf, Sink, WriteHalf};
 use tokio::sync::{broadcast, mpsc};
+use tokio::time::timeout;
 use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::error::ProtocolError;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tonic::Code;
@@ -48,6 +52,9 @@ const BEARER: &str = "Bearer";
 const COOKIE: &str = "token";
 /// The header and the mask of a client's ping or pong.
 const CONTROL_FRAME_BYTES: usize = 6;
+/// How long the rest of a message over the limit is read, and how much of it.
+const LINGER_TIME: Duration = Duration::from_secs(30);
+const LINGER_BYTES: usize = 1 << 30;
 /// The only version of the protocol (RFC 6455).
 const VERSION: &str = "13";
 
@@ -61,7 +68,11 @@ enum ReadEnd {
     Closed(Option<CloseFrame>),
     /// The budget has no room for a message of the client.
     NoRoom,
-    /// The connection has ended, or the client has broken the protocol.
+    /// A message of the client is over the limit.
+    TooLong,
+    /// The client has broken the protocol.
+    Malformed,
+    /// The connection has ended.
     Failed,
 }
 
@@ -124,6 +135,11 @@ fn handshake_error(method: &Method) -> Response {
     let version = HeaderValue::from_static(VERSION);
     response.headers_mut().insert(header::SEC_WEBSOCKET_VERSION, version);
     response
+}
+
+/// Whether a handshake has a token for the call.
+pub(crate) fn has_auth_token(handshake: &HeaderMap) -> bool {
+    has_token(handshake, &header::SEC_WEBSOCKET_PROTOCOL, BEARER) || cookie(handshake).is_some()
 }
 
 /// Builds the request head of the call. It takes only `Origin`, `Referer` and the token from the
@@ -196,8 +212,19 @@ async fn run_call(gateway: Gateway, path: String, call: Parts, socket: Upgraded)
         (ReadEnd::Closed(frame), Some(writer)) => writer.close(frame.map(|it| it.code)).await,
         (ReadEnd::NoRoom, Some(writer)) => refuse(reader, writer, limit, &budget, &client).await,
         (ReadEnd::NoRoom, None) => budget.report(Pool::Streams.name(), &client),
-        (ReadEnd::Closed(_), None) | (ReadEnd::Failed, _) => {}
+        (ReadEnd::TooLong, Some(writer)) => {
+            let error = GatewayError::too_long(limit);
+            writer.fail(error.line().trim_ascii_end(), CloseCode::Size).await;
+            linger(reader).await;
+        }
+        (ReadEnd::Malformed, Some(writer)) => writer.close(Some(CloseCode::Protocol)).await,
+        (_, None) | (ReadEnd::Failed, _) => {}
     }
+}
+
+/// Reads on until the client closes the socket. One that is still sending would see a reset in place of the error.
+async fn linger(mut reader: Reader) {
+    let _ = timeout(LINGER_TIME, reader.get_mut().reader_mut().discard(LINGER_BYTES)).await;
 }
 
 /// Discards the rest of a message during the delay: a client that is still sending would see a reset in
@@ -215,7 +242,7 @@ async fn refuse(
         _ = reader.get_mut().reader_mut().discard(limit) => refusal.await,
     };
     let line = GatewayError::new(Code::Unavailable, error.to_string()).line();
-    writer.write_last(line.trim_ascii_end()).await;
+    writer.fail(line.trim_ascii_end(), CloseCode::Again).await;
 }
 
 /// Forwards the client's messages to the call, and its pings to the writer.
@@ -242,6 +269,11 @@ async fn read(
             Some(Err(Error::Io(error))) if error.kind() == ErrorKind::OutOfMemory => {
                 return ReadEnd::NoRoom;
             }
+            Some(Err(Error::Capacity(_))) => return ReadEnd::TooLong,
+            Some(Err(Error::Protocol(ProtocolError::ResetWithoutClosingHandshake))) => {
+                return ReadEnd::Failed;
+            }
+            Some(Err(Error::Protocol(_) | Error::Utf8(_))) => return ReadEnd::Malformed,
             _ => return ReadEnd::Failed,
         };
         received.store(0, Relaxed);

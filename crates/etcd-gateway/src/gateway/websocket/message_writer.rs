@@ -63,15 +63,18 @@ impl<S: AsyncWrite + Unpin> MessageWriter<S> {
         }
     }
 
-    /// Sends one more message. The connection ends, whether that succeeds or not.
-    pub(crate) async fn write_last(mut self, text: &[u8]) {
-        self.write_text(text, Fragment::Last).await;
+    /// Sends an error as the last message, and a close frame.
+    pub(crate) async fn fail(mut self, error: &[u8], code: CloseCode) {
+        if self.write_text(error, Fragment::Last).await.is_some() {
+            self.close(Some(code)).await;
+        }
     }
 
-    /// Answers the client's close frame with its code. The connection ends, whether that succeeds or not.
+    /// Sends a close frame, and ends this side of the connection, whether that succeeds or not.
     pub(crate) async fn close(mut self, code: Option<CloseCode>) {
         let code = code.map(|code| u16::from(code).to_be_bytes());
         self.write_control(Control::Close, code.as_ref().map_or(&[], |code| code)).await;
+        let _ = self.socket.shutdown().await;
     }
 
     /// Returns what to hold until the next chunk.
