@@ -1,5 +1,5 @@
-//! The leader sets the cluster version: the lowest server version of all members, or the target of a
-//! downgrade.
+//! The leader sets the cluster version: its own in a new cluster, later the lowest server version of all
+//! members, or the target of a downgrade.
 
 use std::time::Duration;
 
@@ -102,12 +102,21 @@ impl VersionMonitor {
     /// The new cluster version; `None` if it need not change.
     async fn next_version(&self) -> Option<Version> {
         let cluster = self.views.cluster();
-        let (set, target) = (cluster.version_number(), cluster.downgrade.target);
-        let is_newest = target.is_none() && set == Some(parse_built_in(CLUSTER_VERSION));
-        if is_newest || set.is_some() && set == target || cluster.members.is_empty() {
+        if cluster.members.is_empty() {
             return None;
         }
-        decide(set, lowest(&self.member_versions().await), target)
+        let own = parse_built_in(CLUSTER_VERSION);
+        // etcd sets the minimum while a founder is silent, and clients then call the API of 3.0. No member
+        // of this server is that old.
+        let minimum = parse_built_in(MIN_CLUSTER_VERSION);
+        let Some(set) = cluster.version_number().filter(|set| *set > minimum) else {
+            return Some(own);
+        };
+        let target = cluster.downgrade.target;
+        if set == target.unwrap_or(own) {
+            return None;
+        }
+        decide(set, lowest(&self.member_versions().await)?, target)
     }
 
     /// The server versions of all members; `None` for members that do not respond.
@@ -153,16 +162,7 @@ fn is_reached(versions: &[Option<Version>], target: Version) -> bool {
 
 /// Decides the new cluster version from the current one, the lowest server version and the
 /// downgrade target.
-fn decide(
-    set: Option<Version>,
-    lowest: Option<Version>,
-    target: Option<Version>,
-) -> Option<Version> {
-    let Some(set) = set else {
-        // If a member does not respond, it may have any version that can form a cluster with this one.
-        return Some(lowest.unwrap_or_else(|| parse_built_in(MIN_CLUSTER_VERSION)));
-    };
-    let lowest = lowest?;
+fn decide(set: Version, lowest: Version, target: Option<Version>) -> Option<Version> {
     match target {
         None => (set.major == lowest.major && set < lowest).then_some(lowest),
         Some(target) if target == set => None,
@@ -186,17 +186,13 @@ mod tests {
 
     #[track_caller]
     fn check(set: &str, lowest: &str, target: &str, expected: &str) {
-        let decided = decide(version(set), version(lowest), version(target));
+        let decided = decide(parse_built_in(set), parse_built_in(lowest), version(target));
         assert_eq!(decided, version(expected), "{set:?} {lowest:?} {target:?}");
     }
 
     #[test]
     fn the_cluster_version_is_the_lowest_server_version() {
-        check("", "3.7.1", "", "3.7.0");
-        check("", "3.6.2", "", "3.6.0");
-        check("", "", "", "3.0.0");
-        check("3.0.0", "", "", "");
-        check("3.0.0", "3.7.1", "", "3.7.0");
+        check("3.4.0", "3.7.1", "", "3.7.0");
         check("3.6.0", "3.7.1", "", "3.7.0");
         check("3.7.0", "3.7.1", "", "");
         check("3.7.0", "3.6.1", "", "");
@@ -208,7 +204,6 @@ mod tests {
         check("3.7.0", "3.7.1", "3.6.0", "3.6.0");
         check("3.6.0", "3.7.1", "3.6.0", "");
         check("3.6.0", "3.6.1", "3.6.0", "");
-        check("3.7.0", "", "3.6.0", "");
         check("3.7.0", "3.6.1", "3.6.0", "");
         check("3.7.0", "3.7.1", "3.5.0", "");
     }

@@ -1,8 +1,9 @@
 //! The lines of etcd's log that scripts and alerts wait for.
 
 use super::log_reader::{id, wait_for};
+use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::eventually;
-use etcd_tests::{Cluster, ClusterConfig, Fixture, Member, RawClient, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Fixture, Member, RawClient, Signal, http_client};
 
 const EVERY_START: &[&str] = &[
     "configuring peer listeners",
@@ -79,4 +80,23 @@ fn maintenance_has_etcds_lines() {
     check(&member, &["successfully sent database snapshot to client"]);
     client.put("key", &"v".repeat(1_100_000)).expect_err("over the quota");
     check(&member, &["enabled backend quota", "message exceeded backend quota; raising alarm"]);
+}
+
+#[test]
+fn a_new_cluster_has_its_version_before_its_last_founder_starts() {
+    // etcd reports 3.0.0 until then.
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    cluster.members[..2].iter_mut().for_each(Member::start);
+    for member in &cluster.members[..2] {
+        let url = format!("{}/version", member.client_url);
+        let version = eventually("a cluster version", || {
+            let response = http_client::request("GET", &url, &[])?;
+            let decided = response.status == 200 && !response.body.contains("not_decided");
+            decided.then_some(response.body)
+        });
+        assert!(version.contains(r#""etcdcluster":"3.7.0""#), "{version}");
+    }
 }
