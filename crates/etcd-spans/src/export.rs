@@ -9,7 +9,7 @@ use opentelemetry::trace::{
     TracerProvider as _,
 };
 use opentelemetry::{Context, KeyValue};
-use opentelemetry_otlp::{SpanExporter as OtlpExporter, WithExportConfig as _};
+use opentelemetry_otlp::{SpanExporter as OtlpExporter, WithTonicConfig as _};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::resource::EnvResourceDetector;
@@ -17,6 +17,7 @@ use opentelemetry_sdk::trace::{
     BatchSpanProcessor, Sampler, SdkTracer, SdkTracerProvider, Span, SpanData, SpanExporter,
 };
 use tonic::Code;
+use tonic::transport::Endpoint;
 
 use crate::Incoming;
 use crate::backlog::{Backlog, CountingProcessor};
@@ -25,13 +26,15 @@ use crate::code::{is_server_error, name};
 /// The instrumentation scope of all spans.
 const SCOPE: &str = "etcd";
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
+/// gRPC's port for a target without one.
+const DEFAULT_PORT: u16 = 443;
 /// Sampling rates are given per million.
 const MILLION: f64 = 1_000_000.0;
 
 /// The options of the exporter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExportOptions {
-    /// The collector's host and port.
+    /// The collector, as gRPC names a target: `host:port`, `:port`, `dns:///host:port` or `unix:///path`.
     pub address: String,
     /// The name of the service.
     pub service_name: String,
@@ -65,10 +68,11 @@ pub(crate) struct Exporter {
 impl Exporter {
     /// Starts the exporter. It connects to the collector when there is something to export.
     pub(crate) fn start(options: &ExportOptions) -> Result<Exporter, Error> {
+        let collector = Endpoint::from_shared(collector_url(&options.address))
+            .map_err(|error| Error(format!("{error}: {}", options.address)))?;
         let exporter = OtlpExporter::builder()
             .with_tonic()
-            .with_endpoint(format!("http://{}", options.address))
-            .with_timeout(EXPORT_TIMEOUT)
+            .with_channel(collector.timeout(EXPORT_TIMEOUT).connect_lazy())
             .build()
             .map_err(|error| Error(error.to_string()))?;
         let backlog = Arc::new(Backlog::from_environment());
@@ -113,6 +117,24 @@ impl Exporter {
         if let Err(error) = self.provider.shutdown_with_timeout(limit) {
             tracing::warn!(%error, "the last spans were not exported");
         }
+    }
+}
+
+/// Converts a target of gRPC, as etcd takes it, to the URL that tonic takes.
+fn collector_url(target: &str) -> String {
+    let address = match target.split_once(':') {
+        Some(("unix", _)) => return target.to_owned(),
+        Some(("unix-abstract", name)) => return format!("unix:\0{name}"),
+        // A name server may precede the last slash. The host's own are asked instead.
+        Some(("dns" | "passthrough", rest)) if rest.parse::<u16>().is_err() => {
+            rest.rsplit_once('/').map_or(rest, |(_, address)| address)
+        }
+        _ => target,
+    };
+    match address.rsplit_once(':') {
+        Some(("", port)) => format!("http://localhost:{port}"),
+        Some((_, port)) if !port.ends_with(']') => format!("http://{address}"),
+        _ => format!("http://{address}:{DEFAULT_PORT}"),
     }
 }
 
@@ -179,5 +201,30 @@ impl<E: SpanExporter> SpanExporter for LoggingExporter<E> {
 
     fn set_resource(&mut self, resource: &Resource) {
         self.exporter.set_resource(resource);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_form_of_a_grpc_target_names_its_collector() {
+        for (target, url) in [
+            ("otel:4317", "http://otel:4317"),
+            ("[::1]:4317", "http://[::1]:4317"),
+            (":4317", "http://localhost:4317"),
+            ("otel", "http://otel:443"),
+            ("[::1]", "http://[::1]:443"),
+            ("dns:4317", "http://dns:4317"),
+            ("dns:otel:4317", "http://otel:4317"),
+            ("dns:///otel:4317", "http://otel:4317"),
+            ("dns://10.0.0.10/otel:4317", "http://otel:4317"),
+            ("passthrough:///:4317", "http://localhost:4317"),
+            ("unix:///run/otel.sock", "unix:///run/otel.sock"),
+            ("unix-abstract:otel", "unix:\0otel"),
+        ] {
+            assert_eq!(collector_url(target), url);
+        }
     }
 }

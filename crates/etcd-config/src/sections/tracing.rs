@@ -27,7 +27,7 @@ pub(crate) const FLAGS: &[Flag] = &[
         "distributed-tracing-address",
         Kind::Text,
         "localhost:4317",
-        "Host and port of the collector.",
+        "The collector: host:port, :port, dns:///host:port or unix:///path.",
     ),
     Flag::new(
         "distributed-tracing-service-name",
