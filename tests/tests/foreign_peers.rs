@@ -120,6 +120,7 @@ fn a_member_with_another_initial_cluster_is_rejected_on_both_sides() {
     }
     fixture.start_with_own_cluster(&mut foreign_peer);
     foreign_peer.process().wait_for_line("cluster id mismatch");
+    foreign_peer.process().wait_for_line("request sent was ignored due to cluster ID mismatch");
     fixture.wait_for_rejections("cluster id mismatch");
     fixture.check_undisturbed(&foreign_peer);
 }

@@ -59,6 +59,7 @@ const RECURRING: &[(&str, Option<&str>, u64)] = &[
     ("rejected connection on peer endpoint", Some("error"), 100),
     ("request cluster ID mismatch", Some("remote-peer-id"), 1),
     ("request meant for another member", Some("remote-peer-id"), 1),
+    ("request sent was ignored due to cluster ID mismatch", Some("remote-peer-id"), 1),
     ("request stats", Some("response type"), 10),
     ("sending database snapshot", Some("peer"), 10),
     ("serving /health false", Some("alarm"), 1),

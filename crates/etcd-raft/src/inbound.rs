@@ -39,7 +39,7 @@ use crate::peer_stream::connection_driver::RequestHandler;
 use crate::peer_stream::framing::UPGRADE;
 use crate::peer_stream::message_stream::{MessageStream, calling_member};
 use crate::peer_stream::reverse_calls::ReverseCalls;
-use crate::peer_stream::route::{MAX_MESSAGE_BYTES, header};
+use crate::peer_stream::route::{MAX_MESSAGE_BYTES, cluster_mismatch, header};
 use crate::snapshot::transfer::{self, Duplex, SnapshotReceiver};
 use crate::snapshot::{self, SnapshotFiles};
 use crate::{Applied, DiskSpace, Identity, Metrics, Position};
@@ -231,7 +231,7 @@ impl Shared {
                 remote_peer_server_version = %version,
                 "request cluster ID mismatch"
             );
-            return Err(Status::failed_precondition("cluster ID mismatch"));
+            return Err(cluster_mismatch(self.cluster));
         }
         let to = text(header::TO);
         if to != self.handler.member.to_string() {

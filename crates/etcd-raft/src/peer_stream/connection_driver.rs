@@ -27,7 +27,7 @@ use crate::peer_stream::message_counts::MessageCounts;
 use crate::peer_stream::message_stream::{Connector, MessageSink, MessageStream};
 use crate::peer_stream::pending_calls::{BATCH_BYTES, PendingCalls};
 use crate::peer_stream::reverse_calls::{ReverseCalls, is_reverse};
-use crate::peer_stream::route::{Route, header, with_metadata};
+use crate::peer_stream::route::{Route, header, log_cluster_mismatch, with_metadata};
 use crate::timing::{MIN_PAUSE, Timing};
 
 /// Waiting requests that one batch carries.
@@ -207,6 +207,7 @@ impl ConnectionDriver {
     /// Fails the waiting calls after an attempt to connect has failed.
     fn refuse(&mut self, first: PeerCall, status: &Status) {
         self.options.route.gate.record_refusal(status);
+        log_cluster_mismatch(&self.options.route, status);
         let reason = Dialer::reason(status);
         self.log_error(&reason);
         let error = match Dialer::is_refused(status) {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use etcd_membership::{ClusterId, MemberId};
 use etcd_proto::raftpb::peer_client::PeerClient;
 use parking_lot::RwLock;
-use tonic::Request;
 use tonic::transport::Channel;
+use tonic::{Request, Status};
 
 use crate::gate::Gate;
 
@@ -16,6 +16,8 @@ pub type Connect = Arc<dyn Fn(&[String]) -> Result<Channel, String> + Send + Syn
 
 /// The limit of a gRPC message between members. One entry may be as large as `--max-request-bytes` allows.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 1 << 30;
+
+const CLUSTER_MISMATCH: &str = "cluster ID mismatch";
 
 /// The two ends of a connection. Both check them when a stream is opened.
 #[derive(Clone)]
@@ -78,6 +80,27 @@ pub(crate) mod header {
     /// In the response: the member that accepted the stream sends an empty message at least this often, in
     /// milliseconds, while it handles requests.
     pub(crate) const KEEP_ALIVE: &str = "x-raft-keep-alive";
+}
+
+/// The refusal of a stream from another cluster than `own`.
+pub(crate) fn cluster_mismatch(own: ClusterId) -> Status {
+    let mut status = Status::failed_precondition(CLUSTER_MISMATCH);
+    let own = own.to_string().parse().expect("hexadecimal numbers are ASCII");
+    status.metadata_mut().insert(header::CLUSTER, own);
+    status
+}
+
+/// Logs etcd's error, which programs search for, if the other member has refused a stream for its cluster id.
+pub(crate) fn log_cluster_mismatch(route: &Route, refusal: &Status) {
+    if refusal.message() == CLUSTER_MISMATCH {
+        let cluster = refusal.metadata().get(header::CLUSTER).and_then(|id| id.to_str().ok());
+        tracing::error!(
+            remote_peer_id = %route.to,
+            remote_peer_cluster_id = cluster.unwrap_or_default(),
+            local_member_cluster_id = %route.cluster,
+            "request sent was ignored due to cluster ID mismatch"
+        );
+    }
 }
 
 /// A client with the limits of messages between members.
