@@ -8,8 +8,8 @@ use etcd_apply::Views;
 use etcd_transport::{Connection, TlsInfo};
 use futures_util::future::BoxFuture;
 use http::header::{
-    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, HOST,
-    ORIGIN,
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
+    CONTENT_TYPE, HOST, ORIGIN,
 };
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use std::sync::Arc;
@@ -19,9 +19,12 @@ use crate::http_methods::text;
 
 const WILDCARD: &str = "*";
 
-/// etcd's error for a gateway request with a common name; see [`Access::refusing_names`].
-const COMMON_NAME_IGNORED: &str = "CommonName of client sending a request against gateway will be \
-                            ignored and not used as expected\n";
+/// The error for a gateway request with a common name; see [`Access::refusing_names`]. The hint is etcd's text.
+/// The message is that for any request without a user, after which clients such as Patroni log in.
+const COMMON_NAME_IGNORED: &str = concat!(
+    r#"{"code":3,"message":"etcdserver: user name is empty","hint":"CommonName of client sending "#,
+    r#"a request against gateway will be ignored and not used as expected"}"#
+);
 
 const METHODS: HeaderValue = HeaderValue::from_static("POST, GET, OPTIONS, PUT, DELETE");
 const HEADERS: HeaderValue = HeaderValue::from_static("accept, content-type, authorization");
@@ -111,7 +114,8 @@ pub(crate) async fn check(State(access): State<Access>, request: Request, next: 
             }
         }
         Some(tls) if access.rejects_common_name(tls, &request) => {
-            return text(StatusCode::BAD_REQUEST, COMMON_NAME_IGNORED);
+            let json = [(CONTENT_TYPE, "application/json")];
+            return (StatusCode::BAD_REQUEST, json, COMMON_NAME_IGNORED).into_response();
         }
         Some(_) => {}
     }

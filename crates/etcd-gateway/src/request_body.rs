@@ -11,7 +11,6 @@ use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
 use bytes::Bytes;
-use futures_util::FutureExt as _;
 use futures_util::future::{Either, select};
 use http::{HeaderValue, Version, header};
 use http_body::{Frame, SizeHint};
@@ -23,7 +22,7 @@ const DISCARD_BYTES: usize = 8 << 20;
 const DISCARD_TIME: Duration = Duration::from_secs(30);
 
 /// An extension of a response to a client that streams its requests. It may wait for the response before it ends its body.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub(crate) struct StreamsRequests;
 
 /// Middleware that discards a body from the moment its handler drops it. If that does not reach the end, the
@@ -35,26 +34,24 @@ pub(crate) async fn read_to_end(request: Request, next: Next) -> Response {
     let is_http1 = request.version() < Version::HTTP_2;
     let (owner, returned) = oneshot::channel();
     let request = request.map(|body| Body::new(LentBody { body, owner: Some(owner) }));
-    let rest = async {
+    let rest = async move {
         match returned.await {
             Ok(mut body) => body.is_end_stream() || discard(&mut body, DISCARD_BYTES).await,
             Err(_) => true,
         }
     };
-    let (mut response, may_go_on) = match select(pin!(next.run(request)), pin!(rest)).await {
+    let (mut response, has_ended) = match select(pin!(next.run(request)), Box::pin(rest)).await {
         Either::Right((has_ended, response)) => (response.await, has_ended),
-        Either::Left((response, rest)) => {
-            let may_go_on = match response.extensions().get() {
-                // A stream that has begun is still reading.
-                Some(StreamsRequests) => {
-                    rest.now_or_never().unwrap_or(response.status().is_success())
-                }
-                None => rest.await,
-            };
-            (response, may_go_on)
+        Either::Left((response, rest)) if response.extensions().get() == Some(&StreamsRequests) => {
+            // The stream may end before its requests. HTTP/2 then resets only that stream.
+            if is_http1 {
+                tokio::spawn(rest);
+            }
+            return response;
         }
+        Either::Left((response, rest)) => (response, rest.await),
     };
-    if is_http1 && !may_go_on {
+    if is_http1 && !has_ended {
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
     response
@@ -105,7 +102,7 @@ impl HttpBody for LentBody {
 impl Drop for LentBody {
     fn drop(&mut self) {
         if let Some(owner) = self.owner.take() {
-            // The owner of a stream's body has gone.
+            // The owner may have gone.
             let _ = owner.send(std::mem::take(&mut self.body));
         }
     }

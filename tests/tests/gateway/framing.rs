@@ -265,3 +265,20 @@ fn a_connection_stays_usable_after_a_request_whose_last_chunk_is_late() {
         socket.read_exact(&mut vec![0; len]).expect("the body");
     }
 }
+
+#[test]
+fn a_connection_stays_usable_after_a_stream_that_ends_before_its_requests() {
+    // etcd sends its response only at the end of the requests.
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&[]);
+    let start = "Transfer-Encoding: chunked\r\n\r\n9\r\n{\"ID\":5}}\r\n";
+    let mut stream = Connection::open(&member, "POST /v3/lease/keepalive", start);
+    assert_eq!(stream.line()["result"]["ID"], "5");
+    assert_eq!(stream.chunk(), b"");
+    let next = b"0\r\n\r\nGET /version HTTP/1.1\r\nHost: localhost\r\n\r\n";
+    stream.socket.get_mut().write_all(next).expect("an open connection");
+    assert_eq!(stream.take(12), b"HTTP/1.1 200");
+}

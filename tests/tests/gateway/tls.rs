@@ -109,11 +109,14 @@ fn a_certificate_with_a_common_name_needs_a_password_or_a_token_and_adds_no_righ
     client.grant_role(CLIENT_NAME, "root").expect("a grant");
     let root_token = enable_auth(&cluster.members[0].client_url);
     let rejection = "CommonName of client sending a request against gateway will be ignored and \
-                    not used as expected\n";
+                    not used as expected";
     for protocol in [H1, H2] {
-        assert_eq!(send(protocol, RANGE, ""), (StatusCode::BAD_REQUEST, rejection.to_owned()));
-        // etcd refuses these too.
+        let (status, body) = send(protocol, RANGE, "");
+        assert!(status == StatusCode::BAD_REQUEST && body.contains(rejection), "{status}: {body}");
+        // etcd refuses these too, with plain text.
         if server_is_ours() {
+            let error: serde_json::Value = serde_json::from_str(&body).expect("JSON");
+            assert_eq!(error["message"], "etcdserver: user name is empty");
             assert_eq!(send(protocol, RANGE, &root_token).0, StatusCode::OK);
             assert_eq!(send(protocol, RANGE, "wrong").0, StatusCode::UNAUTHORIZED);
             let login = ("auth/authenticate", r#"{"name":"ann","password":"secret"}"#);
