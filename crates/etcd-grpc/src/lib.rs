@@ -8,6 +8,7 @@
 pub mod statuses;
 pub mod header_lookup;
 pub mod header_checks;
+pub mod client_library;
 pub mod deadline;
 pub mod methods;
 pub mod status_compat;

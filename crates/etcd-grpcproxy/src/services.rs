@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use etcd_grpc::client_library::status_for_revocation;
 use etcd_grpc::proxy;
 use etcd_grpc::response_body::ResponseBody;
 use etcd_proto::etcdserverpb::LeaseTimeToLiveResponse;
@@ -57,6 +58,8 @@ struct Call {
     caller: Caller,
     time_limit: Duration,
     log: Option<MessageLog>,
+    /// How a watch reports that it has lost its permission.
+    revocation: Option<Status>,
 }
 
 impl Services {
@@ -86,6 +89,9 @@ impl Services {
             caller: Caller::of(request.headers()),
             time_limit: time_limit.unwrap_or(Duration::MAX),
             log: self.logs_messages.then(|| MessageLog::of(&request)).flatten(),
+            revocation: (request.uri().path() == methods::WATCH)
+                .then(|| status_for_revocation(request.headers()))
+                .flatten(),
         });
         let mut grpc = Grpc::new(BytesCodec)
             .accept_compressed(CompressionEncoding::Gzip)
@@ -116,7 +122,13 @@ impl Services {
         }
         match path {
             methods::WATCH => {
-                return Ok(call::serve(self.watchers.clone(), caller.clone(), requests));
+                let revocation = call.revocation.clone();
+                return Ok(call::serve(
+                    self.watchers.clone(),
+                    caller.clone(),
+                    revocation,
+                    requests,
+                ));
             }
             methods::LEASE_KEEP_ALIVE => return Ok(self.renewals.serve(caller, requests)),
             _ => {}

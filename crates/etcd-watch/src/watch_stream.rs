@@ -279,17 +279,26 @@ impl WatchStream {
         }
     }
 
-    /// Like [`WatchStream::next`], but returns `None` once no watcher waits for history.
+    /// Waits for the next notification from the history of a watcher that `is_wanted`. Returns `None` once all of
+    /// those have caught up. It is for the end of a stream: the other watchers lose their history.
     ///
     /// # Errors
     /// As [`WatchStream::next`].
-    pub async fn next_while_unsynced(&mut self) -> Result<Option<Notification>, Error> {
+    pub async fn next_history(
+        &mut self,
+        is_wanted: impl Fn(i64) -> bool,
+    ) -> Result<Option<Notification>, Error> {
         loop {
-            if self.ready.is_empty() {
-                self.catch_up();
+            while let Some(first) = self.ready.front() {
+                if first.watcher().is_some_and(&is_wanted) {
+                    return Ok(self.next_ready());
+                }
+                self.ready.pop_front();
             }
+            self.unsynced.retain(|unsynced| is_wanted(unsynced.watcher.id));
+            self.catch_up();
             if !self.ready.is_empty() {
-                return Ok(self.next_ready());
+                continue;
             }
             let Some(reading) = &mut self.reading else { return Ok(None) };
             let read = reading.await;

@@ -98,6 +98,18 @@ fn a_watch_is_shared_only_by_one_token_and_ends_with_its_permission() {
 }
 
 #[test]
+fn a_client_that_would_not_report_a_revoked_watcher_loses_its_stream_and_no_history() {
+    let cluster = single();
+    let (proxy, [_, ann, _]) = with_users(&cluster);
+    let mut ann = WatchStream::open(&proxy, &[("token", &ann), ("client-api-version", "3.7")]);
+    as_root(&cluster.members[0], "put other v");
+    assert_eq!(ann.create("k", 3).header.unwrap().revision, 3);
+    as_root(&cluster.members[0], "user revoke-role ann reader");
+    assert_eq!(ann.next().unwrap().header.unwrap().revision, 2, "the revision to resume after");
+    assert_eq!(ann.next().unwrap_err().code(), Code::Unavailable);
+}
+
+#[test]
 fn a_refused_renewal_fails_no_other() {
     let cluster = single();
     let (proxy, [root, _, bob]) = with_users(&cluster);

@@ -150,3 +150,15 @@ fn a_client_that_resumes_after_the_revision_of_each_header_gets_every_event() {
         assert_eq!(seen, written);
     }
 }
+
+#[test]
+fn a_watcher_that_no_member_takes_is_not_confirmed() {
+    let cluster = Cluster::start(&ClusterConfig::loopback(1).flag("--max-watchers=1"));
+    let proxy = grpc_proxy(&cluster, &[]);
+    cluster.members[0].client().put("k", "v").unwrap();
+    let mut other = WatchStream::open(&cluster.members[0], &[]);
+    assert!(!other.create("other", 0).canceled);
+    let mut stream = WatchStream::open(&proxy, &[]);
+    stream.ask("k", 2);
+    assert_eq!(stream.next().unwrap_err().code(), tonic::Code::Unavailable);
+}

@@ -19,8 +19,6 @@ use crate::audit::audited_call::AuditedCall;
 const TOKEN: &str = "token";
 /// The metadata with the token of HTTP clients, and of requests that members forward.
 pub(crate) const AUTHORIZATION: &str = "authorization";
-/// The metadata in which etcd's Go client names its version.
-pub(crate) const CLIENT_API_VERSION: &str = "client-api-version";
 /// The prefix that a token may have.
 const BEARER: &str = "Bearer ";
 /// The metadata that only requests from the JSON gateway have.

@@ -2,6 +2,7 @@
 
 use axum::http::{HeaderMap, Request};
 use etcd_apply::{Reply, Views};
+use etcd_grpc::client_library::CLIENT_API_VERSION;
 use etcd_grpc::header_lookup::find_header;
 use etcd_grpc::methods::RpcType;
 use etcd_grpc::{header_checks, methods};
@@ -9,7 +10,6 @@ use etcd_membership::MemberId;
 use etcd_raft::Raft;
 use tonic::Status;
 
-use crate::call::caller::CLIENT_API_VERSION;
 use crate::{Error, Metrics, Stopping};
 
 /// What a member serves while its data may be wrong: all that an operator needs to look, to save a snapshot and to

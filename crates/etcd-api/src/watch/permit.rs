@@ -5,14 +5,12 @@ use std::time::Duration;
 
 use etcd_auth::{Identity, Right, Store};
 use etcd_grpc::deadline::Deadline;
-use etcd_grpc::header_lookup::find_header;
 use etcd_mvcc::KeyRange;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use tonic::Status;
 
 use crate::authorization::authorizer::Authorizer;
-use crate::call::caller::{CLIENT_API_VERSION, Caller};
+use crate::call::caller::Caller;
 use crate::{Error, Limits};
 
 /// The rights of a watch stream's client.
@@ -112,22 +110,6 @@ impl WatchPermit {
         let now = Identity { revision: store.revision(), ..self.identity.clone() };
         !store.is_enabled() || store.check_keys(&now, Right::Read, key, range_end).is_ok()
     }
-}
-
-/// The status that ends the whole stream when one of its watchers has lost its permission, if the client needs that.
-///
-/// etcd's Go client closes the channel of a canceled watcher without an error. After `Unavailable` it creates all
-/// watchers of the stream again, and then shows why one is rejected. Python's clients ignore the cancellation altogether.
-pub(crate) fn status_for_revocation(caller: &Caller) -> Option<Status> {
-    let is_go_client = find_header(caller.metadata().as_ref(), CLIENT_API_VERSION).is_some();
-    (is_go_client || is_python(caller))
-        .then(|| Status::unavailable("etcdserver: a watcher has lost its permission"))
-}
-
-/// Whether the caller uses Python's gRPC. Its clients for etcd notice a canceled watcher only after a compaction.
-pub(crate) fn is_python(caller: &Caller) -> bool {
-    let agent = caller.metadata().get("user-agent").and_then(|agent| agent.to_str().ok());
-    agent.is_some_and(|agent| agent.contains("grpc-python"))
 }
 
 fn reason(error: Error) -> String {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use etcd_apply::{Reply, Views};
 use etcd_budget::{Client, Pool, Reservation};
+use etcd_grpc::client_library::{is_python, status_for_revocation};
 use etcd_grpc::proxy::NO_PROGRESS_PUSH;
 use etcd_grpc::status_compat;
 use etcd_grpc::status_compat::is_failure;
@@ -34,7 +35,7 @@ use crate::call::span_attributes;
 use crate::watch::encoder::EncodedWatchResponse;
 use crate::watch::frames::WatchFrames;
 use crate::watch::paged_events::ReservedEvents;
-use crate::watch::permit::{WatchPermit, is_python, status_for_revocation};
+use crate::watch::permit::WatchPermit;
 use crate::{Error, Limits, Metrics, Stopping};
 
 /// The watch id in responses that reject a watcher or concern the whole stream.
@@ -320,7 +321,9 @@ impl WatchCall {
                 let response = WatchResponse { watch_id: id, ..self.response(revision) };
                 WatchResponse { created: true, ..response }
             }
-            Err(reason) if reason == TOO_MANY_WATCHERS && is_python(&self.caller) => {
+            Err(reason)
+                if reason == TOO_MANY_WATCHERS && is_python(self.caller.metadata().as_ref()) =>
+            {
                 self.end = Some(Status::unavailable(reason));
                 return;
             }
@@ -375,7 +378,7 @@ impl WatchCall {
             let check = self.permit.reauthorize(&self.service.authorizer, &self.caller, range);
             // Boxed: it is rare, and would make the future of every response larger.
             if let Err(reason) = Box::pin(check).await {
-                match status_for_revocation(&self.caller) {
+                match status_for_revocation(self.caller.metadata().as_ref()) {
                     Some(status) => {
                         self.remove(id);
                         self.end = Some(status);

@@ -193,7 +193,7 @@ async fn previous_values_count_for_the_size_of_a_response() {
 }
 
 /// A client whose watcher has had only `created`. Its history waits until the charge is dropped.
-async fn waiting_for_history(harness: &Harness) -> (Client, Reservation) {
+async fn waiting_for_history(harness: &Harness, key: &'static str) -> (Client, Reservation) {
     harness.put("a", "1").await;
     harness.put("b", "1").await;
     let budget = harness.views.budget();
@@ -201,15 +201,15 @@ async fn waiting_for_history(harness: &Harness) -> (Client, Reservation) {
     let mut others = budget.reservation(Pool::History, etcd_budget::Client::default());
     others.resize(Pool::MIN_BYTES);
     let mut client = Client::open(harness);
-    client.create(from("a", 2));
-    assert_eq!(client.text().await, "0 @3 created");
+    client.create(from(key, 2));
+    assert_eq!(client.text().await, format!("0 @{} created", harness.views.mvcc.revision()));
     (client, others)
 }
 
 #[tokio::test]
 async fn a_stopping_member_sends_the_first_events_of_a_watcher_before_it_ends_the_stream() {
     let harness = Harness::alone().await;
-    let (mut client, others) = waiting_for_history(&harness).await;
+    let (mut client, others) = waiting_for_history(&harness, "a").await;
     harness.stopping.stop();
     client.assert_no_response();
     drop(others);
@@ -218,9 +218,26 @@ async fn a_stopping_member_sends_the_first_events_of_a_watcher_before_it_ends_th
 }
 
 #[tokio::test]
+async fn a_quiet_watcher_does_not_keep_a_stream_open_for_the_history_of_others() {
+    let harness = Harness::alone().await;
+    for _ in 0..6 {
+        let large = PutRequest { value: vec![7; 1 << 20].into(), ..put("busy", "") };
+        harness.kv().put(large).await.expect("a put");
+    }
+    let (mut client, others) = waiting_for_history(&harness, "quiet").await;
+    client.create(from("busy", 2));
+    assert!(client.next().await.created);
+    harness.stopping.stop();
+    client.assert_no_response();
+    drop(others);
+    assert_eq!(client.next().await.events.len(), 1);
+    assert_eq!(client.responses.try_next().await.expect_err("ended").code(), Code::Unavailable);
+}
+
+#[tokio::test]
 async fn a_stream_that_fails_takes_the_revision_of_created_back() {
     let harness = Harness::alone().await;
-    let (mut client, _others) = waiting_for_history(&harness).await;
+    let (mut client, _others) = waiting_for_history(&harness, "a").await;
     client.create(WatchCreateRequest { key: vec![b'k'; 3 << 20].into(), ..on("") });
     assert_eq!(client.text().await, "0 @1");
     client.responses.try_next().await.expect_err("too large a request");

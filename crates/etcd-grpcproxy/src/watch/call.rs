@@ -51,10 +51,21 @@ struct WatchCall {
     /// The highest revision after which the client would resume one of its watchers.
     resume_revision: i64,
     progress_timed_out: Option<Instant>,
+    /// The start revisions of watchers that start in the past, and have had nothing but `created`.
+    unserved: BTreeMap<i64, i64>,
+    /// Ends the call in place of a response that cancels a watcher for its permission.
+    revocation: Option<Status>,
+    /// Follows `responses`.
+    end: Option<Status>,
 }
 
 /// The responses to a call.
-pub(crate) fn serve(factory: Arc<Watchers>, caller: Caller, requests: Messages) -> Messages {
+pub(crate) fn serve(
+    factory: Arc<Watchers>,
+    caller: Caller,
+    revocation: Option<Status>,
+    requests: Messages,
+) -> Messages {
     let call = Box::new(WatchCall {
         factory,
         caller,
@@ -69,17 +80,32 @@ pub(crate) fn serve(factory: Arc<Watchers>, caller: Caller, requests: Messages) 
         header: ResponseHeader::default(),
         resume_revision: 0,
         progress_timed_out: None,
+        unserved: BTreeMap::new(),
+        revocation,
+        end: None,
     });
     stream::try_unfold(call, async |mut call| Ok(Some((encode(&call.next().await?), call)))).boxed()
 }
 
 impl WatchCall {
     async fn next(&mut self) -> Result<WatchResponse, Status> {
-        let mut requests = 0_usize;
         loop {
             if let Some(response) = self.responses.pop_front() {
                 return Ok(response);
             }
+            if let Some(status) = self.end.take() {
+                return Err(status);
+            }
+            if let Err(status) = self.fill().await {
+                self.fail(status);
+            }
+        }
+    }
+
+    /// Handles requests and events until there is a response.
+    async fn fill(&mut self) -> Result<(), Status> {
+        let mut requests = 0_usize;
+        while self.responses.is_empty() {
             tokio::select! {
                 Some(request) = self.requests.next(), if self.creation.is_none() => {
                     self.execute(request.and_then(decode).map_err(convert_stream_status)?).await;
@@ -95,6 +121,16 @@ impl WatchCall {
                 id = self.ready.take_after(self.last_served) => self.serve_watcher(id)?,
             }
         }
+        Ok(())
+    }
+
+    /// Ends the call as a member does: a client that would resume after `created` is told where its watcher stands.
+    fn fail(&mut self, status: Status) {
+        for (watch_id, start) in std::mem::take(&mut self.unserved) {
+            let header = Some(ResponseHeader { revision: start - 1, ..self.header });
+            self.send(WatchResponse { header, watch_id, ..WatchResponse::default() });
+        }
+        self.end = Some(status);
     }
 
     async fn execute(&mut self, request: WatchRequest) {
@@ -132,9 +168,12 @@ impl WatchCall {
             Ok(watcher) if !self.is_used(watcher.request.watch_id) => {
                 let watch_id = watcher.request.watch_id;
                 self.next_id += i64::from(watch_id == self.next_id);
+                let start = watcher.request.start_revision;
+                let is_past = (1..=header.unwrap_or_default().revision).contains(&start);
                 self.watchers.insert(watch_id, watcher);
                 self.ready.add(watch_id);
-                return self.send(WatchResponse { watch_id, ..response });
+                self.send(WatchResponse { watch_id, ..response });
+                return self.unserved.extend(is_past.then_some((watch_id, start)));
             }
             Ok(_) => "mvcc: duplicate watch ID provided on the WatchStream".to_owned(),
             Err(reason) => reason,
@@ -156,6 +195,9 @@ impl WatchCall {
         let Some(watcher) = self.watchers.get_mut(&id) else { return Ok(()) };
         if let Some(response) = watcher.next_response()? {
             if response.canceled {
+                if let (0, Some(status)) = (response.compact_revision, &self.revocation) {
+                    return Err(status.clone());
+                }
                 self.watchers.remove(&id);
                 self.compacted.extend((response.compact_revision != 0).then_some(id));
             } else {
@@ -197,6 +239,10 @@ impl WatchCall {
     }
 
     fn send(&mut self, response: WatchResponse) {
+        match response.watch_id {
+            NO_WATCHER if !response.created => self.unserved.clear(),
+            id => _ = self.unserved.remove(&id),
+        }
         let header = response.header.unwrap_or_default();
         self.header = std::cmp::max_by_key(self.header, header, |header| header.revision);
         let reached = response.events.last().map_or(header.revision, revision);

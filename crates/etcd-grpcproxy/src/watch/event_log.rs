@@ -12,8 +12,9 @@ use tonic::Status;
 const MAX_BYTES: usize = 4 << 20;
 /// How many revisions a watcher may be ahead of a watch that is not synced, and still wait for it.
 const MAX_LEAD: i64 = 1000;
-/// etcd ends a response after this many revisions, and still gives it the store's revision.
-const ETCD_BATCH_REVISIONS: usize = 1000;
+/// etcd ends a response after this many revisions, and still gives it the store's revision. It filters
+/// the events afterwards, so their number does not show that.
+const ETCD_BATCH_REVISIONS: i64 = 1000;
 
 /// What the watch at the member is doing.
 #[derive(Debug, Clone)]
@@ -146,10 +147,9 @@ impl EventLog {
 
     /// Appends the events that are new.
     pub(crate) fn push(&mut self, mut header: ResponseHeader, mut events: Vec<Event>) {
-        let may_be_cut_short = events.len() >= ETCD_BATCH_REVISIONS;
         events.retain(|event| revision(event) >= self.next);
         let Some(last_revision) = events.last().map(revision) else { return };
-        if may_be_cut_short {
+        if header.revision - self.next >= ETCD_BATCH_REVISIONS {
             header.revision = last_revision;
         }
         let bytes = events.iter().map(|event| size_of::<Event>() + event.encoded_len()).sum();
@@ -252,7 +252,8 @@ mod tests {
     fn a_header_names_no_revision_whose_events_are_still_to_come() {
         assert_eq!(covered(1..9, 20, i64::MAX), 20);
         assert_eq!(covered(1..9, 20, 5), 4);
-        assert_eq!(covered(1..1001, 5000, i64::MAX), 1000);
+        assert_eq!(covered(1..1001, 1001, i64::MAX), 1000);
+        assert_eq!(covered(1..9, 5000, i64::MAX), 8);
     }
 
     #[test]

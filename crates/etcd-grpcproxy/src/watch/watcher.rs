@@ -82,7 +82,7 @@ impl Watchers {
         }
         let subscription = group.value.subscribe(start, &waker);
         // Otherwise a compaction right after the response could cancel the watcher.
-        connected(subscription.watch()).await;
+        connected(subscription.watch()).await?;
         Ok(Creation { header, watcher: Ok(Watcher { request, subscription, group, waker }) })
     }
 
@@ -130,11 +130,15 @@ impl Watchers {
     }
 }
 
-async fn connected(watch: &MemberWatch) {
+/// Waits until a member has created the watch. A client that got `created` for a watch that has failed might
+/// resume after the revision of that response.
+async fn connected(watch: &MemberWatch) -> Result<(), Status> {
     loop {
         let changed = watch.changed.notified();
-        if !matches!(watch.log.lock().phase, Phase::Connecting) {
-            return;
+        match &watch.log.lock().phase {
+            Phase::Connecting => {}
+            Phase::Failed(status) => return Err(status.clone()),
+            _ => return Ok(()),
         }
         changed.await;
     }

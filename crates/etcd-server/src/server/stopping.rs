@@ -89,8 +89,8 @@ impl Server {
         self.stopping.drain();
         self.tasks.listeners.tasks.close();
         let settled = async {
-            // A client that reads nothing never leaves.
-            sleep(self.raft.election_timeout()).await;
+            // A client that reads nothing never leaves. One on a slow link needs the time for its last response.
+            sleep(self.raft.election_timeout().max(BASE_REQUEST_TIMEOUT)).await;
             timeout(BASE_REQUEST_TIMEOUT, self.raft.settled()).await
         };
         tokio::select! {

@@ -13,7 +13,8 @@ use super::{WatchCall, unreadable};
 impl WatchCall {
     /// Sends more history of a call that is about to end, since a watcher has had none.
     pub(super) async fn serve_before_end(&mut self) -> Result<(), Status> {
-        match self.stream.next_while_unsynced().await.map_err(unreadable)? {
+        let next = self.stream.next_history(|id| self.unserved.contains_key(&id)).await;
+        match next.map_err(unreadable)? {
             Some(notification) => self.respond(notification).await?,
             // The history has nothing for the remaining watchers.
             None => self.unserved.clear(),

@@ -1,0 +1,25 @@
+//! Tells the libraries of clients apart, where one would miss an error.
+
+use axum::http::{HeaderMap, header};
+use tonic::Status;
+
+use crate::header_lookup::find_header;
+
+/// The metadata with the version of etcd's Go client.
+pub const CLIENT_API_VERSION: &str = "client-api-version";
+
+/// The status that ends a whole stream when one of its watchers has lost its permission, if the client of
+/// this request needs that.
+///
+/// etcd's Go client closes the channel of a canceled watcher without an error. After `Unavailable` it creates all
+/// watchers of the stream again, and then shows why one is rejected. Python's clients ignore the cancellation altogether.
+pub fn status_for_revocation(request: &HeaderMap) -> Option<Status> {
+    (find_header(request, CLIENT_API_VERSION).is_some() || is_python(request))
+        .then(|| Status::unavailable("etcdserver: a watcher has lost its permission"))
+}
+
+/// Whether a request comes from Python's gRPC. Its clients for etcd notice a canceled watcher only after a compaction.
+pub fn is_python(request: &HeaderMap) -> bool {
+    let agent = request.get(header::USER_AGENT).and_then(|agent| agent.to_str().ok());
+    agent.is_some_and(|agent| agent.contains("grpc-python"))
+}
