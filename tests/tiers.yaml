@@ -253,6 +253,12 @@
     - "backup::bucket::an_archive_in_azure"
 
 - tier: full
+  needs: micromamba on x86-64, which fetches Node.js, Java, Python and Erlang
+  probe: command -v micromamba && test "$(uname -m)" = x86_64
+  tests:
+    - "clients::"
+
+- tier: full
   needs: minutes, to test only the checkers
   only_slow: true
   tests:

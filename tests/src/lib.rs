@@ -21,6 +21,7 @@
 //! - [`wait`] has the waits and the stopwatch; [`Slowdown`] scales a load to the processor time that is left.
 //! - [`Release`] lists the versions of etcd whose data directories this project takes over.
 //! - [`Contents`] is the state that clients can read, for comparing two clusters.
+//! - [`drivers`] runs client libraries in other languages; [`client_link`] slows and cuts their connections.
 //! - [`http_client`] is a plain HTTP client.
 //! - [`script`], [`http_script`] and [`behaviour`] run text files of commands, HTTP requests and
 //!   gRPC requests, and compare the output with the recorded one.
@@ -49,6 +50,7 @@ pub mod growth;
 pub mod fixture;
 mod clients;
 mod programs;
+pub mod drivers;
 pub mod operator;
 pub mod backup;
 pub mod behaviour;
@@ -93,6 +95,7 @@ pub use measurement::send_queues::send_queues;
 pub use measurement::slowdown::Slowdown;
 pub use member::{Member, NetworkNamespace};
 pub use namespace::Network;
+pub use network_faults::client_link;
 pub use network_faults::peer_latency;
 pub use network_faults::peer_proxies;
 pub use network_faults::peer_throttle;

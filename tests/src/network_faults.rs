@@ -1,5 +1,6 @@
-//! Delays, stalls and cuts the connections between members.
+//! Delays, stalls and cuts the connections between members, and those of clients.
 
+pub mod client_link;
 mod peer_proxy;
 pub mod peer_latency;
 pub mod peer_proxies;

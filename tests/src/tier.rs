@@ -7,7 +7,7 @@ pub enum Tier {
     Base,
     /// Also etcd 3.4 and 3.7, Go clients, promtool and SeaweedFS.
     Extended,
-    /// Also etcd 3.5 and 3.6, and Azurite.
+    /// Also etcd 3.5 and 3.6, Azurite, and client libraries in other languages.
     Full,
 }
 

@@ -5,6 +5,7 @@ mod auth_attacks;
 mod auto_compaction;
 mod backup;
 mod behaviour;
+mod clients;
 mod compaction;
 mod copies;
 mod cors;

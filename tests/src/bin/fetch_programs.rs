@@ -1,6 +1,7 @@
 //! Builds or unpacks the programs that the tests of a tier run, while the network is reachable.
 
 use etcd_tests::backup::{Azurite, S3Server, install_promtool};
+use etcd_tests::drivers::Library;
 use etcd_tests::tier::Tier;
 use etcd_tests::{Etcdctl, Etcdutl, Release, golang};
 
@@ -12,6 +13,7 @@ fn main() {
     install_promtool();
     if Tier::current() == Tier::Full {
         Azurite::install();
+        Library::install_all();
     }
     Etcdctl::debian();
     Etcdctl::newest();

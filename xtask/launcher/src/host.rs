@@ -78,6 +78,7 @@ const WITHOUT_BUILD: &[&str] =
 const GO_COMMANDS: &[&str] = &[
     "test --extended",
     "test --full",
+    "test --check=drivers",
     "parity",
     "sweep",
     "upgrade",

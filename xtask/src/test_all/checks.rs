@@ -27,10 +27,11 @@ const LINTS: [Check<()>; 4] = [
     }),
 ];
 /// The checks of the sources that run beside the tests. One that this machine lacks has no command.
-const BESIDE_TESTS: [Check<Option<Command>>; 5] = [
+const BESIDE_TESTS: [Check<Option<Command>>; 6] = [
     ("actionlint", |checkout| linter(checkout, "actionlint")),
     ("cargo-deny", |checkout| deny(checkout, &["licenses", "bans", "sources"])),
     ("advisories", advisories),
+    ("drivers", drivers),
     ("rustdoc", |checkout| {
         Ok(Some(rustdoc(checkout, &["doc", "--workspace", "--no-deps", "--lib", "--keep-going"])))
     }),
@@ -121,6 +122,20 @@ fn advisories(checkout: &Checkout) -> Result<Option<Command>> {
         return Ok(None);
     }
     deny(checkout, &["advisories"])
+}
+
+/// Runs the linters and type checkers of the programs that drive client libraries in other languages.
+fn drivers(checkout: &Checkout) -> Result<Option<Command>> {
+    let has_micromamba = subprocess::run_checked(Command::new("micromamba").arg("--version"));
+    if has_micromamba.is_err() || !cfg!(target_arch = "x86_64") {
+        left_out::note("the linters of tests/clients. They need micromamba on x86-64")?;
+        return Ok(None);
+    }
+    let mut lint = Command::new("bash");
+    lint.arg(checkout.root.join("tests/clients/drivers.sh"));
+    lint.arg(checkout.target.join("clients")).arg("lint");
+    lint.env("PATH", xtask_launcher::go::search_path()?);
+    Ok(Some(lint))
 }
 
 /// Finds a linter on the search path, or else installs conda-forge's into the target directory.
