@@ -31,6 +31,10 @@ jobs:
         with:
           go-version: "1.26"
           cache: false
+      # It fetches the linters of the drivers in other languages.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - uses: actions/cache@v4
         with:
           path: |
