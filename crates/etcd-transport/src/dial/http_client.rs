@@ -66,6 +66,20 @@ impl Dialer {
         self.exchange(url, path, request, headers, limit).await
     }
 
+    /// Like [`Dialer::get`], for a request with any method. Its URI is the path.
+    ///
+    /// # Errors
+    /// Fails like [`Dialer::get`].
+    pub async fn request(
+        &self,
+        url: &str,
+        request: Request<Bytes>,
+        limit: Duration,
+    ) -> Result<Response<Bytes>, Error> {
+        let path = request.uri().to_string();
+        self.exchange(url, &path, Ok(request.map(Full::new)), HeaderMap::new(), limit).await
+    }
+
     fn exchange<'a>(
         &'a self,
         url: &'a str,
