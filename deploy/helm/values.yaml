@@ -183,7 +183,7 @@ snapshots:
   # By default the chart creates a claim, and keeps it when the release is uninstalled.
   existingClaim: ""
   storageClass: ""
-  # The quota once for each schedule, and once more for the file that is being written.
+  # The quota once for each schedule, once for the file that is being written, and once for set_aside.db.
   size: 10Gi
 
 # For the jobs that save and restore snapshots, enable authentication and test the release.

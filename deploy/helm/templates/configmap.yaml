@@ -10,3 +10,11 @@ kind: ConfigMap
 data:
   ETCD_INITIAL_CLUSTER: {{ join "," $members }}
   ETCD_INITIAL_CLUSTER_STATE: new
+{{- if .Values.persistence.enabled }}
+---
+# Pods that serve add an entry. If they then lose all volumes, they wait for a restore instead of
+# founding an empty cluster. It has no data here, so that applying it again keeps the entry.
+apiVersion: v1
+kind: ConfigMap
+{{ include "etcd.metadata" (list . "-served") }}
+{{- end }}

@@ -42,6 +42,11 @@ rules:
     resources: [pods/eviction]
     resourceNames: [{{ join ", " $voters }}]
     verbs: [create]
+  # It notes that a cluster has served.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [{{ $name }}-served]
+    verbs: [patch]
   # It says in one event what it waits for.
   - apiGroups: [""]
     resources: [events]

@@ -33,8 +33,8 @@ spec:
           restartPolicy: Never
           containers:
             - name: snapshot
-              # etcdctl replaces the file only when the new snapshot is complete.
-              command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/{{ $file }}.db]
+              # Only a complete snapshot replaces the file, which is set aside if its revision is higher.
+              command: [/usr/local/bin/etcdctl, pod, --snapshot=/snapshots/{{ $file }}.db]
               {{- include "etcd.client" (list $ (include "etcd.clientUrl" $)) | nindent 14 }}
               volumeMounts:
                 - {name: snapshots, mountPath: /snapshots}

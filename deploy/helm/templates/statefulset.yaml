@@ -94,6 +94,11 @@ spec:
             - configMapRef:
                 name: {{ $name }}-members
                 optional: true
+            {{- if .Values.persistence.enabled }}
+            - configMapRef:
+                name: {{ $name }}-served
+                optional: true
+            {{- end }}
             {{- with $backup.credentialsSecret }}
             - secretRef:
                 name: {{ quote . }}

@@ -72,6 +72,11 @@ fn nothing_is_lost_or_overwritten_silently() {
 }
 
 #[test]
+fn the_snapshot_job_keeps_the_file_with_the_highest_revision() {
+    check("snapshot_job", &ClusterConfig::loopback(1));
+}
+
+#[test]
 fn auth_setup_gives_an_application_exactly_its_prefixes() {
     check("auth_setup", &ClusterConfig::loopback(1).client_tls().flag("--bcrypt-cost=4"));
 }

@@ -24,6 +24,7 @@ mod updating;
 mod leaving;
 mod check;
 mod comparison;
+mod snapshot_job;
 
 use std::future::pending;
 use std::os::unix::process::ExitStatusExt as _;
@@ -63,6 +64,7 @@ pub(super) const POD: Command = Command {
         Flag::new("replica-domain", Kind::Text, "", "the DNS domain of the read replicas' pods"),
         Flag::new("password-file", Kind::Text, "", "the user's password, read at each login"),
         Flag::new("check", Kind::Bool, "false", "run no server, but say what the pods wait for"),
+        Flag::new("snapshot", Kind::Text, "", "run no server, but save a snapshot to this file"),
         Flag::new("compare", Kind::Bool, "false", "run no server, but judge these pods' metrics"),
         Flag::new("force", Kind::Text, "", "with --compare, the pod that is to be forced"),
         Flag::new("accept-loss", Kind::Bool, "false", "with --force, another copy may have more"),
@@ -83,6 +85,9 @@ enum End {
 async fn pod(args: &ParsedArgs) -> Result {
     if args.is_true("check") {
         return check::run(args).await;
+    }
+    if args.is_set("snapshot") {
+        return snapshot_job::run(args).await;
     }
     if args.is_true("compare") {
         return comparison::run(args);

@@ -46,6 +46,15 @@ const SAVE: Command = Command {
 
 async fn save(args: &ParsedArgs) -> Result {
     let [path] = exactly(args, "snapshot save expects one argument <filename>")?;
+    save_to(args, &path, |_| Ok(())).await
+}
+
+/// Saves a snapshot. Before a new file takes the place of `path`, `before_replacing` gets its name.
+pub(super) async fn save_to(
+    args: &ParsedArgs,
+    path: &str,
+    before_replacing: impl FnOnce(&str) -> Result,
+) -> Result {
     let Settings { args, config, .. } = Settings::read(args).await?;
     // Invalid TLS files have their own exit code.
     config.dialer()?;
@@ -58,14 +67,14 @@ async fn save(args: &ParsedArgs) -> Result {
     let interrupted = |failure: Failure| Failure::interrupted(failure.message);
     let client = Client::connect(config).await.map_err(interrupted)?;
     let client = if args.is_set("command-timeout") { client.timed() } else { client };
-    let version = if let Some(stdout) = standard_output(&path) {
+    let version = if let Some(stdout) = standard_output(path) {
         // Any message would become part of the snapshot.
-        return download(&client, stdout, &path).await.map(drop).map_err(interrupted);
-    } else if is_stream(&path) {
-        let file = create(&path).map_err(interrupted)?;
-        download(&client, file, &path).await.map_err(interrupted)?
+        return download(&client, stdout, path).await.map(drop).map_err(interrupted);
+    } else if is_stream(path) {
+        let file = create(path).map_err(interrupted)?;
+        download(&client, file, path).await.map_err(interrupted)?
     } else {
-        replace_file(&client, &path).await.map_err(interrupted)?
+        replace_file(&client, path, before_replacing).await.map_err(interrupted)?
     };
     print(format!("Snapshot saved at {path}\n"))?;
     if !version.is_empty() {
@@ -88,7 +97,11 @@ fn is_stream(path: &str) -> bool {
 }
 
 /// Replaces the file only with a complete snapshot. Returns the server's storage version.
-async fn replace_file(client: &Client, path: &str) -> Result<String> {
+async fn replace_file(
+    client: &Client,
+    path: &str,
+    before_replacing: impl FnOnce(&str) -> Result,
+) -> Result<String> {
     if fs::metadata(path).is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir()) {
         return Err(Failure::error(format!("{path} is a socket or a block device")));
     }
@@ -96,6 +109,7 @@ async fn replace_file(client: &Client, path: &str) -> Result<String> {
     let file = create(&part)?;
     log("info", "created temporary db file", &[("path", &part)]);
     let saved = download(client, file, &part).await;
+    let saved = saved.and_then(|version| before_replacing(&part).map(|()| version));
     saved.and_then(|version| publish(&part, path).map(|()| version)).inspect_err(|_| {
         // The first error is the one to report.
         let _ = fs::remove_file(&part);

@@ -13,7 +13,7 @@ use super::context::Context;
 use super::names::Pod;
 use super::peers::{FOREIGN_DATA, NO_DATA};
 use super::progress::INTERVAL;
-use super::rules::start::{EmptyPod, Local, STATE, Start, Step, why_unready};
+use super::rules::start::{EmptyPod, HAS_SERVED, Local, STATE, Start, Step, why_unready};
 use super::server::Server;
 use super::survey::{Health, Survey};
 use super::{kubernetes, placeholder, recovery};
@@ -113,7 +113,8 @@ async fn look_around(context: &Context, survey: &Survey) -> EmptyPod {
         }
         _ => Err("the volumes were not checked".to_owned()),
     };
-    let is_existing = env::var(STATE).is_ok_and(|state| state == "existing");
+    let is_existing =
+        env::var_os(HAS_SERVED).is_some() || env::var(STATE).is_ok_and(|it| it == "existing");
     EmptyPod { own: *own, members: survey.members.clone(), size, is_existing, volumes }
 }
 

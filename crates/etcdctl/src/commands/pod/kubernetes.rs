@@ -6,12 +6,10 @@ use std::{env, fmt, fs};
 
 use bytes::Bytes;
 use chrono::{SecondsFormat, Utc};
-use etcd_transport::{DialOptions, Dialer, Keepalive, Tls};
+use etcd_transport::{DialOptions, Dialer, Tls};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
+use http::{Method, Request, Response, StatusCode};
 use serde_json::{Value, json};
-use tokio::time::timeout;
-use tonic::body::Body;
 
 use super::objects::{PodObject, StatefulSet, is_deleted};
 
@@ -61,6 +59,12 @@ pub(super) async fn evict(name: &str, pod: &PodObject) -> Result<(), Error> {
         "deleteOptions": {"preconditions": preconditions},
     });
     call(Method::POST, "api/v1", &format!("/pods/{name}/eviction"), &eviction).await.map(drop)
+}
+
+/// Sets one entry of a ConfigMap, if that exists.
+pub(super) async fn set_entry(name: &str, key: &str, value: &str) -> Result<(), Error> {
+    let patch = json!({"data": {key: value}});
+    call(Method::PATCH, "api/v1", &format!("/configmaps/{name}"), &patch).await.map(drop)
 }
 
 /// Replaces the pod's one event. `None` says that it waits no more.
@@ -116,27 +120,19 @@ async fn call(
     }
 }
 
-/// Only the response to a GET has its body.
 async fn send(method: &Method, path: &str, body: &Value) -> Result<Response<Bytes>, Error> {
     let token = read(&Path::new(ACCOUNT).join("token"))?;
-    let token = HeaderValue::from_str(&format!("Bearer {token}")).map_err(failed)?;
     let tls = Tls { trusted_ca_file: Some(Path::new(ACCOUNT).join("ca.crt")), ..Tls::default() };
     let tls = Some(tls.client().map_err(failed)?);
     let dialer = Dialer::new(DialOptions { tls, ..DialOptions::default() });
-    let address = address()?;
-    let response = if method == Method::GET {
-        let headers = HeaderMap::from_iter([(AUTHORIZATION, token)]);
-        dialer.get_with(&address, path, headers, Bytes::new(), TIMEOUT).await
-    } else {
-        let request = Request::builder().method(method).uri(path);
-        let request = request.header(AUTHORIZATION, token).header(CONTENT_TYPE, "application/json");
-        let request = request.body(Body::new(body.to_string())).map_err(failed)?;
-        let keepalive = Keepalive { interval: None, timeout: TIMEOUT, while_idle: false };
-        let sent =
-            async { dialer.shared_connection(&address, keepalive).await?.send(request).await };
-        timeout(TIMEOUT, sent).await.map_err(failed)?.map(|it| it.map(|_| Bytes::new()))
+    let content_type = match *method {
+        Method::PATCH => "application/merge-patch+json",
+        _ => "application/json",
     };
-    response.map_err(|error| {
+    let body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
+    let request = Request::builder().method(method).uri(path).header(CONTENT_TYPE, content_type);
+    let request = request.header(AUTHORIZATION, format!("Bearer {token}")).body(body);
+    dialer.request(&address()?, request.map_err(failed)?, TIMEOUT).await.map_err(|error| {
         failed(format!("{error}; if this lasts, check networkPolicy.apiServerPorts"))
     })
 }

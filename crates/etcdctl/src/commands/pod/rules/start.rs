@@ -8,6 +8,8 @@ use crate::commands::pod::survey::{Health, Member};
 pub(crate) const LIST: &str = "ETCD_INITIAL_CLUSTER";
 pub(crate) const FORCE: &str = "ETCD_FORCE_NEW_CLUSTER";
 pub(crate) const STATE: &str = "ETCD_INITIAL_CLUSTER_STATE";
+/// The entry with which serving pods mark a ConfigMap, and so a variable of each later start.
+pub(crate) const HAS_SERVED: &str = "POD_HAS_SERVED";
 
 /// The server ignores these settings once it has data.
 #[derive(Debug, PartialEq, Eq)]
@@ -55,7 +57,7 @@ pub(crate) struct EmptyPod {
     pub(crate) members: Option<Vec<Member>>,
     /// The size of its StatefulSet, or why that is unknown.
     pub(crate) size: Result<u32, String>,
-    /// Whether [`STATE`] is `existing`.
+    /// Whether this installation has had a cluster: [`HAS_SERVED`] is set, or [`STATE`] is `existing`.
     pub(crate) is_existing: bool,
     /// The health of the other pods that are wanted or have a claim, or why that is unknown.
     pub(crate) volumes: Result<BTreeMap<Pod, Health>, String>,
@@ -139,11 +141,10 @@ impl EmptyPod {
             return wait("only the first pod founds a cluster");
         }
         if self.is_existing {
-            return wait(&format!(
-                "{STATE} is `existing`; for a new, empty cluster delete the ConfigMap {}-members, \
-                 and then this pod",
-                names.statefulset
-            ));
+            return wait(
+                "this installation has had a cluster; restore its data, or ask for an empty one: \
+                 see deploy/manual/kubernetes.md#when-all-volumes-are-lost",
+            );
         }
         let volumes = match &self.volumes {
             Ok(volumes) => volumes,
@@ -272,7 +273,7 @@ mod tests {
             (empty(0, 3, "es"), "etcd-2 may have the cluster's data"),
             (empty(0, 1, "s"), "data-etcd-1 is deleted; to keep the data, scale up"),
             (empty(0, 0, ""), "does not want this pod"),
-            (EmptyPod { is_existing: true, ..empty(0, 1, "") }, "ConfigMap etcd-members"),
+            (EmptyPod { is_existing: true, ..empty(0, 1, "") }, "restore its data"),
             (EmptyPod { size: Err("no API".to_owned()), ..empty(0, 1, "") }, "Wait(\"no API"),
             (EmptyPod { volumes: Err("no API".to_owned()), ..empty(0, 1, "") }, "Wait(\"no API"),
         ] {
@@ -286,6 +287,7 @@ mod tests {
         let without_api = || EmptyPod { size: Err("no API".to_owned()), ..empty(1, 3, "") };
         for (pod, expected) in [
             (beside(&[1, 2], empty(0, 3, "ee")), "Add"),
+            (beside(&[1, 2], EmptyPod { is_existing: true, ..empty(0, 3, "ee") }), "Add"),
             (beside(&[0], empty(3, 3, "")), "does not want this pod"),
             (beside(&[0], without_api()), "no API"),
             (beside(&[0, 1], without_api()), &format!("Join(\"etcd-0={OWN},etcd-1={SIBLING}\")")),
