@@ -30,6 +30,27 @@ has_succeeded() { [[ $(lookup '{.status.conditions[*].type}' job "$1") =~ Succes
 
 delete_job() { kubectl delete job "$1" --ignore-not-found --cascade=foreground; }
 
+# image_job COMMAND...: prints a job that runs it with the image that a new pod would get.
+image_job() {
+  local metadata pod container
+  metadata=$(fields_at metadata annotations) || return
+  pod=$(fields_at spec serviceAccountName imagePullSecrets securityContext nodeSelector tolerations) || return
+  container=$(fields_at 'spec.containers[0]' name image imagePullPolicy securityContext) || return
+  container+="command: [$(quoted "$@")], resources: {limits: {cpu: 100m, memory: 128Mi}}"
+  kubectl create job "$STATEFULSET-image" --image none --dry-run=client --output yaml |
+    patched "spec: {backoffLimit: 0, template: {metadata: {$metadata}, spec: {$pod containers: [{$container}]}}}" --type merge
+}
+
+# fields_at PATH FIELD...: prints these fields of the pods' template as entries of a YAML map.
+fields_at() {
+  local path=$1
+  local field template=
+  for field in "${@:2}"; do
+    template+="$field: {.spec.template.$path.$field} , "
+  done
+  lookup "$template" statefulset "$STATEFULSET"
+}
+
 # suspend_snapshots true|false
 suspend_snapshots() {
   local selector=app.kubernetes.io/name=$STATEFULSET,app.kubernetes.io/component=snapshot

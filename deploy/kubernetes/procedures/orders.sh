@@ -1,7 +1,8 @@
 # How the shell orders a recovery, whose id is POD.TIME. The pods read the order when they start.
 #
 # 1. `announce`: a member that serves from now on notes that on its volume, and will skip the recovery.
-# 2. POD_UNFINISHED_RECOVERY: POD follows, unless the earlier cluster has come back. The others wait for it.
+# 2. POD_UNFINISHED_RECOVERY: POD follows while `await_first` runs, unless the earlier cluster has come back. The
+#    others wait for it.
 # 3. POD_RECOVERY: POD has followed. Every other pod sets its data aside, however late it starts.
 
 # new_recovery POD: prints an id.
@@ -52,10 +53,17 @@ has_decided() {
   return 1
 }
 
+# heartbeat ID: shows its pod that the procedure still runs, and succeeds once that pod has decided.
+heartbeat() {
+  local id=$1
+  kubectl annotate statefulset "$STATEFULSET" --overwrite "etcd-rust/heartbeat=$id $SECONDS" || return
+  has_decided "$id"
+}
+
 # await_first ID: waits until its pod has followed it. If the pod skips it, the recovery is called off.
 await_first() {
   local id=$1
-  retry has_decided "$id" || return
+  retry heartbeat "$id" || return
   if skips "$id" >&2; then
     call_off_recovery || return
     refuse "the earlier cluster has come back, so the recovery is called off"
@@ -65,18 +73,28 @@ await_first() {
 # Withdraws an unfinished recovery, unless its pod has followed it. This needs no quorum.
 call_off_recovery() {
   local removed="POD_UNFINISHED_RECOVERY: null, ETCD_FORCE_NEW_CLUSTER: null"
-  local id log finished
+  local id finished
   id=$(unfinished_recovery) || return
   [ -n "$id" ] || refuse "no recovery is unfinished" || return
-  log=$(kubectl logs "${id%.*}") ||
-    refuse "${id%.*} may have followed the recovery, since its log cannot be read: start that pod, or recover again" || return
-  if grep -qF "$id" <<<"$log"; then
-    refuse "${id%.*} has followed the recovery already: see runbook-lost-quorum.md#an-interrupted-recovery"
-    return
-  fi
+  call_off_on_volume "$id" || return
   finished=$(recorded '{.data.POD_RECOVERY}') || return
   if [ "$finished" = "$id" ]; then
     removed+=", POD_RECOVERY: null"
   fi
   kubectl patch configmap "$STATEFULSET-members" --patch "data: {$removed}"
+}
+
+# call_off_on_volume ID: a job asks the volume of its pod, which may not run, and notes there that it is called off.
+call_off_on_volume() {
+  local id=$1
+  local pod=${id%.*}
+  local claim node
+  claim=$(lookup '{.metadata.name}' pvc "data-$pod") || return
+  [ -n "$claim" ] || return 0
+  # While the pod exists, only its node can mount the claim.
+  node=$(lookup '{.spec.nodeName}' pod "$pod") || return
+  image_job /usr/local/bin/etcdctl pod "--call-off=$id" /var/lib/etcd/data |
+    with_pod "nodeName: '$node', volumes: [{name: data, persistentVolumeClaim: {claimName: $claim}}],
+      containers: [{name: etcd, volumeMounts: [{name: data, mountPath: /var/lib/etcd}]}]" |
+    run_job "$STATEFULSET-image" || refuse "$pod may have followed the recovery: recover again"
 }

@@ -45,7 +45,7 @@ check_pods() {
 check_survey() {
   local survey=$1
   local job=$STATEFULSET-image
-  local command=(/usr/local/bin/etcdctl pod --compare "--statefulset=$STATEFULSET" "${@:2}")
+  local command=(/usr/local/bin/etcdctl pod --compare --procedures=2 "--statefulset=$STATEFULSET" "${@:2}")
   local line verdict
   check_chart || return
   while read -r line; do
@@ -71,25 +71,4 @@ check_chart() {
   variables=$(lookup '{..env}' statefulset "$STATEFULSET") || return
   [[ $variables = *POD_GRACE_SECONDS* ]] ||
     refuse "this needs chart 0.4: upgrade with --no-hooks first, or use the procedures of your release"
-}
-
-# image_job COMMAND...: prints a job that runs it with the image that a new pod would get.
-image_job() {
-  local metadata pod container
-  metadata=$(fields_at metadata annotations) || return
-  pod=$(fields_at spec serviceAccountName imagePullSecrets securityContext nodeSelector tolerations) || return
-  container=$(fields_at 'spec.containers[0]' name image imagePullPolicy securityContext) || return
-  container+="command: [$(quoted "$@")], resources: {limits: {cpu: 100m, memory: 128Mi}}"
-  kubectl create job "$STATEFULSET-image" --image none --dry-run=client --output yaml |
-    patched "spec: {backoffLimit: 0, template: {metadata: {$metadata}, spec: {$pod containers: [{$container}]}}}" --type merge
-}
-
-# fields_at PATH FIELD...: prints these fields of the pods' template as entries of a YAML map.
-fields_at() {
-  local path=$1
-  local field template=
-  for field in "${@:2}"; do
-    template+="$field: {.spec.template.$path.$field} , "
-  done
-  lookup "$template" statefulset "$STATEFULSET"
 }

@@ -54,8 +54,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) const POD: Command = Command {
     name: "pod",
     synopsis: "pod [flags] -- <server> [arguments]",
-    // The procedures of chart 0.4 tell this image from earlier ones by the variable's name.
-    about: "Runs the server in a pod of the Helm chart, and follows POD_RECOVERY",
+    about: "Runs the server in a pod of the Helm chart",
     is_hidden: true,
     action: run!(pod),
     flags: &[
@@ -66,8 +65,10 @@ pub(super) const POD: Command = Command {
         Flag::new("check", Kind::Bool, "false", "run no server, but say what the pods wait for"),
         Flag::new("snapshot", Kind::Text, "", "run no server, but save a snapshot to this file"),
         Flag::new("compare", Kind::Bool, "false", "run no server, but judge these pods' metrics"),
+        Flag::new("procedures", Kind::Uint, "1", "with --compare, the version of procedures.sh"),
         Flag::new("force", Kind::Text, "", "with --compare, the pod that is to be forced"),
         Flag::new("accept-loss", Kind::Bool, "false", "with --force, another copy may have more"),
+        Flag::new("call-off", Kind::Text, "", "run no server, but make a volume skip this recovery"),
     ],
     ..Command::EMPTY
 };
@@ -88,6 +89,9 @@ async fn pod(args: &ParsedArgs) -> Result {
     }
     if args.is_set("snapshot") {
         return snapshot_job::run(args).await;
+    }
+    if args.is_set("call-off") {
+        return recovery::call_off(args);
     }
     if args.is_true("compare") {
         return comparison::run(args);

@@ -9,7 +9,13 @@ use crate::Result;
 use crate::client::metrics::Metrics;
 use crate::terminal::print;
 
+/// The version of procedures.sh whose orders the pods follow. An earlier one would stop the members, and wait in vain.
+const PROCEDURES: u64 = 2;
+
 pub(super) fn run(args: &ParsedArgs) -> Result {
+    if args.uint("procedures") != PROCEDURES {
+        return Err(refusal("use the procedures.sh of the image's release"));
+    }
     let names = Names { statefulset: args.text("statefulset"), ..Names::default() };
     let copies = Vec::from_iter(args.arguments.iter().map(|text| parse(&names, text)));
     let forced = Some(args.text("force")).filter(|name| !name.is_empty());

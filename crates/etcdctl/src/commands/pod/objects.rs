@@ -18,6 +18,8 @@ pub(super) struct StatefulSet {
     pub(super) pending_revision: Option<String>,
     /// The last recovery that procedures.sh has announced.
     pub(super) recovery: Option<String>,
+    /// A recovery's id and a number, which procedures.sh keeps changing while it waits for the first pod.
+    pub(super) heartbeat: Option<String>,
 }
 
 pub(super) struct PodObject {
@@ -51,14 +53,15 @@ impl StatefulSet {
             && status["observedGeneration"] == set["metadata"]["generation"]
             && status["updatedReplicas"] != status["replicas"];
         let revision = status["updateRevision"].as_str().filter(|_| is_updating);
-        let recovery = set["metadata"]["annotations"]["etcd-rust/recovery"].as_str();
+        let annotation = |name| set["metadata"]["annotations"][name].as_str().map(str::to_owned);
         Some(StatefulSet {
             replicas,
             peer_scheme: urls.and_then(|urls| Some(urls.split_once("://")?.0.to_owned())),
             has_password: !named(variables, "ETCDCTL_PASSWORD").is_null(),
             is_persistent: !spec["volumeClaimTemplates"][0].is_null(),
             pending_revision: revision.map(str::to_owned),
-            recovery: recovery.map(str::to_owned),
+            recovery: annotation("etcd-rust/recovery"),
+            heartbeat: annotation("etcd-rust/heartbeat"),
         })
     }
 }

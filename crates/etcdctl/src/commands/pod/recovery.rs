@@ -5,18 +5,20 @@
 use std::env;
 use std::time::Duration;
 
-use etcd_cli::Failure;
+use etcd_cli::{Failure, ParsedArgs};
 use futures_util::future::join_all;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::context::Context;
 use super::kubernetes;
 use super::names::Pod;
 use super::progress::INTERVAL;
-use super::rules::recovery::{Answer, Answers, Cluster, Role, Step, Unfinished};
+use super::rules::recovery::{Answer, Answers, Cluster, NOT_AWAITED, Role, Step, Unfinished};
 use super::rules::start::{FORCE, LIST};
 use super::survey::{Health, is_foreign};
+use super::volume::Volume;
 use crate::Result;
+use crate::arguments::exactly;
 use crate::log::log;
 
 /// The last recovery after which only the data of its pod count.
@@ -25,8 +27,9 @@ const FINISHED: &str = "POD_RECOVERY";
 const UNFINISHED: &str = "POD_UNFINISHED_RECOVERY";
 /// One after which only the data of the other pods count.
 const EMPTY: &str = "POD_EMPTY";
-/// How long a pod that is to be emptied looks for a leader. A new pod's DNS and network may not work at once.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a pod looks for the leader or the procedure that it needs. A new pod's DNS and network may not work at once.
+const TIMEOUT: Duration = Duration::from_secs(30);
+const RUNBOOK: &str = "deploy/manual/runbook-lost-quorum.md#an-interrupted-recovery";
 
 /// Changes the volume as the recoveries ask. Returns the list of members if the server is to force a new cluster.
 pub(super) async fn follow(context: &Context) -> Result<Option<String>> {
@@ -79,6 +82,16 @@ pub(super) async fn note_serving(context: &Context) -> Result {
     }
 }
 
+/// The job of `call_off_recovery`, which has the volume of the recovery's pod.
+pub(super) fn call_off(args: &ParsedArgs) -> Result {
+    let [data_dir] = exactly(args, "--call-off expects the data directory")?;
+    let id = args.text("call-off");
+    if (Volume { data_dir: data_dir.into() }).call_off(&id)? {
+        return Ok(());
+    }
+    Err(Failure::error(format!("{} has followed the recovery already: see {RUNBOOK}", split(&id).0)))
+}
+
 /// Returns whether the volume has followed it. Fails if the pod must start nothing: its next start reads the variables
 /// anew.
 async fn follow_unfinished(context: &Context, id: &str, role: Role) -> Result<bool> {
@@ -88,39 +101,71 @@ async fn follow_unfinished(context: &Context, id: &str, role: Role) -> Result<bo
         has_data: volume.has_data(),
         has_followed: volume.has_followed(id)?,
         has_advanced: volume.has_advanced(id)?,
+        is_awaited: false,
     };
-    let answers = match role {
-        _ if !pod.needs_answers() => Answers::default(),
-        Role::Emptied if !pod.has_advanced => ask_until_leader(context).await,
-        _ => ask(context, role).await,
+    let step = match role {
+        _ if !pod.needs_answers() => pod.next(Answers::default()),
+        Role::Emptied if !pod.has_advanced => pod.next(ask_until_leader(context).await),
+        _ => decide(context, id, pod).await,
     };
     // The shell takes a line with the whole id to mean that the volume has followed. It reads the other two by their
     // first words.
-    let (_, time) = split(id);
-    match pod.next(answers) {
+    match step {
+        Step::Follow if role.is_first() && !volume.begin(id)? => {
+            Err(Failure::error(held(id, "it was just called off")))
+        }
         Step::Follow => change_volume(context, id, role).map(|()| true),
         Step::Skip(reason) => {
             volume.mark_advanced(id)?;
-            log("warn", &format!("skipping the recovery of {time}: {reason}"), &[]);
+            log("warn", &format!("skipping the recovery of {}: {reason}", split(id).1), &[]);
             Ok(false)
         }
-        Step::Hold(reason) => Err(Failure::error(format!(
-            "the recovery of {time} is unfinished, and this pod keeps its data: {reason}; see \
-             deploy/manual/runbook-lost-quorum.md#an-interrupted-recovery"
-        ))),
+        Step::Hold(reason) => Err(Failure::error(held(id, reason))),
     }
+}
+
+/// Asks the others. If only the procedure is missing, it asks again once that has shown itself.
+async fn decide(context: &Context, id: &str, pod: Unfinished) -> Step {
+    let step = pod.next(ask(context, pod.role).await);
+    if step != NOT_AWAITED {
+        return step;
+    }
+    let is_awaited = timeout(TIMEOUT, heartbeat(context, id)).await.is_ok();
+    context.waiting.set(None);
+    Unfinished { is_awaited, ..pod }.next(ask(context, pod.role).await)
+}
+
+/// Completes when the procedure changes its annotation. Unlike an age, that depends on no machine's clock.
+async fn heartbeat(context: &Context, id: &str) {
+    let mut first_seen = None;
+    loop {
+        let reason = match kubernetes::statefulset(&context.names.statefulset).await {
+            Ok(set) => {
+                let seen = set.and_then(|set| set.heartbeat).filter(|text| text.starts_with(id));
+                if *first_seen.get_or_insert_with(|| seen.clone()) != seen && seen.is_some() {
+                    return;
+                }
+                "its procedure has yet to show that it runs".to_owned()
+            }
+            Err(error) => error.to_string(),
+        };
+        context.waiting.set(Some(format!("waiting to start: {}", held(id, &reason))));
+        sleep(INTERVAL).await;
+    }
+}
+
+fn held(id: &str, reason: &str) -> String {
+    let (_, time) = split(id);
+    format!("the recovery of {time} is unfinished, and this pod keeps its data: {reason}; see {RUNBOOK}")
 }
 
 fn change_volume(context: &Context, id: &str, role: Role) -> Result {
     let Context { names, own, volume, .. } = context;
     let restored = volume.restored(id);
-    volume.once(id, || match role {
-        Role::Restored if restored.try_exists()? => {
-            volume.replace_data(&restored, &names.peer_url(*own))
-        }
-        Role::Restored | Role::Forced => Ok(()),
-        Role::BesideRestored | Role::BesideForced | Role::Emptied => volume.set_aside(),
-    })?;
+    if role == Role::Restored && restored.try_exists()? {
+        volume.replace_data(&restored, &names.peer_url(*own))?;
+    }
+    volume.once(id, || if role.is_first() { Ok(()) } else { volume.set_aside() })?;
     log("info", "this volume has followed the recovery", &[("recovery", id)]);
     Ok(())
 }
@@ -130,7 +175,7 @@ async fn ask_until_leader(context: &Context) -> Answers {
     loop {
         let answers = ask(context, Role::Emptied).await;
         let has_leader = answers.earlier.max(answers.recovered) == Cluster::HasLeader;
-        if has_leader || start.elapsed() >= LEADER_TIMEOUT {
+        if has_leader || start.elapsed() >= TIMEOUT {
             return answers;
         }
         sleep(INTERVAL).await;

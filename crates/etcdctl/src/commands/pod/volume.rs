@@ -90,11 +90,34 @@ impl Volume {
         step().and_then(|()| mark(&self.followed_mark(id), true)).and_then(|()| self.sync())
     }
 
+    /// Commits the volume to this recovery before anything changes. Returns `false` if it was called off.
+    pub(super) fn begin(&self, id: &str) -> Result<bool> {
+        let _lock = self.lock();
+        if !self.has_advanced(id)? {
+            self.once(id, || Ok(()))?;
+        }
+        self.has_followed(id)
+    }
+
+    /// Makes the volume skip this recovery. Returns `false` if it has begun it.
+    pub(super) fn call_off(&self, id: &str) -> Result<bool> {
+        let _lock = self.lock();
+        if self.has_followed(id)? {
+            return Ok(false);
+        }
+        self.mark_advanced(id).map(|()| true)
+    }
+
+    /// A pod and a job may decide about one recovery at once. Some file systems cannot lock a directory.
+    fn lock(&self) -> io::Result<fs::File> {
+        fs::File::open(self.beside(".")).and_then(|directory| directory.lock().map(|()| directory))
+    }
+
     pub(super) fn has_followed(&self, id: &str) -> Result<bool> {
         Ok(self.followed_mark(id).try_exists()?)
     }
 
-    /// Whether the member has run on these data since this recovery was ordered.
+    /// Whether the member has run on these data since this recovery was ordered, or it was called off.
     pub(super) fn has_advanced(&self, id: &str) -> Result<bool> {
         Ok(self.advanced_mark(id).try_exists()?)
     }
@@ -168,4 +191,21 @@ fn mark(path: &Path, is_set: bool) -> Result {
 
 fn unless_missing(removed: io::Result<()>) -> io::Result<()> {
     removed.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_recovery_is_either_begun_or_called_off() {
+        let directory = tempfile::tempdir().unwrap();
+        let volume = Volume { data_dir: directory.path().join("data") };
+        for _ in 0..2 {
+            assert_eq!(volume.begin("one").ok(), Some(true));
+            assert_eq!(volume.call_off("one").ok(), Some(false));
+            assert_eq!(volume.call_off("two").ok(), Some(true));
+            assert_eq!(volume.begin("two").ok(), Some(false));
+        }
+    }
 }

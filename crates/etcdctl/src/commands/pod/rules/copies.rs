@@ -47,8 +47,10 @@ pub(crate) fn losses(copies: &[PodCopy], forced: &str) -> Vec<String> {
     let more = format!("more writes than {forced}");
     let unknown =
         |name| format!("the data of {name} cannot be compared, so a copy may have {more}");
-    let Some(own) = copies.iter().find(|copy| copy.name == forced).and_then(|copy| copy.data)
-    else {
+    let own = copies.iter().find(|copy| copy.name == forced);
+    // A pod that waits for its own order shows no data, so any that others show count as more.
+    let is_held = own.is_some_and(|own| own.held_for.as_deref() == Some(forced));
+    let Some(own) = own.and_then(|own| own.data).or(is_held.then(Data::default)) else {
         return vec![unknown(forced)];
     };
     let mut losses = Vec::new();
@@ -122,6 +124,13 @@ mod tests {
         for copies in [vec![], vec![PodCopy { is_on_dead_node: true, ..pod("a", None) }]] {
             assert!(losses(&copies, "a")[0].starts_with("the data of a cannot be compared"));
         }
+    }
+
+    #[test]
+    fn an_interrupted_force_goes_on_while_all_pods_wait_for_it() {
+        let held = |name| PodCopy { held_for: Some("a".to_owned()), ..pod(name, None) };
+        assert_eq!(losses(&[held("a"), held("b")], "a"), [""; 0]);
+        assert_eq!(losses(&[held("a"), pod("b", Some(at(1, 1)))], "a").len(), 1);
     }
 
     #[test]

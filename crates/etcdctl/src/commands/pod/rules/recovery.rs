@@ -4,7 +4,8 @@
 //! the earlier cluster back, so each pod checks that itself. The pod with the recovered data goes first, and the others
 //! keep theirs until it serves.
 //!
-//! A silent pod holds up nothing. So if all that know better are silent, the first pod still begins a second cluster.
+//! A silent pod holds up nothing, since it may be lost. So the first pod begins a cluster only while the shell waits
+//! for it: the shell has just checked that the earlier cluster is down.
 
 #[cfg(test)]
 mod interruptions;
@@ -24,7 +25,7 @@ pub(crate) enum Role {
     Emptied,
 }
 
-/// A pod's part in an unfinished recovery, as its volume tells.
+/// A pod's part in an unfinished recovery.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Unfinished {
     pub(crate) role: Role,
@@ -32,6 +33,8 @@ pub(crate) struct Unfinished {
     pub(crate) has_followed: bool,
     /// Whether its member has served since the order, or it has skipped that order before.
     pub(crate) has_advanced: bool,
+    /// Whether the shell has shown, since this pod started, that it still runs this recovery.
+    pub(crate) is_awaited: bool,
 }
 
 /// What the other voters answer.
@@ -75,6 +78,14 @@ const HAS_LEADER: Step = Step::Skip("the earlier cluster has a leader");
 const HAS_ADVANCED: Step = Step::Skip("this member has run since then");
 /// A restore is ordered while no voter runs.
 const RUNS_AGAIN: Step = Step::Skip("a member of the earlier cluster runs again");
+pub(crate) const NOT_AWAITED: Step = Step::Hold("its procedure does not run");
+
+impl Role {
+    /// Whether the recovered cluster begins with this pod.
+    pub(crate) fn is_first(self) -> bool {
+        matches!(self, Role::Forced | Role::Restored)
+    }
+}
 
 impl Answers {
     /// Sorts the voters into the two clusters, for a pod with this role.
@@ -86,7 +97,7 @@ impl Answers {
             *cluster = peer_port.max(*cluster);
             // No member of a recovered cluster runs without its first pod. The other pods cannot tell whose metrics
             // these are, and set nothing aside on silence.
-            if matches!(role, Role::Forced | Role::Restored) {
+            if role.is_first() {
                 answers.earlier = metrics_port.max(answers.earlier);
             }
         }
@@ -126,7 +137,8 @@ impl Unfinished {
             _ if self.has_advanced => HAS_ADVANCED,
             Role::Restored | Role::BesideRestored if is_earlier_running => RUNS_AGAIN,
             Role::Forced if is_earlier_running => Step::Hold("another member still runs"),
-            Role::Forced | Role::Restored => Step::Follow,
+            Role::Forced | Role::Restored if self.is_awaited || self.has_followed => Step::Follow,
+            Role::Forced | Role::Restored => NOT_AWAITED,
             Role::BesideForced | Role::BesideRestored => {
                 Step::Hold("the restored member does not serve yet")
             }
@@ -141,7 +153,11 @@ mod tests {
     use super::*;
 
     fn untouched(role: Role) -> Unfinished {
-        Unfinished { role, has_data: true, has_followed: false, has_advanced: false }
+        Unfinished { role, has_data: true, has_followed: false, has_advanced: false, is_awaited: true }
+    }
+
+    fn abandoned(pod: Unfinished) -> Unfinished {
+        Unfinished { is_awaited: false, ..pod }
     }
 
     fn advanced(role: Role) -> Unfinished {
@@ -185,6 +201,13 @@ mod tests {
             (empty(Restored), HasLeader, Silent, "Skip"),
             (advanced(Restored), Silent, Silent, "Skip"),
             (followed(Restored), HasLeader, Silent, "Follow"),
+            (abandoned(untouched(Restored)), Silent, Silent, "Hold"),
+            (abandoned(empty(Restored)), Silent, Silent, "Hold"),
+            (abandoned(untouched(Restored)), Runs, Silent, "Skip"),
+            (abandoned(followed(Restored)), Silent, Silent, "Follow"),
+            (abandoned(untouched(BesideRestored)), Silent, HasLeader, "Follow"),
+            (abandoned(untouched(Forced)), Silent, Silent, "Hold"),
+            (abandoned(followed(Forced)), Silent, Silent, "Follow"),
             (untouched(BesideRestored), Silent, Silent, "Hold"),
             (untouched(BesideRestored), Silent, Runs, "Hold"),
             (untouched(BesideRestored), Silent, HasLeader, "Follow"),

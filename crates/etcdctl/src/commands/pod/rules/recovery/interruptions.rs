@@ -1,5 +1,5 @@
-//! Tries every order of the shell's steps, a sync, writes, and the ends and starts of three pods. The shell may take no
-//! further step, so each state is also one of an interrupted recovery.
+//! Tries every order of the shell's steps, a sync, writes, and the ends and starts of three pods. The shell may end
+//! after any step.
 
 use std::collections::HashSet;
 
@@ -69,6 +69,7 @@ struct Pod {
 struct World {
     recovery: Recovery,
     steps_taken: usize,
+    is_interrupted: bool,
     order: Order,
     is_announced: bool,
     /// Of the StatefulSet.
@@ -139,7 +140,7 @@ impl World {
         let pod = Pod { data, process: Process::Runs, has_followed: false, has_advanced: false };
         let process = if recovery == Recovery::Force { Process::CutOff } else { Process::Runs };
         let pods = [pod, Pod { process, ..pod }, Pod { process, ..pod }];
-        World { recovery, steps_taken: 0, order: Order::Absent, is_announced: false, size: 3, pods }
+        World { recovery, steps_taken: 0, is_interrupted: false, order: Order::Absent, is_announced: false, size: 3, pods }
     }
 
     /// What the pods that run would answer.
@@ -158,7 +159,7 @@ impl World {
     fn successors(self, rule: Rule) -> Result<Vec<World>, String> {
         let synced = World { size: 3, ..self };
         let mut next = Vec::from_iter(self.after_shell().into_iter().chain(self.after_write()));
-        next.push(synced);
+        next.extend([synced, World { is_interrupted: true, ..self }]);
         for pod in 0..self.pods.len() {
             match self.pods[pod].process {
                 Process::Runs => next.push(self.with_process(pod, Process::Down)),
@@ -175,9 +176,13 @@ impl World {
         self
     }
 
+    fn next_step(&self) -> Option<Shell> {
+        self.recovery.steps().get(self.steps_taken).copied().filter(|_| !self.is_interrupted)
+    }
+
     /// `None` if the shell has ended, waits or refuses.
     fn after_shell(mut self) -> Option<World> {
-        let step = *self.recovery.steps().get(self.steps_taken)?;
+        let step = self.next_step()?;
         self.steps_taken += 1;
         let without_others = self.with_process(1, Process::Down).with_process(2, Process::Down);
         let first = self.pods[FIRST];
@@ -218,15 +223,15 @@ impl World {
         let mut next = self.with_process(index, Process::Runs);
         let Some(role) = self.recovery.role(index) else { return Ok(Some(next)) };
         let Pod { data, has_followed, has_advanced, .. } = self.pods[index];
-        let unfinished =
-            Unfinished { role, has_data: data != Data::Empty, has_followed, has_advanced };
+        let has_data = data != Data::Empty;
+        let is_awaited = matches!(self.next_step(), Some(Shell::AwaitFirst));
+        let unfinished = Unfinished { role, has_data, has_followed, has_advanced, is_awaited };
         let step = match self.order {
             Order::Absent => return Ok(Some(next)),
             Order::Unfinished => rule(&unfinished, self.answers()),
             Order::Finished => Step::Follow,
         };
-        let begins_cluster = matches!(role, Role::Forced | Role::Restored);
-        let is_in_window = begins_cluster && self.pods[1..].iter().any(|it| it.is_silent_witness());
+        let is_in_window = role.is_first() && is_awaited && self.pods[1..].iter().any(|it| it.is_silent_witness());
         match step {
             Step::Hold(_) => return Ok(None),
             Step::Skip(_) => next.pods[index].has_advanced = true,
@@ -303,5 +308,9 @@ fn a_pod_that_overlooks_one_sign_is_found_out() {
     }
     for rule in [asks_nobody, forgets] {
         assert!(explore(Recovery::Restore, rule).is_err());
+    }
+    let needs_no_shell: Rule = |pod, answers| Unfinished { is_awaited: true, ..*pod }.next(answers);
+    for recovery in [Recovery::Restore, Recovery::Force] {
+        assert!(explore(recovery, needs_no_shell).is_err(), "{recovery:?}");
     }
 }
