@@ -72,6 +72,21 @@ certify() {
 
 uids() { kubectl get "$@" --output jsonpath='{..metadata.uid}'; }
 voters() { ctl member list | grep --count 'started.*false$'; }
+revision() { ctl get any --write-out json | jq .header.revision; }
+
+# hold_lease: grants a lease with the key `leased`, and notes its id and the revision.
+hold_lease() {
+  lease=$(ctl lease grant 3600 | cut --delimiter ' ' --fields 2)
+  ctl put leased value --lease "$lease"
+  leased_at=$(revision)
+}
+
+# Clients learn of a recovery since hold_lease: that revision is compacted, and the lease is gone, but not its key.
+clients_learn() {
+  refuses compacted ctl get leased --rev "$leased_at"
+  refuses "lease not found" ctl lease keep-alive --once "$lease"
+  prints value ctl get leased --print-value-only
+}
 
 # intact COUNT: there are that many voters, and each has the keys of this and all earlier calls.
 keys=()

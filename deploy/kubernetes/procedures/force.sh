@@ -39,6 +39,11 @@ force_new_cluster() {
   end_pods "$survivor" || return
   await_first "$id" || return
   retry serves "$survivor" || return
+  # It may have met a leader only while it was being forced, and then serves in the earlier cluster.
+  if skips "$id" >&2; then
+    refuse "the earlier cluster has come back: see runbook-lost-quorum.md#an-interrupted-recovery"
+    return
+  fi
 
   # This also removes ETCD_FORCE_NEW_CLUSTER.
   retry record_members "POD_RECOVERY=$id" || return

@@ -13,7 +13,13 @@ suspend_snapshots true
 settled 3
 documented kubernetes/snapshots-1
 ctl put later "than the snapshot"
-released restore_snapshot hourly.db
+say "its procedures refuse this image, so these steps stand in for their restore"
+refuses "changed nothing" released restore_snapshot hourly.db
+stop_members
+restore_job hourly.db | with_variable DIRECTORY=restored-etcd-0.finished | run_job etcd-restore
+released set_members "etcd-0=$(peer_url etcd-0)" POD_RECOVERY=etcd-0.finished
+scale 1
+await_first etcd-0.finished
 
 say "the other pods return only after the upgrade, and still set their data aside"
 helm upgrade etcd deploy/helm --reuse-values --force-conflicts --set logLevel=warn

@@ -32,9 +32,10 @@ eventually eval '! ctl get key'
 render --set auth.enabled=true,auth.rootPassword=secret,replicaCount=1
 settled 1
 
-say "a snapshot without authentication is restored"
+say "a snapshot without authentication is restored only on request"
 try_anonymously &
-restore_snapshot hourly.db
+refuses --old-users restore_snapshot hourly.db
+restore_snapshot hourly.db --old-users
 keys=("${keys[0]}")
 settled 1
 refuses "user name is empty" etcdctl --endpoints "$(kubectl get pod etcd-0 --output jsonpath='{.status.podIP}'):2379" get key

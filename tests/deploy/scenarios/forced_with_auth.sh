@@ -3,6 +3,8 @@ source $CHECK/scripts/control_plane.sh
 
 render --set auth.enabled=true,auth.rootPassword=secret --set-json 'extraEnvVars=[{"name":"ETCD_BCRYPT_COST","value":"4"}]'
 settled 3
+hold_lease
+VIA=etcd-2 eventually prints value ctl get leased --print-value-only
 eventually test -e "$(volume_of data-etcd-2)/data/auth-enabled"
 try_anonymously &
 # A leader that has seen the others' ends could let them rejoin.
@@ -40,6 +42,11 @@ eventually check_pods --force etcd-2
 say "an interrupted recovery goes on, although its order keeps the others from being compared again"
 refuses interrupted before_the_survivor_ends force_new_cluster etcd-2
 for pod in etcd-0 etcd-1; do eventually logs $pod "another pod is being forced"; done
+say "the survivor restarts without the procedure, and forces nothing"
+kubectl delete pod etcd-2 --grace-period=1
+eventually logs etcd-2 "its procedure does not run"
 documented runbook-lost-quorum/with-the-chart-1
 settled 3
+clients_learn
+[ -d "$(volume_of data-etcd-2)/replaced-1/member" ]
 prints "" cat anonymous

@@ -17,9 +17,19 @@ ctl user list
 PASSWORD=third documented kubernetes/root-s-password-1
 settled 1
 
+say "the earlier password does not come back unasked, and no member stops for that refusal"
+pod=$(uids pod etcd-0)
+refuses --old-users restore_snapshot hourly.db
+prints "$pod" uids pod etcd-0
+say "nor does it if only the volume knows the users"
+stop_members
+refuses --old-users restore_snapshot hourly.db
+scale 1
+settled 1
+
 say "the restore says that the snapshot has another password"
 claims=$(uids pvc)
-restore_snapshot hourly.db &> restore.log &
+restore_snapshot hourly.db --old-users &> restore.log &
 restoring=$!
 eventually grep "waiting for.*authentication failed" restore.log
 prints "$claims" uids pvc
@@ -31,8 +41,6 @@ keys=("${keys[0]}")
 settled 1
 
 say "a repeated restore uses no revision again, also if no member runs"
-revision() { ctl get any --write-out json | jq .header.revision; }
-kubectl annotate cronjob etcd-restore etcd-rust/revision-
 for before in : stop_members; do
   used=$(revision)
   $before

@@ -20,6 +20,7 @@ prints "$members" ctl member list
 say "two pods leave at once"
 render --set replicaCount=1
 settled 1
+prints true lookup '{.data.POD_HAS_SERVED}' configmap etcd-served
 
 say "a job has succeeded, although Kubernetes has not counted its pod yet"
 # The controller counts a pod only after it has removed the pod's finalizer.

@@ -33,7 +33,7 @@ say "the operator only installs the chart, with the real cluster's archive"
 helm get values etcd --output yaml | helm install etcd deploy/helm --namespace drill --no-hooks --values - --set backup.url=s3://bucket/prod
 kubectl config set-context --current --namespace drill
 for n in 0 1 2; do eventually logs etcd-$n "the data belong to the cluster of http://etcd-"; done
-WAIT_SECONDS=15 refuses "gave up" force_new_cluster etcd-0 --accept-loss
+WAIT_SECONDS=60 refuses "gave up" force_new_cluster etcd-0 --accept-loss
 eventually logs etcd-0 "empty backup.url"
 helm uninstall etcd
 kubectl delete configmap etcd-members

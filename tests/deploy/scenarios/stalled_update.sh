@@ -62,7 +62,7 @@ with_full_volumes() {
   curl() { command curl "$@" | sed 's/^etcd_member_disk_free_bytes .*/etcd_member_disk_free_bytes 1/'; }
   "$@"
 }
-refuses "no room for twice the data in etcd-0 etcd-1:" with_full_volumes force_new_cluster etcd-2 --accept-loss
+refuses "no room for twice the data in etcd-0 etcd-1 etcd-2:" with_full_volumes force_new_cluster etcd-2 --accept-loss
 prints "" recorded '{.data}'
 
 say "a pod that does not end, as on a dead node, is named"

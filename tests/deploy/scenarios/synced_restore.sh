@@ -32,9 +32,21 @@ id=$(recorded '{.data.POD_UNFINISHED_RECOVERY}')
 intact 3
 for n in 0 1 2; do eventually test -e "$(volume_of data-etcd-$n)/skipped-$id"; done
 
-say "a pod sees the leader, even without its note"
+say "a pod without its note starts while the others are silent, and begins no cluster"
+silent=$(processes etcd-0; processes etcd-1; processes etcd-2)
+kill -STOP $silent
 rm "$(volume_of data-etcd-0)/skipped-$id"
-kubectl delete pod etcd-0
+kubectl delete pod etcd-0 --grace-period=1
+eventually logs etcd-0 "its procedure does not run"
+[ -d "$(volume_of data-etcd-0)/restored-$id" ]
+kill -CONT $silent 2> /dev/null || true
+settled 3
+
+say "it sees the leader, even without its note"
+stopped=$(processes etcd-0)
+kill -STOP $stopped
+rm "$(volume_of data-etcd-0)/skipped-$id"
+kubectl delete pod etcd-0 --grace-period=1
 settled 3
 logs etcd-0 "the earlier cluster has a leader"
 
@@ -46,6 +58,14 @@ scale 3
 settled 3
 prints "" find $VOLUMES -name 'replaced-*'
 call_off_recovery
+
+say "a restore that its pod has followed is not called off, although the log has rotated"
+refuses interrupted eval 'eval "real_$(declare -f await_first)"
+  await_first() { real_await_first "$@"; refuse interrupted; }
+  restore_snapshot hourly.db'
+refuses "has followed the recovery already" eval '
+  kubectl() { [[ $* = "logs etcd-0"* ]] || command kubectl "$@"; }
+  call_off_recovery'
 
 say "an undisturbed restore still works, while no pod runs"
 stop_members

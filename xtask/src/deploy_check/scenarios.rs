@@ -35,6 +35,8 @@ const SECOND_CHART: &str = "2939160010285748513ecabc8bee0a547c40943f";
 const THIRD_CHART: &str = "495c045f8b2b5c14cb99fc17967eafaa1f8e3de6";
 /// The last release whose pods follow an unfinished recovery at any later time. It has chart 0.4.
 const FOURTH_CHART: &str = "60ed97d2c711c1422f67005dca17ba5945900d32";
+/// The last release with chart 0.5.
+const FIFTH_CHART: &str = "32425c7b614b36293d695a29f36f61ad6fb9f545";
 /// Ends a scenario in which a documented loop never does.
 const TIMEOUT_MINUTES: u64 = 30;
 /// Added to that for each of `ETCD_TEST_ROUNDS`.
@@ -197,6 +199,7 @@ fn lay_out(checkout: &Checkout, image: &Image, names: &[String], directory: &Pat
         ("neighbour", "second-chart.tar", SECOND_CHART),
         ("upgraded_chart", "third-chart.tar", THIRD_CHART),
         ("armed_restore", "fourth-chart.tar", FOURTH_CHART),
+        ("lost_volumes", "fifth-chart.tar", FIFTH_CHART),
     ] {
         if is_selected(scenario) {
             let mut archive = Command::new("git");

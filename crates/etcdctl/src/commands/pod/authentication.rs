@@ -34,8 +34,8 @@ impl PrivatePort {
         let is_safe = match start {
             _ if !context.enables_auth => true,
             Start::Found(_) => false,
-            Start::Restart | Start::Force if context.volume.is_protected() => true,
-            Start::Restart | Start::Force | Start::Join(_) => {
+            Start::Restart if context.volume.is_protected() => true,
+            Start::Restart | Start::Join(_) => {
                 match context.peers.ready_voter().await {
                     Some(pod) => enable_at(context, &context.names.client_url(pod)).await.is_ok(),
                     None => false,

@@ -24,7 +24,7 @@ pub(super) fn run(args: &ParsedArgs) -> Result {
             print(format!("{name} has revision {}\n", data.revision))?;
         }
     }
-    let full = without_room(&copies, forced.as_deref());
+    let full = without_room(&copies);
     if !full.is_empty() {
         return Err(refusal(&format!(
             "no room for twice the data in {}: delete earlier replaced-N there, or run grow_volumes",

@@ -1,9 +1,9 @@
 //! Gathers what the rules of starting need, and takes their steps.
 
 use std::collections::BTreeMap;
-use std::env;
 use std::ffi::OsString;
 use std::path::Path;
+use std::{env, fs};
 
 use etcd_cli::Failure;
 use etcd_proto::etcdserverpb::{MemberAddRequest, MemberListRequest};
@@ -88,6 +88,7 @@ async fn take_steps(context: &Context, local: &Local) -> Result<Start> {
                 return Ok(start);
             }
             Step::Start(start) => return Ok(start),
+            Step::Force => return force(context).await.map(|()| Start::Restart),
             Step::Separate => return separate(context).await.map(|()| Start::Restart),
             Step::Fail(reason) => return Err(Failure::error(reason)),
             Step::Add => match add(context, &survey).await {
@@ -140,13 +141,20 @@ async fn add(context: &Context, survey: &Survey) -> Result {
     Ok(())
 }
 
+/// Unlike the server's flag, this uses no revision or lease id again that the lost members may have given out. It does
+/// nothing to data that are forced already.
+async fn force(context: &Context) -> Result {
+    if !etcdutl(context, ["member".into(), "force-new-cluster".into()]).await? {
+        return Err(Failure::error("the member could not be forced"));
+    }
+    context.volume.move_replaced_out()
+}
+
 /// Restores the data as a cluster with new ids. A server on the data themselves would dial the original's members.
 async fn separate(context: &Context) -> Result {
     let Context { names, own, volume, .. } = context;
-    let etcdutl = Path::new(&context.command[0]).with_file_name("etcdutl");
     let (restored, url) = (volume.cleared("new")?, names.peer_url(*own));
-    let mut command =
-        vec![etcdutl.into(), "snapshot".into(), "restore".into(), volume.data_dir.clone().into()];
+    let command = ["snapshot".into(), "restore".into(), volume.data_dir.clone().into()];
     let flags = [
         format!("--data-dir={}", restored.display()),
         format!("--name={}", names.name(*own)),
@@ -156,11 +164,22 @@ async fn separate(context: &Context) -> Result {
         "--bump-revision=1000000000".to_owned(),
         "--mark-compacted".to_owned(),
     ];
-    command.extend(flags.map(OsString::from));
-    if !Server::start(&command, &[])?.exited().await?.success() {
+    if !etcdutl(context, command.into_iter().chain(flags.map(OsString::from))).await? {
         return Err(Failure::error("the data could not be restored, and are unchanged"));
     }
     volume.replace_data(&restored, &url)?;
     log("info", "the data are now those of a separate cluster", &[]);
     Ok(())
+}
+
+/// Runs the etcdutl beside the server, with the member's variables. Returns whether it has succeeded.
+async fn etcdutl(context: &Context, arguments: impl IntoIterator<Item = OsString>) -> Result<bool> {
+    let program = Path::new(&context.command[0]).with_file_name("etcdutl");
+    let command = Vec::from_iter([program.into()].into_iter().chain(arguments));
+    // Only the volume is writable.
+    let scratch = context.volume.cleared("tmp")?;
+    fs::create_dir(&scratch).map_err(|error| Failure::io("mkdir", &scratch, &error))?;
+    let mut process = Server::start(&command, &[("TMPDIR", &scratch.to_string_lossy())])?;
+    let status = process.exited().await?;
+    context.volume.cleared("tmp").map(|_| status.success())
 }

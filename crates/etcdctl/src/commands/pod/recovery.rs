@@ -31,7 +31,7 @@ const EMPTY: &str = "POD_EMPTY";
 const TIMEOUT: Duration = Duration::from_secs(30);
 const RUNBOOK: &str = "deploy/manual/runbook-lost-quorum.md#an-interrupted-recovery";
 
-/// Changes the volume as the recoveries ask. Returns the list of members if the server is to force a new cluster.
+/// Changes the volume as the recoveries ask. Returns the list of members if a new cluster is to be forced.
 pub(super) async fn follow(context: &Context) -> Result<Option<String>> {
     if let Some(id) = variable(EMPTY).filter(|id| is_own(context, id)) {
         follow_unfinished(context, &id, Role::Emptied).await?;

@@ -9,6 +9,9 @@ use etcd_cli::Failure;
 use crate::Result;
 use crate::log::log;
 
+/// With a number, the name of data that a recovery has replaced.
+const REPLACED: &str = "replaced-";
+
 pub(super) struct Volume {
     pub(super) data_dir: PathBuf,
 }
@@ -66,13 +69,28 @@ impl Volume {
 
     /// These data may have writes that no other copy has, so they get a name of their own.
     pub(super) fn set_aside(&self) -> Result {
-        let mut paths = (1..=u32::MAX).map(|number| self.beside(&format!("replaced-{number}")));
-        match paths.find(|path| !path.exists()) {
-            Some(path) if self.data_dir.exists() => {
-                self.move_data(&path, "a recovery replaces this member")
-            }
-            _ => Ok(()),
+        if !self.data_dir.exists() {
+            return Ok(());
         }
+        self.move_data(&self.next_replaced(), "a recovery replaces this member")
+    }
+
+    /// etcdutl keeps earlier data inside the data directory. This moves them to where the pod keeps all others.
+    pub(super) fn move_replaced_out(&self) -> Result {
+        for entry in fs::read_dir(&self.data_dir)? {
+            let entry = entry?;
+            if entry.file_name().to_string_lossy().starts_with(REPLACED) {
+                let kept = self.next_replaced();
+                fs::rename(entry.path(), &kept).map_err(|it| Failure::io("rename", &kept, &it))?;
+                log("info", "the earlier data have moved", &[("path", &kept.to_string_lossy())]);
+            }
+        }
+        self.sync()
+    }
+
+    fn next_replaced(&self) -> PathBuf {
+        let mut paths = (1..=u64::MAX).map(|number| self.beside(&format!("{REPLACED}{number}")));
+        paths.find(|path| !path.exists()).expect("no directory has that many entries")
     }
 
     fn move_data(&self, kept: &Path, reason: &str) -> Result {

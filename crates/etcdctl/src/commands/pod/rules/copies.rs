@@ -31,15 +31,14 @@ impl Data {
     }
 }
 
-/// The pods that cannot keep their data beside new ones. A `forced` pod gets no new ones.
-pub(crate) fn without_room<'c>(copies: &'c [PodCopy], forced: Option<&str>) -> Vec<&'c str> {
+/// The pods that cannot keep their data beside new ones.
+pub(crate) fn without_room(copies: &[PodCopy]) -> Vec<&str> {
     let sizes = copies.iter().filter_map(|copy| Some(copy.data?.size_bytes));
     let needed = sizes.max().unwrap_or(0).saturating_mul(2);
     let is_full = |copy: &&PodCopy| {
         copy.data.and_then(|data| data.free_bytes).is_some_and(|free| free < needed)
     };
-    let names = copies.iter().filter(is_full).map(|copy| copy.name.as_str());
-    names.filter(|name| Some(*name) != forced).collect()
+    copies.iter().filter(is_full).map(|copy| copy.name.as_str()).collect()
 }
 
 /// Each reason why a cluster that is forced from this pod may lose writes.
@@ -134,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn each_pod_but_a_forced_one_needs_room_for_twice_the_largest_data() {
+    fn each_pod_needs_room_for_twice_the_largest_data() {
         let sized = |size_bytes, free_bytes| Some(Data { size_bytes, free_bytes, ..at(1, 1) });
         let copies = [
             pod("a", sized(10, Some(0))),
@@ -143,7 +142,6 @@ mod tests {
             pod("d", sized(0, None)),
             pod("e", None),
         ];
-        assert_eq!(without_room(&copies, None), ["a", "b"]);
-        assert_eq!(without_room(&copies, Some("a")), ["b"]);
+        assert_eq!(without_room(&copies), ["a", "b"]);
     }
 }

@@ -106,7 +106,7 @@ impl Answers {
 }
 
 impl Unfinished {
-    /// If not, [`Unfinished::next`] follows whatever the others answer. A forced pod forces anew at each start.
+    /// If not, [`Unfinished::next`] follows whatever the others answer. A pod may be yet to force although it has followed.
     pub(crate) fn needs_answers(&self) -> bool {
         match self.role {
             Role::Forced => true,

@@ -16,8 +16,6 @@ pub(crate) const HAS_SERVED: &str = "POD_HAS_SERVED";
 pub(crate) enum Start {
     /// With the list of members that the pod's variables have.
     Restart,
-    /// Likewise, and as a new cluster of one.
-    Force,
     /// With this list, which has only this member.
     Found(String),
     /// With this list.
@@ -31,6 +29,8 @@ pub(crate) enum Step {
     Ask,
     /// Add this pod to the cluster, as a learner.
     Add,
+    /// Make the data those of a cluster of one, and restart.
+    Force,
     /// Replace the data with those of a new cluster that has the same keys.
     Separate,
     Wait(String),
@@ -77,7 +77,6 @@ impl Start {
     pub(crate) fn variables(&self) -> Vec<(&str, &str)> {
         match self {
             Start::Restart => vec![(STATE, "existing"), (FORCE, "false")],
-            Start::Force => vec![(STATE, "existing")],
             Start::Found(list) => vec![(STATE, "new"), (LIST, list)],
             Start::Join(list) => vec![(STATE, "existing"), (LIST, list), (FORCE, "false")],
         }
@@ -113,7 +112,7 @@ impl Local {
                 names.name(own)
             )),
             None if self.is_founding => Step::Start(Start::Found(names.entry(own))),
-            None if is_forced => Step::Start(Start::Force),
+            None if is_forced => Step::Force,
             None => Step::Start(Start::Restart),
         }
     }

@@ -1,0 +1,67 @@
+# An installation of chart 0.5 is upgraded, and loses all volumes. Neither that nor a new installation costs its snapshot.
+source $CHECK/scripts/control_plane.sh
+mkdir released
+tar --extract --file $CHECK/fifth-chart.tar --directory released
+
+mark() { lookup '{.data.POD_HAS_SERVED}' configmap etcd-served; }
+save_snapshot() { kubectl create job snapshot --from cronjob/etcd-snapshot-hourly --dry-run=client --output yaml | run_job snapshot; }
+# lose_all POD...: afterwards the first pod waits.
+lose_all() {
+  eventually prints true mark
+  lose_data "$@"
+  eventually logs etcd-0 "this installation has had a cluster"
+}
+
+say "pods that may not write the mark serve"
+helm install etcd released/deploy/helm --set snapshots.enabled=true
+suspend_snapshots true
+settled 3
+eventually describes etcd-0 "cannot mark the ConfigMap etcd-served"
+say "that release's procedures refuse this image before they stop a member"
+refuses "use the procedures.sh of the image's release" eval 'source released/deploy/kubernetes/procedures.sh; empty_member etcd-1'
+
+say "the upgrade"
+helm upgrade etcd deploy/helm --reuse-values
+settled 3
+hold_lease
+save_snapshot
+say "another upgrade keeps the mark"
+eventually prints true mark
+helm upgrade etcd deploy/helm --reuse-values --set snapshots.schedules.odd-days=
+prints true mark
+
+say "all volumes are lost, and the pods wait for a restore"
+lose_all etcd-{0..2}
+eventually none_is_ready
+documented runbook-lost-quorum/a-restore-with-the-chart-2
+suspend_snapshots true
+intact 3
+clients_learn
+say "no pod knew the earlier revisions, so the time decides"
+used=$(revision)
+((used > 10 ** 13))
+save_snapshot
+
+say "a new installation without volumes founds a cluster, whose job keeps the last snapshot"
+documented kubernetes/uninstalling-1
+eventually prints "" kubectl get statefulset,pod --selector app.kubernetes.io/name=etcd --output name
+documented kubernetes/uninstalling-2
+prints "" kubectl get configmap etcd-served --ignore-not-found
+helm install etcd deploy/helm --set snapshots.enabled=true,replicaCount=1
+suspend_snapshots true
+kept=("${keys[@]}")
+keys=()
+settled 1
+save_snapshot
+save_snapshot
+restore_snapshot set_aside.db
+keys=("${kept[@]}")
+settled 1
+(($(revision) > used + 10 ** 8))
+
+say "an empty cluster is founded on request"
+lose_all etcd-0
+documented kubernetes/when-all-volumes-are-lost-1
+keys=()
+settled 1
+eventually prints true mark
