@@ -250,6 +250,16 @@ template:
     {{- end }}
 {{- end -}}
 
+{{/* The variables with which `etcdutl member restore` makes the first member's data in $(DIRECTORY), and compares them with its present ones. */}}
+{{- define "etcd.restoreVariables" -}}
+- {name: DIRECTORY, value: data}
+- {name: ETCD_DATA_DIR, value: "/var/lib/etcd/$(DIRECTORY)"}
+- {name: ETCD_NAME, value: {{ include "etcd.name" . }}-0}
+- {name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: {{ include "etcd.peerUrl" (list . 0) | quote }}}
+- {name: RESTORE_MEMBER_DIR, value: /var/lib/etcd/data}
+- {name: TMPDIR, value: /var/lib/etcd}
+{{- end -}}
+
 {{/*
 The spec of a claim. Takes the root context, values with a size and a storageClass, and the claim or template that Helm
 sees, if any. Its class cannot change, and earlier charts ignored the global one.

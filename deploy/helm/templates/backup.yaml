@@ -4,7 +4,7 @@
 {{- $url := include "etcd.peerUrl" (list . 0) }}
 ---
 # Never scheduled: the template of the job that restores the backup to the first member's
-# volume. It fails if $(DIRECTORY) has data.
+# volume.
 apiVersion: batch/v1
 kind: CronJob
 {{ include "etcd.metadata" (list . "-restore-backup") }}
@@ -25,18 +25,9 @@ spec:
             - name: restore
               command:
                 - /usr/local/bin/etcdutl
-                - backup
+                - member
                 - restore
-                - {{ quote $backup.url }}
-                - --data-dir=/var/lib/etcd/$(DIRECTORY)
-                - --name={{ $name }}-0
                 - --initial-cluster={{ $name }}-0={{ $url }}
-                - --initial-advertise-peer-urls={{ $url }}
-                # A new cluster id keeps out members with old data.
-                - --initial-cluster-token=$(POD_NAME)
-                {{- if $backup.keySecret }}
-                - --backup-key-file=/etc/etcd/backup/backup.key
-                {{- end }}
               {{- with $backup.credentialsSecret }}
               envFrom:
                 - secretRef:
@@ -45,12 +36,15 @@ spec:
               {{- include "etcd.container" . | nindent 14 }}
               resources: {{- toYaml .Values.jobResources | nindent 16 }}
               env:
-                - {name: DIRECTORY, value: data}
-                - name: POD_NAME
-                  valueFrom:
-                    fieldRef:
-                      fieldPath: metadata.name
-                {{- with .Values.extraEnvVars }}{{ toYaml . | nindent 16 }}{{ end }}
+                {{- include "etcd.restoreVariables" . | nindent 16 }}
+                - {name: ETCD_BACKUP_URL, value: {{ quote $backup.url }}}
+                {{- if $backup.keySecret }}
+                - {name: ETCD_BACKUP_KEY_FILE, value: /etc/etcd/backup/backup.key}
+                {{- end }}
+                {{- /* The server's settings may need others, which only the members have. */}}
+                {{- range .Values.extraEnvVars }}
+                {{- if not (regexMatch "^(ETCD_|TMPDIR$)" .name) }}{{ list . | toYaml | nindent 16 }}{{ end }}
+                {{- end }}
               volumeMounts:
                 {{- if $backup.keySecret }}
                 - {name: backup-key, mountPath: /etc/etcd/backup, readOnly: true}

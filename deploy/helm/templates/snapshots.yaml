@@ -52,7 +52,7 @@ spec:
 {{- $url := include "etcd.peerUrl" (list . 0) }}
 ---
 # Never scheduled: the template of the job that restores the file $(SNAPSHOT) to the first member's
-# volume. It fails if $(DIRECTORY) has data.
+# volume.
 apiVersion: batch/v1
 kind: CronJob
 {{ include "etcd.metadata" (list . "-restore") }}
@@ -72,25 +72,13 @@ spec:
             - name: restore
               command:
                 - /usr/local/bin/etcdutl
-                - snapshot
+                - member
                 - restore
                 - /snapshots/$(SNAPSHOT)
-                - --data-dir=/var/lib/etcd/$(DIRECTORY)
-                - --name={{ $name }}-0
                 - --initial-cluster={{ $name }}-0={{ $url }}
-                - --initial-advertise-peer-urls={{ $url }}
-                # A new cluster id keeps out members with old data.
-                - --initial-cluster-token=$(POD_NAME)
-                - --bump-revision=1000000000
-                - --mark-compacted
               {{- include "etcd.container" . | nindent 14 }}
               resources: {{- toYaml .Values.jobResources | nindent 16 }}
-              env:
-                - {name: DIRECTORY, value: data}
-                - name: POD_NAME
-                  valueFrom:
-                    fieldRef:
-                      fieldPath: metadata.name
+              env: {{- include "etcd.restoreVariables" . | nindent 16 }}
               volumeMounts:
                 - {name: snapshots, mountPath: /snapshots, readOnly: true}
                 - {name: data, mountPath: /var/lib/etcd}

@@ -1,42 +1,59 @@
-# Restores a snapshot or the continuous backup. A first job tries that on a temporary directory, and makes a plan. Then
-# the members stop, and a second job restores beside the data of the first pod.
+# Restores a snapshot or the continuous backup. A first job tries that on a temporary directory. Then the members stop,
+# and a second job restores beside the data of the first pod.
 
-# restore_snapshot FILE: the revision goes beyond that of each pod. In case no pod answers, it also goes beyond that of
-# the last restore, which an annotation records.
+# restore_snapshot FILE [FLAG...]: with the flags of `etcdutl member restore`.
 restore_snapshot() {
-  local file=$1
-  local template=cronjob/$STATEFULSET-restore
-  local survey of_pods of_last_restore plan bump revision
-  survey=$(survey_pods) || return
-  of_pods=$(tr ';' '\n' <<<"$survey" | values_of etcd_debugging_mvcc_current_revision | xargs)
-  of_last_restore=$(lookup '{.metadata.annotations.etcd-rust/revision}' "$template") || return
-
-  plan=$(restore_job "$file" | with_variable "RESTORE_USED_REVISIONS=$of_pods $of_last_restore" | plan_restore) || return
-  bump=$(values_of bump <<<"$plan")
-  revision=$(values_of revision <<<"$plan")
-  kubectl annotate --overwrite "$template" "etcd-rust/revision=$revision" || return
-  replace_volumes restore_job "$file" "--bump-revision=$bump"
+  local known
+  known=$(ask_cluster restore) || return
+  try_restore knowing "$known" restore_job "$@" || return
+  replace_volumes knowing "$known" restore_job "$@"
 }
 
-# restore_backup [FLAG...]: with the flags of `etcdutl backup restore`.
+# restore_backup [FLAG...]: with the same flags.
 restore_backup() {
-  local plan bump state volumes
+  local known plan bump state volumes
+  known=$(ask_cluster restore-backup) || return
   if [[ $* = *--to-* ]]; then
     # The second job must restore what the first has read, although an age means a later time by then.
-    plan=$(backup_job "$@" | plan_restore) || return
+    plan=$(knowing "$known" backup_job "$@" | plan_restore) || return
     bump=$(values_of bump <<<"$plan")
     state=$(values_of state <<<"$plan")
-    replace_volumes backup_job $state "--bump-revision=$bump"
+    replace_volumes knowing "$known" backup_job $state "--bump-revision=$bump"
     return
   fi
 
-  try_restore backup_job "$@" || return
+  try_restore knowing "$known" backup_job "$@" || return
   volumes=$(lookup '{..uid}' pvc $(voter_pods | claims_of)) || return
   if [ -n "$volumes" ]; then
     # Without a target, the backup must have all that the volumes may have.
     try_restore backup_job "$@" --to-time=0s || return
   fi
-  replace_volumes backup_job "$@"
+  replace_volumes knowing "$known" backup_job "$@"
+}
+
+# ask_cluster TEMPLATE: prints the variables that tell its jobs which revisions clients may have seen, and how far
+# authentication keeps them out.
+ask_cluster() {
+  local command survey status
+  command=$(kubectl get "cronjob/$STATEFULSET-$1" --output jsonpath='{..command}') || return
+  [[ $command = *'"member"'* ]] || refuse "this needs chart 0.6: upgrade with --no-hooks first" || return
+  survey=$(survey_pods) || return
+  survey=$(tr ';' '\n' <<<"$survey")
+  echo "RESTORE_USED_REVISIONS=$(values_of etcd_debugging_mvcc_current_revision <<<"$survey" | xargs)"
+  # If the cluster does not answer, a password in the pods' settings shows that authentication is on.
+  status=$(ctl auth status 2>/dev/null || lookup '{..env[*].name}' statefulset "$STATEFULSET") || return
+  if [[ $status = *"Status: true"* || $status = *ETCDCTL_PASSWORD* ]]; then
+    echo "RESTORE_AUTH_REVISION=$(values_of etcd_debugging_auth_revision <<<"$survey" | sort -g | tail -n 1)"
+  fi
+}
+
+# knowing VARIABLES COMMAND...: prints the job that the command prints, with the variable of each line.
+knowing() {
+  local line variables=()
+  while read -r line; do
+    variables+=("$line")
+  done <<<"$1"
+  "${@:2}" | with_variable "${variables[@]}"
 }
 
 # check_snapshot FILE
@@ -48,7 +65,7 @@ check_snapshot() {
 # replace_volumes COMMAND...: the job that it prints restores beside the first member's data. Only then do all set theirs aside.
 replace_volumes() {
   local first=$STATEFULSET-0
-  local id url entries generation
+  local id url entries generation status=0
   VIA=$first
   url=$(peer_url "$first") || return
   check_pods || return
@@ -64,10 +81,12 @@ replace_volumes() {
   announce "$id" || return
   ensure_claim "$first" || return
   echo "restoring to the claim data-$first; if its volume is lost for good, delete that claim, and run this again"
-  "$@" | with_variable "DIRECTORY=restored-$id" | run_job "$STATEFULSET-restore" || return
+  "$@" | with_variable "DIRECTORY=restored-$id" | run_job "$STATEFULSET-restore" || status=$?
 
+  # Members that have come back also make the job fail.
   is_stopped_since "$generation" ||
     refuse "the StatefulSet has changed during the restore: pause Argo CD or Flux, and run this again" || return
+  ((status == 0)) || return "$status"
   set_members "$first=$url" "POD_UNFINISHED_RECOVERY=$id" || return
   # A sync may have come since that check, and its pods would not know the order.
   replace_pods $(all_pods) || return

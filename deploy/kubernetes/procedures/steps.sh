@@ -43,4 +43,4 @@ quoted() {
 # These print the manifest on standard input with a change.
 patched() { kubectl patch --local --filename - --output yaml --patch "$@"; }
 with_pod() { patched "spec: {template: {spec: {$1}}}"; }
-with_variable() { kubectl set env --local --filename - --output yaml "$1"; }
+with_variable() { kubectl set env --local --filename - --output yaml "$@"; }

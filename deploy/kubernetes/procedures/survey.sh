@@ -8,6 +8,7 @@ survey_pods() {
     -e '^etcd_server_proposals_committed_total '
     -e '^etcd_raft_log_last_index '
     -e '^etcd_debugging_mvcc_current_revision '
+    -e '^etcd_debugging_auth_revision '
     -e '^etcd_backup_newest_revision '
     -e '^etcd_mvcc_db_total_size_in_use_in_bytes '
     -e '^etcd_member_disk_free_bytes '

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 47b00cf2a5cbd826
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 3e95fe080317a8db
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1
@@ -53,8 +53,8 @@ spec:
           restartPolicy: Never
           containers:
             - name: snapshot
-              # etcdctl replaces the file only when the new snapshot is complete.
-              command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/even-days.db]
+              # Only a complete snapshot replaces the file, which is set aside if its revision is higher.
+              command: [/usr/local/bin/etcdctl, pod, --snapshot=/snapshots/even-days.db]
               image: etcd-rust:3.7.5-0.1.7
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
@@ -126,8 +126,8 @@ spec:
           restartPolicy: Never
           containers:
             - name: snapshot
-              # etcdctl replaces the file only when the new snapshot is complete.
-              command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/hourly.db]
+              # Only a complete snapshot replaces the file, which is set aside if its revision is higher.
+              command: [/usr/local/bin/etcdctl, pod, --snapshot=/snapshots/hourly.db]
               image: etcd-rust:3.7.5-0.1.7
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
@@ -199,8 +199,8 @@ spec:
           restartPolicy: Never
           containers:
             - name: snapshot
-              # etcdctl replaces the file only when the new snapshot is complete.
-              command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/odd-days.db]
+              # Only a complete snapshot replaces the file, which is set aside if its revision is higher.
+              command: [/usr/local/bin/etcdctl, pod, --snapshot=/snapshots/odd-days.db]
               image: etcd-rust:3.7.5-0.1.7
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
@@ -237,7 +237,7 @@ spec:
 ---
 # Source: etcd/templates/snapshots.yaml
 # Never scheduled: the template of the job that restores the file $(SNAPSHOT) to the first member's
-# volume. It fails if $(DIRECTORY) has data.
+# volume.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -272,17 +272,10 @@ spec:
             - name: restore
               command:
                 - /usr/local/bin/etcdutl
-                - snapshot
+                - member
                 - restore
                 - /snapshots/$(SNAPSHOT)
-                - --data-dir=/var/lib/etcd/$(DIRECTORY)
-                - --name=etcd-0
                 - --initial-cluster=etcd-0=https://etcd-0.etcd-peers.etcd.svc:2380
-                - --initial-advertise-peer-urls=https://etcd-0.etcd-peers.etcd.svc:2380
-                # A new cluster id keeps out members with old data.
-                - --initial-cluster-token=$(POD_NAME)
-                - --bump-revision=1000000000
-                - --mark-compacted
               image: etcd-rust:3.7.5-0.1.7
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
@@ -297,10 +290,11 @@ spec:
                   memory: 128Mi
               env:
                 - {name: DIRECTORY, value: data}
-                - name: POD_NAME
-                  valueFrom:
-                    fieldRef:
-                      fieldPath: metadata.name
+                - {name: ETCD_DATA_DIR, value: "/var/lib/etcd/$(DIRECTORY)"}
+                - {name: ETCD_NAME, value: etcd-0}
+                - {name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "https://etcd-0.etcd-peers.etcd.svc:2380"}
+                - {name: RESTORE_MEMBER_DIR, value: /var/lib/etcd/data}
+                - {name: TMPDIR, value: /var/lib/etcd}
               volumeMounts:
                 - {name: snapshots, mountPath: /snapshots, readOnly: true}
                 - {name: data, mountPath: /var/lib/etcd}

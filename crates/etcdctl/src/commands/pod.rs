@@ -68,7 +68,12 @@ pub(super) const POD: Command = Command {
         Flag::new("procedures", Kind::Uint, "1", "with --compare, the version of procedures.sh"),
         Flag::new("force", Kind::Text, "", "with --compare, the pod that is to be forced"),
         Flag::new("accept-loss", Kind::Bool, "false", "with --force, another copy may have more"),
-        Flag::new("call-off", Kind::Text, "", "run no server, but make a volume skip this recovery"),
+        Flag::new(
+            "call-off",
+            Kind::Text,
+            "",
+            "run no server, but make a volume skip this recovery",
+        ),
     ],
     ..Command::EMPTY
 };

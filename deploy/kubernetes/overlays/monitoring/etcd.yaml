@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5e5361684e81a9a2
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 4fc0decd680e4e81
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5168abb8f80006b6
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 844981c7fae3095a
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5168363c31a67481
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 68ced7b0dc555229
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -127,6 +127,17 @@ data:
   ETCD_INITIAL_CLUSTER: etcd-0=https://etcd-0.etcd-peers.etcd.svc:2380,etcd-1=https://etcd-1.etcd-peers.etcd.svc:2380,etcd-2=https://etcd-2.etcd-peers.etcd.svc:2380
   ETCD_INITIAL_CLUSTER_STATE: new
 ---
+# Source: etcd/templates/configmap.yaml
+# Pods that serve add an entry. If they then lose all volumes, they wait for a restore instead of
+# founding an empty cluster. It has no data here, so that applying it again keeps the entry.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: etcd-served
+  namespace: "etcd"
+  labels:
+    app.kubernetes.io/name: etcd
+---
 # Source: etcd/templates/serviceaccount.yaml
 # A pod reads these to tell a restart from scaling down, and a new cluster from one that is down.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -158,6 +169,11 @@ rules:
     resources: [pods/eviction]
     resourceNames: [etcd-0, etcd-1, etcd-2, etcd-3, etcd-4, etcd-5, etcd-6]
     verbs: [create]
+  # It notes that a cluster has served.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [etcd-served]
+    verbs: [patch]
   # It says in one event what it waits for.
   - apiGroups: [""]
     resources: [events]
@@ -312,6 +328,9 @@ spec:
                 name: etcd-bootstrap
             - configMapRef:
                 name: etcd-members
+                optional: true
+            - configMapRef:
+                name: etcd-served
                 optional: true
           # Settings are environment variables, so that an overlay can patch one by name. As in
           # etcd, also passing the same setting as a flag is an error.

@@ -35,12 +35,10 @@ impl PrivatePort {
             _ if !context.enables_auth => true,
             Start::Found(_) => false,
             Start::Restart if context.volume.is_protected() => true,
-            Start::Restart | Start::Join(_) => {
-                match context.peers.ready_voter().await {
-                    Some(pod) => enable_at(context, &context.names.client_url(pod)).await.is_ok(),
-                    None => false,
-                }
-            }
+            Start::Restart | Start::Join(_) => match context.peers.ready_voter().await {
+                Some(pod) => enable_at(context, &context.names.client_url(pod)).await.is_ok(),
+                None => false,
+            },
         };
         if is_safe {
             return Ok(None);

@@ -89,7 +89,10 @@ pub(super) fn call_off(args: &ParsedArgs) -> Result {
     if (Volume { data_dir: data_dir.into() }).call_off(&id)? {
         return Ok(());
     }
-    Err(Failure::error(format!("{} has followed the recovery already: see {RUNBOOK}", split(&id).0)))
+    Err(Failure::error(format!(
+        "{} has followed the recovery already: see {RUNBOOK}",
+        split(&id).0
+    )))
 }
 
 /// Returns whether the volume has followed it. Fails if the pod must start nothing: its next start reads the variables
@@ -156,7 +159,9 @@ async fn heartbeat(context: &Context, id: &str) {
 
 fn held(id: &str, reason: &str) -> String {
     let (_, time) = split(id);
-    format!("the recovery of {time} is unfinished, and this pod keeps its data: {reason}; see {RUNBOOK}")
+    format!(
+        "the recovery of {time} is unfinished, and this pod keeps its data: {reason}; see {RUNBOOK}"
+    )
 }
 
 fn change_volume(context: &Context, id: &str, role: Role) -> Result {

@@ -16,8 +16,8 @@ use crate::Result;
 /// The pauses between two checks of a member that is not ready, and of one that has nothing to do.
 const UNREADY_INTERVAL: Duration = Duration::from_secs(2);
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
-/// The first of those pauses, which then doubles. A new cluster takes writes before a check has seen it serve.
-const FIRST_INTERVAL: Duration = Duration::from_millis(100);
+/// The pause while it founds the cluster, which takes writes before a check has seen it serve and set the mark.
+const FOUNDING_INTERVAL: Duration = Duration::from_millis(20);
 /// A tool that replaces the ConfigMap removes its mark.
 const MARK_RENEWAL: Duration = Duration::from_secs(600);
 /// A member says why it is not ready only after this time, which is longer than a normal start or
@@ -38,27 +38,29 @@ pub(super) async fn look_after(context: &Context, has_served: &mut bool) -> Misp
     let Context { own, peers, waiting, .. } = context;
     let (mut surplus, mut last_ready) = (Surplus::default(), Instant::now());
     let mut password = String::new();
-    let mut pause = FIRST_INTERVAL;
     let mut last_marked = None;
     loop {
         if peers.health(*own).await != Health::Ready {
+            if context.volume.is_founding() && last_ready.elapsed() < QUIET_TIME {
+                sleep(FOUNDING_INTERVAL).await;
+                continue;
+            }
             if joining::is_removed(context).await {
                 return Misplaced::Removed;
             }
             if last_ready.elapsed() >= QUIET_TIME {
                 waiting.set(Some(format!("waiting to serve: {}", joining::advice(context).await)));
             }
-            sleep(pause).await;
-            pause = UNREADY_INTERVAL.min(pause * 2);
+            sleep(UNREADY_INTERVAL).await;
             continue;
         }
         *has_served = true;
+        let unmarked = mark_installation(context, &mut last_marked).await;
         let members = peers.members(*own).await;
         if let Some(members) = members.as_deref().filter(|members| is_foreign(members)) {
             return Misplaced::Copied(members[0].peer_urls.join(","));
         }
         let marked = mark_volume(context, members.is_some());
-        let unmarked = mark_installation(context, &mut last_marked).await;
         let noted = recovery::note_serving(context).await;
         let mut hindrance = marked.and(noted).err().map(|it| it.message);
         if let Some(members) = members.filter(|_| !own.is_replica) {

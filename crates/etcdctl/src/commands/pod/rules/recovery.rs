@@ -153,7 +153,13 @@ mod tests {
     use super::*;
 
     fn untouched(role: Role) -> Unfinished {
-        Unfinished { role, has_data: true, has_followed: false, has_advanced: false, is_awaited: true }
+        Unfinished {
+            role,
+            has_data: true,
+            has_followed: false,
+            has_advanced: false,
+            is_awaited: true,
+        }
     }
 
     fn abandoned(pod: Unfinished) -> Unfinished {

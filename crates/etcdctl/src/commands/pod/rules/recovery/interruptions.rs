@@ -140,7 +140,15 @@ impl World {
         let pod = Pod { data, process: Process::Runs, has_followed: false, has_advanced: false };
         let process = if recovery == Recovery::Force { Process::CutOff } else { Process::Runs };
         let pods = [pod, Pod { process, ..pod }, Pod { process, ..pod }];
-        World { recovery, steps_taken: 0, is_interrupted: false, order: Order::Absent, is_announced: false, size: 3, pods }
+        World {
+            recovery,
+            steps_taken: 0,
+            is_interrupted: false,
+            order: Order::Absent,
+            is_announced: false,
+            size: 3,
+            pods,
+        }
     }
 
     /// What the pods that run would answer.
@@ -231,7 +239,8 @@ impl World {
             Order::Unfinished => rule(&unfinished, self.answers()),
             Order::Finished => Step::Follow,
         };
-        let is_in_window = role.is_first() && is_awaited && self.pods[1..].iter().any(|it| it.is_silent_witness());
+        let is_in_window =
+            role.is_first() && is_awaited && self.pods[1..].iter().any(|it| it.is_silent_witness());
         match step {
             Step::Hold(_) => return Ok(None),
             Step::Skip(_) => next.pods[index].has_advanced = true,
