@@ -5,5 +5,6 @@ pub(crate) mod terminal;
 mod advice;
 mod commands;
 mod kills;
+mod promises;
 mod restores;
 mod units;

@@ -4,6 +4,7 @@ pub(crate) mod error;
 mod bump;
 mod timeline_choice;
 mod compaction;
+mod newest_users;
 pub(crate) mod restore;
 mod journaled_copy;
 pub(crate) mod run;

@@ -8,7 +8,7 @@
 //!   [`VersionedStorage`] implement the commands of `etcdutl`.
 //! - [`Bootstrap`] creates a cluster from the data of another one.
 //! - [`verify`] and [`salvage()`] read a damaged directory.
-//! - [`Recovery`] replaces the data of a stopped member in place.
+//! - [`Recovery`] replaces the data of a stopped member in place. [`bump_state`] tells clients of a recovery.
 //! - [`DataPaths`] has the paths of a member's data, and [`is_locked`] tells whether another process uses them.
 //!
 //! Never in this crate: a running member, the network.
@@ -18,6 +18,8 @@
 mod error;
 mod files;
 mod database;
+mod bump;
+mod auth_tables;
 mod directory;
 mod import;
 mod staged_import;
@@ -26,7 +28,9 @@ mod bootstrap;
 mod tools;
 mod recovery;
 
+pub use auth_tables::{AuthState, AuthTables};
 pub use bootstrap::{Bootstrap, LocalMember};
+pub use bump::{BUMP_STEP, bump_beyond, bump_state};
 pub use directory::etcd_version::EtcdVersion;
 pub use directory::guard::guard_against_etcd;
 pub use directory::member_lock::is_locked;
@@ -37,8 +41,8 @@ pub use export::rollback::{RollbackOptions, RollbackPlan, rollback};
 pub use export::{Exported, export, export_for};
 pub use import::EtcdDirectory;
 pub use import::inspection::Inspection;
-pub use recovery::Recovery;
 pub use recovery::join::{known_peers, peers_to_join};
+pub use recovery::{ForcedCluster, Recovery};
 pub use staged_import::StagedImport;
 pub use tools::decompress::decompress;
 pub use tools::defrag::{DatabaseSize, Defragmentation};

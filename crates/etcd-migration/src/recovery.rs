@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::time::UNIX_EPOCH;
 
+use etcd_apply::Applier;
 use etcd_raft::{Applied, HardState, Identity};
 use etcd_storage::{Log, LogOptions, Storage, StorageOptions};
 
@@ -23,7 +24,21 @@ use crate::directory::guard;
 use crate::directory::member_lock::MemberLock;
 use crate::directory::staging;
 use crate::export::working_copy;
-use crate::{DataPaths, Error, EtcdDirectory, EtcdVersion, files};
+use crate::{
+    DataPaths, Error, EtcdDirectory, EtcdVersion, Provenance, bump_beyond, bump_state, files,
+};
+
+/// The data of a member that is forced to be a cluster of one.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct ForcedCluster {
+    /// Their last revision before any bump.
+    pub revision: i64,
+    /// What was added to it. Zero if no write is lost.
+    pub bump: u64,
+    /// Where they come from.
+    pub provenance: Provenance,
+}
 
 /// A replacement of a member's data. Dropping it before [`Recovery::finish`] leaves them unchanged.
 #[derive(Debug)]
@@ -88,12 +103,23 @@ impl Recovery {
         join::write(&member, peer_urls)
     }
 
-    /// Prepares a copy of the data without the other members, as `--force-new-cluster` leaves them. Returns `false`, and
-    /// prepares nothing, if the member is alone already. It blocks on the disk.
+    /// Prepares a copy of the data without the other members. Returns `false`, and prepares nothing, if the member is
+    /// alone already. If the others may have had later writes, the copy is [bumped](bump_state). It blocks on the disk.
     ///
     /// # Errors
     /// The member has no data, they are damaged, or the disk has no room for the copy.
     pub async fn prepare_new_cluster(&self) -> Result<bool, Error> {
+        Ok(self.prepare_new_cluster_beyond(0).await?.is_some())
+    }
+
+    /// Like [`Recovery::prepare_new_cluster`], if other copies show that clients may have seen the revision `used`.
+    ///
+    /// # Errors
+    /// As [`Recovery::prepare_new_cluster`].
+    pub async fn prepare_new_cluster_beyond(
+        &self,
+        used: i64,
+    ) -> Result<Option<ForcedCluster>, Error> {
         let new = self.new_paths();
         self.copy_to(&new)?;
         let log = Log::open(&new.log(), &LogOptions::default())?;
@@ -102,18 +128,44 @@ impl Recovery {
         etcd_raft::check_state(&log, applied)?;
         let identity = Identity::load(&log)?.ok_or_else(|| self.without_data())?;
         let HardState { term, commit, .. } = HardState::load(&log)?;
+        let history = etcd_raft::history_id(&log)?;
+        let has_all_writes = etcd_raft::was_in_each_quorum(&log, &storage, identity.member)?;
         let now = UNIX_EPOCH.elapsed().map_or(0, |it| it.as_micros() as i64);
         etcd_raft::force_new_cluster_at(&log, &storage, identity.member, now).await?;
-        let is_forced = HardState::load(&log)?.term > term;
-        if !is_forced && (etcd_raft::is_recovering(&log)? || commit.index.max(applied.index) == 0) {
-            return Err(self.without_data());
+        if HardState::load(&log)?.term == term {
+            if etcd_raft::is_recovering(&log)? || commit.index.max(applied.index) == 0 {
+                return Err(self.without_data());
+            }
+            drop((log, storage));
+            return files::remove(&new.member()).map(|()| None);
+        }
+
+        let revision = self.apply_all(&log, &storage)?;
+        let mut provenance = Provenance::of_state(&storage, revision)?;
+        provenance.cluster = Some(identity.cluster);
+        provenance.history = history;
+        // The entry that removes the others belongs to the new history.
+        provenance.index = provenance.index.map(|index| index - 1);
+        let bump = if has_all_writes && used <= revision { 0 } else { bump_beyond(revision, used) };
+        if bump > 0 {
+            bump_state(&storage, revision.saturating_add_unsigned(bump))?;
+        }
+        storage.flush()?;
+        if bump > 0 {
+            etcd_raft::purge_applied(&log, &storage).await?;
         }
         drop((log, storage));
-        match is_forced {
-            true => guard::guard_snap(&new.etcd_snap())?,
-            false => files::remove(&new.member())?,
-        }
-        Ok(is_forced)
+        guard::guard_snap(&new.etcd_snap())?;
+        Ok(Some(ForcedCluster { revision, bump, provenance }))
+    }
+
+    /// Applies the whole log of a forced member, and returns the revision.
+    fn apply_all(&self, log: &Log, storage: &Storage) -> Result<i64, Error> {
+        storage.set_only_copy(true);
+        let opened = Applier::open(storage.clone());
+        let (mut applier, views) = opened.map_err(Error::state(&self.paths.data_dir))?;
+        etcd_raft::replay(log, &mut applier)?;
+        Ok(views.mvcc.revision())
     }
 
     /// Copies the state and the log, or converts those of an etcd.

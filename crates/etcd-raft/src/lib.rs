@@ -56,7 +56,9 @@ pub use disk_space::DiskSpace;
 pub use entry::{Entry, Payload, Proposal};
 pub use error::{ChangeError, Error, ProposeError, ReadError, TransferError};
 pub use gate::comparisons::Agreement;
-pub use log::force_new_cluster::{force_new_cluster, force_new_cluster_at};
+pub use log::force_new_cluster::{
+    force_new_cluster, force_new_cluster_at, purge_applied, was_in_each_quorum,
+};
 pub use log::hard_state::HardState;
 pub use log::identity::Identity;
 pub use log::import::LogImport;

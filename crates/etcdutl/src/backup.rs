@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use etcd_backup::{Archive, Moment, Schedule, Target, Timeline, TimelineEnd, TimelineId};
 use etcd_cli::{Failure, Format, ParsedArgs, shell_word, size, time};
-use etcd_follow::{RestoreOptions, RestoreOutput, Restored};
+use etcd_follow::{RestoreOptions, RestoreOutput, RestoreUsers, Restored};
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 
@@ -16,6 +16,8 @@ use crate::{arguments, follow};
 
 /// The value of `--timeline` with which `verify` leaves out ended timelines.
 const LIVE: &str = "live";
+/// The flags of a restore that accept a risk. Each command that repeats the restore needs them too.
+const CONSENTS: [&str; 2] = ["accept-doubtful", "old-users"];
 
 /// Says what an archive can restore.
 pub(crate) fn describe(parsed: &ParsedArgs) -> Result<String, Failure> {
@@ -143,8 +145,8 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
 }
 
 /// Like [`restore`], for a directory that the user has not named. A bump that is not given passes `used` too.
-pub(crate) fn restore_beyond(parsed: &ParsedArgs, used: Option<i64>) -> Result<Recovered, Failure> {
-    let (target, done) = run_restore(parsed, used.unwrap_or_default())?;
+pub(crate) fn restore_beyond(parsed: &ParsedArgs, used: i64) -> Result<Recovered, Failure> {
+    let (target, done) = run_restore(parsed, used)?;
     Ok(summary(parsed, target, &done))
 }
 
@@ -162,6 +164,8 @@ fn run_restore(parsed: &ParsedArgs, used: i64) -> Result<(Target, Restored), Fai
     options.bump_revision = parsed.uint("bump-revision");
     options.bumps_beyond_archive = !parsed.is_set("bump-revision");
     options.used_revision = used;
+    options.users = users(parsed);
+    options.accepts_doubtful = parsed.is_true("accept-doubtful");
     options.cluster = follow::new_cluster(parsed);
     progress::end();
     let done = block_on(etcd_follow::restore(&with_retries(open(parsed)?), &options))?;
@@ -177,32 +181,41 @@ fn summary(parsed: &ParsedArgs, target: Target, done: &Restored) -> Recovered {
         revision: Some(moment.revision),
         past: Past::of_restore(done),
         bump: revision.abs_diff(moment.revision),
-        state_flags: state_flags(target, done),
+        state_flags: state_flags(parsed, target, done),
+        users_flag: users_flag(parsed, done),
+        auth: done.auth,
     }
 }
 
 /// The flags that mean the same state on other hosts. They name a log index, because an age
 /// means a different time on each host, and a revision leaves out later changes of leases, users
 /// and roles.
-fn state_flags(target: Target, done: &Restored) -> Vec<String> {
+fn state_flags(parsed: &ParsedArgs, target: Target, done: &Restored) -> Vec<String> {
     let target = match target {
         // Keep a requested revision, because it may lie in the middle of an entry.
         Target::Revision(revision) => format!("--to-revision={revision}"),
         _ => format!("--to-index={}", done.moment.index),
     };
-    vec![format!("--timeline={}", done.timeline), target]
+    let consents = CONSENTS.iter().filter(|it| parsed.is_true(it)).map(|it| format!("--{it}"));
+    [format!("--timeline={}", done.timeline), target].into_iter().chain(consents).collect()
+}
+
+fn users_flag(parsed: &ParsedArgs, done: &Restored) -> Option<String> {
+    (!parsed.is_true("old-users")).then(|| format!("--users-index={}", done.users_index))
 }
 
 fn exact_command(parsed: &ParsedArgs, target: Target, done: &Restored) -> String {
     let key_file = Some(parsed.text("backup-key-file")).filter(|path| !path.is_empty());
     let key_file =
         key_file.map(|path| format!(" --backup-key-file={}", shell_word(path.as_bytes())));
+    let mut flags = state_flags(parsed, target, done);
+    flags.extend(users_flag(parsed, done));
     format!(
         "To restore exactly this state on every host, add that host's --data-dir, --name and \
          --initial-cluster to:\n  etcdutl backup restore {}{} {} --bump-revision={}\n",
         shell_word(parsed.arguments[0].as_bytes()),
         key_file.unwrap_or_default(),
-        state_flags(target, done).join(" "),
+        flags.join(" "),
         done.revision - done.moment.revision,
     )
 }
@@ -245,6 +258,16 @@ fn target(parsed: &ParsedArgs) -> Result<Target, Failure> {
         _ => {
             Err(Failure::bad_arguments("give only one of --to-revision, --to-time and --to-index"))
         }
+    }
+}
+
+fn users(parsed: &ParsedArgs) -> RestoreUsers {
+    if parsed.is_true("old-users") {
+        RestoreUsers::Old
+    } else if parsed.is_set("users-index") {
+        RestoreUsers::AtIndex(parsed.uint("users-index"))
+    } else {
+        RestoreUsers::Newest
     }
 }
 

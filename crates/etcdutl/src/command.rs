@@ -146,6 +146,24 @@ const TO_TIME: Flag = Flag::new(
     "",
     "Restore the state at this time; local unless it has a zone",
 );
+const ACCEPT_DOUBTFUL: Flag = Flag::new(
+    "accept-doubtful",
+    Kind::Bool,
+    "false",
+    "Also restore a state of a backup that may come from an outvoted member",
+);
+const OLD_USERS: Flag = Flag::new(
+    "old-users",
+    Kind::Bool,
+    "false",
+    "Restore users, roles and authentication as they were, even if that opens access",
+);
+const USERS_INDEX: Flag = Flag::new(
+    "users-index",
+    Kind::Uint,
+    "0",
+    "Take exactly the users and roles of a backup that the first host has named",
+);
 const KEY_FILE: Flag =
     Flag::new("backup-key-file", Kind::Text, "", "File with the keys of the archive");
 
@@ -211,12 +229,13 @@ const BACKUP: Command<Task> = Command {
 };
 
 const BACKUP_RESTORE_FLAGS: &[Flag] = &[
+    ACCEPT_DOUBTFUL,
     KEY_FILE,
     Flag::new(
         "bump-revision",
         Kind::Uint,
         "1000000000",
-        "Raise the revision by this and mark it compacted; 0 keeps revision and history. Unless given, it grows to pass earlier restores",
+        "Raise the revision by this, mark it compacted, and give leases new ids; 0 does none of that. Unless given, it grows to pass earlier restores",
     ),
     Flag::new("data-dir", Kind::Text, "", "Path to the output data directory")
         .candidates(Candidates::Directories),
@@ -225,11 +244,13 @@ const BACKUP_RESTORE_FLAGS: &[Flag] = &[
     INITIAL_CLUSTER,
     INITIAL_CLUSTER_TOKEN,
     NAME,
+    OLD_USERS,
     TIMELINE,
     TO_INDEX,
     TO_REVISION,
     Flag::new("to-snapshot", Kind::Text, "", "Write this snapshot file, not a data directory"),
     TO_TIME,
+    USERS_INDEX,
     NEW_WAL_DIR,
 ];
 

@@ -4,20 +4,23 @@ mod peers;
 mod earlier;
 mod leader;
 mod new_cluster;
-mod next_steps;
+mod later_data;
 mod source;
+mod next_steps;
 mod restore;
 
 use etcd_cli::{Failure, ParsedArgs};
 use etcd_membership::PeerUrls;
-use etcd_migration::known_peers;
+use etcd_migration::{ForcedCluster, known_peers};
 
 use self::earlier::Earlier;
 use self::next_steps::kept;
 use self::peers::{configured_peers, confirm_own_url, last_peers, others, urls_of};
 pub(crate) use self::restore::restore;
-use crate::backup;
+use crate::past::Past;
+use crate::report::Recovered;
 use crate::settings::Settings;
+use crate::{backup, compare, plan};
 
 /// Removes all other members from the member's data.
 pub(crate) fn force_new_cluster(parsed: &ParsedArgs) -> Result<String, Failure> {
@@ -25,12 +28,28 @@ pub(crate) fn force_new_cluster(parsed: &ParsedArgs) -> Result<String, Failure> 
     let recovery = settings.begin_recovery(parsed)?;
     confirm_own_url(&settings, || urls_of(Earlier::read(&settings.paths).members(&settings)))?;
     leader::ensure_none_to_force(&settings, last_peers(&settings, &known_peers(&settings.paths)))?;
-    let outcome = match backup::block_on(recovery.prepare_new_cluster())? {
-        true => "is now a cluster of one",
-        false => "is a cluster of one already",
-    };
-    let (kept, name) = (kept(&recovery.finish()?), &settings.config.member.name);
-    Ok(format!("{kept}{name} {outcome}. Start it, and add the other members anew\n"))
+    let url = Some(&settings.config.backup.backup_url).filter(|url| !url.is_empty());
+    let timelines = url.map(|url| compare::timelines(url)).unwrap_or_default();
+    let used = timelines.iter().map(|it| it.revision).chain(plan::used_revision()?).max();
+    let forced = backup::block_on(recovery.prepare_new_cluster_beyond(used.unwrap_or_default()))?;
+    let mut text = kept(&recovery.finish()?);
+    let outcome =
+        if forced.is_some() { "is now a cluster of one" } else { "is a cluster of one already" };
+    if let Some(ForcedCluster { revision, bump: bump @ 1.., provenance, .. }) = forced {
+        // After the bump, the member itself cannot tell that the backup has more.
+        let past = Past::of_data(&provenance, revision);
+        compare::report(
+            &Recovered { revision: Some(revision), past, ..Recovered::default() },
+            timelines,
+        );
+        text += &format!(
+            "Writes after revision {revision} may be lost. So that clients notice, the revision is now {}, \
+             and the leases have new ids\n",
+            revision.saturating_add_unsigned(bump)
+        );
+    }
+    let name = &settings.config.member.name;
+    Ok(format!("{text}{name} {outcome}. Start it, and add the other members anew\n"))
 }
 
 /// Moves the member's data aside, and makes its next start join the running cluster.

@@ -1,6 +1,7 @@
 //! Prints a result in each output format.
 
 use etcd_cli::{Failure, Format, table};
+use etcd_migration::AuthState;
 use serde::Serialize;
 
 use crate::past::Past;
@@ -16,6 +17,9 @@ pub(crate) struct Recovered {
     pub(crate) bump: u64,
     /// The flags with which `member restore` takes exactly this state of the source.
     pub(crate) state_flags: Vec<String>,
+    /// The flag with which other hosts take the same users from a backup.
+    pub(crate) users_flag: Option<String>,
+    pub(crate) auth: AuthState,
 }
 
 /// A result that can be printed in each format.

@@ -7,6 +7,7 @@ use etcd_cli::{Failure, Format, ParsedArgs, quote, size};
 use etcd_membership::{InitialCluster, PeerUrls, cluster_id, member_id};
 use etcd_migration::{
     DataPaths, NewMember, PreparedRestore, SnapshotDigest, SnapshotRestore, SnapshotStatus,
+    bump_beyond,
 };
 use serde::Serialize;
 use serde_json::json;
@@ -74,11 +75,18 @@ pub(crate) fn status(parsed: &ParsedArgs) -> Result<String, Failure> {
 
 /// Makes a member's data directory from a snapshot.
 pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
-    restore_beyond(parsed, plan::used_revision()?)
+    let used = plan::used_revision()?;
+    restore_with(parsed, |snapshot, bump| match used.filter(|_| bump > 0) {
+        Some(used) => Ok(bump.max(bump_beyond(snapshot.revision()?, used))),
+        None => Ok(bump),
+    })
 }
 
-/// Like [`restore`]. The bump is repeated until the revision is half a bump ahead of `used`.
-pub(crate) fn restore_beyond(parsed: &ParsedArgs, used: Option<i64>) -> Result<Recovered, Failure> {
+/// Like [`restore`]. `adapt` gets the opened snapshot and the bump of the flags, and returns the bump to use.
+pub(crate) fn restore_with(
+    parsed: &ParsedArgs,
+    adapt: impl FnOnce(&mut SnapshotRestore, u64) -> Result<u64, Failure>,
+) -> Result<Recovered, Failure> {
     let [snapshot] = &parsed.arguments[..] else {
         return Err(Failure::bad_arguments("snapshot restore requires exactly one argument"));
     };
@@ -107,11 +115,12 @@ pub(crate) fn restore_beyond(parsed: &ParsedArgs, used: Option<i64>) -> Result<R
     }
     let timeout = parsed.time_limit("timeout");
     let prepare = || {
-        let restore = match file.is_dir() {
+        let mut restore = match file.is_dir() {
             true => SnapshotRestore::open_directory(snapshot, &paths.data_dir, timeout)?,
             false => SnapshotRestore::open(snapshot, timeout)?,
         };
-        prepare(restore, &paths, &member, bump, used)
+        let bump = adapt(&mut restore, bump)?;
+        prepare(restore, &paths, &member, bump)
     };
     let (prepared, recovered) = if file.is_dir() || parsed.is_true("skip-hash-check") {
         prepare()?
@@ -145,15 +154,10 @@ fn prepare(
     mut restore: SnapshotRestore,
     paths: &DataPaths,
     member: &NewMember,
-    mut bump: u64,
-    used: Option<i64>,
+    bump: u64,
 ) -> Result<(PreparedRestore, Recovered), Failure> {
     log::info("Trimming membership information from the backend...", &[]);
     let revision = if bump > 0 {
-        if let Some(used) = used {
-            let behind = (used - restore.revision()?).max(0).unsigned_abs();
-            bump = (behind + bump / 2).next_multiple_of(bump);
-        }
         let revision = restore.bump_revision(bump)?;
         let fields = [
             ("latest-revision", json!(revision.from)),
@@ -176,10 +180,12 @@ fn prepare(
         ];
         log::info("added member", &fields);
     }
-    let past = revision.map(|it| Past::of_data(&restore.provenance(), it)).unwrap_or_default();
+    let provenance = restore.provenance();
+    let past = revision.map(|it| Past::of_data(&provenance, it)).unwrap_or_default();
     let prepared = restore.prepare(paths, member)?;
     let state_flags = Vec::from_iter(revision.map(|it| format!("--to-revision={it}")));
-    Ok((prepared, Recovered { output: String::new(), revision, past, bump, state_flags }))
+    let auth = provenance.auth;
+    Ok((prepared, Recovered { revision, past, bump, state_flags, auth, ..Recovered::default() }))
 }
 
 /// Derives the restored member and its cluster from the flags.

@@ -102,12 +102,13 @@ impl Archive {
         self.run(&[&["restore"], flags.as_flattened(), arguments].concat())
     }
 
-    /// Restores without a bump, starts a member on the result, and reads from it.
+    /// Restores a state as it was, with its revision and its users, starts a member on the result, and reads from it.
     #[track_caller]
     pub fn with_restored<T>(&self, arguments: &[&str], read: impl FnOnce(&Client) -> T) -> T {
         let home = tempfile::tempdir().expect("a temporary directory");
         let mut member = Member::standalone(home.path());
-        self.restore(&member, &[&["--bump-revision=0"], arguments].concat()).expect("a restore");
+        self.restore(&member, &[&["--bump-revision=0", "--old-users"], arguments].concat())
+            .expect("a restore");
         read(&member.start_serving())
     }
 

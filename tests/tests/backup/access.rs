@@ -1,9 +1,12 @@
-//! The archive opens nothing to those whom the cluster would refuse, without saying so.
+//! The archive opens nothing to those whom the cluster would refuse, unless it is asked to.
+
+use std::fs;
+use std::path::PathBuf;
 
 use etcd_proto::etcdserverpb::CompactionRequest;
-use etcd_tests::Etcdctl;
+use etcd_tests::{Etcdctl, Member};
 
-use super::setup::{Setup, now};
+use super::setup::{Setup, assert_fails, now};
 
 fn enable_auth(setup: &Setup) -> Etcdctl {
     let etcdctl = Etcdctl::ours().with_endpoints(&setup.cluster.client_urls());
@@ -47,19 +50,67 @@ fn a_feature_gate_keeps_compacted_values_for_root() {
     }
 }
 
-#[test]
-fn a_restore_says_that_it_turns_authentication_off() {
-    let setup = Setup::start(1);
-    let revision = setup.upload(1);
-    let warns = |target: &[&str]| {
-        let output = setup.archive.command(&[&["restore", "--dry-run"], target].concat()).output();
-        let output = output.expect("etcdutl");
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8_lossy(&output.stderr).contains("authentication is off")
+/// Who can read `key0` after a restore with these flags.
+fn readers(setup: &Setup, flags: &[&str]) -> Vec<&'static str> {
+    let home = tempfile::tempdir().expect("a directory");
+    let mut member = Member::standalone(home.path());
+    setup.archive.restore(&member, flags).expect("a restore");
+    member.start_serving();
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
+    let reads = |user: &&str| {
+        let login = if *user == "anybody" { String::new() } else { format!("{user}:password") };
+        etcdctl.run(&["get", "key0", "--user", &login], "").status.success()
     };
-    assert!(!warns(&["--to-revision=1"]));
-    enable_auth(&setup);
-    setup.archive.wait_for(revision + 1);
-    assert!(warns(&["--to-revision=2"]));
-    assert!(!warns(&[]));
+    ["anybody", "ann", "root"].into_iter().filter(reads).collect()
+}
+
+/// Runs a command as root, and waits until the archive has it.
+fn change(setup: &Setup, etcdctl: &Etcdctl, command: &str) {
+    etcdctl.succeed(&Vec::from_iter(command.split(' ').chain(["--user=root:password"])));
+    let uploaded = setup.metric("etcd_backup_revision");
+    etcdctl.succeed(&["put", "last", "write", "--user=root:password"]);
+    setup.wait_for_metric("etcd_backup_revision", uploaded + 1.0);
+}
+
+#[test]
+fn a_restore_keeps_authentication_on_and_takes_the_newest_users() {
+    let setup = Setup::start(1);
+    setup.upload(1);
+    let etcdctl = enable_auth(&setup);
+    setup.wait_for_metric("etcd_backup_revision", 3.0);
+    assert_eq!(readers(&setup, &["--to-revision=2"]), ["ann", "root"]);
+    let output =
+        setup.archive.command(&["restore", "--dry-run", "--to-revision=2", "--old-users"]).output();
+    let said = String::from_utf8(output.expect("etcdutl").stderr).expect("text");
+    assert!(said.contains("authentication is off"), "{said}");
+    assert_eq!(readers(&setup, &["--to-revision=2", "--old-users"]), ["anybody", "ann", "root"]);
+
+    change(&setup, &etcdctl, "role revoke-permission reader --prefix key");
+    change(&setup, &etcdctl, "auth disable");
+    assert_eq!(readers(&setup, &["--to-revision=3"]), ["root"]);
+
+    // Nobody could manage the newest users.
+    change(&setup, &etcdctl, "user delete root");
+    assert_fails(setup.archive.run(&["restore", "--dry-run", "--to-revision=3"]), &["--old-users"]);
+    assert_eq!(readers(&setup, &["--to-revision=3", "--old-users"]), ["ann", "root"]);
+}
+
+#[test]
+fn a_restore_takes_the_newest_users_before_any_damage() {
+    let mut setup = Setup::start(1);
+    setup.upload(1);
+    let etcdctl = enable_auth(&setup);
+    setup.wait_for_metric("etcd_backup_revision", 3.0);
+    change(&setup, &etcdctl, "user delete ann");
+    change(&setup, &etcdctl, "put damaged value");
+    setup.archive.wait_for(6);
+    setup.member().kill();
+    let with_records =
+        |path: &PathBuf| fs::read(path).is_ok_and(|it| it.windows(4).any(|it| it == b"last"));
+    let object = setup.objects("changes").into_iter().rfind(with_records).expect("an object");
+    let mut bytes = fs::read(&object).expect("a file");
+    *bytes.last_mut().expect("a byte") ^= 1;
+    fs::write(&object, bytes).expect("a file");
+    assert_fails(setup.archive.run(&["restore", "--dry-run"]), &["a restore can go up to"]);
+    assert_eq!(readers(&setup, &["--to-revision=3"]), ["root"]);
 }

@@ -49,7 +49,9 @@ fn a_destroyed_cluster_comes_back_with_a_bumped_revision_and_a_new_timeline() {
     let client = setup.client();
     let after = eventually("the state", || State::read(&client, 0).ok());
     let revision = before.revision + 1_000_000_000;
-    assert_eq!(after, State { revision, compact_revision: revision, hash: after.hash, ..before });
+    assert!(after.leases.len() == 1 && after.leases.is_disjoint(&before.leases), "{after:?}");
+    let State { hash, leases, .. } = after.clone();
+    assert_eq!(after, State { revision, compact_revision: revision, hash, leases, ..before });
     let read = RangeRequest { key: "key".into(), serializable: true, ..Default::default() };
     assert_eq!(client.range(read).expect("a range").kvs[0].value, "name0");
     assert_ne!(setup.archive.wait_for(revision), timeline);

@@ -1,6 +1,6 @@
 //! A restore gives the state that was asked for, the same on every host, or fails.
 
-use etcd_tests::backup::Archive;
+use etcd_tests::backup::{Archive, State};
 use etcd_tests::torture::preload;
 use etcd_tests::wait::eventually;
 use etcd_tests::{Member, Signal};
@@ -53,7 +53,10 @@ fn the_printed_target_names_changes_without_a_revision() {
     let target = exact_target(&setup.archive, &["--bump-revision=0"]);
     setup.client().add_user("bob", "password").expect("a user");
     setup.upload(1);
-    assert_eq!(setup.archive.restored(&words(&target)), state);
+    let home = tempfile::tempdir().expect("a directory");
+    let mut member = Member::standalone(home.path());
+    setup.archive.restore(&member, &words(&target)).expect("a restore");
+    assert_eq!(State::read(&member.start_serving(), 0).expect("the state"), state);
 }
 
 #[test]

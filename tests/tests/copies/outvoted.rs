@@ -54,7 +54,7 @@ fn the_base_of_an_outvoted_leader_is_replaced_and_marked() {
     assert_eq!(archive.with_restored(&[], value), "right");
     let report = archive.run(&["verify"]).expect_err("a problem");
     assert!(report.contains("are doubtful"), "{report}");
-    let said = archive.command(&["restore", "--dry-run", "--to-revision=2"]).output();
-    let said = String::from_utf8(said.expect("it runs").stderr).expect("text");
-    assert!(said.contains("this state is doubtful"), "{said}");
+    let refusal = archive.run(&["restore", "--dry-run", "--to-revision=2"]).expect_err("a refusal");
+    assert!(refusal.contains("this state is doubtful"), "{refusal}");
+    assert_eq!(archive.with_restored(&["--to-revision=2", "--accept-doubtful"], value), "wrong");
 }

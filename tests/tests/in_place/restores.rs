@@ -6,7 +6,7 @@ use etcd_tests::backup::Archive;
 use etcd_tests::operator::{add_wal_dir, assert_fails, etcdutl, lone_member, succeed};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::eventually;
-use etcd_tests::{Cluster, ClusterConfig, Fixture, Member, Release, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Fixture, Member, Release, Signal};
 use std::fs;
 
 pub(super) const RESTORE: &str = "etcdutl member restore backup.db";
@@ -16,7 +16,7 @@ pub(super) fn save(member: &Member) {
 }
 
 /// Does on `other` what the restore on `first` has printed.
-fn follow(printed: &str, first: &Member, other: &Member) -> Result<String, String> {
+pub(super) fn follow(printed: &str, first: &Member, other: &Member) -> Result<String, String> {
     if let Some((_, rest)) = printed.split_once("with a copy of ") {
         let file = rest.split(',').next().expect("a name");
         fs::copy(home(first).join(file), home(other).join(file)).expect("a copy");
@@ -25,7 +25,7 @@ fn follow(printed: &str, first: &Member, other: &Member) -> Result<String, Strin
 }
 
 /// Runs a restore on the first of two members, and follows it on the other.
-fn restore_both(cluster: &Cluster, line: &str) {
+pub(super) fn restore_both(cluster: &Cluster, line: &str) {
     let first = paste(&cluster.members[0], line).expect("a restore");
     follow(&first, &cluster.members[0], &cluster.members[1]).expect("a restore");
 }
@@ -172,7 +172,7 @@ fn only_one_of_two_survivors_is_forced() {
 }
 
 #[test]
-fn a_restore_warns_of_a_forced_peer_but_not_of_another_cluster() {
+fn a_restore_is_refused_beside_a_forced_peer_but_not_beside_another_cluster() {
     if !server_is_ours() {
         return;
     }
@@ -184,15 +184,16 @@ fn a_restore_warns_of_a_forced_peer_but_not_of_another_cluster() {
     let [first, second] = &mut cluster.members[..] else { unreachable!() };
     succeed(&mut on(first, "force-new-cluster"));
     first.start_serving();
-    let printed = paste(second, &line).expect("a restore");
-    let warning = format!("still leads this member's earlier cluster at {}", first.peer_url);
-    assert!(printed.contains(&warning), "{printed}");
+    let refusal = paste(second, &line).expect_err("a refusal");
+    let reason = format!("still leads this member's earlier cluster at {}", first.peer_url);
+    assert!(refusal.contains(&reason) && !second.data_dir.join("replaced-1").exists(), "{refusal}");
+    let printed = paste(second, &format!("{line} --accept-second-cluster")).expect("a restore");
+    assert!(command_after(&printed, ", run:").contains("--accept-second-cluster"), "{printed}");
 
     first.kill();
     serve_alone(first);
     first.start_serving();
-    let printed = paste(second, &line).expect("a restore");
-    assert!(!printed.contains("still leads"), "{printed}");
+    paste(second, &line).expect("a restore");
 }
 
 #[test]
@@ -210,7 +211,7 @@ fn another_cluster_at_a_former_peers_address_prevents_no_forcing() {
 }
 
 #[test]
-fn a_blank_host_is_corrected_by_one_that_has_served() {
+fn a_bump_that_is_too_small_is_corrected_by_a_host_that_has_served() {
     if !server_is_ours() {
         return;
     }
@@ -231,14 +232,83 @@ fn a_blank_host_is_corrected_by_one_that_has_served() {
 
     cluster.members.iter_mut().for_each(Member::kill);
     cluster.members[0].delete_data();
-    let printed = paste(&cluster.members[0], RESTORE).expect("a restore");
+    let line = format!("{RESTORE} --bump-revision=1000000000");
+    let printed = paste(&cluster.members[0], &line).expect("a restore");
     let refusal =
         follow(&printed, &cluster.members[0], &cluster.members[1]).expect_err("a refusal");
     assert_eq!(commands(&refusal), 1, "{refusal}");
     cluster.members.swap(0, 1);
     restore_both(&cluster, command_after(&refusal, "For a new restore"));
     assert_serve(&mut cluster, "k1");
-    assert!(cluster.wait_for_same_revision() > 2_000_000_000);
+    assert_eq!(cluster.wait_for_same_revision(), 2_000_000_002);
+}
+
+#[test]
+fn a_snapshot_is_refused_only_if_the_member_has_closed_access_since() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = lone_member(&fixture);
+    member.set_flag("--bcrypt-cost", "4");
+    member.start_serving().put("k1", "").expect("a put");
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
+    let directory = home(&member);
+    for (name, change) in
+        [("open", "user add root:secret"), ("old", "auth enable"), ("new", "role add reader")]
+    {
+        for line in [change, &format!("snapshot save {}/{name}.db", directory.display())] {
+            etcdctl.succeed(&Vec::from_iter(line.split(' ').chain(["--user=root:secret"])));
+        }
+    }
+    member.kill();
+    let assert_refused = |line: &str, reason: &str| {
+        let refusal = paste(&member, line).expect_err("a refusal");
+        assert!(refusal.contains(reason) && refusal.contains("--old-users"), "{refusal}");
+    };
+    assert_refused("etcdutl member restore open.db", "off in this copy");
+    assert_refused("etcdutl member restore old.db", "users or roles have changed");
+
+    // The chart's jobs restore beside the data, and know those or the running cluster from variables.
+    for known in ["RESTORE_MEMBER_DIR=$ETCD_DATA_DIR", "RESTORE_AUTH_REVISION=1000"] {
+        let job = format!("{known} ETCD_DATA_DIR=beside etcdutl member restore old.db");
+        assert_refused(&job, "users or roles have changed");
+    }
+    paste(&member, "RESTORE_PLAN_FILE=plan etcdutl member restore new.db").expect("a restore");
+    let plan = fs::read_to_string(directory.join("plan")).expect("a plan");
+    assert!(plan.starts_with("revision 1000000002\nbump 1000000000\n"), "{plan}");
+
+    // An empty, open cluster does not stand in for the data that the restore has replaced.
+    fs::remove_dir_all(member.data_dir.join("member")).expect("a directory");
+    member.start_serving().put("anew", "").expect("a put");
+    member.kill();
+    assert!(paste(&member, "etcdutl member restore open.db").is_err());
+    paste(&member, "etcdutl member restore open.db --old-users").expect("a restore");
+    assert_eq!(keys(&member.start_serving()), "k1");
+    member.kill();
+    paste(&member, "etcdutl member restore open.db").expect("a restore of what is open already");
+}
+
+#[test]
+fn a_forced_member_says_that_the_backup_has_more() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    let archive = Archive::in_directory(&cluster.home.path().join("archive"));
+    cluster.members.iter_mut().for_each(|member| archive.configure(member, "10ms"));
+    cluster.start_all();
+    put(&cluster.members[0], "k1");
+    cluster.members[0].kill();
+    put(&cluster.members[1], "k2");
+    let timeline = archive.wait_for(3);
+    cluster.members[1..].iter_mut().for_each(Member::kill);
+    let member = &mut cluster.members[0];
+    let printed = paste(member, "etcdutl member force-new-cluster").expect("a forced cluster");
+    assert!(printed.contains(&format!("has more. Revision 3: timeline {timeline}")), "{printed}");
+    paste(member, "etcdutl member force-new-cluster").expect("a repetition");
+    assert_eq!(member.start_serving().put("k3", "").expect("a put"), 1_000_000_003);
+    assert_ne!(archive.wait_for(1_000_000_003), timeline);
 }
 
 #[test]

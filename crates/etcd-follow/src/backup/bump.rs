@@ -2,8 +2,6 @@
 
 use etcd_backup::{Origin, TimelineEnd};
 
-pub(super) const STEP: u64 = 1_000_000_000;
-
 /// Returns the smallest bump, in whole billions, that puts the revision at least half a billion
 /// ahead of `used` and of every timeline of the archive.
 ///
@@ -17,6 +15,6 @@ pub(super) fn beyond(ends: &[TimelineEnd], origin: Origin, cluster: Option<u64>,
             && it.is_live()
     };
     let others = ends.iter().filter(|it| !is_same_restore(it));
-    let highest = others.map(|it| it.moment.revision).fold(origin.revision.max(used), i64::max);
-    (highest.abs_diff(origin.revision) + STEP / 2).div_ceil(STEP) * STEP
+    let highest = others.map(|it| it.moment.revision).fold(used, i64::max);
+    etcd_migration::bump_beyond(origin.revision, highest)
 }

@@ -9,7 +9,7 @@ use etcd_backup::{
     replay,
 };
 use etcd_cli::time;
-use etcd_migration::Bootstrap;
+use etcd_migration::{AuthState, AuthTables, BUMP_STEP, Bootstrap, bump_state};
 use etcd_mvcc::Replica;
 use etcd_proto::backuppb::Record;
 use etcd_proto::leasepb::Lease;
@@ -19,6 +19,7 @@ use tokio::time::sleep;
 
 use crate::backup::compaction::remove_compacted;
 use crate::backup::error::BackupError;
+use crate::backup::newest_users::{NewestUsers, add_record};
 use crate::backup::{bump, timeline_choice};
 use crate::cluster::ClusterPlan;
 use crate::output_dir::OutputDir;
@@ -29,6 +30,8 @@ const BATCH_BYTES: usize = 4 << 20;
 /// An idle cluster writes a heartbeat every minute.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(90);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const OLD_USERS: &str =
+    "For the users, roles and authentication of the restored state, give --old-users";
 
 /// The options of [`restore`].
 #[derive(Debug, Clone, Default)]
@@ -38,17 +41,35 @@ pub struct RestoreOptions {
     pub timeline: Option<TimelineId>,
     /// The state to restore.
     pub target: Target,
-    /// Added to the revision, below which all is then compacted. Zero keeps revision and history.
+    /// Added to the revision, below which all is then compacted. The leases then get new ids. Zero keeps
+    /// revision, history and ids.
     pub bump_revision: u64,
     /// Ignores `bump_revision`, and adds enough billions to exceed every revision in the archive,
     /// including those of earlier restores.
     pub bumps_beyond_archive: bool,
     /// With `bumps_beyond_archive`, a revision from outside the archive that must be exceeded too.
     pub used_revision: i64,
+    /// The users and roles to restore.
+    pub users: RestoreUsers,
+    /// Also restores a state that may come from a member whose data the cluster has outvoted.
+    pub accepts_doubtful: bool,
     /// The members of the new cluster.
     pub cluster: NewCluster,
     /// What is written.
     pub output: RestoreOutput,
+}
+
+/// Which users and roles [`restore`] takes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RestoreUsers {
+    /// The newest of the timeline that can be read. Authentication is on if it is on in either state.
+    #[default]
+    Newest,
+    /// The same, as another host has found them: see [`Restored::users_index`].
+    AtIndex(u64),
+    /// Those of the restored state, with authentication as it was then.
+    Old,
 }
 
 /// What [`restore`] writes.
@@ -83,6 +104,10 @@ pub struct Restored {
     pub moment: Moment,
     /// Its revision after the bump.
     pub revision: i64,
+    /// The entry after which the users and roles were taken. An entry before the state stands for the state's own.
+    pub users_index: u64,
+    /// How far they restrict access.
+    pub auth: AuthState,
     /// The data directories, or the snapshot file.
     pub paths: Vec<PathBuf>,
 }
@@ -103,25 +128,26 @@ pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Rest
     let plans = etcd_backup::plans(archive, candidates, options.target).await?;
     let complete = time::format(plans[0].timeline().complete_micros);
     progress.print(&format!("the backup is complete until {complete}"));
-    if plans[0].is_doubtful() {
-        progress.print(
-            "this state is doubtful: it may come from a member whose data the cluster has outvoted; \
-             `etcdutl backup describe` says which states are not",
-        );
+    if plans[0].is_doubtful() && !options.accepts_doubtful {
+        return Err(refusal(
+            "this state is doubtful: it may come from a member whose data the cluster has outvoted. \
+             `etcdutl backup describe` says which states are not. To restore it all the same, give \
+             --accept-doubtful",
+        ));
     }
     let ends = ends_of_all(archive, options).await?;
     warn_of_longer_timelines(&ends, plans[0].timeline(), &progress);
     let restore = Restore { archive, options, ends, cluster, plans, progress };
-    let (moment, paths) = match &options.output {
+    let (state, paths) = match &options.output {
         RestoreOutput::Nothing => (restore.read(None).await?.0, Vec::new()),
         RestoreOutput::Snapshot(path) => (restore.to_snapshot(path).await?, vec![path.clone()]),
         RestoreOutput::DataDir { data_dir, wal_dir } => {
             let plan = options.cluster.plan(data_dir)?;
             plan.check_wal_dir(wal_dir.as_deref())?;
             let output_dir = OutputDir::lock(data_dir, wal_dir.as_deref())?;
-            let moment = restore.to_data_dirs(&plan, &output_dir, wal_dir.clone()).await;
-            let moment = moment.inspect_err(|_| drop(output_dir.clear()))?;
-            (moment, plan.local_members.into_iter().map(|member| member.data_dir).collect())
+            let state = restore.to_data_dirs(&plan, &output_dir, wal_dir.clone()).await;
+            let state = state.inspect_err(|_| drop(output_dir.clear()))?;
+            (state, plan.local_members.into_iter().map(|member| member.data_dir).collect())
         }
     };
     let read = restore.plans[0].timeline();
@@ -130,10 +156,16 @@ pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Rest
         timeline,
         cluster_id,
         history_id,
-        moment,
-        revision: restore.bumped(moment)?,
+        moment: state.moment,
+        revision: restore.bumped(state.moment)?,
+        users_index: state.users_index,
+        auth: state.users.state(),
         paths,
     })
+}
+
+fn refusal(reason: impl Into<String>) -> BackupError {
+    etcd_backup::Error::NotRestorable(reason.into()).into()
 }
 
 /// The ends of all timelines, unless the options keep the restore to one.
@@ -152,7 +184,7 @@ async fn ends_of_all(
             "{unreadable}\nThe restored cluster must begin above every revision that clients have \
              seen. Give --bump-revision with a billion for each restore so far, and one more: \
              --bump-revision={} is enough if all of them have their timeline here",
-            bump::STEP * timelines
+            BUMP_STEP * timelines
         ))),
     }
 }
@@ -199,6 +231,13 @@ async fn describe_once_confirmed(
     }
 }
 
+/// What a restore has read, beside the keys and leases.
+struct State {
+    moment: Moment,
+    users: AuthTables,
+    users_index: u64,
+}
+
 struct Restore<'r> {
     archive: &'r Archive,
     options: &'r RestoreOptions,
@@ -216,22 +255,22 @@ impl Restore<'_> {
         plan: &ClusterPlan,
         output_dir: &OutputDir,
         wal_dir: Option<PathBuf>,
-    ) -> Result<Moment, BackupError> {
+    ) -> Result<State, BackupError> {
         let ClusterPlan { cluster, members, local_members } = plan;
         for member in local_members {
             Bootstrap::reserve(&member.data_dir).map_err(Error::from)?;
         }
-        let (moment, mut bootstrap, leases) = self.build(&output_dir.unfinished()).await?;
+        let (state, mut bootstrap, leases) = self.build(&output_dir.unfinished()).await?;
         let mut batch = Batch::new();
-        self.origin(moment).save(&mut batch);
+        self.origin(state.moment).save(&mut batch);
         bootstrap.storage().commit(batch).map_err(Error::from)?;
         bootstrap.prepare().map_err(Error::from)?;
         let bootstrap = bootstrap.with_wal_dir(wal_dir);
         bootstrap.finish(*cluster, members, &leases, local_members).map_err(Error::from)?;
-        Ok(moment)
+        Ok(state)
     }
 
-    async fn to_snapshot(&self, path: &Path) -> Result<Moment, BackupError> {
+    async fn to_snapshot(&self, path: &Path) -> Result<State, BackupError> {
         if path.exists() {
             return Err(
                 Error::Options(format!("{} exists: name a new file", path.display())).into()
@@ -241,25 +280,25 @@ impl Restore<'_> {
         let parent = std::path::absolute(path).map_err(Error::io(path))?.with_file_name("");
         let scratch = tempfile::TempDir::with_prefix_in("restore.", parent);
         let scratch = scratch.map_err(Error::io(path))?;
-        let (moment, bootstrap, leases) = self.build(&scratch.path().join("copy")).await?;
+        let (state, bootstrap, leases) = self.build(&scratch.path().join("copy")).await?;
         self.progress.show("writing the snapshot".to_owned());
         bootstrap.finish_snapshot(&members, &leases, path).map_err(Error::from)?;
-        Ok(moment)
+        Ok(state)
     }
 
-    async fn build(&self, path: &Path) -> Result<(Moment, Bootstrap, Vec<Lease>), BackupError> {
-        let (moment, bootstrap) = self.read(Some(path)).await?;
+    async fn build(&self, path: &Path) -> Result<(State, Bootstrap, Vec<Lease>), BackupError> {
+        let (state, bootstrap) = self.read(Some(path)).await?;
         let bootstrap = bootstrap.expect("there is a directory");
         self.progress.show("removing compacted revisions".to_owned());
-        let leases = self.settle(bootstrap.storage(), moment)?;
-        Ok((moment, bootstrap, leases))
+        let leases = self.settle(bootstrap.storage(), &state)?;
+        Ok((state, bootstrap, leases))
     }
 
     /// Replays the first plan whose base is whole, into a new state in `directory`.
     async fn read(
         &self,
         directory: Option<&Path>,
-    ) -> Result<(Moment, Option<Bootstrap>), BackupError> {
+    ) -> Result<(State, Option<Bootstrap>), BackupError> {
         for plan in &self.plans {
             self.progress.print(&format!("reading the base at {}", plan.base()));
             let bootstrap = directory.map(Bootstrap::empty).transpose().map_err(Error::from)?;
@@ -271,29 +310,90 @@ impl Restore<'_> {
                 base_bytes: plan.base_bytes(),
                 read_bytes: 0,
                 revision: 0,
+                users: AuthTables::default(),
+                loses_authentication: false,
             };
             match replay(self.archive, *plan, &mut writer).await {
                 Err(error) if error.is_damage() => self.progress.print(&error.to_string()),
-                moment => return Ok((writer.commit().and(moment)?, bootstrap)),
+                moment => {
+                    let moment = writer.commit().and(moment)?;
+                    let StateWriter { users, loses_authentication, .. } = writer;
+                    let needs_authentication = loses_authentication || users.state().is_enabled;
+                    let state = self.with_later_users(moment, users).await?;
+                    if needs_authentication && !state.users.state().is_enabled {
+                        self.check_open_access()?;
+                    }
+                    return Ok((state, bootstrap));
+                }
             }
         }
-        let reason = "every base before this state is damaged: `etcdutl backup verify` says what is \
-                      restorable";
-        Err(etcd_backup::Error::NotRestorable(reason.to_owned()).into())
+        Err(refusal(
+            "every base before this state is damaged: `etcdutl backup verify` says what is restorable",
+        ))
     }
 
-    /// Bumps the revision, and compacts, so that the new cluster starts within its quota. Returns the
+    /// The state at `moment`, whose own users are `old`, with those that the options ask for.
+    async fn with_later_users(
+        &self,
+        moment: Moment,
+        old: AuthTables,
+    ) -> Result<State, BackupError> {
+        let RestoreOptions { target, users, .. } = *self.options;
+        // A revision may lie in the middle of an entry.
+        let first_index = moment.index + u64::from(!matches!(target, Target::Revision(_)));
+        let Restore { archive, progress, .. } = self;
+        let search =
+            NewestUsers { archive, timeline: self.plans[0].timeline(), first_index, progress };
+        let found = match users {
+            RestoreUsers::Newest if target != Target::Latest => search.find().await,
+            RestoreUsers::AtIndex(index) => search.at(index).await,
+            RestoreUsers::Newest | RestoreUsers::Old => Ok(None),
+        };
+        let found = found.map_err(|error| {
+            refusal(format!("the newest users and roles cannot be read: {error}\n{OLD_USERS}"))
+        })?;
+        let Some((users_index, mut users)) = found else {
+            return Ok(State { moment, users: old, users_index: first_index.saturating_sub(1) });
+        };
+        if old.state().is_enabled {
+            users.enable();
+        }
+        if users != old {
+            progress.print(&format!(
+                "users or roles have changed since this state, and the restore takes the newest. {OLD_USERS}"
+            ));
+        }
+        Ok(State { moment, users, users_index })
+    }
+
+    /// Decides on a result without authentication, although the restored or the latest state has it on.
+    fn check_open_access(&self) -> Result<(), BackupError> {
+        if self.options.users != RestoreUsers::Old {
+            return Err(refusal(format!(
+                "authentication cannot stay on: the newest users cannot be read, or have no root. {OLD_USERS}"
+            )));
+        }
+        self.progress.print(
+            "authentication is off in this state, and on in the latest one: anybody who reaches the \
+             restored cluster can read and write all keys. Check its users and roles, and run \
+             `etcdctl auth enable`",
+        );
+        Ok(())
+    }
+
+    /// Writes the users, bumps the revision, and compacts, so that the new cluster starts within its quota. Returns the
     /// leases, each with its full time to live.
-    fn settle(&self, storage: &Storage, moment: Moment) -> Result<Vec<Lease>, Error> {
-        let mut replica = Replica::load(storage)?;
-        if replica.last.main != moment.revision {
-            let found = replica.last.main;
+    fn settle(&self, storage: &Storage, state: &State) -> Result<Vec<Lease>, Error> {
+        let moment = state.moment;
+        let found = Replica::load(storage)?.last.main;
+        if found != moment.revision {
             return Err(Error::Outdated(format!("the state at {moment} has revision {found}")));
         }
+        let mut batch = Batch::new();
+        state.users.save(&mut batch);
+        storage.commit(batch)?;
         if self.bumped(moment)? > moment.revision {
-            let mut batch = Batch::new();
-            replica.compact(&mut batch, self.bumped(moment)?);
-            storage.commit(batch)?;
+            bump_state(storage, self.bumped(moment)?)?;
         }
         remove_compacted(storage)?;
         let mut leases = Vec::new();
@@ -333,6 +433,9 @@ struct StateWriter<'w> {
     base_bytes: u64,
     read_bytes: u64,
     revision: i64,
+    users: AuthTables,
+    /// Whether authentication is off in this state, and on in the latest one.
+    loses_authentication: bool,
 }
 
 impl StateWriter<'_> {
@@ -351,6 +454,7 @@ impl StateWriter<'_> {
 impl Sink for StateWriter<'_> {
     fn record(&mut self, record: &Record, value: &[u8]) -> Result<(), etcd_backup::Error> {
         etcd_journal::restore_record(record, value, &mut self.batch)?;
+        add_record(&mut self.users, record, value);
         self.revision = self.revision.max(record.revision);
         self.batch_bytes += size_of::<Record>() + value.len();
         if self.batch_bytes >= BATCH_BYTES { self.commit() } else { Ok(()) }
@@ -365,10 +469,6 @@ impl Sink for StateWriter<'_> {
     }
 
     fn loses_authentication(&mut self) {
-        self.progress.print(
-            "authentication is off in this state, and on in the latest one: anybody who reaches the \
-             restored cluster can read and write all keys. Check its users and roles, and run \
-             `etcdctl auth enable`",
-        );
+        self.loses_authentication = true;
     }
 }

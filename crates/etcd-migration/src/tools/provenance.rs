@@ -7,11 +7,13 @@ use std::path::Path;
 
 use etcd_apply::Authors;
 use etcd_membership::{ClusterId, Member, MemberId};
+use etcd_proto::mvccpb::KeyValue;
 use etcd_raft::{Applied, Identity};
 use etcd_storage::{Log, LogOptions, Storage, Table};
+use prost::Message as _;
 
-use crate::Error;
 use crate::database::Database;
+use crate::{AuthState, Error};
 
 const MEMBER_TABLES: [Table; 2] = [Table::Members, Table::MembersRemoved];
 
@@ -31,13 +33,35 @@ pub struct Provenance {
     pub index: Option<u64>,
     /// The Unix time of their last revision.
     pub written_micros: Option<i64>,
+    /// How far they restrict access.
+    pub auth: AuthState,
+    /// The oldest change that they have. A cluster that was founded anew has the same ids, but other changes.
+    pub(super) oldest_change: Option<Fingerprint>,
+}
+
+/// Identifies a row of [`Table::Key`] without its lease, which a bump changes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Fingerprint {
+    /// The revision as it is stored.
+    pub(super) row_key: Vec<u8>,
+    crc: u32,
+}
+
+impl Fingerprint {
+    pub(super) fn of(row_key: &[u8], row: &[u8]) -> Fingerprint {
+        let change = KeyValue { lease: 0, ..KeyValue::decode(row).unwrap_or_default() };
+        Fingerprint { row_key: row_key.to_vec(), crc: crc32c::crc32c(&change.encode_to_vec()) }
+    }
 }
 
 impl Provenance {
     pub(super) fn of_snapshot(database: &Database) -> Provenance {
         let rows = MEMBER_TABLES.into_iter().flat_map(|table| database.rows(table));
         let current = database.rows(Table::Members).map_while(Result::ok);
+        let oldest = database.rows(Table::Key).next().and_then(Result::ok);
         Provenance {
+            auth: AuthState::read(|key| database.get(Table::Auth, key).ok()?),
+            oldest_change: oldest.map(|(key, row)| Fingerprint::of(&key, &row)),
             current_members: current.filter_map(|(_, row)| Member::decode(&row).ok()).collect(),
             members: rows.map_while(Result::ok).filter_map(|(key, _)| member_id(&key)).collect(),
             index: database.consistent_index().ok().filter(|index| *index > 0),
@@ -46,7 +70,7 @@ impl Provenance {
     }
 
     /// `revision` is the last one of the state.
-    pub(super) fn of_state(state: &Storage, revision: i64) -> Result<Provenance, Error> {
+    pub(crate) fn of_state(state: &Storage, revision: i64) -> Result<Provenance, Error> {
         let (mut members, mut current_members) = (BTreeSet::new(), Vec::new());
         for table in MEMBER_TABLES {
             state.scan(table, &[]..&[], |key, row| {
@@ -58,7 +82,14 @@ impl Provenance {
             })?;
         }
         let author = Authors::new(state).get(revision).ok().flatten();
+        let mut oldest_change = None;
+        state.scan(Table::Key, &[]..&[], |key, row| {
+            oldest_change = Some(Fingerprint::of(key, row));
+            ControlFlow::Break(())
+        })?;
         Ok(Provenance {
+            auth: AuthState::read(|key| state.get(Table::Auth, key).ok()?),
+            oldest_change,
             members,
             current_members,
             index: Some(Applied::load(state)?.position.index),

@@ -9,12 +9,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use etcd_membership::{ClusterId, MemberId, Members};
+use etcd_proto::leasepb::Lease;
 use etcd_proto::raftpb::{ConfChange, ConfChangeType, ConfState, Entry, EntryType, HardState};
 use etcd_proto::walpb::Snapshot;
 use etcd_storage::Table;
 use etcd_wal::{Metadata, SnapshotFile, Wal, WalWriter};
 use prost::Message as _;
 
+use crate::bump::LeaseIds;
 use crate::database::{CONSISTENT_INDEX, Database, Lock, TERM};
 use crate::directory::guard::UNFINISHED;
 use crate::directory::member_lock::MemberLock;
@@ -24,6 +26,7 @@ use crate::export::v2_members;
 use crate::export::working_copy::WorkingCopy;
 use crate::files::{self, parent};
 use crate::tools::history::{SCHEDULED_COMPACTION, compact_revision, encode_revision, last_change};
+use crate::tools::provenance::Fingerprint;
 use crate::tools::restore_target::RestoreTarget;
 use crate::tools::rewrite::{Edits, Rewrite};
 use crate::{DataPaths, Error, EtcdDirectory, Provenance};
@@ -151,6 +154,45 @@ impl SnapshotRestore {
     /// Where the snapshot comes from.
     pub fn provenance(&self) -> Provenance {
         Provenance::of_snapshot(&self.database)
+    }
+
+    /// Whether data with this provenance and this last revision can be a later state of the snapshot's cluster. A later
+    /// state has only lost changes up to the snapshot's revision, and gained none.
+    ///
+    /// # Errors
+    /// The snapshot is corrupt.
+    pub fn may_precede(&self, data: &Provenance, revision: i64) -> Result<bool, Error> {
+        let own = self.revision()?;
+        let Some(oldest) = data.oldest_change.as_ref().filter(|_| revision >= own) else {
+            return Ok(false);
+        };
+        if oldest.row_key >= encode_revision(own.saturating_add(1)) {
+            return Ok(true);
+        }
+        for row in self.database.rows(Table::Key) {
+            let (key, row) = row?;
+            if key >= oldest.row_key {
+                return Ok(Fingerprint::of(&key, &row) == *oldest);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Gives the leases the ids that [`bump_state`](crate::bump_state) would, for a bump to `revision`. They are all
+    /// held in memory.
+    ///
+    /// # Errors
+    /// The snapshot is corrupt.
+    pub fn replace_lease_ids(&mut self, revision: i64) -> Result<(), Error> {
+        let ids = LeaseIds::after_bump_to(revision);
+        self.edits.clear(Table::Lease);
+        for row in self.database.rows(Table::Lease) {
+            let damaged = |_| Error::data(self.database.path(), "a lease is damaged");
+            let lease = ids.lease(Lease::decode(row?.1).map_err(damaged)?);
+            self.edits.put(Table::Lease, &lease.id.to_be_bytes(), lease.encode_to_vec());
+            self.edits.replace_leases_of_keys(ids);
+        }
+        Ok(())
     }
 
     /// Raises the last revision, so that clients that have seen later ones than the snapshot's

@@ -10,6 +10,7 @@ use etcd_bolt::{BoltWriter, Bucket, Layout};
 use etcd_storage::Table;
 
 use crate::Error;
+use crate::bump::LeaseIds;
 use crate::database::Database;
 
 const WRITE_BUFFER_BYTES: usize = 1 << 20;
@@ -23,6 +24,8 @@ pub(crate) struct Edits {
 #[derive(Debug, Default)]
 struct BucketEdits {
     is_cleared: bool,
+    /// The new leases of its rows, if they are changes of keys.
+    lease_ids: Option<LeaseIds>,
     /// The new values by key. `None` deletes the key.
     pairs: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
 }
@@ -58,6 +61,11 @@ impl Edits {
 
     pub(crate) fn remove(&mut self, table: Table, key: &[u8]) {
         self.bucket(table).pairs.insert(key.to_vec(), None);
+    }
+
+    /// Gives the source's keys the new ids of their leases.
+    pub(crate) fn replace_leases_of_keys(&mut self, ids: LeaseIds) {
+        self.bucket(Table::Key).lease_ids = Some(ids);
     }
 
     fn bucket(&mut self, table: Table) -> &mut BucketEdits {
@@ -132,7 +140,10 @@ fn fill_bucket(
         }
         match changed.next_if(|(changed, _)| ***changed == *key) {
             Some((_, value)) => put(writer, &key, value.as_ref())?,
-            None => writer.pair(&key, &value)?,
+            None => {
+                let leased = edits.lease_ids.and_then(|ids| ids.row(value.clone()));
+                writer.pair(&key, leased.as_deref().unwrap_or(&value))?;
+            }
         }
     }
     for (key, value) in changed {

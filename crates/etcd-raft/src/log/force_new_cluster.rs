@@ -5,7 +5,7 @@ use etcd_storage::{Log, Storage};
 
 use crate::log::divergence::purge_if_diverged;
 use crate::log::records::{
-    LogEnd, committed_operation, membership_operation, vote_operations, write,
+    LogEnd, committed_operation, membership_operation, purge_operations, vote_operations, write,
 };
 use crate::log::status_record::StatusRecord;
 use crate::openraft_types::Vote;
@@ -77,4 +77,35 @@ pub async fn force_new_cluster_at(
         tracing::warn!(removed = %id, "removed a member to force a new cluster");
     }
     Ok(())
+}
+
+/// Whether each quorum has included this member, so that [`force_new_cluster`] loses no committed entry. That holds for
+/// one of at most two voters. A member that awaits its vote counts too, since it may have got that without this one.
+///
+/// # Errors
+/// The log or the state cannot be read.
+pub fn was_in_each_quorum(log: &Log, storage: &Storage, member: MemberId) -> Result<bool, Error> {
+    let applied = Applied::load(storage)?.membership;
+    let latest = LogEnd::read(log)?.and_then(|end| end.membership);
+    let latest = latest.filter(|it| it.position.index > applied.position.index);
+    // The others may never have got the latest membership.
+    let mut possible =
+        [Some(applied), latest].into_iter().flatten().filter(|it| !it.members.is_empty());
+    let needs_member = |membership: Membership| {
+        let voters = membership.members.values().filter(|it| it.votes() || it.awaits_vote);
+        voters.count() <= 2 && membership.voters().any(|id| id == member)
+    };
+    Ok(StatusRecord::load(log)?.status.may_campaign() && possible.all(needs_member))
+}
+
+/// Purges the entries that a flushed state has applied. Call it after you have changed that state outside of the log:
+/// new members then get a snapshot, since the entries would lead them to another state.
+///
+/// # Errors
+/// The state cannot be read, or the log cannot be written.
+pub async fn purge_applied(log: &Log, storage: &Storage) -> Result<(), Error> {
+    match Applied::load(storage)?.position.log_id() {
+        Some(last) => write(log, purge_operations(last).into()).await,
+        None => Ok(()),
+    }
 }

@@ -2,7 +2,10 @@
 
 use etcd_cli::{Action, Command, Flag, Kind};
 
-use super::{ADDITIONS, MANIFEST, TIMELINE, TO_INDEX, TO_REVISION, TO_TIME, Task, UNIT};
+use super::{
+    ACCEPT_DOUBTFUL, ADDITIONS, MANIFEST, OLD_USERS, TIMELINE, TO_INDEX, TO_REVISION, TO_TIME,
+    Task, UNIT, USERS_INDEX,
+};
 
 pub(super) const MEMBER: Command<Task> = Command {
     name: "member",
@@ -47,11 +50,18 @@ const RESTORE: Command<Task> = Command {
     about: "Restores a member from a copy of the data, by default from its continuous backup",
     action: Action::Run(Task::MemberRestore),
     flags: &[
+        ACCEPT_DOUBTFUL,
+        Flag::new(
+            "accept-second-cluster",
+            Kind::Bool,
+            "false",
+            "Restore although a former peer still leads this member's earlier cluster",
+        ),
         Flag::new(
             "bump-revision",
             Kind::Uint,
             "1000000000",
-            "Raise the revision by this and mark it compacted; 0 keeps revision and history. Without this flag and a token, it grows to pass earlier restores",
+            "Raise the revision by this, mark it compacted, and give leases new ids; 0 does none of that. Without this flag and a token, it grows to pass earlier restores",
         ),
         Flag::new(
             "initial-cluster",
@@ -66,11 +76,13 @@ const RESTORE: Command<Task> = Command {
             "A new token, the same for all members. Without it, one is drawn, and the command for the other hosts is printed",
         ),
         MANIFEST,
+        OLD_USERS,
         TIMELINE,
         TO_INDEX,
         TO_REVISION,
         TO_TIME,
         UNIT,
+        USERS_INDEX,
     ],
     ..Command::EMPTY
 };

@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use etcd_backup::{Moment, Timeline, TimelineId};
 use etcd_cli::{Failure, time};
 use etcd_membership::Member;
-use etcd_migration::{DataPaths, SnapshotRestore};
+use etcd_migration::{DataPaths, Provenance, SnapshotRestore};
 use etcd_storage::{KeepReason, KeptCopy};
 
 use super::remedy::Remedy;
@@ -42,8 +42,8 @@ pub(crate) struct Source {
     pub(crate) kind: Kind,
     pub(crate) name: String,
     pub(crate) past: Past,
-    /// The members of its cluster. A backup does not show them.
-    pub(crate) members: Vec<Member>,
+    /// Empty for a backup.
+    pub(crate) provenance: Provenance,
     /// When it was last written, as a phrase.
     pub(crate) written: String,
     /// What to do with it.
@@ -81,7 +81,7 @@ impl Source {
             kind: Kind::Backup,
             name,
             past,
-            members: Vec::new(),
+            provenance: Provenance::default(),
             written,
             advice: format!("restore the backup {url} with {}", flags.join(" ")),
             remedy: Remedy::Restore([vec![url.to_owned()], flags].concat()),
@@ -102,7 +102,7 @@ impl Source {
         Ok(Source {
             revision,
             past: Past::of_data(&provenance, revision),
-            members: provenance.current_members,
+            provenance,
             written: last_change(path),
             kind: Kind::Snapshot,
             name: format!("the snapshot {}", path.display()),
@@ -155,7 +155,7 @@ impl Source {
             kind,
             name,
             past,
-            members: provenance.current_members,
+            provenance,
             written,
             advice,
             remedy,
@@ -180,6 +180,11 @@ impl Source {
             None => advice,
         };
         format!("{advice}\nTo do that, {}", remedy.steps(settings))
+    }
+
+    /// The members of its cluster. A backup does not show them.
+    pub(crate) fn members(&self) -> &[Member] {
+        &self.provenance.current_members
     }
 
     /// Its line in a list of several pasts.

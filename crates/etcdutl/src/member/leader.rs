@@ -30,25 +30,18 @@ struct Serving {
 }
 
 /// Fails if a cluster other than `restored` has a leader, and lists this member. Each of `clusters` is a list of peer
-/// URLs. If the earlier cluster leads without this member, that only gets a warning: a removed member may be restored
-/// for another purpose.
+/// URLs. Returns the URL of a former peer that leads the earlier cluster without this member.
 pub(super) fn ensure_none(
     settings: &Settings,
     clusters: &[Vec<String>],
     earlier: &Earlier,
     restored: ClusterId,
-) -> Result<(), Failure> {
+) -> Result<Option<String>, Failure> {
     let serving = serving(settings, clusters, move |cluster| cluster != restored)?;
     if let Some(peer) = serving.iter().find(|it| it.lists_own) {
         return Err(still_serves(&peer.url));
     }
-    if let Some(Serving { url, .. }) = serving.iter().find(|it| earlier.is_of(it.cluster)) {
-        print_error(&format!(
-            "a former peer still leads this member's earlier cluster at {url}, and may have later writes. \
-             Stop it before you start this member, or two clusters take writes\n"
-        ));
-    }
-    Ok(())
+    Ok(serving.into_iter().find(|it| earlier.is_of(it.cluster)).map(|it| it.url))
 }
 
 /// Fails if one of these peers has a leader, and either lists this member or has its cluster id. A forced cluster keeps

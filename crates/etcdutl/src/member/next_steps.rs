@@ -25,8 +25,8 @@ pub(super) fn way_back(settings: &Settings, earlier: &Earlier, cluster: &NewClus
     let Some((_, copy)) = last.filter(|_| !earlier.is_outdated) else { return WAY_BACK.to_owned() };
     // Without the list, the way back would take the members of this restore.
     let is_same =
-        have_same_others(settings, [urls_of(&copy.members), urls_of(cluster.members.iter())]);
-    let members = voter_list(settings, &copy.members).filter(|_| !is_same);
+        have_same_others(settings, [urls_of(copy.members()), urls_of(cluster.members.iter())]);
+    let members = voter_list(settings, copy.members()).filter(|_| !is_same);
     let members = members.map(|list| format!(", and the members {list}")).unwrap_or_default();
     format!("This member had revision {}{members}\n{WAY_BACK}", copy.revision)
 }
@@ -66,8 +66,8 @@ pub(super) fn onward(
         true => String::new(),
         false => format!(", with a copy of {}", source.location),
     };
-    let flags =
-        restored.state_flags.iter().cloned().chain([format!("--bump-revision={}", restored.bump)]);
+    let flags = restored.state_flags.iter().chain(&restored.users_flag).cloned();
+    let flags = flags.chain([format!("--bump-revision={}", restored.bump)]);
     let command = settings
         .command_for_others(&source.words(flags.chain(cluster.flags())), &settings.and_start());
     format!("{done}\nOn {}{copy}, {command}\n", others.join(" and "))

@@ -6,21 +6,23 @@
 use etcd_cli::{Failure, ParsedArgs};
 
 use super::earlier::Earlier;
+use super::later_data::LaterData;
 use super::new_cluster::NewCluster;
 use super::peers::{confirm_own_url, urls_of};
 use super::source::RestoreSource;
 use super::{leader, next_steps};
-use crate::compare;
 use crate::progress::print_error;
 use crate::report::Recovered;
 use crate::settings::Settings;
+use crate::{compare, plan};
 
 /// Restores a snapshot, a data directory or a backup in the place of the member's data.
 pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
     let (given, settings) = Settings::after_arguments(parsed, 1)?;
     let mut source = RestoreSource::new(parsed, &settings, given.first())?;
     let recovery = settings.begin_recovery(parsed)?;
-    let mut earlier = Earlier::read(&settings.paths);
+    let mut earlier =
+        Earlier::read(&plan::member_paths().unwrap_or_else(|| settings.paths.clone()));
     let stored = earlier.members(&settings);
     confirm_own_url(&settings, || urls_of(stored))?;
     let cluster = NewCluster::plan(parsed, &settings, &earlier)?;
@@ -31,7 +33,14 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
         )));
     }
     let peers = [earlier.peers.clone(), urls_of(stored), urls_of(cluster.members.iter())];
-    leader::ensure_none(&settings, &peers, &earlier, cluster.id())?;
+    let former_peer = leader::ensure_none(&settings, &peers, &earlier, cluster.id())?;
+    if let Some(url) = former_peer.filter(|_| !parsed.is_true("accept-second-cluster")) {
+        return Err(Failure::error(format!(
+            "a former peer still leads this member's earlier cluster at {url}, so nothing was changed\n\
+             To keep its writes, add this member to it: see deploy/manual/operate.md#add-a-member\n\
+             To discard them, stop it, and repeat this command. To run two clusters, give --accept-second-cluster"
+        )));
+    }
     if cluster.members.len() > 1 {
         source.share(&cluster)?;
     }
@@ -39,13 +48,13 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
     let url = Some(&settings.config.backup.backup_url);
     let url = url.filter(|url| !url.is_empty() && **url != source.location);
     let timelines = url.map(|url| compare::timelines(url)).unwrap_or_default();
-    let used = timelines.iter().map(|it| it.revision).chain(earlier.revision()).max();
-    let used = used.filter(|_| cluster.is_first_host && !parsed.is_set("bump-revision"));
-    let restored = source.restore(&cluster, &recovery.new_data_dir(), used)?;
+    let later = LaterData::new(parsed, &cluster, &earlier, &timelines)?;
+    let restored = source.restore(&cluster, &recovery.new_data_dir(), &later)?;
     if let Some(reason) = reused_revision(&restored, &earlier) {
         return Err(refuse_revision(&settings, &source, &cluster, &reason)?);
     }
     let kept = recovery.finish()?;
+    plan::write(&restored)?;
 
     let moved = earlier.copies.first_mut().filter(|(path, _)| *path == settings.paths.data_dir);
     if let Some(((path, _), now)) = moved.zip(kept.last()) {

@@ -6,6 +6,7 @@ use std::path::Path;
 use etcd_cli::{Dispatch, Failure, ParsedArgs, dispatch, shell_word};
 use etcd_migration::{DataPaths, SnapshotRestore};
 
+use super::later_data::LaterData;
 use super::new_cluster::NewCluster;
 use super::peers::own_urls;
 use crate::arguments::snapshot_source;
@@ -17,6 +18,8 @@ use crate::{backup, snapshot};
 
 /// The flags that choose a state of a backup.
 const TARGET: [&str; 4] = ["timeline", "to-index", "to-revision", "to-time"];
+/// The flags that accept a risk. Each printed command repeats them.
+const CONSENTS: [&str; 3] = ["accept-doubtful", "accept-second-cluster", "old-users"];
 
 pub(super) struct RestoreSource<'a> {
     parsed: &'a ParsedArgs,
@@ -43,8 +46,8 @@ impl<'a> RestoreSource<'a> {
         let is_archive =
             location.contains("://") || path.is_absolute() && is_archive_directory(path);
         if !is_archive {
-            if let Some(flag) = TARGET.iter().find(|it| **it != "to-revision" && parsed.is_set(it))
-            {
+            let mut flags = TARGET.iter().chain(&["users-index"]);
+            if let Some(flag) = flags.find(|it| **it != "to-revision" && parsed.is_set(it)) {
                 return Err(Failure::bad_arguments(format!(
                     "--{flag} is for a backup: a snapshot has one state"
                 )));
@@ -57,8 +60,16 @@ impl<'a> RestoreSource<'a> {
     /// The words of a command that restores this source with these flags.
     pub(super) fn words(&self, flags: impl IntoIterator<Item = String>) -> String {
         let is_default = self.location == self.settings.config.backup.backup_url;
-        let words = (!is_default).then(|| self.location.clone()).into_iter().chain(flags);
-        words.fold("member restore".to_owned(), |text, it| text + " " + &shell_word(it.as_bytes()))
+        let mut words =
+            Vec::from_iter((!is_default).then(|| self.location.clone()).into_iter().chain(flags));
+        for consent in self.consents(&CONSENTS) {
+            if !words.contains(&consent) {
+                words.push(consent);
+            }
+        }
+        words
+            .iter()
+            .fold("member restore".to_owned(), |text, it| text + " " + &shell_word(it.as_bytes()))
     }
 
     /// A refusal, with the command that makes this host the first one of a new restore.
@@ -102,12 +113,12 @@ impl<'a> RestoreSource<'a> {
         Ok(())
     }
 
-    /// Makes the member's data in `data_dir`, at a revision beyond `used`.
+    /// Makes the member's data in `data_dir`, unless that would open access which the later data keep closed.
     pub(super) fn restore(
         &self,
         cluster: &NewCluster,
         data_dir: &Path,
-        used: Option<i64>,
+        later: &LaterData<'_>,
     ) -> Result<Recovered, Failure> {
         let RestoreSource { parsed, location, .. } = self;
         let mut flags = vec![
@@ -118,14 +129,20 @@ impl<'a> RestoreSource<'a> {
         flags.extend(cluster.flags());
         if self.is_archive {
             let key_file = std::env::var("ETCD_BACKUP_KEY_FILE").unwrap_or_default();
-            flags.extend(self.given(&TARGET).chain(self.given(&["bump-revision"])));
+            flags.extend(self.given(&TARGET).chain(self.given(&["bump-revision", "users-index"])));
+            flags.extend(self.consents(&["accept-doubtful", "old-users"]));
             flags.push(format!("--backup-key-file={key_file}"));
-            return backup::restore_beyond(&restore_arguments("backup", location, flags)?, used);
+            let arguments = restore_arguments("backup", location, flags)?;
+            let restored = backup::restore_beyond(&arguments, later.used_revision)?;
+            return later.check_backup(&restored).map(|()| restored);
         }
         let bump = parsed.uint("bump-revision");
         flags.extend([format!("--bump-revision={bump}"), format!("--mark-compacted={}", bump > 0)]);
         let restored = self.with_snapshot(|path| {
-            snapshot::restore_beyond(&restore_arguments("snapshot", path, flags)?, used)
+            let arguments = restore_arguments("snapshot", path, flags)?;
+            snapshot::restore_with(&arguments, |snapshot, bump| {
+                later.adapt_snapshot(snapshot, bump)
+            })
         })?;
         let (found, wanted) = (restored.revision.unwrap_or_default(), parsed.int("to-revision"));
         if parsed.is_set("to-revision") && found != wanted {
@@ -157,6 +174,11 @@ impl<'a> RestoreSource<'a> {
 
     fn is_at(&self, path: &Path) -> bool {
         path.canonicalize().ok() == snapshot_source(&self.location).canonicalize().ok()
+    }
+
+    /// Those of these switches that the command has turned on.
+    fn consents(&self, flags: &[&str]) -> impl Iterator<Item = String> {
+        flags.iter().filter(|flag| self.parsed.is_true(flag)).map(|flag| format!("--{flag}"))
     }
 
     /// Those of these flags that the command has, with their values.

@@ -1,0 +1,88 @@
+//! The users and roles of a state, and whether it demands authentication.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use etcd_proto::authpb::User;
+use etcd_storage::{Batch, Table};
+use prost::Message as _;
+
+const TABLES: [Table; 3] = [Table::Auth, Table::AuthUsers, Table::AuthRoles];
+/// The rows of [`Table::Auth`].
+const ENABLED: &[u8] = b"authEnabled";
+const REVISION: &[u8] = b"authRevision";
+/// The user that authentication needs, and its role.
+const ROOT: &str = "root";
+
+/// How far a state restricts access.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct AuthState {
+    /// Whether authentication is on.
+    pub is_enabled: bool,
+    /// Each change of a user or a role raises it.
+    pub revision: u64,
+}
+
+impl AuthState {
+    /// `get` returns a row of [`Table::Auth`].
+    pub(crate) fn read(get: impl Fn(&[u8]) -> Option<Bytes>) -> AuthState {
+        let revision = get(REVISION).and_then(|row| row.first_chunk().copied());
+        AuthState {
+            is_enabled: get(ENABLED).is_some_and(|row| row[..] == [1]),
+            revision: revision.map_or(0, u64::from_be_bytes),
+        }
+    }
+
+    /// Whether this state may let in a client that `later` keeps out.
+    pub fn may_reopen(self, later: AuthState) -> bool {
+        later.is_enabled && (!self.is_enabled || self.revision < later.revision)
+    }
+}
+
+/// All rows of the tables of authentication. A member holds as much in memory.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct AuthTables {
+    /// In the order of [`TABLES`].
+    rows: [BTreeMap<Bytes, Bytes>; 3],
+}
+
+impl std::fmt::Debug for AuthTables {
+    /// Prints no password hash.
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_tuple("AuthTables").field(&self.state()).finish()
+    }
+}
+
+impl AuthTables {
+    /// Puts a row of the [`Table`] with this number, or deletes it with `None`. Ignores the other tables.
+    pub fn set(&mut self, table: u32, key: &[u8], value: Option<&[u8]>) {
+        let Some(at) = TABLES.iter().position(|it| *it as u32 == table) else { return };
+        match value.map(Bytes::copy_from_slice) {
+            Some(value) => self.rows[at].insert(Bytes::copy_from_slice(key), value),
+            None => self.rows[at].remove(key),
+        };
+    }
+
+    /// How far they restrict access.
+    pub fn state(&self) -> AuthState {
+        let [auth, ..] = &self.rows;
+        AuthState::read(|key| auth.get(key).cloned())
+    }
+
+    /// Turns authentication on, unless no user could manage it.
+    pub fn enable(&mut self) {
+        let [_, users, _] = &self.rows;
+        let root = users.get(ROOT.as_bytes()).and_then(|row| User::decode(&row[..]).ok());
+        if root.is_some_and(|user| user.roles.iter().any(|role| role == ROOT)) {
+            self.set(Table::Auth as u32, ENABLED, Some(&[1]));
+        }
+    }
+
+    /// Replaces the tables of a state.
+    pub fn save(&self, batch: &mut Batch) {
+        for (table, rows) in TABLES.into_iter().zip(&self.rows) {
+            batch.delete_range(table, &[]..&[]);
+            rows.iter().for_each(|(key, value)| batch.put(table, key, value));
+        }
+    }
+}
