@@ -131,7 +131,7 @@ revision=$(etcdctl get none --write-out json | jq .header.revision)
 digest() { ETCDCTL_ENDPOINTS=$1 etcdctl get / --prefix "${@:2}" --command-timeout 1m --write-out json | jq --exit-status .kvs | sha256sum; }
 wanted=$(digest https://10.0.0.1:2379 --rev $revision)
 for n in 2 3; do prints "$wanted" digest https://10.0.0.$n:2379 --rev $revision; done
-eventually etcdutl backup restore $URL --backup-key-file backup.key --to-revision $revision --data-dir restored
+eventually etcdutl backup restore $URL --backup-key-file backup.key --to-revision $revision --bump-revision 0 --data-dir restored
 etcd --data-dir restored &> restored.log &
 eventually prints "$wanted" digest http://127.0.0.1:2379
 documented guide/check-the-backup-1
