@@ -29,7 +29,8 @@ for n in 0 1 2; do [ -d "$(volume_of data-etcd-$n)/replaced-1/member" ]; done
 
 say "a restore is armed, as after a sync during its job"
 id=etcd-0.armed
-restore_job hourly.db | with_variable "DIRECTORY=restored-$id" | run_job etcd-restore
+# That chart's job did not look at the member's data, and so missed that their cluster serves.
+restore_job hourly.db | with_variable "DIRECTORY=restored-$id" RESTORE_MEMBER_DIR= | run_job etcd-restore
 released set_members "etcd-0=$(peer_url etcd-0)" "POD_RECOVERY=$id"
 kubectl delete pod etcd-0
 settled 3
