@@ -64,6 +64,8 @@
     - "foreign_peers::a_member_with_another_initial_cluster_is_rejected_on_both_sides"
     - "in_place::advice::a_comparison_leads_to_the_copy_"
     - "in_place::kills::"
+    - "in_place::promises::one_snapshot_is_restored_"
+    - "in_place::promises::the_archive_is_restored_"
     - "interrupted::rewrite::kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file"
     - "interrupted::transaction::"
     - "leader_loss::a_leader_without_followers_accepts_proposals_only_until_it_steps_down"
