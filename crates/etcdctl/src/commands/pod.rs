@@ -24,6 +24,7 @@ mod updating;
 mod leaving;
 mod check;
 mod comparison;
+mod snapshot_job;
 
 use std::future::pending;
 use std::os::unix::process::ExitStatusExt as _;
@@ -53,8 +54,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) const POD: Command = Command {
     name: "pod",
     synopsis: "pod [flags] -- <server> [arguments]",
-    // The procedures of chart 0.4 tell this image from earlier ones by the variable's name.
-    about: "Runs the server in a pod of the Helm chart, and follows POD_RECOVERY",
+    about: "Runs the server in a pod of the Helm chart",
     is_hidden: true,
     action: run!(pod),
     flags: &[
@@ -63,9 +63,17 @@ pub(super) const POD: Command = Command {
         Flag::new("replica-domain", Kind::Text, "", "the DNS domain of the read replicas' pods"),
         Flag::new("password-file", Kind::Text, "", "the user's password, read at each login"),
         Flag::new("check", Kind::Bool, "false", "run no server, but say what the pods wait for"),
+        Flag::new("snapshot", Kind::Text, "", "run no server, but save a snapshot to this file"),
         Flag::new("compare", Kind::Bool, "false", "run no server, but judge these pods' metrics"),
+        Flag::new("procedures", Kind::Uint, "1", "with --compare, the version of procedures.sh"),
         Flag::new("force", Kind::Text, "", "with --compare, the pod that is to be forced"),
         Flag::new("accept-loss", Kind::Bool, "false", "with --force, another copy may have more"),
+        Flag::new(
+            "call-off",
+            Kind::Text,
+            "",
+            "run no server, but make a volume skip this recovery",
+        ),
     ],
     ..Command::EMPTY
 };
@@ -83,6 +91,12 @@ enum End {
 async fn pod(args: &ParsedArgs) -> Result {
     if args.is_true("check") {
         return check::run(args).await;
+    }
+    if args.is_set("snapshot") {
+        return snapshot_job::run(args).await;
+    }
+    if args.is_set("call-off") {
+        return recovery::call_off(args);
     }
     if args.is_true("compare") {
         return comparison::run(args);

@@ -9,6 +9,9 @@ use etcd_cli::Failure;
 use crate::Result;
 use crate::log::log;
 
+/// With a number, the name of data that a recovery has replaced.
+const REPLACED: &str = "replaced-";
+
 pub(super) struct Volume {
     pub(super) data_dir: PathBuf,
 }
@@ -66,13 +69,28 @@ impl Volume {
 
     /// These data may have writes that no other copy has, so they get a name of their own.
     pub(super) fn set_aside(&self) -> Result {
-        let mut paths = (1..=u32::MAX).map(|number| self.beside(&format!("replaced-{number}")));
-        match paths.find(|path| !path.exists()) {
-            Some(path) if self.data_dir.exists() => {
-                self.move_data(&path, "a recovery replaces this member")
-            }
-            _ => Ok(()),
+        if !self.data_dir.exists() {
+            return Ok(());
         }
+        self.move_data(&self.next_replaced(), "a recovery replaces this member")
+    }
+
+    /// etcdutl keeps earlier data inside the data directory. This moves them to where the pod keeps all others.
+    pub(super) fn move_replaced_out(&self) -> Result {
+        for entry in fs::read_dir(&self.data_dir)? {
+            let entry = entry?;
+            if entry.file_name().to_string_lossy().starts_with(REPLACED) {
+                let kept = self.next_replaced();
+                fs::rename(entry.path(), &kept).map_err(|it| Failure::io("rename", &kept, &it))?;
+                log("info", "the earlier data have moved", &[("path", &kept.to_string_lossy())]);
+            }
+        }
+        self.sync()
+    }
+
+    fn next_replaced(&self) -> PathBuf {
+        let mut paths = (1..=u64::MAX).map(|number| self.beside(&format!("{REPLACED}{number}")));
+        paths.find(|path| !path.exists()).expect("no directory has that many entries")
     }
 
     fn move_data(&self, kept: &Path, reason: &str) -> Result {
@@ -90,11 +108,34 @@ impl Volume {
         step().and_then(|()| mark(&self.followed_mark(id), true)).and_then(|()| self.sync())
     }
 
+    /// Commits the volume to this recovery before anything changes. Returns `false` if it was called off.
+    pub(super) fn begin(&self, id: &str) -> Result<bool> {
+        let _lock = self.lock();
+        if !self.has_advanced(id)? {
+            self.once(id, || Ok(()))?;
+        }
+        self.has_followed(id)
+    }
+
+    /// Makes the volume skip this recovery. Returns `false` if it has begun it.
+    pub(super) fn call_off(&self, id: &str) -> Result<bool> {
+        let _lock = self.lock();
+        if self.has_followed(id)? {
+            return Ok(false);
+        }
+        self.mark_advanced(id).map(|()| true)
+    }
+
+    /// A pod and a job may decide about one recovery at once. Some file systems cannot lock a directory.
+    fn lock(&self) -> io::Result<fs::File> {
+        fs::File::open(self.beside(".")).and_then(|directory| directory.lock().map(|()| directory))
+    }
+
     pub(super) fn has_followed(&self, id: &str) -> Result<bool> {
         Ok(self.followed_mark(id).try_exists()?)
     }
 
-    /// Whether the member has run on these data since this recovery was ordered.
+    /// Whether the member has run on these data since this recovery was ordered, or it was called off.
     pub(super) fn has_advanced(&self, id: &str) -> Result<bool> {
         Ok(self.advanced_mark(id).try_exists()?)
     }
@@ -168,4 +209,21 @@ fn mark(path: &Path, is_set: bool) -> Result {
 
 fn unless_missing(removed: io::Result<()>) -> io::Result<()> {
     removed.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_recovery_is_either_begun_or_called_off() {
+        let directory = tempfile::tempdir().unwrap();
+        let volume = Volume { data_dir: directory.path().join("data") };
+        for _ in 0..2 {
+            assert_eq!(volume.begin("one").ok(), Some(true));
+            assert_eq!(volume.call_off("one").ok(), Some(false));
+            assert_eq!(volume.call_off("two").ok(), Some(true));
+            assert_eq!(volume.begin("two").ok(), Some(false));
+        }
+    }
 }

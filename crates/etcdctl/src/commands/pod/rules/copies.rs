@@ -31,15 +31,14 @@ impl Data {
     }
 }
 
-/// The pods that cannot keep their data beside new ones. A `forced` pod gets no new ones.
-pub(crate) fn without_room<'c>(copies: &'c [PodCopy], forced: Option<&str>) -> Vec<&'c str> {
+/// The pods that cannot keep their data beside new ones.
+pub(crate) fn without_room(copies: &[PodCopy]) -> Vec<&str> {
     let sizes = copies.iter().filter_map(|copy| Some(copy.data?.size_bytes));
     let needed = sizes.max().unwrap_or(0).saturating_mul(2);
     let is_full = |copy: &&PodCopy| {
         copy.data.and_then(|data| data.free_bytes).is_some_and(|free| free < needed)
     };
-    let names = copies.iter().filter(is_full).map(|copy| copy.name.as_str());
-    names.filter(|name| Some(*name) != forced).collect()
+    copies.iter().filter(is_full).map(|copy| copy.name.as_str()).collect()
 }
 
 /// Each reason why a cluster that is forced from this pod may lose writes.
@@ -47,8 +46,10 @@ pub(crate) fn losses(copies: &[PodCopy], forced: &str) -> Vec<String> {
     let more = format!("more writes than {forced}");
     let unknown =
         |name| format!("the data of {name} cannot be compared, so a copy may have {more}");
-    let Some(own) = copies.iter().find(|copy| copy.name == forced).and_then(|copy| copy.data)
-    else {
+    let own = copies.iter().find(|copy| copy.name == forced);
+    // A pod that waits for its own order shows no data, so any that others show count as more.
+    let is_held = own.is_some_and(|own| own.held_for.as_deref() == Some(forced));
+    let Some(own) = own.and_then(|own| own.data).or(is_held.then(Data::default)) else {
         return vec![unknown(forced)];
     };
     let mut losses = Vec::new();
@@ -125,7 +126,14 @@ mod tests {
     }
 
     #[test]
-    fn each_pod_but_a_forced_one_needs_room_for_twice_the_largest_data() {
+    fn an_interrupted_force_goes_on_while_all_pods_wait_for_it() {
+        let held = |name| PodCopy { held_for: Some("a".to_owned()), ..pod(name, None) };
+        assert_eq!(losses(&[held("a"), held("b")], "a"), [""; 0]);
+        assert_eq!(losses(&[held("a"), pod("b", Some(at(1, 1)))], "a").len(), 1);
+    }
+
+    #[test]
+    fn each_pod_needs_room_for_twice_the_largest_data() {
         let sized = |size_bytes, free_bytes| Some(Data { size_bytes, free_bytes, ..at(1, 1) });
         let copies = [
             pod("a", sized(10, Some(0))),
@@ -134,7 +142,6 @@ mod tests {
             pod("d", sized(0, None)),
             pod("e", None),
         ];
-        assert_eq!(without_room(&copies, None), ["a", "b"]);
-        assert_eq!(without_room(&copies, Some("a")), ["b"]);
+        assert_eq!(without_room(&copies), ["a", "b"]);
     }
 }
