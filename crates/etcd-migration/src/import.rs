@@ -1,7 +1,7 @@
 //! Imports an etcd data directory, keeping the identity of its member.
 
 pub(crate) mod v2_store;
-mod password;
+pub(crate) mod password;
 mod entry;
 pub(crate) mod cluster;
 pub(crate) mod state;

@@ -45,7 +45,9 @@ pub use tools::defrag::{DatabaseSize, Defragmentation};
 pub use tools::hash_kv::KeyHistory;
 pub use tools::provenance::Provenance;
 pub use tools::restore::{BumpedRevision, NewMember, PreparedRestore, SnapshotRestore};
-pub use tools::salvage::{DamageReport, salvage, try_salvage, verify};
+pub use tools::salvage::{
+    Authentication, DamageReport, salvage, salvage_with_authentication, try_salvage, verify,
+};
 pub use tools::snapshot_digest::SnapshotDigest;
 pub use tools::status::SnapshotStatus;
 pub use tools::storage_version::{VersionedStorage, storage_versions_between};

@@ -6,6 +6,7 @@ mod tables;
 use std::path::{Path, PathBuf};
 
 use self::tables::Tables;
+use crate::revisions::FileList;
 use crate::salvage_findings::Salvaged;
 use crate::state::directories::Generations;
 use crate::{Error, Table, log, revisions};
@@ -22,9 +23,15 @@ pub fn salvage(state: &Path, log: &Path, mut visit: impl FnMut(Salvaged<'_>)) ->
         if tables.as_ref().is_none_or(|tables| !tables.read(table, &mut visit)) {
             let reason = format!("rows of the table {} are lost", table.name());
             visit(Salvaged::Damage(Error::damaged(&directory, reason)));
+            visit(Salvaged::IncompleteTable(table));
         }
     }
-    revisions::salvage(&directory, tables.as_ref().map(|tables| &tables.db), &mut visit);
+    let list = match &tables {
+        Some(Tables { db, has_lost_file: false, .. }) => FileList::Current(db),
+        Some(Tables { db, .. }) => FileList::Partial(db),
+        None => FileList::Lost,
+    };
+    revisions::salvage(&directory, list, &mut visit);
     log::salvage(log, &mut visit);
     Ok(())
 }

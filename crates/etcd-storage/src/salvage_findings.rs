@@ -32,6 +32,11 @@ pub enum Salvaged<'r> {
         /// Its value.
         value: &'r [u8],
     },
+    /// Rows of this table are unreadable. Those that were read are current.
+    IncompleteTable(Table),
+    /// A whole file of the tables is lost, so any row but those of [`Table::Key`] may be missing or old. The end of the
+    /// last flush is then uncertain too: an [`UnflushedRow`](Salvaged::UnflushedRow) may belong to it. This comes before all rows.
+    LostTableFile,
     /// One bit of this file has flipped. It was corrected in what is read, so nothing is lost.
     Corrected(&'r Path),
     /// An entry of the raft log, by its index. Entries come after all rows, in order.

@@ -64,6 +64,13 @@ const SALVAGE: Command<Task> = Command {
     action: Action::Run(Task::Salvage),
     flags: &[
         Flag::new("to", Kind::Text, "", "Path to the new snapshot file").required(),
+        Flag::new(
+            "auth",
+            Kind::Text,
+            "",
+            "Authentication in the snapshot, on or off; needed if the damage hides which it was",
+        )
+        .candidates(Candidates::Values(&["on", "off"])),
         MANIFEST,
         UNIT,
         MEMBER_WAL_DIR,

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use etcd_cli::{Failure, ParsedArgs, shell_word};
-use etcd_migration::{DamageReport, DataPaths};
+use etcd_migration::{Authentication, DamageReport, DataPaths, salvage_with_authentication};
 
 use crate::arguments::{member_flag, path};
 use crate::past::Past;
@@ -22,7 +22,13 @@ pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
 /// Writes a snapshot, and lists what it lacks.
 pub(crate) fn salvage(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
     let target = parsed.text("to");
-    let report = etcd_migration::salvage(&paths(parsed), Path::new(&target))?;
+    let authentication = match &*parsed.text("auth") {
+        "" => Authentication::Unchanged,
+        "on" => Authentication::On,
+        "off" => Authentication::Off,
+        other => return Err(Failure::error(format!("--auth must be on or off, not {other:?}"))),
+    };
+    let report = salvage_with_authentication(&paths(parsed), Path::new(&target), authentication)?;
     let (lines, revision) = (lines(&report), report.revision);
     let words = [shell_word(target.as_bytes())].into_iter().chain(member_flag(parsed));
     let words = Vec::from_iter(words).join(" ");

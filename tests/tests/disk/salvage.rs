@@ -1,12 +1,14 @@
 //! `etcdutl verify` finds damage, and `etcdutl salvage` saves all else.
 
 use super::damaged_files::files;
-use super::marked_store::{KEYS, LARGE, VICTIM, fill, find, locate, overwrite, served};
+use super::marked_store::{KEYS, LARGE, SMALL, VICTIM, fill, find, locate, overwrite, served};
 use etcd_tests::client::Consistency::Linearizable;
-use etcd_tests::operator::{command, succeed};
+use etcd_tests::operator::{assert_fails, command, succeed};
 use etcd_tests::process::{built_program, server_is_ours};
 use etcd_tests::{Etcdctl, Fixture, Member, Signal, data_directory};
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::PathBuf;
 use std::process::Command;
 
 fn etcdutl(member: &Member, arguments: &[&str]) -> Result<String, String> {
@@ -34,7 +36,7 @@ fn restored_member(fixture: &Fixture) -> Member {
 #[track_caller]
 fn check(damage: impl Fn(&Member), finding: &str) -> (usize, bool) {
     let fixture = Fixture::new();
-    check_member(&fixture, restored_member(&fixture), damage, finding)
+    check_member(&fixture, restored_member(&fixture), damage, finding, &[])
 }
 
 #[track_caller]
@@ -43,6 +45,7 @@ fn check_member(
     mut member: Member,
     damage: impl Fn(&Member),
     finding: &str,
+    flags: &[&str],
 ) -> (usize, bool) {
     fill(&member.start_serving(), LARGE);
     member.stop(Signal::TERM);
@@ -52,7 +55,7 @@ fn check_member(
     assert_eq!(etcdutl(&member, &["verify"]).as_deref(), Ok("no damage found\n"));
     damage(&member);
     let (before, snapshot) = (files(&member.data_dir), fixture.home().join("snapshot"));
-    let salvage = ["salvage", "--to", snapshot.to_str().expect("text")];
+    let salvage = [&["salvage", "--to", snapshot.to_str().expect("text")], flags].concat();
     for text in [
         etcdutl(&member, &["verify"]).expect_err("damage"),
         etcdutl(&member, &salvage).expect("a snapshot"),
@@ -107,8 +110,60 @@ fn entries_after_a_damaged_one_that_was_applied_are_saved() {
 
 #[test]
 fn keys_are_saved_without_the_other_tables() {
+    let damage = |member: &Member| remove(member, ".sst");
     if server_is_ours() {
-        assert_eq!(check(|member| remove(member, ".sst"), "table authUsers").0, KEYS);
+        let fixture = Fixture::new();
+        let member = restored_member(&fixture);
+        let (keys, _) = check_member(&fixture, member, damage, "table authUsers", &["--auth=off"]);
+        assert_eq!(keys, KEYS);
+    }
+}
+
+fn table_files(member: &Member) -> Vec<PathBuf> {
+    let paths = files(&member.data_dir).into_keys().map(|path| member.data_dir.join(path));
+    paths.filter(|path| path.extension().is_some_and(|it| it == "sst")).collect()
+}
+
+#[test]
+fn the_loss_of_any_table_file_costs_no_key() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = restored_member(&fixture);
+    // The defragmentation, the stop and the start each write a table file. The last one lists no revision file.
+    let client = member.start_serving();
+    fill(&client, SMALL);
+    client.defragment().expect("one table file");
+    ["1", "2"].into_iter().for_each(|value| _ = client.put("k-flushed", value).expect("a put"));
+    member.stop(Signal::TERM);
+    let client = member.start_serving();
+    client.put("k-logged", "").expect("a put");
+    let keys = client.get_prefix("k").expect("a range");
+    member.kill();
+
+    let (source, tables) = (member.data_dir.clone(), table_files(&member));
+    assert!(tables.len() >= 3, "{tables:?}");
+    member.set_data_dir(fixture.home().join("restored"));
+    for (number, table) in tables.iter().enumerate() {
+        let snapshot = fixture.home().join(format!("{number}.db"));
+        let aside = fixture.home().join("aside");
+        fs::rename(table, &aside).expect("a file");
+        let salvage = |words| {
+            let mut command = command(words);
+            command.args([&snapshot, &source]);
+            command
+        };
+        assert_fails(&mut salvage("salvage --to"), "--auth=on or --auth=off");
+        let report = succeed(&mut salvage("salvage --auth=off --to"));
+        assert!(report.contains("deleted keys may return"), "{report}");
+        data_directory::restore(&member, &snapshot);
+        assert!(
+            member.start_serving().get_prefix("k").expect("a range") == keys,
+            "{table:?}: {report}"
+        );
+        member.kill();
+        fs::rename(aside, table).expect("a file");
     }
 }
 
@@ -120,12 +175,12 @@ fn a_log_with_all_entries_replaces_a_damaged_state() {
     };
     if server_is_ours() {
         let fixture = Fixture::new();
-        assert_eq!(check_member(&fixture, fixture.member(&[]), damage, ".sst"), (KEYS, true));
+        assert_eq!(check_member(&fixture, fixture.member(&[]), damage, ".sst", &[]), (KEYS, true));
     }
 }
 
 #[test]
-fn lost_tables_lock_nobody_out_and_make_no_key_eternal() {
+fn lost_tables_let_nobody_in_lock_nobody_out_and_make_no_key_eternal() {
     if !server_is_ours() {
         return;
     }
@@ -149,21 +204,88 @@ fn lost_tables_lock_nobody_out_and_make_no_key_eternal() {
     let (table, bytes) = tables.max_by_key(|(_, bytes)| bytes.len()).expect("a file");
     member.set_data_dir(fixture.home().join("restored"));
     let mut reports = String::new();
-    for tenth in [0, 4, 8] {
+    let mut refusals = 0;
+    for tenth in [0, 2, 4, 8] {
         fs::write(source.join(table), bytes).expect("a file");
         overwrite((source.join(table), (bytes.len() * tenth / 10 + 20) as u64), &[0; 20]);
         let snapshot = fixture.home().join(format!("{tenth}.db"));
-        let report = succeed(command("salvage --to").args([&snapshot, &source]));
+        let output = command("salvage --to").args([&snapshot, &source]).output().expect("it runs");
+        reports += &String::from_utf8_lossy(&output.stdout);
+        if !output.status.success() {
+            assert!(String::from_utf8_lossy(&output.stderr).contains("--auth=on"), "{output:?}");
+            refusals += 1;
+            reports += &succeed(command("salvage --auth=on --to").args([&snapshot, &source]));
+        }
         data_directory::restore(&member, &snapshot);
-        let is_open = member.start_serving().get("lock/1", Linearizable).is_ok();
-        assert_eq!(is_open, report.contains("AUTHENTICATION IS OFF"), "{report}");
+        assert!(member.start_serving().get("lock/1", Linearizable).is_err(), "{reports}");
+        let password = fs::read_to_string(snapshot.with_extension("db.password"));
+        let user = format!("--user=root:{}", password.as_deref().unwrap_or("secret").trim());
         let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
-        let leases = etcdctl.succeed(&["lease", "list", "--user=root:secret"]);
+        let leases = etcdctl.succeed(&["lease", "list", &user]);
         assert!(leases.starts_with(&format!("found {COUNT} leases")), "{leases}");
         member.kill();
-        reports += &report;
     }
-    assert!(reports.contains("granted again"), "{reports}");
+    assert!(refusals > 0 && reports.contains("granted again"), "{refusals}: {reports}");
+}
+
+#[test]
+fn a_lost_root_gets_a_private_password_and_a_denied_write_stays_denied() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = restored_member(&fixture);
+    let client = member.start_serving();
+    client.put("key", "kept").expect("a put");
+    client
+        .add_user("root", "secret")
+        .and_then(|()| client.grant_role("root", "root"))
+        .expect("root");
+    client.enable_auth().expect("authentication");
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
+    etcdctl.succeed(&["defrag", "--user=root:secret"]);
+    member.stop(Signal::TERM);
+    member.start_serving().put("key", "denied").expect_err("no user");
+    member.kill();
+    fs::remove_file(&table_files(&member)[0]).expect("the file with the users");
+
+    let snapshot = fixture.home().join("salvaged.db");
+    let report = succeed(command("salvage --auth=on --to").args([&snapshot, &member.data_dir]));
+    let file = fixture.home().join("salvaged.db.password");
+    let password = fs::read_to_string(&file).expect("a password");
+    assert!(
+        report.contains("salvaged.db.password") && !report.contains(password.trim()),
+        "{report}"
+    );
+    assert_eq!(fs::metadata(&file).expect("a file").permissions().mode() & 0o077, 0);
+    data_directory::restore(&member, &snapshot);
+    member.start_serving().get("key", Linearizable).expect_err("no user");
+    assert_eq!(
+        etcdctl.succeed(&["get", "key", &format!("--user=root:{}", password.trim())]),
+        "key\nkept\n"
+    );
+}
+
+#[test]
+fn a_lost_log_may_have_turned_authentication_on_only_if_root_exists() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = restored_member(&fixture);
+    let empty = fixture.home().join("empty-log");
+    fs::create_dir(&empty).expect("a directory");
+    let salvage = |member: &Member, name: &str| {
+        let mut command = command("salvage --to");
+        command.args([&fixture.home().join(name), &member.data_dir]).arg("--wal-dir").arg(&empty);
+        command
+    };
+    member.start_serving().put("key", "").expect("a put");
+    member.stop(Signal::TERM);
+    succeed(&mut salvage(&member, "without-root.db"));
+    member.start_serving().add_user("root", "secret").expect("a user");
+    member.stop(Signal::TERM);
+    assert_fails(&mut salvage(&member, "with-root.db"), "--auth=on or --auth=off");
 }
 
 #[test]

@@ -2,7 +2,8 @@
 
 mod data_files;
 mod table_rules;
-mod logged_leases;
+mod logged_requests;
+mod authentication;
 
 use std::mem;
 use std::path::Path;
@@ -12,12 +13,12 @@ use etcd_apply::Applier;
 use etcd_mvcc::{CompactorOptions, KeyRange, Mvcc, Previous, Replica};
 use etcd_proto::mvccpb::KeyValue;
 use etcd_raft::Applied;
-use etcd_storage::{
-    Batch, Log, LogOperation, LogOptions, Salvaged, Storage, StorageOptions, Table,
-};
+use etcd_storage::{Batch, Log, Salvaged, Storage, StorageOptions, Table};
 use prost::Message as _;
 
+pub use self::authentication::Authentication;
 use self::data_files::DataFiles;
+use self::logged_requests::write_log;
 use crate::export::snapshot_file::save_snapshot;
 use crate::{DataPaths, Error, Provenance};
 
@@ -26,9 +27,11 @@ const BATCH_BYTES: usize = 4 << 20;
 const PLACEHOLDER: Bytes = Bytes::from_static(b"\xff\0a value that salvage has lost\0\xff");
 /// The length of the row key of a put. That of a tombstone is longer.
 const PUT_KEY_LEN: usize = 17;
+/// More unflushed rows than this prove that a lost table file had listed them.
+const MAX_UNFLUSHED_BYTES: usize = 256 << 20;
 
-const AUTHENTICATION_OFF: &str = "AUTHENTICATION IS OFF in this snapshot. If it was on, anybody can read and write after a \
-    restore: keep clients away until you have added the lost users and run `etcdctl auth enable`";
+const AUTHENTICATION_LOST: &str = "the damage hides whether authentication was on, so nothing was saved: give \
+    --auth=on or --auth=off. It was on only if somebody has run `etcdctl auth enable`, which Kubernetes does not";
 
 /// What is wrong with the data of a member.
 #[derive(Debug, Default)]
@@ -40,6 +43,8 @@ pub struct DamageReport {
     pub lost_values: Vec<(Bytes, i64)>,
     /// The last revision that a salvage recovers, without its own deletion of lost keys. [`verify`] leaves it zero.
     pub revision: i64,
+    /// Whether authentication may have been on, although no readable row says so. [`verify`] leaves it false.
+    pub is_authentication_lost: bool,
     /// Where the data come from. [`verify`] leaves it empty.
     pub provenance: Provenance,
 }
@@ -111,19 +116,37 @@ fn read(paths: &DataPaths, mut visit: impl FnMut(Salvaged<'_>)) -> Result<(), Er
 }
 
 /// Writes a snapshot of a stopped member to the new file `target`, and changes none of its files.
-/// Keys whose current value is lost are deleted; the report lists only those. Each leased key gets a lease, each grant
-/// a role, and authentication is turned off if the user root is lost.
+/// Keys whose current value is lost are deleted; the report lists only those. Each leased key gets a lease, and each
+/// grant a role. If authentication is on and the user root is lost, root gets a new password, in the file `target.password`.
 ///
 /// # Errors
-/// As [`verify`]; or `target` exists, or its disk has no room for twice the data.
+/// As [`verify`]; or `target` exists, its disk has no room for twice the data, or
+/// [the state of authentication is lost](DamageReport::is_authentication_lost).
 pub fn salvage(paths: &DataPaths, target: &Path) -> Result<DamageReport, Error> {
+    salvage_with_authentication(paths, target, Authentication::Unchanged)
+}
+
+/// As [`salvage`], and sets whether the snapshot has authentication on.
+///
+/// # Errors
+/// As [`salvage`]. Only [`Authentication::Unchanged`] fails for a lost state of authentication.
+pub fn salvage_with_authentication(
+    paths: &DataPaths,
+    target: &Path,
+    wanted: Authentication,
+) -> Result<DamageReport, Error> {
     if target.exists() {
         return Err(Error::data(target, "it exists: name a new file"));
     }
     let parent = std::path::absolute(target).map_err(Error::io(target))?.with_file_name("");
     let scratch =
         tempfile::TempDir::with_prefix_in("salvage.", &parent).map_err(Error::io(&parent))?;
-    let (storage, report) = recover(paths, scratch.path())?;
+    let (storage, mut report) = recover(paths, scratch.path(), wanted)?;
+    if report.is_authentication_lost && wanted == Authentication::Unchanged {
+        return Err(Error::data(&paths.data_dir, AUTHENTICATION_LOST));
+    }
+    report.findings.extend(authentication::set(&storage, wanted)?);
+    report.findings.extend(authentication::give_root_a_password(&storage, target)?);
     let (_, views) = Applier::open(storage).map_err(Error::state(&paths.data_dir))?;
     save_snapshot(&views, scratch.path(), target)?;
     Ok(report)
@@ -136,29 +159,38 @@ pub fn salvage(paths: &DataPaths, target: &Path) -> Result<DamageReport, Error> 
 pub fn try_salvage(paths: &DataPaths) -> Result<DamageReport, Error> {
     let scratch = tempfile::TempDir::with_prefix("salvage.");
     let scratch = scratch.map_err(Error::io(&std::env::temp_dir()))?;
-    let (_, report) = recover(paths, scratch.path())?;
+    let (_, report) = recover(paths, scratch.path(), Authentication::Unchanged)?;
     Ok(report)
 }
 
 /// Builds a state of all that is readable in the directory `scratch`.
-fn recover(paths: &DataPaths, scratch: &Path) -> Result<(Storage, DamageReport), Error> {
+fn recover(
+    paths: &DataPaths,
+    scratch: &Path,
+    wanted: Authentication,
+) -> Result<(Storage, DamageReport), Error> {
     let mut storage = Storage::open(&scratch.join("state"), StorageOptions::default())?;
-    let mut found = Found::copy(paths, &storage)?;
-    let failed = |error: etcd_mvcc::Error| Error::data(&paths.data_dir, error.to_string());
+    let mut found = Found::copy(paths, &storage, scratch)?;
+    if found.has_lost_table_file && !found.log_repeats_unflushed_rows(&storage, scratch, wanted)? {
+        let mut batch = Batch::new();
+        found.move_unflushed_rows(&mut batch);
+        storage.commit(batch)?;
+    }
     if let Some(rebuilt) = found.rebuild(&storage, scratch)? {
         storage = rebuilt;
         found.report.revision = last_revision(&storage)?;
     } else {
-        // The entries need the leases and the users that they had.
-        found.report.findings.extend(table_rules::restore(&storage).map_err(failed)?);
-        let has_lost_entries = found.apply_entries(&storage, scratch)?;
+        let (findings, has_lost_entries) = found.apply_entries(&storage, scratch, wanted)?;
+        found.report.findings.extend(findings);
         found.add_unflushed_rows(&storage)?;
-        found.report.findings.extend(table_rules::restore(&storage).map_err(failed)?);
+        found.report.findings.extend(table_rules::restore(&storage).map_err(state_error)?);
         found.report.revision = last_revision(&storage)?;
-        delete_lost_keys(&storage, &mut found.report).map_err(failed)?;
-        if (found.has_lost_tables || has_lost_entries) && !table_rules::is_auth_enabled(&storage)? {
-            found.report.findings.push(AUTHENTICATION_OFF.to_owned());
-        }
+        delete_lost_keys(&storage, &mut found.report).map_err(state_error)?;
+        // `auth enable` needs the user root, so without one it is not among the lost entries.
+        let may_be_in_log = (has_lost_entries || found.is_log_cut)
+            && (found.has_logged_enable || authentication::has_root(&storage)?);
+        found.report.is_authentication_lost =
+            (found.may_lack_auth_row || may_be_in_log) && !authentication::is_on(&storage)?;
     }
     let mut report = found.report;
     report.provenance = Provenance::of_state(&storage, report.revision)?;
@@ -178,16 +210,24 @@ struct Found {
     entries: Vec<(u64, Bytes)>,
     unflushed_rows: Vec<(Vec<u8>, Vec<u8>)>,
     is_log_damaged: bool,
+    /// Whether the end of the log is lost.
+    is_log_cut: bool,
+    /// Whether an entry after the last flush turns authentication on, or tries to.
+    has_logged_enable: bool,
     is_state_damaged: bool,
     /// Whether rows of the tables beside the keys are lost.
     has_lost_tables: bool,
+    has_lost_table_file: bool,
+    /// Whether the row that says if authentication is on may be missing or old.
+    may_lack_auth_row: bool,
 }
 
 impl Found {
     /// Copies the rows of the last flush to `storage`.
-    fn copy(paths: &DataPaths, storage: &Storage) -> Result<Found, Error> {
+    fn copy(paths: &DataPaths, storage: &Storage, scratch: &Path) -> Result<Found, Error> {
         let (mut found, mut batch) = (Found::default(), Batch::new());
         let log = DataFiles::find(paths).log;
+        let mut unflushed_bytes = 0;
         read(paths, |salvaged| {
             match (found.report.note(&salvaged), salvaged) {
                 (_, Salvaged::Row { table, key, value }) => batch.put(table, key, value),
@@ -195,23 +235,31 @@ impl Found {
                     batch.put(Table::Key, key, &kv.encode_to_vec())
                 }
                 (_, Salvaged::UnflushedRow { key, value }) => {
-                    found.unflushed_rows.push((key.to_vec(), value.to_vec()))
+                    found.unflushed_rows.push((key.to_vec(), value.to_vec()));
+                    unflushed_bytes += key.len() + value.len();
+                    if found.has_lost_table_file && unflushed_bytes > MAX_UNFLUSHED_BYTES {
+                        found.move_unflushed_rows(&mut batch);
+                    }
                 }
                 (_, Salvaged::Entry(index, record)) => {
                     found.entries.push((index, Bytes::copy_from_slice(record)))
                 }
                 (_, Salvaged::Damage(error)) => {
-                    let (is_in_log, has_table) = match &error {
-                        etcd_storage::Error::Damaged { path, reason } => {
-                            let is_in_log = log.iter().any(|log| Path::new(path).starts_with(log));
-                            (is_in_log, reason.contains(" table "))
+                    let in_log = match (&error, &log) {
+                        (etcd_storage::Error::Damaged { path, .. }, Some(log)) => {
+                            Path::new(path).strip_prefix(log).ok()
                         }
-                        _ => (false, false),
+                        _ => None,
                     };
-                    found.is_log_damaged |= is_in_log;
-                    found.is_state_damaged |= !is_in_log;
-                    found.has_lost_tables |= has_table;
+                    found.is_log_damaged |= in_log.is_some();
+                    found.is_log_cut |= in_log == Some(Path::new(""));
+                    found.is_state_damaged |= in_log.is_none();
                 }
+                (_, Salvaged::IncompleteTable(table)) => {
+                    found.has_lost_tables = true;
+                    found.may_lack_auth_row |= table == Table::Auth;
+                }
+                (_, Salvaged::LostTableFile) => found.has_lost_table_file = true,
                 _ => {}
             }
             if batch.byte_size() >= BATCH_BYTES {
@@ -220,12 +268,48 @@ impl Found {
             }
         })?;
         storage.commit(batch)?;
-        if Applied::load(storage).is_err() {
-            let mut batch = Batch::new();
-            batch.delete_range(Table::Raft, &[]..&[]);
-            storage.commit(batch)?;
-        }
+        mend_position(storage)?;
+        found.has_lost_tables |= found.has_lost_table_file;
+        found.may_lack_auth_row &= !authentication::has_row(storage)?;
+        found.may_lack_auth_row |= found.has_lost_table_file;
+        let first_index = Applied::load(storage)?.position.index;
+        let later = found.entries.iter().filter(|(index, _)| *index >= first_index);
+        let later = later.map(|(_, record)| record.clone()).collect();
+        found.has_logged_enable = (found.is_log_damaged || found.has_lost_tables)
+            && logged_requests::has_auth_enable(later, scratch)?;
         Ok(found)
+    }
+
+    /// Whether the entries after the applied position make the unflushed rows again. If not, a lost table file had
+    /// listed some of these rows, and the position belongs after them.
+    fn log_repeats_unflushed_rows(
+        &self,
+        storage: &Storage,
+        scratch: &Path,
+        wanted: Authentication,
+    ) -> Result<bool, Error> {
+        if self.unflushed_rows.is_empty() {
+            return Ok(true);
+        }
+        let scratch = tempfile::tempdir_in(scratch).map_err(Error::io(scratch))?;
+        let trial = Storage::open(&scratch.path().join("state"), StorageOptions::default())?;
+        let checkpoint = trial.scratch_directory("checkpoint");
+        storage.checkpoint(&checkpoint)?;
+        trial.install(&checkpoint)?;
+        self.apply_entries(&trial, scratch.path(), wanted)?;
+        for (key, value) in &self.unflushed_rows {
+            if trial.get(Table::Key, key)?.as_deref() != Some(value) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Makes them rows of the last flush.
+    fn move_unflushed_rows(&mut self, batch: &mut Batch) {
+        for (key, value) in self.unflushed_rows.drain(..) {
+            batch.put(Table::Key, &key, &value);
+        }
     }
 
     /// The entries from `first_index` on, up to the first gap.
@@ -254,13 +338,24 @@ impl Found {
     }
 
     /// Applies the entries that follow the state without a gap. Those after a gap may depend on the lost ones. Returns
-    /// whether there are such.
-    fn apply_entries(&mut self, storage: &Storage, scratch: &Path) -> Result<bool, Error> {
+    /// its findings, and whether there are such entries.
+    fn apply_entries(
+        &self,
+        storage: &Storage,
+        scratch: &Path,
+        wanted: Authentication,
+    ) -> Result<(Vec<String>, bool), Error> {
+        // The log also has the writes that were denied, which must be denied again.
+        if wanted == Authentication::On && self.may_lack_auth_row && !self.has_logged_enable {
+            authentication::set(storage, wanted)?;
+        }
+        authentication::restore_root(storage)?;
+        // The entries need the leases and the users that they had.
+        let mut findings = table_rules::restore(storage).map_err(state_error)?;
         let first_index = Applied::load(storage)?.position.index;
         let is_position_lost = first_index == 0 && storage.last(Table::Key)?.is_some();
         let records = if is_position_lost { Vec::new() } else { self.entries_from(first_index) };
         let later = self.entries.iter().filter(|(index, _)| *index >= first_index).count();
-        let findings = &mut self.report.findings;
         if let left @ 1.. = later - records.len() {
             findings.push(format!(
                 "{left} entries of the log cannot be applied: the last writes may be lost"
@@ -274,11 +369,11 @@ impl Found {
         if self.has_lost_tables {
             findings.extend(table_rules::grant_again(
                 storage,
-                logged_leases::used_before_grant(&log)?,
+                logged_requests::leases_used_before_grant(&log)?,
             )?);
         }
         // Lost values are still there as placeholders, so each entry gets the revision that it had.
-        replay(storage, &log).map(|()| has_lost_entries)
+        replay(storage, &log).map(|()| (findings, has_lost_entries))
     }
 
     /// Adds the revisions that follow the state without a gap. The last one may be incomplete, and is left out.
@@ -309,10 +404,18 @@ impl Found {
     }
 }
 
-fn write_log(first_index: u64, records: Vec<Bytes>, directory: &Path) -> Result<Log, Error> {
-    let log = Log::open(directory, &LogOptions { sync: false })?;
-    log.write(vec![LogOperation::Append { first_index, records }])?;
-    Ok(log)
+/// Makes the applied position readable. It needs a membership, which is written seldom, and so may be lost without it.
+fn mend_position(storage: &Storage) -> Result<(), Error> {
+    let mut without_members = Batch::new();
+    without_members.put(Table::Raft, b"membership", &[]);
+    let mut without_position = Batch::new();
+    without_position.delete_range(Table::Raft, &[]..&[]);
+    for batch in [without_members, without_position] {
+        if Applied::load(storage).is_err() {
+            storage.commit(batch)?;
+        }
+    }
+    Ok(())
 }
 
 fn replay(storage: &Storage, log: &Log) -> Result<(), Error> {
@@ -329,9 +432,11 @@ fn revision_of(key: &[u8]) -> Option<(i64, i64)> {
 }
 
 fn last_revision(storage: &Storage) -> Result<i64, Error> {
-    let replica = Replica::load(storage)
-        .map_err(|error| Error::data(Path::new("the salvaged state"), error.to_string()));
-    Ok(replica?.last.main)
+    Ok(Replica::load(storage).map_err(state_error)?.last.main)
+}
+
+fn state_error(error: etcd_mvcc::Error) -> Error {
+    Error::data(Path::new("the salvaged state"), error.to_string())
 }
 
 /// Also compacts, so that no read of the history finds a placeholder.

@@ -46,6 +46,6 @@ pub(crate) use index_file::IndexPart;
 pub(crate) use indexed_file::IndexedFile;
 pub(crate) use reclaim::{ReclaimPolicy, rewrite_bytes};
 pub(crate) use row_key::RowKey;
-pub(crate) use salvage::salvage;
+pub(crate) use salvage::{FileList, salvage};
 pub(crate) use store::{Deletions, Revisions};
 pub use summary::{RowSummary, Summarizer};

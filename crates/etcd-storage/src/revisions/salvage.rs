@@ -18,28 +18,44 @@ use crate::salvage_findings::Salvaged;
 use crate::tables::column_families::Family;
 use crate::{Error, Table};
 
+/// What is left of the database with the [`Manifest`].
+#[derive(Clone, Copy)]
+pub(crate) enum FileList<'d> {
+    Current(&'d DB),
+    /// Any entry may be missing or old.
+    Partial(&'d DB),
+    Lost,
+}
+
 /// Passes all live rows to `visit` in key order, and the damage between them.
-pub(crate) fn salvage(directory: &Path, db: Option<&DB>, visit: &mut dyn FnMut(Salvaged<'_>)) {
-    let manifest = db.and_then(|db| Manifest::read(db, Family::Others.handle(db)).ok());
-    let entries: Vec<_> = match manifest {
-        Some(manifest) => manifest.files.into_iter().map(|it| (it.number, Some(it))).collect(),
-        None => {
-            let reason = "its list of files is unreadable, so deleted keys may reappear";
-            visit(Salvaged::Damage(Error::damaged(directory, reason)));
-            let files = file_names::list(directory).filter(|file| file.1 == FileKind::Rows);
-            files.map(|(_, _, number)| (number, None)).collect()
+pub(crate) fn salvage(directory: &Path, list: FileList<'_>, visit: &mut dyn FnMut(Salvaged<'_>)) {
+    let manifest = match list {
+        FileList::Current(db) | FileList::Partial(db) => {
+            Manifest::read(db, Family::Others.handle(db)).ok()
         }
+        FileList::Lost => None,
     };
-    let flushed_bytes: HashMap<_, _> =
-        entries.iter().map(|(number, it)| (*number, it.as_ref().map(|it| it.bytes))).collect();
-    let mut parts = Vec::new();
-    for (number, entry) in entries {
-        match open(directory, number, entry, visit) {
-            Ok(opened) => parts.extend(opened),
-            Err(error) => visit(Salvaged::Damage(error)),
-        }
-    }
-    parts.sort_by_key(|part| part.blocks.first().map(|block| block.first_key));
+    let has_manifest = manifest.is_some();
+    let entries = manifest.unwrap_or_default().files;
+    let flushed_bytes = HashMap::from_iter(entries.iter().map(|it| (it.number, it.bytes)));
+    let mut parts = open_all(directory, entries.into_iter().map(|it| (it.number, Some(it))), visit);
+    let unflushed = if has_manifest && matches!(list, FileList::Current(_)) {
+        // Damage there may be a write that a crash has interrupted.
+        open_all(directory, files_longer_than(directory, &flushed_bytes), &mut |_| ())
+    } else {
+        let reason =
+            "its list of revision files is incomplete, so all are read: deleted keys may return";
+        visit(Salvaged::Damage(Error::damaged(directory, reason)));
+        let mut all = open_all(directory, files_longer_than(directory, &HashMap::new()), visit);
+        // What lies before a listed part was flushed too.
+        let last_listed = parts.last().and_then(first_key);
+        let later =
+            all.split_off(all.partition_point(|it| !has_manifest || first_key(it) < last_listed));
+        // The sort is stable, so the entry of a file still says which of its rows are deleted.
+        parts.append(&mut all);
+        parts.sort_by_key(first_key);
+        later
+    };
     let (mut reader, mut last) = (BlockReader::default(), None);
     for part in &parts {
         part.file.damage.lock().is_only_copy = true;
@@ -51,32 +67,55 @@ pub(crate) fn salvage(directory: &Path, db: Option<&DB>, visit: &mut dyn FnMut(S
             }
         }
     }
-    visit_unflushed(directory, &flushed_bytes, last, visit);
+    visit_unflushed(&unflushed, last, visit);
 }
 
-/// Passes the rows after `last` to `visit`: those at the end of a listed file, and in files that are not listed. Damage
-/// there may be a write that a crash has interrupted.
-fn visit_unflushed(
+/// The revision files that are longer than `flushed_bytes` says, or not in it.
+fn files_longer_than(
     directory: &Path,
-    flushed_bytes: &HashMap<u64, Option<u32>>,
+    flushed_bytes: &HashMap<u64, u32>,
+) -> impl Iterator<Item = (u64, Option<FileEntry>)> {
+    file_names::list(directory).filter_map(|(path, kind, number)| {
+        let len = path.metadata().map_or(0, |metadata| metadata.len());
+        let is_longer = flushed_bytes.get(&number).is_none_or(|it| len > u64::from(*it));
+        (kind == FileKind::Rows && is_longer).then_some((number, None))
+    })
+}
+
+/// Returns the readable parts of files, in key order.
+fn open_all(
+    directory: &Path,
+    files: impl Iterator<Item = (u64, Option<FileEntry>)>,
+    visit: &mut dyn FnMut(Salvaged<'_>),
+) -> Vec<IndexedFile> {
+    let mut parts = Vec::new();
+    for (number, entry) in files {
+        match open(directory, number, entry, visit) {
+            Ok(opened) => parts.extend(opened),
+            Err(error) => visit(Salvaged::Damage(error)),
+        }
+    }
+    parts.sort_by_key(first_key);
+    parts
+}
+
+fn first_key(part: &IndexedFile) -> Option<RowKey> {
+    part.blocks.first().map(|block| block.first_key)
+}
+
+/// Passes the rows after `last` to `visit`.
+fn visit_unflushed(
+    parts: &[IndexedFile],
     mut last: Option<RowKey>,
     visit: &mut dyn FnMut(Salvaged<'_>),
 ) {
-    let mut parts = Vec::new();
-    for (path, _, number) in file_names::list(directory).filter(|it| it.1 == FileKind::Rows) {
-        let len = path.metadata().map_or(0, |metadata| metadata.len());
-        if flushed_bytes.get(&number).is_none_or(|it| it.is_some_and(|it| len > it.into())) {
-            parts.extend(open(directory, number, None, &mut |_| ()).unwrap_or_default());
-        }
-    }
-    parts.sort_by_key(|part| part.blocks.first().map(|block| block.first_key));
     let mut unflushed = |found: Salvaged<'_>| {
         if let Salvaged::Row { key, value, .. } = found {
             visit(Salvaged::UnflushedRow { key, value });
         }
     };
     let mut reader = BlockReader::default();
-    for part in &parts {
+    for part in parts {
         for block in 0..part.blocks.len() {
             let _ = visit_block(part, block, &mut reader, &mut last, &mut unflushed);
         }
@@ -94,11 +133,14 @@ fn visit_block(
     damage.inspect(|damage| visit(Salvaged::Damage(damage.error.clone())));
     let lost = damage.and_then(|damage| damage.lost.as_deref()).unwrap_or_default();
     for (number, row) in file.row_numbers(block).zip(Rows::new(rows)) {
-        // Without a manifest, a file and its rewritten copy may both be there.
-        if file.deleted.contains(number) || RowKey::new(row.key) <= *last {
+        // Parts may overlap, as a file and its rewritten copy do.
+        if RowKey::new(row.key) <= *last {
             continue;
         }
         *last = RowKey::new(row.key);
+        if file.deleted.contains(number) {
+            continue;
+        }
         visit(match lost.iter().find(|lost| lost.number == number) {
             Some(lost) => Salvaged::LostRow { key: row.key, summary: &lost.summary },
             None => Salvaged::Row { table: Table::Key, key: row.key, value: row.value },
@@ -116,7 +158,16 @@ fn open(
 ) -> Result<Vec<IndexedFile>, Error> {
     let whole = IndexedFile::empty(RowFile::open_damaged(directory, number)?.into());
     let Some(FileEntry { bytes, rows, deleted, .. }) = entry else {
-        return valid_runs(&whole, u32::MAX);
+        let runs = valid_runs(&whole, u32::MAX)?;
+        let len = whole.file.path.metadata().map_or(0, |metadata| metadata.len());
+        let is_whole = match &runs[..] {
+            [run] => run.blocks[0].offset == 0 && len <= u64::from(run.bytes),
+            _ => len == 0,
+        };
+        if !is_whole {
+            visit(Salvaged::Damage(Error::damaged(&whole.file.path, "some of its rows are lost")));
+        }
+        return Ok(runs);
     };
     let whole = IndexedFile { bytes, rows, deleted: deleted.clone().into(), ..whole };
     let (blocks, coverage) = IndexFile { file: &whole.file, bytes, rows }.read_blocks();
@@ -143,7 +194,7 @@ fn open(
             let shift = |it: &BlockHandle| BlockHandle { first_row: it.first_row + lost, ..*it };
             (run.blocks, run.rows) = (Vec::from_iter(run.blocks.iter().map(shift)).into(), rows);
         } else if std::mem::take(&mut run.deleted).rows() > 0 {
-            report("deleted keys between two damaged blocks may reappear".to_owned());
+            report("deleted keys between two damaged blocks may return".to_owned());
         }
     }
     Ok(runs)

@@ -17,6 +17,8 @@ const MAX_CORRECTIONS: usize = 16;
 /// The database, or a mended copy of it.
 pub(super) struct Tables {
     pub(super) db: DB,
+    /// Whether it lacks an SST file, or may.
+    pub(super) has_lost_file: bool,
     /// Dropped last, when the files are closed.
     _copy: Option<TempDir>,
 }
@@ -25,7 +27,7 @@ impl Tables {
     /// `None` if nothing can be read.
     pub(super) fn open(directory: &Path, visit: &mut dyn FnMut(Salvaged<'_>)) -> Option<Tables> {
         let mut error = match open_verified(directory) {
-            Ok(db) => return Some(Tables { db, _copy: None }),
+            Ok(db) => return Some(Tables { db, has_lost_file: false, _copy: None }),
             Err(error) => error,
         };
         let copy = link(directory).map_err(|error| Error::from_io(directory, &error));
@@ -34,7 +36,7 @@ impl Tables {
             let Some(name) = sst_block::correct(copy.path(), &error.to_string()) else { break };
             visit(Salvaged::Corrected(&directory.join(name)));
             match open_verified(copy.path()) {
-                Ok(db) => return Some(Tables { db, _copy: Some(copy) }),
+                Ok(db) => return Some(Tables { db, has_lost_file: false, _copy: Some(copy) }),
                 Err(next) => error = next,
             }
         }
@@ -43,15 +45,27 @@ impl Tables {
             return None;
         };
         let reason = reason.replace(&*copy.path().to_string_lossy(), &directory.to_string_lossy());
+        let is_sst_named = reason.contains(".sst");
         visit(Salvaged::Damage(Error::damaged(directory, reason)));
-        let db = column_families::open_to_read(copy.path()).ok().or_else(|| {
-            let db = column_families::repair(copy.path()).ok()?;
-            let reason = "its tables were read from the files that are intact: rows of any table \
-                          may be missing or old";
-            visit(Salvaged::Damage(Error::damaged(directory, reason)));
-            Some(db)
-        })?;
-        Some(Tables { db, _copy: Some(copy) })
+        if let Ok(db) = column_families::open_to_read(copy.path()) {
+            return Some(Tables { db, has_lost_file: false, _copy: Some(copy) });
+        }
+        let db = column_families::repair(copy.path()).ok()?;
+        // A repair moves the files that it cannot read there. Where the list has vanished, other files may have too.
+        let has_lost_file = is_sst_named
+            || column_families::has_sst_files(&copy.path().join("lost"))
+            || !has_list(directory);
+        let reason = match has_lost_file {
+            true => {
+                "a file of its tables is lost: leases, users, roles and permissions may be missing or old"
+            }
+            false => "its tables were read without the damaged list of their files",
+        };
+        visit(Salvaged::Damage(Error::damaged(directory, reason)));
+        if has_lost_file {
+            visit(Salvaged::LostTableFile);
+        }
+        Some(Tables { db, has_lost_file, _copy: Some(copy) })
     }
 
     /// Passes the rows before the first damaged block and after the last to `visit`. Returns
@@ -89,6 +103,14 @@ fn open_verified(directory: &Path) -> Result<DB, Error> {
     let db = column_families::open_to_read(directory)?;
     column_families::verify(&db).map_err(|error| Error::from_rocksdb(directory, &error))?;
     Ok(db)
+}
+
+/// Whether the files that list the SST files exist.
+fn has_list(directory: &Path) -> bool {
+    let mut names =
+        fs::read_dir(directory).into_iter().flatten().flatten().map(|it| it.file_name());
+    directory.join("CURRENT").exists()
+        && names.any(|it| it.to_string_lossy().starts_with("MANIFEST-"))
 }
 
 /// A directory with links to the SST files, which RocksDB never writes to, and copies of those that list them.

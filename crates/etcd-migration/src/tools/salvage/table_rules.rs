@@ -12,12 +12,10 @@ use prost::Message;
 /// The TTL with which a lost lease is granted again. A client that still holds the lease has this
 /// long to renew it.
 const TTL_SECONDS: i64 = 600;
-const AUTH_ENABLED: &[u8] = b"authEnabled";
 /// The user that authentication needs, and its role, which needs no row.
-const ROOT: &str = "root";
+pub(super) const ROOT: &str = "root";
 
-/// Gives each leased key a lease and each grant a role, and turns authentication off if nobody could manage it. Returns
-/// a sentence for each kind of change.
+/// Gives each leased key a lease and each grant a role. Returns a sentence for each kind of change.
 pub(super) fn restore(storage: &Storage) -> Result<Vec<String>, etcd_mvcc::Error> {
     let leased = Mvcc::open(storage.clone())?.0.leased_keys()?.into_iter().map(|(_, id)| id);
     let (mut batch, mut done) =
@@ -34,12 +32,6 @@ pub(super) fn restore(storage: &Storage) -> Result<Vec<String>, etcd_mvcc::Error
         done.push(format!(
             "these roles were lost, and are added again without permissions: {lost:?}"
         ));
-    }
-    let has_root =
-        users.get(ROOT.as_bytes()).is_some_and(|it| it.roles.iter().any(|it| it == ROOT));
-    if is_auth_enabled(storage)? && !has_root {
-        batch.put(Table::Auth, AUTH_ENABLED, &[0]);
-        done.push("the user root is lost, so authentication is turned off".to_owned());
     }
     storage.commit(batch)?;
     Ok(done)
@@ -61,10 +53,6 @@ pub(super) fn grant_again(
         "{} leases of keys were lost, and are granted again for {TTL_SECONDS} s: their keys expire unless their clients renew them",
         ids.len()
     )))
-}
-
-pub(super) fn is_auth_enabled(storage: &Storage) -> Result<bool, etcd_storage::Error> {
-    Ok(storage.get(Table::Auth, AUTH_ENABLED)?.is_some_and(|row| row[..] == [1]))
 }
 
 fn rows<M: Message + Default>(
