@@ -204,6 +204,7 @@ impl Applier {
                 }
             }
             self.checksum.add(entry, outcome::of_changes(&batch, start));
+            self.journal.set_checksum_digest(|| self.checksum.digest());
             let (Position { term, index }, revision) = (entry.position, self.writer.revision());
             let (tag, time_micros) = (self.proposal_id, self.time_micros);
             self.journal.end_entry(&mut batch, Point { index, term, tag, revision, time_micros });

@@ -71,6 +71,13 @@ impl Journal {
         Ok(last_entry(&self.storage)?.point.unwrap_or_default())
     }
 
+    /// The digest of the running checksum after an entry; zero if the journal lacks it.
+    pub fn checksum_digest(&self, index: u64) -> Result<u64, Error> {
+        let next = self.storage.with_view(|view| find_entry(view, index, |it| Ok(Some(it))))?;
+        let entry = next.filter(|it| it.point.is_some_and(|point| point.index == index));
+        Ok(entry.map_or(0, |it| it.checksum_digest))
+    }
+
     /// Lets the compacted revisions up to this one leave the disk.
     pub fn release(&self, revision: i64) {
         let _files = self.pins.lock().release(revision);

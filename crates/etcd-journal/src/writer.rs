@@ -91,6 +91,13 @@ impl JournalWriter {
         }
     }
 
+    /// Notes the digest of the running checksum after the entry that ends next.
+    pub fn set_checksum_digest(&mut self, digest: impl FnOnce() -> u64) {
+        if self.is_enabled {
+            self.entry.checksum_digest = digest();
+        }
+    }
+
     /// Ends an entry of the log, with commands or without.
     pub fn end_entry(&mut self, batch: &mut Batch, point: Point) {
         self.bounds.last_index = point.index;

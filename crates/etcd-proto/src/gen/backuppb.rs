@@ -109,6 +109,9 @@ pub struct JournalEntry {
     pub offset: u64,
     #[prost(message, repeated, tag = "3")]
     pub commands: ::prost::alloc::vec::Vec<JournalCommand>,
+    /// The digest of the member's running checksum after the entry; zero if unknown.
+    #[prost(fixed64, tag = "4")]
+    pub checksum_digest: u64,
 }
 /// What one command has changed.
 #[derive(Clone, PartialEq, ::prost::Message)]

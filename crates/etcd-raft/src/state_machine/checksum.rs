@@ -236,6 +236,22 @@ impl RunningChecksum {
         batch.put(Table::Raft, CHECKSUM, &row[..length]);
     }
 
+    /// A short form of the checksum, to be stored for [`RunningChecksum::digests_differ`]. Zero if it does not cover the
+    /// state. The upper half tells which digests can be compared.
+    pub fn digest(&self) -> u64 {
+        let Checksum { covers, start, sum, .. } = self.latest();
+        if covers != Covers::State {
+            return 0;
+        }
+        u64::from(crc32c_append(covers as u32, &start.to_be_bytes()) | 1) << 32
+            | u64::from(sum as u32)
+    }
+
+    /// Whether the digests of two members after the same entry prove that they had different states.
+    pub fn digests_differ(one: u64, other: u64) -> bool {
+        one != other && one >> 32 == other >> 32
+    }
+
     pub(crate) fn latest(&self) -> Checksum {
         self.0.lock().latest
     }
@@ -338,6 +354,19 @@ mod tests {
         assert_eq!(early, late);
         assert!(odd.differs_from(early) && odd.differs_from(early.at_start()));
         assert!(!late.differs_from(early.at_start()));
+    }
+
+    #[test]
+    fn only_digests_with_the_same_start_can_differ() {
+        let digest = |start, outcome| {
+            let checksum = starting_at(start);
+            checksum.cover_state(|| Ok::<_, Error>(1)).expect("a hash");
+            add(&checksum, start + 1..=8, outcome);
+            checksum.digest()
+        };
+        let others = [digest(2, 7), digest(2, 8), digest(3, 8), starting_at(8).digest()];
+        let differ = others.map(|other| RunningChecksum::digests_differ(digest(2, 7), other));
+        assert_eq!(differ, [false, true, false, false]);
     }
 
     #[test]
