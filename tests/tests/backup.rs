@@ -8,6 +8,8 @@ mod maintenance;
 mod clocks;
 mod bucket;
 mod careful_buckets;
+mod late_uploads;
+mod foreign_source;
 mod access;
 mod plain_etcd;
 mod targets;

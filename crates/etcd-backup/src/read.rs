@@ -11,5 +11,6 @@ pub(crate) mod replay;
 mod scan;
 pub(crate) mod history;
 pub(crate) mod range;
+pub(crate) mod contradiction;
 #[cfg(test)]
 mod tests;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use etcd_journal::{Journal, Relation};
 use etcd_proto::backuppb::Point;
-use etcd_raft::{Agreement, Raft};
+use etcd_raft::{Agreement, Raft, RunningChecksum};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::catalog::{Catalog, is_changes};
 use crate::format::name::Sequence;
 use crate::format::object::Object;
+use crate::read::contradiction::is_contradicted;
 use crate::{Archive, Error, TimelineId, now_micros};
 
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(5);
@@ -152,6 +153,14 @@ pub(crate) struct Found {
     pub(crate) last: Option<Object>,
     /// Whether that is the last upload, and the journal has all entries after it.
     pub(crate) is_continuable: bool,
+    /// If it ends before the journal begins, the timeline to begin should it be that of another cluster.
+    pub(crate) next_fork: Option<TimelineId>,
+}
+
+impl Found {
+    fn empty(id: TimelineId) -> Found {
+        Found { catalog: Catalog::new(id), last: None, is_continuable: false, next_fork: None }
+    }
 }
 
 pub(crate) struct Source {
@@ -182,7 +191,7 @@ impl Source {
             }
             let is_last = |it: &Object| is_changes(&it.name) && it.name.sequence == catalog.tail();
             let is_continuable = relation == Relation::Within && last.as_ref().is_some_and(is_last);
-            let found = Found { catalog, last, is_continuable };
+            let found = Found { catalog, last, is_continuable, next_fork: None };
             match relation {
                 Relation::Within => return Ok(found),
                 // An older fork was left because it had diverged.
@@ -191,8 +200,38 @@ impl Source {
             }
         }
         let fork = forks.last().map_or(1, |id| id.fork.saturating_add(1));
-        let catalog = Catalog::new(TimelineId { owner, fork });
-        Ok(after_gap.unwrap_or(Found { catalog, last: None, is_continuable: false }))
+        let new = TimelineId { owner, fork };
+        Ok(after_gap.map_or(Found::empty(new), |found| Found { next_fork: Some(new), ..found }))
+    }
+
+    /// Replaces a timeline by a new one if it is that of another cluster with the same id. Only the keys can show that
+    /// where no history id tells the two apart, and the journal does not reach back to the last upload.
+    pub(crate) async fn leave_if_foreign(
+        &self,
+        archive: &Archive,
+        found: Found,
+    ) -> Result<Found, Error> {
+        let has_history_id =
+            ![0, TimelineId::HISTORY_OF_COPY].contains(&self.consensus.history_id());
+        let Some(new) = found.next_fork.filter(|_| !has_history_id) else { return Ok(found) };
+        let timeline = found.catalog.timeline;
+        match is_contradicted(archive, timeline, self.journal.storage()).await {
+            Ok(true) => {
+                tracing::warn!(%timeline, "the keys contradict this timeline of the backup, so a new one begins");
+                Ok(Found::empty(new))
+            }
+            Err(error) if !error.is_unreadable() => Err(error),
+            _ => Ok(found),
+        }
+    }
+
+    /// Whether an upload proves that its member had other data than this one.
+    pub(crate) async fn differs_from(&self, upload: &Object) -> Result<bool, Error> {
+        let journal = self.journal.clone();
+        let index = upload.end_point().index;
+        let own = spawn_blocking(move || journal.checksum_digest(index)).await??;
+        Ok(RunningChecksum::digests_differ(own, upload.state.checksum_digest)
+            || self.consensus.differs_from(&upload.state.checksum))
     }
 
     /// The part of a timeline's id that names this cluster and its history.

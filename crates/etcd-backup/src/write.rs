@@ -4,6 +4,7 @@ pub(crate) mod context;
 pub(crate) mod retention;
 mod inventory;
 mod rehearsal;
+mod late_uploads;
 pub(crate) mod changes;
 pub(crate) mod base;
 pub(crate) mod merge;

@@ -35,6 +35,10 @@ pub struct BucketContents {
     pub sends_empty_token: bool,
     /// Whether a listing waits while it would step over the first delete marker.
     pub stalls_full_listings: bool,
+    /// Whether a put replaces an object, whatever its condition.
+    pub ignores_conditions: bool,
+    /// While this is set, puts fail, and the first of each name waits here for [`BucketContents::deliver`].
+    pub delayed_puts: Option<BTreeMap<String, Vec<u8>>>,
     /// The requests of members.
     pub requests: usize,
     /// The delete markers that their listings have stepped over.
@@ -152,6 +156,13 @@ impl BucketContents {
         entries.filter_map(|(name, entry)| Some((&**name, entry.as_mut()?))).collect()
     }
 
+    /// Lets delayed puts arrive.
+    pub fn deliver(&mut self, puts: &BTreeMap<String, Vec<u8>>) {
+        for (key, bytes) in puts {
+            self.put(key, bytes);
+        }
+    }
+
     /// The time on its clock.
     pub fn now(&self) -> DateTime<Utc> {
         Utc::now() + TimeDelta::seconds(self.offset_seconds)
@@ -164,7 +175,10 @@ impl BucketContents {
     }
 
     fn put(&mut self, key: &str, bytes: &[u8]) -> Response {
-        if let Some(Some(_)) = self.entries.get(key) {
+        if let Some(delayed) = &mut self.delayed_puts {
+            delayed.entry(key.to_owned()).or_insert_with(|| bytes.to_vec());
+            return refusal(503, "SlowDown");
+        } else if !self.ignores_conditions && matches!(self.entries.get(key), Some(Some(_))) {
             return refusal(412, "PreconditionFailed");
         }
         let object = StoredObject { bytes: bytes.to_vec(), modified: self.now(), refusal: None };

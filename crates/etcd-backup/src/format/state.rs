@@ -52,6 +52,9 @@ pub(crate) struct TimelineState {
     /// Whether authentication is on, at the end of this upload or later.
     #[prost(bool, tag = "20")]
     pub(crate) has_authentication: bool,
+    /// The digest of the uploader's running checksum at the end of this upload; zero if it had none.
+    #[prost(fixed64, tag = "21")]
+    pub(crate) checksum_digest: u64,
 }
 
 impl TimelineState {

@@ -19,7 +19,7 @@ use crate::format::state::{HEARTBEAT_MICROS, TimelineState};
 use crate::moment::{dated, instant_of, is_clock_set_back, known_time};
 use crate::source::Found;
 use crate::write::context::{Context, Head};
-use crate::write::{expiry, rehearsal, retention};
+use crate::write::{expiry, late_uploads, rehearsal, retention};
 use crate::{Error, Origin, authentication, now_micros};
 
 /// A member that stops without a quorum must still have the time to upload its changes.
@@ -29,8 +29,18 @@ const LAST_HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(500);
 pub(crate) async fn find_head(context: &Arc<Context>) -> Result<(Head, Catalog), Error> {
     let Context { archive, source, status, .. } = &**context;
     source.consensus.check_state().await?;
-    let Found { mut catalog, last, is_continuable } = source.find_timeline(archive).await?;
-    let differs = last.as_ref().is_some_and(|it| source.consensus.differs_from(&it.state.checksum));
+    let mut found = source.find_timeline(archive).await?;
+    if !source.consensus.is_leader() {
+        return Err(Error::Conflict);
+    }
+    let differs = match &found.last {
+        Some(last) => source.differs_from(last).await?,
+        None => false,
+    };
+    if !differs {
+        found = source.leave_if_foreign(archive, found).await?;
+    }
+    let Found { mut catalog, last, is_continuable, .. } = found;
     let is_continuable = is_continuable && !differs;
     let end = match last.as_ref().map(|last| last.authenticate(&archive.keys).map(|_| last.end())) {
         // A member without a key must not upload unencrypted data to an encrypted archive.
@@ -67,7 +77,7 @@ pub(crate) async fn find_head(context: &Arc<Context>) -> Result<(Head, Catalog),
     retention::update(&mut status.timeline.lock(), &context.schedule, &catalog, now_micros());
     let name = Name::upload(catalog.timeline, catalog.tail());
     let head = match end {
-        Some(end) => Head { name, end, confirmed_micros },
+        Some(end) => Head { name, end, confirmed_micros, contested: Some(name.sequence.next()) },
         None => match begin_chain(context, name, 1).await {
             Err(error @ Error::Bucket(_)) => {
                 // The bucket may be full.
@@ -92,6 +102,7 @@ pub(crate) async fn upload_changes(
 ) -> Result<Infallible, Error> {
     // A new leader begins with a heartbeat.
     let (mut recorded, mut written_micros) = (TimelineState::default(), 0);
+    let mut is_bucket_conditional = None;
     loop {
         let (started, previous, shared) = (Instant::now(), *head.borrow(), Arc::clone(context));
         let complete_micros = heartbeat(context, written_micros).await;
@@ -106,11 +117,17 @@ pub(crate) async fn upload_changes(
         let next_state = TimelineState { complete_micros: next_micros, ..state.clone() };
         let reading = spawn_blocking(move || next_upload(&shared, previous, next_state, is_needed));
         let (upload, end) = reading.await??;
+        let has_written = upload.is_some() || end == ReadEnd::Gap;
         if let Some((object, next)) = upload {
             context.upload(&object, usize::MAX).await?;
+            if is_bucket_conditional.is_none() {
+                is_bucket_conditional =
+                    Some(late_uploads::is_refused_twice(context, &object).await);
+            }
+            let contested = previous.contested.filter(|_| is_bucket_conditional == Some(false));
             let has_records = next.end.records > previous.end.records;
             let confirmed_micros = if has_records { 0 } else { next_micros };
-            head.send_replace(Head { confirmed_micros, ..next });
+            head.send_replace(Head { confirmed_micros, contested, ..next });
             recorded = state;
             if complete_micros != 0 || has_records {
                 written_micros = now_micros();
@@ -122,6 +139,9 @@ pub(crate) async fn upload_changes(
         }
         if end == ReadEnd::CaughtUp {
             context.status.caught_up(started, current.point().revision);
+        }
+        if has_written && is_bucket_conditional == Some(false) {
+            late_uploads::confirm_leadership(context).await?;
         }
         if end != ReadEnd::Full {
             let next = started + context.schedule.interval;
@@ -173,6 +193,7 @@ fn next_upload(
         state.complete_micros = 0;
     }
     state.has_authentication = authentication::is_on(journal.storage())?;
+    state.checksum_digest = journal.checksum_digest(cursor.point.index)?;
     builder.state = TimelineState { checksum: context.source.consensus.checksum(), ..state };
     let end = ChainEnd {
         link: rand::random(),
@@ -194,9 +215,14 @@ async fn begin_chain(context: &Arc<Context>, last: Name, attempts: usize) -> Res
     let end = ChainEnd { link: rand::random(), point: Some(point), ..ChainEnd::default() };
     let mut builder = ObjectBuilder::default();
     builder.state = context.status.timeline.lock().clone();
-    let storage = context.source.journal.storage().clone();
-    builder.state.has_authentication =
-        spawn_blocking(move || authentication::is_on(&storage)).await??;
+    let journal = context.source.journal.clone();
+    let reading = spawn_blocking(move || {
+        Ok::<_, Error>((
+            authentication::is_on(journal.storage())?,
+            journal.checksum_digest(point.index)?,
+        ))
+    });
+    (builder.state.has_authentication, builder.state.checksum_digest) = reading.await??;
     builder.state.checksum = context.source.consensus.checksum();
     // Each start of a copy leaves a gap, which is no fault that anybody could mend.
     let is_start_of_copy = context.source.consensus.is_copy() && context.status.revision.get() == 0;
@@ -206,12 +232,6 @@ async fn begin_chain(context: &Arc<Context>, last: Name, attempts: usize) -> Res
     }
     let object = context.seal(builder, name, Some((end, end)));
     context.upload(&object, attempts).await?;
-    if context.archive.bucket.create(&object).await.is_ok() {
-        tracing::warn!(
-            "the bucket ignores conditional puts, so a change of leader can break the backup: \
-             use one that honours If-None-Match"
-        );
-    }
     if reports_gap {
         context.status.count_gap();
         let revision = point.revision;

@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 
 use crate::backoff::Backoff;
 use crate::format::builder::{ObjectBuilder, Sealed};
-use crate::format::name::Name;
+use crate::format::name::{Name, Sequence};
 use crate::source::Source;
 use crate::status::Status;
 use crate::{Archive, Error};
@@ -53,11 +53,14 @@ pub(crate) struct Head {
     pub(crate) end: ChainEnd,
     /// The time that it has confirmed, if it had no records; otherwise zero.
     pub(crate) confirmed_micros: i64,
+    /// This leader's first upload to the chain of an earlier one, unless the bucket has shown that a late upload of that
+    /// one cannot replace it.
+    pub(crate) contested: Option<Sequence>,
 }
 
 impl Head {
     pub(crate) fn new(name: Name, end: ChainEnd) -> Head {
-        Head { name, end, confirmed_micros: 0 }
+        Head { name, end, confirmed_micros: 0, contested: None }
     }
 
     pub(crate) fn point(&self) -> Point {

@@ -194,6 +194,7 @@ impl<'m> Maintenance<'m> {
             || time(head.confirmed_micros, head.point()).abs_diff(made) > max_age.unsigned_abs()
             || change_bytes > MIN_CHANGE_BYTES.max(base.end().bytes.saturating_mul(2))
             || head.end.clock_resets > base.start().clock_resets
+            || head.contested.is_some_and(|it| base.name.sequence < it && it <= head.name.sequence)
             || self.unreadable.iter().any(|name| name.sequence > base.name.sequence)
     }
 
