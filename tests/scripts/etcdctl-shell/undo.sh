@@ -73,3 +73,21 @@ etcdctl put lock/taken '' --lease $lease
 prints 'has a lease\), lock/released.*has a lease\), lock/taken.*0 written.*exit 1' fails etcdctl undo --prefix lock/ --to $time --yes
 prints '2 written.*--with-leases --match=.lock/\*. --dial-timeout=1m1s --user=ann$' \
     env -u ETCDCTL_DIAL_TIMEOUT "$(type -P etcdctl)" undo --match 'lock/*' --to $time --with-leases --yes --dial-timeout 61s --user ann:secret
+etcdctl put leader a --lease $lease
+time=$(etcdctl history leader | tail -n 1 | cut -d, -f2)
+etcdctl put leader b --lease "$(etcdctl lease grant 600 | cut -d' ' -f2)"
+prints 'has a lease\), leader.*0 written.*exit 1' fails etcdctl undo leader --to $time --yes
+
+# A key that was put and deleted again has changed: after the revisions, between them, or while undo asks.
+last() { etcdctl history "$1" | tail -n 1 | cut -d, -f1; }
+flicker() { etcdctl put "$1" guest && etcdctl del "$1"; }
+for key in ann bob eve; do etcdctl put acl/$key admin; done
+etcdctl del --prefix acl/
+deleted=$(last acl/bob)
+flicker acl/bob
+prints 'meanwhile\), acl/bob.*0 written.*exit 1' fails etcdctl undo acl/bob --revision $deleted --yes
+etcdctl put acl/bob new
+prints 'meanwhile\), acl/bob.*0 written.*exit 1' fails etcdctl undo acl/bob --revision "$deleted,$(last acl/bob)" --yes
+{ await grep y/N asked; flicker acl/eve >&2; echo y; } | fails etcdctl undo --revision $deleted >asked
+prints 'meanwhile\), acl/eve.1 written.*exit 1' cat asked
+[[ $(etcdctl get --prefix acl/ | xargs) == 'acl/ann admin acl/bob new' ]]

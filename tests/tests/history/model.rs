@@ -87,6 +87,10 @@ impl Model {
             .map_or((None, 0), |(at, writes)| (writes[key].clone(), *at))
     }
 
+    fn has_changed(&self, key: &str, after: i64) -> bool {
+        self.revisions.range(after + 1..).any(|(_, writes)| writes.contains_key(key))
+    }
+
     fn add(&mut self, revision: i64, mut writes: Writes) {
         assert_eq!(revision, self.current() + 1);
         writes.retain(|key, content| content.is_some() || self.at(key, revision).0.is_some());
@@ -136,7 +140,7 @@ impl Model {
             let status = match &target {
                 _ if target == current.0 || only_deleted && current.0.is_some() => continue,
                 Some((_, lease)) if ![0, self.lease].contains(lease) => "lease is gone",
-                _ if is_single && current != self.at(&key, revision + 1) => "changed meanwhile",
+                _ if is_single && self.has_changed(&key, revision + 1) => "changed meanwhile",
                 _ => "written",
             };
             writes.extend((status == "written").then(|| (key.clone(), target)));

@@ -2,6 +2,7 @@
 
 mod revisions;
 mod step;
+mod later;
 mod plan;
 mod slips;
 mod writes;
@@ -61,6 +62,14 @@ enum Source {
     Snapshot(PathBuf),
 }
 
+struct Plan {
+    steps: Vec<Step>,
+    /// A reason to demand `--force`.
+    doubt: Option<String>,
+    /// The revisions that another run would have to read again.
+    sources: Vec<i64>,
+}
+
 impl Source {
     fn of(args: &ParsedArgs) -> Result<Source> {
         let flags = ["to", "to-revision", "revision", "from-snapshot"];
@@ -79,13 +88,10 @@ impl Source {
         }
     }
 
-    /// Says how the command is understood, and returns the steps, with a reason to doubt them.
-    async fn plan(
-        self,
-        args: &ParsedArgs,
-        reader: &PastReader,
-    ) -> Result<(Vec<Step>, Option<String>)> {
+    /// Says how the command is understood, and makes its plan.
+    async fn plan(self, args: &ParsedArgs, reader: &PastReader) -> Result<Plan> {
         let keys = &reader.keys;
+        let mut sources = Vec::new();
         let (values, snapshot_revision, is_before_all) = match self {
             Source::Time(time) => {
                 let revision = revision_at(reader, time).await?;
@@ -93,18 +99,19 @@ impl Source {
                     "Taking {keys} back to {}, which is --to-revision {revision}.\n",
                     time::format(time)
                 ));
+                sources.push(revision);
                 (plan::values_at(reader, revision).await?, None, revision == 1)
             }
             Source::Revision(revision) => {
                 print_error(&format!("Taking {keys} back to revision {revision}.\n"));
+                sources.push(revision);
                 (plan::values_at(reader, revision).await?, None, false)
             }
             Source::Before(revisions) => {
                 print_error(&format!("Taking back what revision {revisions} did to {keys}.\n"));
-                return Ok((
-                    select(args, reader, plan::before(reader, &revisions).await?).await?,
-                    None,
-                ));
+                let (steps, doubt) = plan::before(reader, &revisions).await?;
+                sources.extend(revisions.0.iter().flat_map(|it| [it.start() - 1, *it.end()]));
+                return Ok(Plan { steps: select(args, reader, steps).await?, doubt, sources });
             }
             Source::Snapshot(path) => {
                 let (revision, values) = snapshot_file::read(&path, keys)?;
@@ -124,17 +131,16 @@ impl Source {
             None if deletes && is_before_all => Some(slips::BEFORE_ALL.to_owned()),
             doubt => doubt.flatten(),
         };
-        Ok((steps, doubt))
+        Ok(Plan { steps, doubt, sources })
     }
 }
 
-/// Applies `--only-deleted` and `--with-leases`. To name a single key is to ask for it.
+/// Applies `--only-deleted` and `--with-leases`.
 async fn select(args: &ParsedArgs, reader: &PastReader, mut steps: Vec<Step>) -> Result<Vec<Step>> {
     if args.is_true("only-deleted") {
         steps.retain(|step| step.mod_revision == 0);
     }
-    let wants_leases = args.is_true("with-leases") || reader.keys.is_single();
-    plan::check_leases(&reader.client, &mut steps, wants_leases).await?;
+    plan::check_leases(&reader.client, &mut steps, args.is_true("with-leases")).await?;
     Ok(steps)
 }
 
@@ -153,10 +159,12 @@ async fn undo(args: &ParsedArgs) -> Result {
     };
     check(slips::stray_word(args))?;
     let (reader, printer) = PastReader::connect(args, keys).await?;
-    let (mut steps, doubt) = source.plan(args, &reader).await?;
+    let Plan { mut steps, doubt, sources } = source.plan(args, &reader).await?;
     let report = Report::of_plan(printer, &steps)?;
     check(doubt)?;
-    check(room::shortage(&reader.client, &steps).await)?;
+    if let Some(shortage) = room::shortage(&reader.client, &steps).await {
+        check(Some(format!("{shortage}. {}", room::advice(&reader, &sources).await)))?;
+    }
     if steps.is_empty() {
         check(slips::revision_as_key(args))?;
         print_error(&format!("There is nothing to undo.{}\n", slips::hint(args, &reader.keys)));
@@ -168,11 +176,15 @@ async fn undo(args: &ParsedArgs) -> Result {
     if args.is_true("dry-run") {
         return report.result(&steps, None);
     }
+    let has_history = reader.has_history().await;
     if !args.is_true("yes") && steps.iter().any(|step| step.status == Status::Planned) {
         confirm()?;
+        if has_history {
+            let absent_at = |step: &Step| (step.mod_revision == 0).then_some(reader.current);
+            check(later::mark_changed(&reader, &mut steps, absent_at, &Revisions(vec![])).await?)?;
+        }
     }
-    let has_history = reader.has_history().await;
-    let ended = writes::execute(&reader.client, &mut steps).await;
+    let ended = writes::execute(&reader.client, &mut steps, room::advice(&reader, &sources)).await;
     let written: Revisions = steps.iter().filter_map(Step::written_at).collect();
     let reverse = written.0.first().map(|first| match has_history {
         true => report::command_line(args, &format!("--revision {written}")),

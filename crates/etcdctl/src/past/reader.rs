@@ -100,6 +100,13 @@ impl PastReader {
         self.client.timed().call(RevisionAtRequest { time_micros: i64::MAX }).await.is_ok()
     }
 
+    /// Whether this user can still read a revision after a compaction.
+    pub(crate) async fn is_archived(&self, revision: i64) -> bool {
+        let key = self.keys.key.clone();
+        let request = ArchivedRangeRequest { key, revision, ..ArchivedRangeRequest::default() };
+        self.call_patiently(request).await.is_ok()
+    }
+
     /// Passes all keys at a revision to `visit`. Returns false if neither store nor archive has it.
     pub(crate) async fn scan(
         &self,

@@ -10,6 +10,7 @@ use etcd_proto::historypb::ChangesRequest;
 use etcd_proto::mvccpb::KeyValue;
 use etcd_proto::mvccpb::event::EventType;
 
+use super::later;
 use super::revisions::Revisions;
 use super::step::{Status, Step, mod_revision};
 use crate::Result;
@@ -24,6 +25,8 @@ struct Touched {
     mod_revision: i64,
     /// Whether another revision changed it between two of them.
     is_interleaved: bool,
+    /// The revision that first left it deleted at the end of a range of them.
+    deleted_at: Option<i64>,
 }
 
 /// The keys as they were at a revision.
@@ -50,20 +53,26 @@ pub(super) async fn to_values(
     Ok((steps, shares_keys))
 }
 
-/// The steps that take back some revisions, and no others.
-pub(super) async fn before(reader: &PastReader, revisions: &Revisions) -> Result<Vec<Step>> {
+/// The steps that take back some revisions, and no others. Also returns a reason to doubt them.
+pub(super) async fn before(
+    reader: &PastReader,
+    revisions: &Revisions,
+) -> Result<(Vec<Step>, Option<String>)> {
     let mut touched = BTreeMap::new();
     for range in &revisions.0 {
         add_revisions(reader, range, &mut touched).await?;
     }
     let current = reader.values(touched.keys().cloned().collect(), reader.current).await?;
     let current = current.ok_or_else(overtaken)?;
-    let steps = touched.into_iter().filter_map(|(key, touched)| {
-        let step = Step::new(current.get(&key), touched.before)?;
+    let steps = touched.iter_mut().filter_map(|(key, touched)| {
+        let step = Step::new(current.get(key), touched.before.take())?;
         let is_changed = touched.is_interleaved || step.mod_revision != touched.mod_revision;
         Some(if is_changed { Step { status: Status::Changed, ..step } } else { step })
     });
-    Ok(steps.collect())
+    let mut steps = Vec::from_iter(steps);
+    let deleted_at = |step: &Step| touched[&step.key].deleted_at;
+    let doubt = later::mark_changed(reader, &mut steps, deleted_at, revisions).await?;
+    Ok((steps, doubt))
 }
 
 /// Reads the earlier values once for all pages, since the archive scans a base for them.
@@ -90,8 +99,8 @@ async fn add_revisions(
         }
         before = before.or(page.changes.first().map(|first| first.revision - 1));
         for event in page.changes.iter().flat_map(|change| &change.events) {
-            let put = event.kv.as_ref().filter(|_| event.r#type() == EventType::Put);
-            after.extend(event.kv.as_ref().map(|kv| (kv.key.clone(), mod_revision(put))));
+            let Some(kv) = &event.kv else { continue };
+            after.insert(kv.key.clone(), (event.r#type(), kv.mod_revision));
         }
         request.first_revision = page.next_revision;
         request.first_sub_revision = page.next_sub_revision;
@@ -100,13 +109,14 @@ async fn add_revisions(
     let values = reader.values(after.keys().cloned().collect(), revision).await?;
     let mut values = values.ok_or_else(|| compacted(revision))?;
     reader.recover_lost(&mut values, revision).await;
-    for (key, last) in after {
+    for (key, (kind, last)) in after {
         let before = values.remove(&key);
         let mod_revision = mod_revision(before.as_ref());
-        let touched =
-            all.entry(key).or_insert(Touched { before, mod_revision, is_interleaved: false });
+        let first = Touched { before, mod_revision, is_interleaved: false, deleted_at: None };
+        let touched = all.entry(key).or_insert(first);
         touched.is_interleaved |= touched.mod_revision != mod_revision;
-        touched.mod_revision = last;
+        touched.mod_revision = if kind == EventType::Put { last } else { 0 };
+        touched.deleted_at = touched.deleted_at.or((kind == EventType::Delete).then_some(last));
     }
     Ok(())
 }

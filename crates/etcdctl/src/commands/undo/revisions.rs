@@ -23,6 +23,11 @@ impl Revisions {
         })
     }
 
+    pub(super) fn contains(&self, revision: i64) -> bool {
+        let at = self.0.partition_point(|range| *range.end() < revision);
+        self.0.get(at).is_some_and(|range| range.contains(&revision))
+    }
+
     fn merge(mut ranges: Vec<RangeInclusive<i64>>) -> Revisions {
         ranges.sort_by_key(|range| *range.start());
         ranges.dedup_by(|next, kept| {

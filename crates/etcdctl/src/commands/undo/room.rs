@@ -4,8 +4,9 @@ use etcd_cli::size;
 use etcd_proto::etcdserverpb::StatusRequest;
 
 use super::step::{Status, Step};
-use super::writes::{KEEP_HISTORY, TXN_KEYS};
+use super::writes::TXN_KEYS;
 use crate::client::Client;
+use crate::past::reader::PastReader;
 
 /// What a revision takes beside its key and value, rounded up.
 const ROW_BYTES: usize = 96;
@@ -30,9 +31,21 @@ pub(super) async fn shortage(client: &Client, steps: &[Step]) -> Option<String> 
     let free = quota.saturating_sub(status.db_size_in_use.unsigned_abs());
     (needed >= free).then(|| {
         format!(
-            "the undo needs about {}, and the quota has only {} left, so it would raise NOSPACE. {KEEP_HISTORY}",
+            "the undo needs about {}, and the quota has only {} left, so it would raise NOSPACE",
             size(needed),
             size(free)
         )
     })
+}
+
+/// What to do for a lack of space, if the plan was read from the revisions `sources`.
+pub(super) async fn advice(reader: &PastReader, sources: &[i64]) -> &'static str {
+    for revision in sources {
+        if !reader.is_archived(*revision).await {
+            return "Raise --quota-backend-bytes on all members, or make room if a disk is full. Do not \
+                compact: that would discard the earlier values";
+        }
+    }
+    "Compact and defragment, which leaves the earlier values in the archive or the snapshot. Or raise \
+     --quota-backend-bytes on all members, or make room if a disk is full"
 }

@@ -15,12 +15,14 @@ use crate::terminal::{interruption, progress_bar};
 /// These fit etcd's default limits. A txn that a member refuses is halved.
 pub(super) const TXN_KEYS: usize = 128;
 const TXN_BYTES: usize = 1 << 20;
-/// What to do for a lack of space.
-pub(super) const KEEP_HISTORY: &str = "Raise --quota-backend-bytes on all members, or make room if a disk is \
-    full. Do not compact: that would discard the earlier values";
 
-/// Sets the status of each step that it tries. A signal ends it after the txn in flight.
-pub(super) async fn execute(client: &Client, steps: &mut [Step]) -> Result {
+/// Sets the status of each step that it tries. A signal ends it after the txn in flight. `advice` says what to
+/// do for a lack of space.
+pub(super) async fn execute(
+    client: &Client,
+    steps: &mut [Step],
+    advice: impl Future<Output = &'static str>,
+) -> Result {
     let mut planned: Vec<_> = steps.iter_mut().filter(|it| it.status == Status::Planned).collect();
     let (bar, mut interrupted) =
         (progress_bar(planned.len() as u64, "{wide_bar} {pos}/{len}"), interruption()?);
@@ -37,7 +39,8 @@ pub(super) async fn execute(client: &Client, steps: &mut [Step]) -> Result {
             }
             Err(error) if error.is("mvcc: database space exceeded") => {
                 return Err(Failure::error(format!(
-                    "{error}. {KEEP_HISTORY}. Then disarm the alarm, and run this again to write the rest"
+                    "{error}. {}. Then disarm the alarm, and run this again to write the rest",
+                    advice.await
                 )));
             }
             Err(error) => return Err(error.into()),
