@@ -180,7 +180,8 @@ impl Applier {
             Point { index, term, revision: self.writer.revision(), ..Point::default() }
         });
         for (at, entry) in entries.iter().enumerate() {
-            self.time_micros = self.clock.advance(times_micros.get(at).copied().unwrap_or(0));
+            let time = times_micros.get(at).copied().unwrap_or(0);
+            self.time_micros = self.clock.advance(entry, time, self.writer.revision(), &mut batch);
             if self.position.term != entry.position.term {
                 self.leases.enter_term(entry.position.term);
             }

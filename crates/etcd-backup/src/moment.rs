@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::{Duration, Instant, SystemTime};
 
 use etcd_cli::time;
-use etcd_proto::backuppb::Point;
+use etcd_proto::backuppb::{Point, Record};
 
 /// A larger step back in time means that a clock was wrong, before or after it.
 const MAX_SKEW_MICROS: i64 = 60_000_000;
@@ -59,6 +59,11 @@ pub(crate) fn known_time(time_micros: i64) -> i64 {
 pub(crate) fn instant_of(time_micros: i64) -> Instant {
     let (age, now) = (now_micros().saturating_sub(time_micros).max(0), Instant::now());
     now.checked_sub(Duration::from_micros(age.unsigned_abs())).unwrap_or(now)
+}
+
+/// The state after the command of a record.
+pub(crate) fn point_after(&Record { revision, time_micros, index, .. }: &Record) -> Point {
+    Point { index, revision, time_micros, ..Point::default() }
 }
 
 pub(crate) fn dated(point: Point) -> Point {

@@ -33,6 +33,11 @@ pub fn read_flag(args: &ParsedArgs, name: &str) -> Result<i64, Failure> {
     Ok(time)
 }
 
+/// The microseconds of a text that [`read_flag`] takes as an age.
+pub fn as_age(text: &str) -> Option<i64> {
+    age::parse(text.trim()).ok().flatten()
+}
+
 /// The time in UTC. It can be given to a flag again.
 pub fn format(micros: i64) -> String {
     format!("{:.6}", Timestamp::from_microsecond(micros).unwrap_or_default())

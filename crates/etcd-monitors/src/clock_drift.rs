@@ -1,16 +1,19 @@
-//! Logs jumps of the wall clock, and its drift from the clocks of other members.
+//! Logs jumps of the wall clock, and its drift from the clocks of other members. Tells Raft the leader's time.
 //!
-//! Raft and leases do not use that clock, but certificates, signed tokens and the log's times do.
+//! Elections and leases do not use that clock, but certificates, signed tokens and the log's times do.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use etcd_apply::Views;
+use etcd_apply::{Reply, Views};
 use etcd_gateway::TIME_HEADER;
 use etcd_logging::REMINDER_INTERVAL;
 use etcd_membership::{Member, MemberId};
+use etcd_mvcc::ClockJumps;
+use etcd_raft::{Raft, Status};
 use etcd_transport::Dialer;
 use futures_util::future::BoxFuture;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 /// Greater differences are logged (etcd: 1 s).
@@ -22,11 +25,12 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until it is dropped.
-pub fn monitor(own: MemberId, views: Views, dialer: Dialer) -> BoxFuture<'static, ()> {
+pub fn monitor(raft: Raft<Reply>, views: Views, dialer: Dialer) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let mut logged_at = BTreeMap::<MemberId, Instant>::new();
         let (mut sampled_at, mut time) = (Instant::now(), SystemTime::now());
         let mut probed_at = sampled_at;
+        let mut followed = None;
         loop {
             sleep(SAMPLE_INTERVAL).await;
             let expected = time + sampled_at.elapsed();
@@ -35,15 +39,23 @@ pub fn monitor(own: MemberId, views: Views, dialer: Dialer) -> BoxFuture<'static
             if jump > TOLERANCE {
                 let direction = if time > expected { "forward" } else { "backward" };
                 tracing::warn!(by = ?jump, direction, "the system clock has jumped");
-            } else if probed_at.elapsed() < PROBE_INTERVAL {
-                continue;
             }
-            probed_at = sampled_at;
+            let probes_all = jump > TOLERANCE || probed_at.elapsed() >= PROBE_INTERVAL;
+            if probes_all {
+                probed_at = sampled_at;
+            }
+            let Status { member: own, leader, .. } = raft.status();
+            let clock = leaders_clock(leader.filter(|id| *id != own), &views).await;
+            let is_new_clock = followed != clock;
+            followed = clock;
+            let is_due = |id| id != own && (probes_all || is_new_clock && leader == Some(id));
             let cluster = views.cluster();
             logged_at.retain(|id, _| cluster.members.get(*id).is_some());
-            for peer in cluster.members.iter().filter(|member| member.id != own) {
-                let Some((clock_drift, rtt)) = probe(&dialer, peer).await else { continue };
+            for peer in cluster.members.iter().filter(|member| is_due(member.id)) {
+                let Some((ahead_micros, rtt)) = probe(&dialer, peer).await else { continue };
                 let id = peer.id;
+                raft.set_clock_of(id, proven(ahead_micros, rtt));
+                let clock_drift = Duration::from_micros(ahead_micros.unsigned_abs());
                 if clock_drift <= TOLERANCE {
                     if logged_at.remove(&id).is_some() {
                         tracing::info!(remote_peer_id = %id, "the clocks agree again");
@@ -57,18 +69,34 @@ pub fn monitor(own: MemberId, views: Views, dialer: Dialer) -> BoxFuture<'static
     })
 }
 
-/// The drift of a member's clock, and the round trip. `None` if it does not tell its time soon.
-async fn probe(dialer: &Dialer, peer: &Member) -> Option<(Duration, Duration)> {
+/// Identifies the clock that dates the log: it changes with the leader, and with each jump.
+async fn leaders_clock(leader: Option<MemberId>, views: &Views) -> Option<(MemberId, ClockJumps)> {
+    let storage = views.storage.clone();
+    Some((leader?, spawn_blocking(move || ClockJumps::load(&storage)).await.ok()?.ok()?))
+}
+
+/// By how many microseconds a member's clock is ahead, and the round trip. `None` if it does not tell its
+/// time soon.
+async fn probe(dialer: &Dialer, peer: &Member) -> Option<(i64, Duration)> {
     for url in &peer.peer_urls {
         let (sent_at, time) = (Instant::now(), SystemTime::now());
         let Ok(response) = dialer.get(url, "/version", PROBE_TIMEOUT).await else { continue };
         let round_trip = sent_at.elapsed();
         let theirs = response.headers().get(TIME_HEADER)?.to_str().ok()?;
-        let drift = distance(humantime::parse_rfc3339(theirs).ok()?, time + round_trip / 2);
+        let theirs = humantime::parse_rfc3339(theirs).ok()?;
+        let own = time + round_trip / 2;
+        let drift = distance(theirs, own).as_micros() as i64;
         // This process may have been paused.
-        return (round_trip <= PROBE_TIMEOUT).then_some((drift, round_trip));
+        return (round_trip <= PROBE_TIMEOUT)
+            .then_some((if theirs < own { -drift } else { drift }, round_trip));
     }
     None
+}
+
+/// The part of a drift that the error of its probe does not explain. Members tell whole milliseconds.
+fn proven(drift_micros: i64, round_trip: Duration) -> i64 {
+    let error = (round_trip / 2 + Duration::from_millis(1)).as_micros() as i64;
+    drift_micros - drift_micros.clamp(-error, error)
 }
 
 fn distance(one: SystemTime, other: SystemTime) -> Duration {

@@ -6,7 +6,7 @@
 //!   revision, and publishes them to readers once their batch is committed.
 //! * [`Compactor`] removes the records of compacted revisions in the background.
 //! * [`Replica`] writes a copy of another store.
-//! * [`TimeSearch`] decides which revision a time means.
+//! * [`TimeSearch`] decides which revision a time means, from the [`ClockJumps`].
 //!
 //! Records are stored byte for byte as etcd stores them. So hashes equal those of etcd with the
 //! same history, and responses copy stored bytes instead of encoding them again. An index in memory
@@ -19,6 +19,7 @@
 
 mod metrics;
 mod revision;
+mod clock_jumps;
 mod time_search;
 mod error;
 mod common_prefix;
@@ -41,6 +42,7 @@ mod mvcc;
 mod live_checksum;
 mod deprecated;
 
+pub use clock_jumps::{ClockJump, ClockJumps};
 pub use compactor::{Compactor, CompactorOptions, Hashing};
 #[expect(deprecated, reason = "programs that use the earlier names still compile")]
 pub use deprecated::{Figures, Listing, put_field_head};
@@ -64,7 +66,7 @@ pub use read::reader::{Reader, States};
 pub use replica::Replica;
 pub use revision::{Kind, Revision};
 pub use store::hash_cache::KeyValueHash;
-pub use time_search::{TimeSearch, UnclearTime};
+pub use time_search::{Reading, TimeSearch, UnclearTime};
 pub use writer::Writer;
 pub use writer::write_txn::{
     DeleteOutcome, LeaseChange, Previous, PutArgs, PutOutcome, TxnOutcome, WriteTxn,

@@ -1,163 +1,275 @@
-//! Decides which state a time means, although the clock that dated the states may have been wrong.
+//! Decides which state a time means, although the clock that dated the states may have jumped.
 
-const DAY_MICROS: i64 = 24 * 3600 * 1_000_000;
-/// No cluster rests for so long. A clock that starts in 1970 or 2000 makes such a step.
-const MAX_PAUSE_MICROS: i64 = 5 * 365 * DAY_MICROS;
-/// Bounds the memory of a search if leaders with different clocks have often taken turns.
-const MAX_STEPS: usize = 4096;
+use std::fmt;
+use std::ops::Range;
 
-/// Collects the steps from one state's time to the next one's, in any order.
-///
-/// A step forward is a pause between two writes, or a jump of the clock. It is *suspect* if a step back
-/// begins or ends within it, since a clock that goes wrong and is corrected makes one of each. A step back
-/// counts only for times that are no further from it than it is long, so that a correction by minutes leaves
-/// a pause of days alone.
+use etcd_proto::backuppb::Point;
+
+use crate::clock_jumps::{ClockJumps, MAX_SKEW_MICROS, Position, position};
+
+/// A clock that was set back may have been right, so it still counts for as long as the step, but at most for this.
+const MAX_DOUBT_MICROS: i64 = 24 * 3600 * 1_000_000;
+const FIRST: Position = (i64::MIN, 0);
+const LAST: Position = (i64::MAX, u64::MAX);
+
+/// Jumps divide a history into periods, each with a clock of its own. A time is read by the latest clock, and
+/// by each earlier one that has shown it, or else by the one that has jumped over it. All must give one state.
 #[derive(Debug)]
-pub struct TimeSearch<S> {
+pub struct TimeSearch {
+    /// The first is by the latest clock.
+    readings: Vec<Reading>,
+    /// Whether forgotten jumps may lie between that reading and the latest clock.
+    is_forgotten: bool,
+}
+
+/// A moment of the history: a period, and a time on the clock of that period.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Reading {
+    after: Position,
+    until: Position,
     time_micros: i64,
-    /// The steps forward that pass the time.
-    passes: Vec<Pass<S>>,
-    /// The times at which the steps back near the time begin and end.
-    turns: Vec<i64>,
 }
 
-#[derive(Debug)]
-struct Pass<S> {
-    state: S,
-    from_micros: i64,
-    to_micros: i64,
-    max_pause_micros: i64,
+/// The states between two jumps.
+struct Period {
+    after: Position,
+    until: Position,
+    times: Range<i64>,
+    /// How long after `times` its clock still counts.
+    doubt_micros: i64,
+    /// How far the latest clock is ahead of its clock.
+    lag_micros: i64,
 }
 
-/// A wrong clock leaves open which revision a time means.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum UnclearTime {
-    /// The clock has passed the time at each of these revisions.
-    #[error(
-        "the leader's clock was wrong, and has passed this time twice: at revision {0} and at \
-         revision {1}. Give a revision instead of the time"
-    )]
-    Twice(i64, i64),
-    /// The clock has jumped over the time after this revision.
-    #[error(
-        "the leader's clock was wrong, and seems to have jumped over this time after revision {0}. \
-         Give a revision instead of the time"
-    )]
-    Skipped(i64),
+/// The clocks disagree on the state that a time means.
+#[derive(Debug, Clone, PartialEq)]
+pub struct UnclearTime {
+    by_latest: Option<Point>,
+    by_earlier: Vec<Point>,
+    is_after_jumps: bool,
 }
 
-impl<S: Copy + PartialEq> TimeSearch<S> {
+impl TimeSearch {
     /// A search for this Unix time.
-    pub fn new(time_micros: i64) -> TimeSearch<S> {
-        TimeSearch { time_micros, passes: Vec::new(), turns: Vec::new() }
-    }
-
-    /// Notes that `state` is dated `from_micros`, and the next one `to_micros`. A suspect step counts as a
-    /// jump if it is longer than a day, or than `max_pause_micros`.
-    pub fn step(&mut self, state: S, from_micros: i64, to_micros: i64, max_pause_micros: i64) {
-        if to_micros < from_micros {
-            let length = from_micros.saturating_sub(to_micros);
-            let near = to_micros.saturating_sub(length)..=from_micros.saturating_add(length);
-            if near.contains(&self.time_micros) && self.turns.len() < 2 * MAX_STEPS {
-                self.turns.extend([from_micros, to_micros]);
-            }
-        } else if (from_micros..to_micros).contains(&self.time_micros)
-            && self.passes.len() < MAX_STEPS
-            && self.passes.iter().all(|it| it.state != state)
-        {
-            self.passes.push(Pass { state, from_micros, to_micros, max_pause_micros });
+    pub fn new(jumps: &ClockJumps, time_micros: i64) -> TimeSearch {
+        let periods = periods(jumps);
+        let counts = |it: &&Period| {
+            (it.times.start..it.times.end.saturating_add(it.doubt_micros)).contains(&time_micros)
+        };
+        let mut clocks = Vec::from_iter(periods.iter().filter(counts));
+        if clocks.is_empty() {
+            let ended = periods.iter().filter(|it| it.times.end <= time_micros);
+            clocks.extend(ended.max_by_key(|it| it.times.end));
         }
+        let lags = clocks.iter().map(|it| it.lag_micros).filter(|lag| *lag != 0);
+        let read = |lag: i64| Reading::new(&periods, time_micros.saturating_add(lag));
+        let readings = Vec::from_iter([0].into_iter().chain(lags).map(read));
+        TimeSearch { is_forgotten: jumps.is_full() && readings[0].after == FIRST, readings }
     }
 
-    /// Notes the newest state, which lasts from `from_micros` on.
-    pub fn last(&mut self, state: S, from_micros: i64) {
-        let to_micros = from_micros.max(self.time_micros.saturating_add(1));
-        self.step(state, from_micros, to_micros, i64::MAX);
+    /// The moments that the time may mean. The first is by the latest clock.
+    pub fn readings(&self) -> &[Reading] {
+        &self.readings
     }
 
-    /// The state at the time; `None` if that lies before the oldest state, which is dated `first_micros`.
+    /// Takes the newest state that each reading [has passed](Reading::has_passed), and returns the state at the
+    /// time. `None` stands for a moment before the oldest known state.
     ///
     /// # Errors
-    /// The time has occurred twice, or not at all.
-    pub fn finish(
-        &self,
-        first_micros: i64,
-        revision: impl Fn(S) -> i64,
-    ) -> Result<Option<S>, UnclearTime> {
-        let mut pauses = Vec::from_iter(self.passes.iter().filter(|it| !self.is_jump(it)));
-        pauses.sort_by_key(|it| revision(it.state));
-        match pauses[..] {
-            [only] if self.is_suspect(only) => Err(UnclearTime::Skipped(revision(only.state))),
-            [only] => Ok(Some(only.state)),
-            [one, .., other] => Err(UnclearTime::Twice(revision(one.state), revision(other.state))),
-            [] => match self.passes.first().filter(|_| self.time_micros >= first_micros) {
-                Some(jump) => Err(UnclearTime::Skipped(revision(jump.state))),
-                None => Ok(None),
-            },
+    /// The states differ.
+    pub fn finish(&self, states: &[Option<Point>]) -> Result<Option<Point>, UnclearTime> {
+        let by_latest = states[0].filter(|_| !self.is_forgotten);
+        let mut by_earlier = Vec::from_iter(states.iter().flatten().copied());
+        by_earlier.retain(|it| by_latest.map(position) != Some(position(*it)));
+        by_earlier.sort_by_key(|it| position(*it));
+        by_earlier.dedup_by_key(|it| position(*it));
+        if by_earlier.is_empty() {
+            return Ok(by_latest);
         }
-    }
-
-    fn is_suspect(&self, pass: &Pass<S>) -> bool {
-        self.turns.iter().any(|turn| pass.from_micros < *turn && *turn < pass.to_micros)
-    }
-
-    fn is_jump(&self, pass: &Pass<S>) -> bool {
-        let length = pass.to_micros.saturating_sub(pass.from_micros);
-        length > MAX_PAUSE_MICROS
-            || length > pass.max_pause_micros.min(DAY_MICROS) && self.is_suspect(pass)
+        Err(UnclearTime { by_latest, by_earlier, is_after_jumps: self.readings[0].until == LAST })
     }
 }
+
+/// The periods, the newest first.
+fn periods(jumps: &ClockJumps) -> Vec<Period> {
+    let times = i64::MIN..i64::MAX;
+    let mut period = Period { after: FIRST, until: LAST, times, doubt_micros: 0, lag_micros: 0 };
+    let mut periods = Vec::new();
+    for jump in jumps.all.iter().rev() {
+        let length = jump.to_micros.saturating_sub(jump.from_micros);
+        let lag_micros = period.lag_micros.saturating_add(length);
+        // A pause hides a part of a step back, so later jumps seem to overshoot when they only take it back.
+        let is_taken_back = !jump.is_measured && length < 0 && lag_micros > 0;
+        let is_same_clock = is_taken_back || lag_micros.saturating_abs() <= MAX_SKEW_MICROS;
+        let earlier = Period {
+            after: FIRST,
+            until: jump.position(),
+            times: i64::MIN..jump.from_micros,
+            doubt_micros: length.saturating_neg().clamp(0, MAX_DOUBT_MICROS),
+            lag_micros: if is_same_clock { 0 } else { lag_micros },
+        };
+        period.after = jump.position();
+        period.times.start = jump.to_micros;
+        periods.push(std::mem::replace(&mut period, earlier));
+    }
+    periods.push(period);
+    periods
+}
+
+impl Reading {
+    /// The moment at which the latest clock would have shown a time.
+    fn new(periods: &[Period], time_micros: i64) -> Reading {
+        let own_time = |period: &Period| time_micros.saturating_sub(period.lag_micros);
+        let period = periods.iter().find(|it| it.times.start <= own_time(it));
+        let period = period.expect("the oldest period has no start");
+        Reading { after: period.after, until: period.until, time_micros: own_time(period) }
+    }
+
+    /// Whether a state was reached by this moment. That holds for all states up to one, and for no later one.
+    pub fn has_passed(&self, state: Point) -> bool {
+        position(state) <= self.after
+            || position(state) <= self.until && state.time_micros <= self.time_micros
+    }
+}
+
+impl UnclearTime {
+    /// The revision, if the time was counted back from the present and the clock has not jumped since.
+    pub fn revision_for_age(&self) -> Option<i64> {
+        self.by_latest.filter(|_| self.is_after_jumps).map(|state| state.revision)
+    }
+}
+
+impl fmt::Display for UnclearTime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Leases, users and roles change without a new revision.
+        let name = |state: &Point| {
+            let all = self.by_latest.iter().chain(&self.by_earlier);
+            match all.filter(|it| it.revision == state.revision).count() {
+                1 => format!("revision {}", state.revision),
+                _ => format!("revision {} at index {}", state.revision, state.index),
+            }
+        };
+        write!(
+            f,
+            "the leader's clock has jumped, so this time is doubtful: it means {} by the latest clock, \
+             and {} by an earlier one. Give a revision instead of the time",
+            self.by_latest.as_ref().map_or("no known revision".to_owned(), name),
+            Vec::from_iter(self.by_earlier.iter().map(name)).join(" or ")
+        )
+    }
+}
+
+impl std::error::Error for UnclearTime {}
 
 #[cfg(test)]
 mod tests {
-    use super::UnclearTime::{Skipped, Twice};
+    use proptest::prelude::*;
+
     use super::*;
+    use crate::ClockJump;
 
     const MINUTE: i64 = 60_000_000;
     const YEAR: i64 = 365 * 24 * 60;
+    const EPOCH: i64 = 58 * YEAR;
 
-    /// The revisions count from 0, and times are in minutes.
-    fn find(times: &[i64], time: i64) -> Result<Option<i64>, UnclearTime> {
-        let mut search = TimeSearch::new(time * MINUTE);
-        for (revision, pair) in (0..).zip(times.windows(2)) {
-            search.step(revision, pair[0] * MINUTE, pair[1] * MINUTE, i64::MAX);
+    /// A history with a revision in each minute. Its clock is ahead by the offset of that minute.
+    struct History {
+        states: Vec<Point>,
+        jumps: ClockJumps,
+    }
+
+    impl History {
+        /// Takes periods, each with its minutes and its offset.
+        fn new(periods: &[(usize, i64)], is_measured: bool) -> History {
+            let mut history = History { states: Vec::new(), jumps: ClockJumps::default() };
+            let offsets = periods.iter().flat_map(|(minutes, offset)| vec![*offset; *minutes]);
+            for (revision, offset) in (0..).zip(offsets) {
+                let time_micros = (EPOCH + revision + offset) * MINUTE;
+                let state = Point { revision, time_micros, ..Point::default() };
+                if let Some(&last) = history.states.last() {
+                    let before = Point { time_micros: last.time_micros + MINUTE, ..last };
+                    if is_measured && before.time_micros != time_micros {
+                        history.jumps.add(ClockJump::measured(before, time_micros));
+                    }
+                    history.jumps.infer(last, state);
+                }
+                history.states.push(state);
+            }
+            history
         }
-        search.last(times.len() as i64 - 1, times[times.len() - 1] * MINUTE);
-        search.finish(times[0] * MINUTE, |revision| revision)
+
+        /// The revision, or the candidates with that of the latest clock first.
+        fn find(&self, minute: i64) -> Result<Option<i64>, Vec<i64>> {
+            let search = TimeSearch::new(&self.jumps, (EPOCH + minute) * MINUTE + MINUTE / 2);
+            let state = |it: &Reading| self.states.iter().copied().rfind(|at| it.has_passed(*at));
+            match search.finish(&Vec::from_iter(search.readings().iter().map(state))) {
+                Ok(state) => Ok(state.map(|it| it.revision)),
+                Err(it) => {
+                    Err(it.by_latest.iter().chain(&it.by_earlier).map(|it| it.revision).collect())
+                }
+            }
+        }
     }
 
     #[test]
     fn a_time_means_one_state_or_is_refused() {
-        let right = [10, 20, 20, 2 * YEAR];
-        let in_1970 = [10, 20, -57 * YEAR, 40, 50];
-        let a_year_ahead = [10, 20, YEAR, 40, 50];
-        let an_hour_ahead = [10, 80, 90, 40, 50, 85, 100, 110];
-        let quiet_and_corrected = [10, 5010, 5000, 9000];
-        let cases: [(&[i64], i64, _); 20] = [
-            (&right, 9, Ok(None)),
-            (&right, 10, Ok(Some(0))),
-            (&right, YEAR, Ok(Some(2))),
-            (&right, 3 * YEAR, Ok(Some(3))),
-            (&in_1970, 5, Ok(None)),
-            (&in_1970, 15, Ok(Some(0))),
-            (&in_1970, 30, Err(Skipped(2))),
-            (&in_1970, 45, Ok(Some(3))),
-            (&in_1970[..3], 15, Ok(Some(0))),
-            (&in_1970[2..], 30, Err(Skipped(0))),
-            (&a_year_ahead, 30, Err(Skipped(1))),
-            (&a_year_ahead, 45, Ok(Some(3))),
-            (&a_year_ahead, 60, Ok(Some(4))),
-            (&an_hour_ahead, 20, Err(Skipped(0))),
-            (&an_hour_ahead, 82, Err(Twice(1, 4))),
-            (&an_hour_ahead, 105, Ok(Some(6))),
-            (&quiet_and_corrected, 3000, Ok(Some(0))),
-            (&quiet_and_corrected, 4995, Err(Skipped(0))),
-            (&quiet_and_corrected, 8000, Ok(Some(2))),
-            (&quiet_and_corrected[..3], 8000, Ok(Some(2))),
+        let right = [(100, 0)];
+        let behind_for_a_while = [(20, 0), (30, -4), (20, 0)];
+        let behind_at_first = [(90, -60), (20, 0)];
+        let ahead_at_first = [(20, 10), (40, 0)];
+        let in_1970 = [(20, 0), (5, -57 * YEAR), (20, 0)];
+        let a_year_ahead_at_first = [(5, YEAR), (20, 0)];
+        let cases: [(&[_], i64, _); 16] = [
+            (&right, -1, Ok(None)),
+            (&right, 50, Ok(Some(50))),
+            (&right, YEAR, Ok(Some(99))),
+            (&behind_for_a_while, 10, Ok(Some(10))),
+            (&behind_for_a_while, 18, Err(vec![18, 22])),
+            (&behind_for_a_while, 35, Err(vec![35, 39])),
+            (&behind_for_a_while, 50, Ok(Some(50))),
+            (&behind_at_first, 10, Err(vec![10, 70])),
+            (&behind_at_first, 80, Err(vec![80, 109])),
+            (&behind_at_first, 90, Ok(Some(90))),
+            (&ahead_at_first, 25, Err(vec![25, 15])),
+            (&ahead_at_first, 40, Ok(Some(40))),
+            (&in_1970, 15, Ok(Some(15))),
+            (&in_1970, 22, Ok(Some(22))),
+            (&in_1970, 30, Ok(Some(30))),
+            (&a_year_ahead_at_first, 10, Ok(Some(10))),
         ];
-        for (times, time, expected) in cases {
-            assert_eq!(find(times, time), expected, "{time} in {times:?}");
+        for (periods, minute, expected) in cases {
+            assert_eq!(History::new(periods, true).find(minute), expected, "{minute} {periods:?}");
+        }
+    }
+
+    #[test]
+    fn jumps_that_nobody_has_measured_show_in_the_times() {
+        let in_1970 = History::new(&[(20, 0), (5, -57 * YEAR), (20, 0)], false);
+        assert_eq!([15, 30].map(|minute| in_1970.find(minute)), [Ok(Some(15)), Ok(Some(30))]);
+        // The correction looks like a pause.
+        let behind = History::new(&[(20, 0), (5, -60), (200, 0)], false);
+        assert!(behind.find(22).is_err());
+        assert_eq!(behind.find(100), Ok(Some(100)));
+    }
+
+    #[test]
+    fn a_time_before_forgotten_jumps_is_refused() {
+        let history = History::new(&[[(5, 0), (5, 1000)]; 20].concat()[..39], true);
+        assert!(history.find(2).is_err());
+        assert_eq!(history.find(192), Ok(Some(192)));
+    }
+
+    proptest! {
+        #[test]
+        fn once_the_clock_is_right_no_time_means_another_state(
+            mut periods in prop::collection::vec((1..20_usize, -30..30_i64), 0..6),
+        ) {
+            periods.push((5, 0));
+            let history = History::new(&periods, true);
+            for minute in 0..history.states.len() as i64 {
+                let first = history.find(minute).unwrap_or_else(|all| Some(all[0]));
+                prop_assert_eq!(first, Some(minute));
+            }
         }
     }
 }

@@ -26,6 +26,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use crate::disk_space::{DiskSpace, DiskSpaces};
+use crate::leader_clock::{LeaderClock, Stamp};
 use crate::leader_watch::{Leader, LeaderWatch};
 use crate::openraft_types::vote_and_last_log_id;
 use crate::outbound::{Peers, Purpose};
@@ -55,6 +56,8 @@ const MAX_UNAPPLIED: usize = 4;
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// How often the queued commands whose callers are gone are dropped. No memory limit counts those.
 const CLEANUP_INTERVAL: Duration = Duration::from_millis(100);
+/// How often an idle leader looks for a jump of its clock.
+const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The id of commands without a waiting caller.
 const NO_CALLER: u64 = 0;
@@ -80,6 +83,7 @@ pub(crate) struct ProposalBatcher {
     leader: LeaderWatch,
     applied: watch::Receiver<Position>,
     machine: MachineFunctions,
+    clock: LeaderClock,
     /// The earliest term to which a batch with an unknown outcome is bound.
     unresolved_term: Option<u64>,
     disk_spaces: DiskSpaces,
@@ -144,10 +148,11 @@ impl ProposalBatcher {
         applied: watch::Receiver<Position>,
         machine: MachineFunctions,
         tasks: &Tasks,
-    ) -> (Submissions, Forwards) {
+    ) -> (Submissions, Forwards, LeaderClock) {
         let (forward, forwards) = mpsc::channel(QUEUE);
         let (sender, submissions) = mpsc::channel(QUEUE);
         let disk_spaces = peers.disk_spaces().clone();
+        let clock = LeaderClock::new(machine.now_micros);
         let proposer = ProposalBatcher {
             raft,
             peers,
@@ -156,6 +161,7 @@ impl ProposalBatcher {
             leader,
             applied,
             machine,
+            clock: clock.clone(),
             unresolved_term: None,
             submissions,
             forwards,
@@ -171,7 +177,7 @@ impl ProposalBatcher {
             tasks: tasks.clone(),
         };
         tasks.spawn(proposer.run());
-        (sender, forward)
+        (sender, forward, clock)
     }
 
     async fn run(mut self) {
@@ -179,6 +185,8 @@ impl ProposalBatcher {
         let mut forwarded = Vec::new();
         let mut cleanup = interval(CLEANUP_INTERVAL);
         cleanup.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut clock_check = interval(CLOCK_INTERVAL);
+        clock_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let applied = self.applied.borrow().index;
             self.unapplied.retain(|index| *index > applied);
@@ -223,6 +231,9 @@ impl ProposalBatcher {
                 Some(()) = OptionFuture::from(wake_at.map(sleep_until)) => self.retry_at = None,
                 _ = cleanup.tick(), if self.local.len() > 0 => {
                     self.local.extract(|proposal| !self.waiters.is_waiting(proposal.id));
+                }
+                _ = clock_check.tick(), if leader == Leader::This => {
+                    self.stamp(self.leader.current_with_term().1).await;
                 }
             }
         }
@@ -293,7 +304,7 @@ impl ProposalBatcher {
             waiting.collect(&batch.proposals);
         }
         self.window.send(batch.bytes, self.tasks.busy_time());
-        let commands = encode(batch.proposals, (self.machine.now_micros)());
+        let commands = encode(batch.proposals, self.stamp(term).await);
         let commit = Commit::begin(&self.raft, commands, term).await;
         self.in_flight.push(Box::pin(async move {
             Finished {
@@ -331,12 +342,21 @@ impl ProposalBatcher {
             if let count @ 1.. = commands.len() {
                 let commands =
                     commands.into_iter().map(|command| Proposal { id: NO_CALLER, command });
-                let commands = encode(commands.collect(), (self.machine.now_micros)());
+                let commands = encode(commands.collect(), self.stamp(term).await);
                 entry = Some((count, Commit::begin(&self.raft, commands, term).await));
             }
             // The caller may be gone by now.
             let _ = waiting.proposal.appended.send(entry);
         }
+    }
+
+    /// The time for the next entry. If the clock has jumped, it first appends the two entries that say so.
+    async fn stamp(&mut self, term: u64) -> i64 {
+        let Stamp { time_micros, jumped_from_micros } = self.clock.stamp();
+        for time in jumped_from_micros.into_iter().flat_map(|from| [from, time_micros]) {
+            Commit::begin(&self.raft, encode(Vec::new(), time), term).await;
+        }
+        time_micros
     }
 
     /// Rejects the commands that need disk space.

@@ -1,6 +1,7 @@
 //! The handle of a member's consensus.
 
 mod options;
+mod clock;
 mod disk;
 mod starting;
 mod transferring;
@@ -30,6 +31,7 @@ use crate::first_error::FirstError;
 use crate::gate::Gate;
 use crate::gate::comparisons::Comparisons;
 use crate::inbound::PeerService;
+use crate::leader_clock::LeaderClock;
 use crate::leader_watch::LeaderWatch;
 use crate::log::status_record::{StatusRecord, load_addresses};
 use crate::log::store::LogView;
@@ -78,6 +80,7 @@ struct Inner {
     waiters: Arc<Waiters>,
     peers: Peers,
     leader: LeaderWatch,
+    clock: LeaderClock,
     comparisons: Comparisons,
     checksum: Option<RunningChecksum>,
     applied: watch::Receiver<Position>,
@@ -193,7 +196,7 @@ fn assemble(context: Context, parts: Parts) -> Arc<Inner> {
     let started = start_tasks(context.clone(), &waiters, log.clone(), &tasks);
     let files = (storage, metrics.clone());
     let service = peer_service(peers.cluster(), files, log.clone(), context, &started, &tasks);
-    let StartedTasks { leader, comparisons, channels } = started;
+    let StartedTasks { leader, clock, comparisons, channels } = started;
     Arc::new(Inner {
         member,
         election_timeout: timing.election_timeout,
@@ -201,6 +204,7 @@ fn assemble(context: Context, parts: Parts) -> Arc<Inner> {
         waiters,
         peers,
         leader,
+        clock,
         comparisons,
         checksum,
         applied,

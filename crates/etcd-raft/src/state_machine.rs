@@ -46,7 +46,8 @@ pub trait StateMachine: Send + Sync + 'static {
     ) -> Result<Vec<Self::Reply>, StateMachineError>;
 
     /// Like [`apply`](StateMachine::apply), with the [time](StateMachine::now_micros) of each entry; zero if it has
-    /// none. The times are the same on every member, but they step back with the leaders' clocks.
+    /// none. The times are the same on every member, but they step back with the leaders' clocks. A leader that
+    /// sees a jump appends two entries without commands, which date one instant by the clock before and after it.
     fn apply_timed(
         &mut self,
         entries: &[Entry],

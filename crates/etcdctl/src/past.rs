@@ -3,3 +3,4 @@
 pub(crate) mod keys;
 pub(crate) mod reader;
 pub(crate) mod snapshot_file;
+pub(crate) mod time;

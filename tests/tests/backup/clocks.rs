@@ -1,8 +1,11 @@
 //! After a wrong clock, a time means the state of that time, or is refused.
 
+use std::fs::File;
+
 use etcd_proto::etcdserverpb::CompactionRequest;
-use etcd_tests::Etcdctl;
 use etcd_tests::torture::preload::{self, WallClock};
+use etcd_tests::wait::eventually;
+use etcd_tests::{Etcdctl, Process, Signal};
 
 use super::setup::{Setup, assert_fails, now};
 
@@ -16,6 +19,37 @@ fn start(offset_seconds: i64) -> (Setup, WallClock, Etcdctl) {
     (setup, clock, etcdctl)
 }
 
+/// Lets time pass while the member is down, so that its clock makes no jump.
+pub(super) fn rest_until(setup: &mut Setup, clock: &WallClock, offset_seconds: i64) {
+    setup.member().stop(Signal::TERM);
+    clock.set_offset(offset_seconds);
+    setup.cluster.start_all();
+}
+
+fn restore(setup: &Setup, time: &str) -> Result<String, String> {
+    setup.archive.run(&["restore", "--dry-run", "--to-time", time])
+}
+
+/// Checks that undo, history and a restore refuse the time, with the revisions by the latest and the earlier clock.
+#[track_caller]
+fn assert_doubtful(setup: &Setup, etcdctl: &Etcdctl, time: &str, [latest, earlier]: [i64; 2]) {
+    let both = format!("revision {latest} by the latest clock, and revision {earlier} by");
+    let said = etcdctl.fail(&["undo", "key0", "--to", time, "--yes"]);
+    assert!(said.contains(&both), "{said}");
+    assert!(etcdctl.fail(&["history", "key0", "--since", time]).contains(&both));
+    assert_fails(restore(setup, time), &[&both]);
+}
+
+/// Checks that undo and a restore take this revision for the time.
+#[track_caller]
+fn assert_means(setup: &Setup, etcdctl: &Etcdctl, time: &str, revision: i64) {
+    let said = etcdctl.run(&["undo", "key0", "--to", time, "--dry-run"], "").stderr;
+    let said = String::from_utf8_lossy(&said);
+    assert!(said.contains(&format!("which is --to-revision {revision}.")), "{said}");
+    let said = restore(setup, time).expect("a state");
+    assert!(said.contains(&format!("restore revision {revision} ")), "{said}");
+}
+
 /// Leaves the past only in the archive.
 fn compact(setup: &Setup) {
     // A member drops the times of revisions by whole rows, of which each put has one.
@@ -24,68 +58,195 @@ fn compact(setup: &Setup) {
 }
 
 #[test]
-fn a_clock_in_1970_covers_none_of_the_times_that_it_skips() {
-    let (setup, clock, etcdctl) = start(0);
-    let put = |value| setup.client().put("a", value).expect("a put");
-    put("good");
-    let good = now();
-    put("bad");
-    clock.set_offset(100 - chrono::Utc::now().timestamp());
-    put("in 1970");
-    let skipped = now();
-    clock.set_offset(0);
-    setup.archive.wait_for(put("later"));
-    let restore = |time| setup.archive.run(&["restore", "--dry-run", "--to-time", time]);
-    for _ in 0..2 {
-        let listed = etcdctl.succeed(&["history", "a", "--since", &good]);
-        let revisions = Vec::from_iter(listed.lines().take(3).map(|line| &line[..2]));
-        assert_eq!(revisions, ["3,", "4,", "5,"], "{listed}");
-        put("changed");
-        etcdctl.succeed(&["undo", "a", "--to", &good, "--yes"]);
-        assert_eq!(etcdctl.succeed(&["get", "a", "--print-value-only"]), "good\n");
-        let said = etcdctl.fail(&["undo", "a", "--to", &skipped, "--yes"]);
-        assert!(said.contains("jumped over this time after revision 4"), "{said}");
-        compact(&setup);
+fn a_clock_that_was_behind_for_a_while_leaves_the_other_times_alone() {
+    for offset in [-240, 100 - chrono::Utc::now().timestamp()] {
+        let (setup, clock, etcdctl) = start(0);
+        let moment = || (setup.upload(1), now());
+        let before = moment();
+        clock.set_offset(offset);
+        let meanwhile = moment();
+        setup.upload(1);
+        clock.set_offset(0);
+        let moments = [before, meanwhile, moment()];
+        setup.upload(1);
+        for _ in 0..2 {
+            let listed = etcdctl.succeed(&["history", "key0", "--since", &moments[0].1]);
+            let revisions = Vec::from_iter(listed.lines().take(3).map(|line| &line[..2]));
+            assert_eq!(revisions, ["3,", "4,", "5,"], "{listed}");
+            for (revision, time) in &moments {
+                assert_means(&setup, &etcdctl, time, *revision);
+            }
+            compact(&setup);
+        }
     }
-    assert!(restore(&good).expect("a state").contains("restore revision 2 "));
-    assert_fails(restore(&skipped), &["jumped over this time after revision 4"]);
+}
+
+#[test]
+fn a_correction_is_recorded_without_a_write_and_outlasts_a_restart() {
+    let (mut setup, clock, etcdctl) = start(-3600);
+    setup.upload(1);
+    let time = now();
+    setup.upload(1);
+    let applied = || setup.client().status().expect("a status").raft_applied_index;
+    let before = applied();
+    clock.set_offset(0);
+    eventually("the record of the jump", || (applied() >= before + 2).then_some(()));
+    rest_until(&mut setup, &clock, 0);
+    eventually("its upload", || restore(&setup, &time).err().filter(|it| it.contains("jumped")));
+    assert_doubtful(&setup, &etcdctl, &time, [2, 3]);
+    let revision = setup.upload(1);
+    let later = now();
+    setup.upload(1);
+    assert_means(&setup, &etcdctl, &later, revision);
 }
 
 #[test]
 fn a_time_that_occurred_twice_is_refused_with_both_revisions() {
-    let (setup, clock, etcdctl) = start(-3 * 3600);
+    let (mut setup, clock, etcdctl) = start(-62 * 60);
     let time = (chrono::Utc::now() - chrono::TimeDelta::minutes(61)).to_rfc3339();
-    // The revisions 2 and 5 have the first time, 3 and 6 the second.
-    for minutes in [-62, -60, -90, -62, -60] {
-        clock.set_offset(minutes * 60);
-        setup.upload(1);
-    }
-    let both = "at revision 2 and at revision 5";
-    assert_fails(setup.archive.run(&["restore", "--dry-run", "--to-time", &time]), &[both]);
+    // The time lies after the revisions 2 and 4.
+    setup.upload(1);
+    rest_until(&mut setup, &clock, -60 * 60);
+    setup.upload(1);
+    clock.set_offset(-90 * 60);
+    setup.upload(1);
+    rest_until(&mut setup, &clock, 0);
+    setup.upload(1);
     for _ in 0..2 {
-        let said = etcdctl.fail(&["undo", "key0", "--to", &time, "--yes"]);
-        assert!(said.contains(both), "{said}");
-        assert!(etcdctl.fail(&["history", "key0", "--since", &time]).contains(both));
+        assert_doubtful(&setup, &etcdctl, &time, [4, 2]);
         compact(&setup);
     }
 }
 
 #[test]
 fn a_correction_by_minutes_leaves_the_pauses_of_a_quiet_cluster_alone() {
-    let (setup, clock, etcdctl) = start(-7 * 24 * 3600);
+    const DAY: i64 = 24 * 3600;
+    let (mut setup, clock, etcdctl) = start(-6 * DAY);
     let hours_ago = |hours| (chrono::Utc::now() - chrono::TimeDelta::hours(hours)).to_rfc3339();
-    for (value, minutes) in [("2", -6 * 24 * 60), ("3", -3 * 24 * 60 + 10), ("4", -3 * 24 * 60)] {
-        clock.set_offset(minutes * 60);
-        setup.archive.wait_for(setup.client().put("a", value).expect("a put"));
+    setup.upload(1);
+    rest_until(&mut setup, &clock, -3 * DAY + 600);
+    setup.upload(1);
+    clock.set_offset(-3 * DAY);
+    setup.upload(1);
+    rest_until(&mut setup, &clock, 0);
+    setup.upload(1);
+    assert_means(&setup, &etcdctl, &hours_ago(4 * 24), 2);
+    assert_means(&setup, &etcdctl, &hours_ago(1), 4);
+}
+
+#[test]
+fn an_age_is_taken_from_the_leaders_clock_and_a_time_needs_etcdctl_to_agree() {
+    let (mut setup, clock, etcdctl) = start(-3 * 3600);
+    setup.upload(1);
+    rest_until(&mut setup, &clock, -2 * 3600);
+    setup.upload(1);
+    let undo = |time| {
+        let said = etcdctl.run(&["undo", "key0", "--to", time, "--dry-run"], "").stderr;
+        String::from_utf8_lossy(&said).into_owned()
+    };
+    assert!(undo("30m").contains("which is --to-revision 2."), "{}", undo("30m"));
+    assert!(etcdctl.succeed(&["history", "key0", "--since=30m"]).starts_with("3,"));
+    let earlier = (chrono::Utc::now() - chrono::TimeDelta::minutes(30)).to_rfc3339();
+    let both = "revision 2 by this machine's clock, and revision 3 by the leader's";
+    assert!(undo(&earlier).contains(both), "{}", undo(&earlier));
+    assert!(etcdctl.succeed(&["history", "key0", "--since", &earlier]).starts_with("3,"));
+
+    // The clock shows the times after this step for the second time, but an age has only one meaning.
+    clock.set_offset(-2 * 3600 - 1800);
+    let revision = setup.upload(1);
+    assert!(undo("0s").contains(&format!("which is --to-revision {revision}.")), "{}", undo("0s"));
+}
+
+/// Three members whose clocks are ahead by these seconds.
+fn start_three(offsets: [i64; 3]) -> (Setup, Vec<WallClock>) {
+    let mut setup = Setup::prepare(3);
+    let clocks = preload::install(&mut setup.cluster, None);
+    clocks.iter().zip(offsets).for_each(|(clock, offset)| clock.set_offset(offset));
+    setup.cluster.start_all();
+    setup.archive.wait_for(1);
+    (setup, clocks)
+}
+
+fn lead(setup: &Setup, member: usize) {
+    let members = &setup.cluster.members;
+    eventually("the wanted leader", || {
+        let leader = setup.cluster.leader();
+        if leader != member {
+            // A failed transfer is repeated.
+            let _ = members[leader].client().move_leader(members[member].id());
+        }
+        (leader == member).then_some(())
+    });
+}
+
+fn put(setup: &Setup) -> i64 {
+    let revision = eventually("a put", || setup.client().put("key0", "").ok());
+    setup.archive.wait_for(revision);
+    revision
+}
+
+#[test]
+fn a_leader_with_another_clock_is_a_jump() {
+    let (setup, clocks) = start_three([-3600; 3]);
+    let good = put(&setup);
+    let time = now();
+    put(&setup);
+    let leader = setup.cluster.leader();
+    let next = (leader + 1) % 3;
+    clocks[next].set_offset(0);
+    let member = &setup.cluster.members[next];
+    let id = format!("{:x}", setup.cluster.members[leader].id());
+    let has_probed = |line: &String| line.contains("high clock drift") && line.contains(&id);
+    eventually("a probe", || member.process().lines().iter().any(has_probed).then_some(()));
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
+    assert!(etcdctl.succeed(&["history", "key0", "--since=30m"]).starts_with("2,"));
+    lead(&setup, next);
+    let last = put(&setup);
+    assert_doubtful(&setup, &etcdctl, &time, [good, last]);
+}
+
+#[test]
+fn elections_restarts_and_a_second_of_skew_make_no_time_doubtful() {
+    let (mut setup, _clocks) = start_three([0, 1, 0]);
+    let etcdctl = Etcdctl::ours().with_endpoints(&setup.cluster.client_urls());
+    let mut times = Vec::new();
+    for leader in [1, 2, 1, 0, 1] {
+        put(&setup);
+        times.push(now());
+        lead(&setup, leader);
+        let other = &mut setup.cluster.members[(leader + 1) % 3];
+        other.kill();
+        other.start_serving();
     }
+    put(&setup);
+    for time in &times[1..] {
+        etcdctl.succeed(&["history", "key0", "--since", time]);
+        etcdctl.succeed(&["undo", "key0", "--to", time, "--dry-run", "--force"]);
+        restore(&setup, time).expect("a state");
+    }
+}
+
+#[test]
+fn a_backup_from_outside_records_the_jumps_of_its_own_clock() {
+    let mut setup = Setup::prepare(1);
+    setup.member().set_flag("--backup-url", "");
+    let clock = preload::install(&mut setup.cluster, None).remove(0);
+    clock.set_offset(-3600);
+    let shifted = std::mem::take(&mut setup.member().environment);
+    setup.cluster.start_all();
+    let source = &setup.cluster.members[0].client_url;
+    let home = setup.cluster.home.path();
+    let mut command = setup.archive.command(&["run", "--backup-interval=10ms", "--from", source]);
+    command.arg("--data-dir").arg(home.join("copy")).envs(shifted);
+    let log = File::create(home.join("run.log")).expect("a file");
+    let _run = Process::start("backup", &command, log);
+    setup.archive.wait_for(1);
+    put(&setup);
+    let time = now();
+    put(&setup);
     clock.set_offset(0);
-    setup.archive.wait_for(setup.client().put("a", "bad").expect("a put"));
-    for (time, revision) in [(hours_ago(4 * 24), 2), (hours_ago(1), 4)] {
-        let said = setup.archive.run(&["restore", "--dry-run", "--to-time", &time]);
-        assert!(said.expect("a state").contains(&format!("restore revision {revision} ")));
-        etcdctl.succeed(&["undo", "a", "--to", &time, "--yes", "--force"]);
-        assert_eq!(etcdctl.succeed(&["get", "a", "--print-value-only"]), format!("{revision}\n"));
-    }
+    put(&setup);
+    assert_fails(restore(&setup, &time), &["revision 2 by the latest clock, and revision 4 by"]);
 }
 
 #[test]

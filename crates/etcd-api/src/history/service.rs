@@ -78,30 +78,33 @@ impl HistoryService {
         &self,
         request: Request<RevisionAtRequest>,
     ) -> Result<Response<RevisionAtResponse>, Status> {
-        let (caller, RevisionAtRequest { time_micros }) = Caller::split(request);
+        let (caller, RevisionAtRequest { time_micros, age_micros }) = Caller::split(request);
         self.admission.throttle(&caller, b"", |_| Some(0)).await?;
         let deadline = caller.deadline(&self.limits);
         make_linearizable(&self.raft, deadline).await?;
         let identity = self.authorizer.permit_any_user(&caller, deadline).await?;
-        let read = move |views: &Views, _: &mut _| stored::revision_at(views, time_micros);
+        let now_micros = self.raft.leader_micros();
+        let time_micros =
+            if age_micros > 0 { now_micros.saturating_sub(age_micros) } else { time_micros };
+        let settle =
+            move |it: UnclearTime| it.revision_for_age().filter(|_| age_micros > 0).ok_or(it);
+        let read = move |views: &Views, _: &mut _| stored::revision_at(views, time_micros, settle);
         let mut found = self.reader.read_admitted(&caller, PAGE_MEMORY_BYTES, read).await?.0;
-        // What the clock seems to have skipped may have been compacted.
-        let is_open = match found {
-            Ok(RevisionAtResponse { exact, .. }) => !exact,
-            Err(unclear) => matches!(unclear, UnclearTime::Skipped(_)),
-        };
+        let is_open = found.as_ref().is_ok_and(|it| !it.exact);
         if let Some(archive) = self.archive_for(&identity).ok().filter(|_| is_open) {
             let least = found.as_ref().map_or(EMPTY_REVISION, |it| it.revision);
             let is_possible = |it: i64| (least..=self.views.mvcc.revision()).contains(&it);
-            match self.archived_revision_at(&caller, archive, time_micros).await? {
+            let archived = self.archived_revision_at(&caller, archive, time_micros).await?;
+            match archived.or_else(|unclear| settle(unclear).map(Some)) {
                 Ok(Some(revision)) if is_possible(revision) => {
-                    found = Ok(RevisionAtResponse { header: None, revision, exact: true });
+                    found = Ok(RevisionAtResponse { revision, exact: true, ..Default::default() });
                 }
                 Ok(_) => {}
                 Err(unclear) => found = Err(unclear),
             }
         }
         let mut found = found.map_err(|it| Status::failed_precondition(it.to_string()))?;
+        found.now_micros = now_micros;
         found.header = self.headers.complete_header(None);
         Ok(self.respond(&caller, b"", found, None))
     }

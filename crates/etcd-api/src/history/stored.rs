@@ -83,9 +83,11 @@ fn event(change: &etcd_mvcc::Event, keys_only: bool) -> Result<Event, Error> {
     Ok(Event { r#type: kind.into(), kv: Some(KeyValue { mod_revision, ..kv }), prev_kv: None })
 }
 
+/// `settle` may find the revision for a doubtful time.
 pub(super) fn revision_at(
     views: &Views,
     time_micros: i64,
+    settle: impl FnOnce(UnclearTime) -> Result<i64, UnclearTime>,
 ) -> Result<Result<RevisionAtResponse, UnclearTime>, Error> {
     let current = views.mvcc.revision();
     let storage = views.mvcc.pinned_storage();
@@ -95,12 +97,15 @@ pub(super) fn revision_at(
         i64::MAX => current,
         _ => match authors.revision_at(time_micros, current)? {
             Ok(revision) => revision.unwrap_or(EMPTY_REVISION),
-            Err(unclear) => return Ok(Err(unclear)),
+            Err(unclear) => match settle(unclear) {
+                Ok(revision) => revision,
+                Err(unclear) => return Ok(Err(unclear)),
+            },
         },
     };
     let exact =
         revision == current || authors.get(revision + 1)?.is_some_and(|next| next.time_micros != 0);
-    Ok(Ok(RevisionAtResponse { header: None, revision, exact }))
+    Ok(Ok(RevisionAtResponse { revision, exact, ..Default::default() }))
 }
 
 #[cfg(test)]
@@ -140,7 +145,7 @@ mod tests {
         };
         let page = changes(&views, &request, 1 << 20).expect("a page");
         assert_eq!(Vec::from_iter(page.changes.iter().map(|it| it.time_micros)), [TIME_MICROS]);
-        let found = revision_at(&views, TIME_MICROS).expect("the storage works");
+        let found = revision_at(&views, TIME_MICROS, Err).expect("the storage works");
         assert_eq!(found.ok().map(|it| it.revision), Some(2));
     }
 }

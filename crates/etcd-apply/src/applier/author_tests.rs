@@ -24,7 +24,7 @@ fn put_by(author: Option<Author>) -> (Bytes, ProposedBy) {
 #[test]
 fn time_stands_still_for_skew_and_follows_a_corrected_clock_across_restarts() {
     let mut harness = Harness::new();
-    let leaders = [1000, 990, 0, 995, 1001, 99_999_999, 1002];
+    let leaders = [1000, 998, 0, 999, 1001, 99_999_999, 1002, 999];
     let times = leaders.map(|seconds| {
         harness.reopen();
         harness.time_micros = seconds * SECOND;
@@ -32,10 +32,24 @@ fn time_stands_still_for_skew_and_follows_a_corrected_clock_across_restarts() {
         let known = Authors::new(&harness.views.storage).get(revision).unwrap();
         known.map_or(0, |it| it.time_micros / SECOND)
     });
-    assert_eq!(times, [1000, 1000, 0, 1000, 1001, 99_999_999, 1002]);
-    let authors = Authors::new(&harness.views.storage);
-    let found = [999, 1000, 1001, 1002].map(|at| authors.newest_until(at * SECOND, 8).unwrap());
-    assert_eq!(found, [None, Some(5), Some(6), Some(8)]);
+    assert_eq!(times, [1000, 1000, 0, 1000, 1001, 99_999_999, 1002, 999]);
+}
+
+#[test]
+fn two_empty_entries_record_a_jump_across_restarts() {
+    let mut harness = Harness::new();
+    // The clock is corrected by an hour after revision 3.
+    for (seconds, is_put) in
+        [(1000, true), (1010, true), (1020, false), (4620, false), (4630, true)]
+    {
+        harness.reopen();
+        harness.time_micros = seconds * SECOND;
+        harness.apply_bytes(&Vec::from_iter(is_put.then(|| put_by(None))));
+    }
+    let find = |at| Authors::new(&harness.views.storage).revision_at(at * SECOND, 4).unwrap();
+    let refusal = find(4605).unwrap_err().to_string();
+    assert!(refusal.contains("revision 2 by the latest clock, and revision 4 by"), "{refusal}");
+    assert_eq!([4625, 4630].map(find), [Ok(Some(3)), Ok(Some(4))]);
 }
 
 #[test]

@@ -2,7 +2,8 @@
 
 use std::ops::ControlFlow;
 
-use etcd_mvcc::{TimeSearch, UnclearTime};
+use etcd_mvcc::{ClockJumps, TimeSearch, UnclearTime};
+use etcd_proto::backuppb::Point;
 use etcd_storage::{Storage, TableId};
 
 use crate::Error;
@@ -36,7 +37,7 @@ impl<'s> Authors<'s> {
     }
 
     /// The revision up to `current` that was the newest at a time; `None` if all known times are later. It
-    /// reads all times, since a corrected clock leaves them unsorted.
+    /// reads all times, since earlier releases have left jumps of the clock unrecorded.
     ///
     /// # Errors
     /// The storage fails.
@@ -45,34 +46,38 @@ impl<'s> Authors<'s> {
         time_micros: i64,
         current: i64,
     ) -> Result<Result<Option<i64>, UnclearTime>, Error> {
-        let mut search = TimeSearch::new(time_micros);
-        let mut next_micros = None;
-        self.storage.scan(TableId::AUTHORS, &row::key(current)..&[], |key, value| {
-            let row = row::decode(key, value).unwrap_or_default();
-            for known in row.iter().rev().filter(|it| it.revision <= current && it.time_micros > 0)
-            {
-                match next_micros.replace(known.time_micros) {
-                    Some(next) => search.step(known.revision, known.time_micros, next, i64::MAX),
-                    None => search.last(known.revision, known.time_micros),
-                }
+        let mut jumps = ClockJumps::load(self.storage)?;
+        let mut later = None;
+        self.newest(current, |state| {
+            if let Some(next) = later.replace(state) {
+                jumps.infer(state, next);
             }
-            ControlFlow::Continue(())
+            false
         })?;
-        Ok(search.finish(next_micros.unwrap_or(i64::MAX), |revision| revision))
+        let search = TimeSearch::new(&jumps, time_micros);
+        let states =
+            search.readings().iter().map(|it| self.newest(current, |at| it.has_passed(at)));
+        let found = search.finish(&states.collect::<Result<Vec<_>, _>>()?);
+        Ok(found.map(|state| state.map(|it| it.revision)))
     }
 
-    /// The newest revision up to `current` that is dated no later than `time_micros`. After a wrong clock
-    /// that need not be [the revision at that time](Authors::revision_at).
-    ///
-    /// # Errors
-    /// The storage fails.
-    pub fn newest_until(&self, time_micros: i64, current: i64) -> Result<Option<i64>, Error> {
-        let fits = |it: &&Authorship| {
-            it.revision <= current && (1..=time_micros).contains(&it.time_micros)
-        };
+    /// The newest dated revision up to `current` that fits.
+    fn newest(
+        &self,
+        current: i64,
+        mut fits: impl FnMut(Point) -> bool,
+    ) -> Result<Option<Point>, Error> {
         let mut found = None;
         self.storage.scan(TableId::AUTHORS, &row::key(current)..&[], |key, value| {
-            found = row::decode(key, value).iter().flatten().rfind(fits).map(|it| it.revision);
+            let row = row::decode(key, value).unwrap_or_default().into_iter().rev();
+            found = row
+                .filter(|it| it.revision <= current && it.time_micros > 0)
+                .map(|it| Point {
+                    revision: it.revision,
+                    time_micros: it.time_micros,
+                    ..Point::default()
+                })
+                .find(|state| fits(*state));
             if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
         Ok(found)

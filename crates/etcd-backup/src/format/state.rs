@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use etcd_mvcc::ClockJumps;
+
 use crate::now_micros;
 
 /// An idle cluster makes an upload without records after this time.
@@ -16,6 +18,9 @@ pub(crate) struct TimelineState {
     /// base that follows no newer change.
     #[prost(int64, tag = "8")]
     pub(crate) complete_micros: i64,
+    /// The jumps of the clock, up to the end of this upload or later; absent if there are none.
+    #[prost(message, optional, tag = "30")]
+    pub(crate) clock_jumps: Option<ClockJumps>,
     /// The retention that is in force, as [`retention_micros`] gives it.
     #[prost(int64, tag = "9")]
     pub(crate) retention_micros: i64,
@@ -57,6 +62,12 @@ pub(crate) struct TimelineState {
 impl TimelineState {
     pub(crate) fn is_recorded(&self) -> bool {
         self.retention_micros != 0
+    }
+
+    pub(crate) fn add_clock_jumps(&mut self, jumps: &ClockJumps) {
+        if !jumps.is_empty() {
+            self.clock_jumps.get_or_insert_default().merge(jumps);
+        }
     }
 
     pub(crate) fn forget_expired_gap(&mut self, now_micros: i64) {

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use etcd_journal::{Cursor, ReadEnd};
+use etcd_mvcc::ClockJumps;
 use etcd_proto::backuppb::{ChainEnd, Record};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
@@ -166,6 +167,10 @@ fn next_upload(
         builder.push(Record { time_micros, ..record }, value);
         if builder.is_full() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
+    // A jump that no record follows gets into the next upload, since it changes the timeline's state.
+    let jumps = ClockJumps::load(journal.storage())?;
+    context.status.timeline.lock().add_clock_jumps(&jumps);
+    state.add_clock_jumps(&jumps);
     if builder.records == 0 && !(is_needed && read == ReadEnd::CaughtUp) {
         return Ok((None, read));
     }

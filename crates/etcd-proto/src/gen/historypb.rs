@@ -83,6 +83,9 @@ pub struct RevisionAtRequest {
     /// Unix time in microseconds.
     #[prost(int64, tag = "1")]
     pub time_micros: i64,
+    /// If positive, the time is this long before the leader's present instead.
+    #[prost(int64, tag = "2")]
+    pub age_micros: i64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RevisionAtResponse {
@@ -94,6 +97,9 @@ pub struct RevisionAtResponse {
     /// False if the time of the next revision is unknown.
     #[prost(bool, tag = "3")]
     pub exact: bool,
+    /// The leader's present as a Unix time; zero up to release 0.1.7.
+    #[prost(int64, tag = "4")]
+    pub now_micros: i64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ArchivedRangeRequest {
@@ -244,7 +250,8 @@ pub mod history_client {
             req.extensions_mut().insert(GrpcMethod::new("historypb.History", "Changes"));
             self.inner.unary(req, path, codec).await
         }
-        /// The revision that was the newest at a time. Any user may ask.
+        /// The revision that was the newest at a time. Any user may ask. If a jump of the clock makes the time
+        /// doubtful, it fails with FAILED_PRECONDITION, and the message lists the revisions.
         pub async fn revision_at(
             &mut self,
             request: impl tonic::IntoRequest<super::RevisionAtRequest>,
@@ -315,7 +322,8 @@ pub mod history_server {
             &self,
             request: tonic::Request<super::ChangesRequest>,
         ) -> std::result::Result<tonic::Response<super::ChangesResponse>, tonic::Status>;
-        /// The revision that was the newest at a time. Any user may ask.
+        /// The revision that was the newest at a time. Any user may ask. If a jump of the clock makes the time
+        /// doubtful, it fails with FAILED_PRECONDITION, and the message lists the revisions.
         async fn revision_at(
             &self,
             request: tonic::Request<super::RevisionAtRequest>,

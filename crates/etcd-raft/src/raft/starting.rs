@@ -16,6 +16,7 @@ use crate::gate::comparisons::Comparisons;
 use crate::inbound::message_handler::MessageHandler;
 use crate::inbound::verification::Verifier;
 use crate::inbound::{MAX_INCOMING_SNAPSHOTS, PeerService, Shared};
+use crate::leader_clock::LeaderClock;
 use crate::leader_watch::LeaderWatch;
 use crate::leadership_task::{self, adapter};
 use crate::log::divergence::purge_if_diverged;
@@ -47,6 +48,7 @@ const APPLY_QUEUE: u64 = 1 << 20;
 /// What the tasks beside openraft provide.
 pub(super) struct StartedTasks {
     pub(super) leader: LeaderWatch,
+    pub(super) clock: LeaderClock,
     pub(super) comparisons: Comparisons,
     pub(super) channels: Channels,
 }
@@ -75,7 +77,7 @@ pub(super) fn start_tasks(
     status_monitor::start(&context, tasks);
     tasks.spawn(Rejoin { context: context.clone(), log }.run());
     let comparisons = rounds::start(context.clone(), leader.clone(), tasks);
-    let (submissions, forwards) = ProposalBatcher::start(
+    let (submissions, forwards, clock) = ProposalBatcher::start(
         context.raft.clone(),
         context.peers.clone(),
         waiters.clone(),
@@ -99,6 +101,7 @@ pub(super) fn start_tasks(
     tasks.spawn(auto_promotion::run(leader.clone(), peers, member_changes.clone()));
     StartedTasks {
         leader,
+        clock,
         comparisons,
         channels: Channels { submissions, forwards, reads, member_changes },
     }

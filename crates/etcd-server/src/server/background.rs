@@ -137,7 +137,7 @@ impl Server {
         tasks.spawn(kept_data::monitor(&self.http, paths));
         tasks.spawn(etcd_monitors::start_files::monitor(&self.http, start_files::list(config)));
         tasks.spawn(slow_disk::monitor(raft.clone()));
-        tasks.spawn(clock_drift::monitor(id, views.clone(), dialer.clone()));
+        tasks.spawn(clock_drift::monitor(raft.clone(), views.clone(), dialer.clone()));
         tasks.spawn(etcd_peers::monitor(&self.http, id, dialer.clone()));
         match process {
             Process::Own => tasks.spawn(memory::monitor(views.clone())),

@@ -5,8 +5,8 @@ mod listing;
 
 use std::collections::BTreeSet;
 
-use etcd_cli::{Flag, Format, Kind, ParsedArgs, print_error, time};
-use etcd_proto::historypb::{Change, ChangesRequest, ChangesResponse, RevisionAtRequest};
+use etcd_cli::{Flag, Format, Kind, ParsedArgs, print_error, quote, time};
+use etcd_proto::historypb::{Change, ChangesRequest, ChangesResponse};
 use etcd_proto::mvccpb::event::EventType;
 
 use self::listing::Listing;
@@ -15,6 +15,7 @@ use crate::Result;
 use crate::arguments::conflict;
 use crate::past::keys::Keys;
 use crate::past::reader::{PastReader, Values, detach, is_lost};
+use crate::past::time::{Found, GivenTime};
 
 /// How many bytes of values `--diff` keeps for the next page. The archive is slow to give them again.
 const KEPT_BYTES: usize = 64 << 20;
@@ -42,15 +43,15 @@ async fn history(args: &ParsedArgs) -> Result {
     if args.is_set("rev") && args.is_set("since") {
         return Err(conflict("rev", "since"));
     }
-    let since = args.is_set("since").then(|| time::of_flag(args, "since")).transpose()?;
+    let since = args.is_set("since").then(|| GivenTime::of_flag(args, "since")).transpose()?;
     let (reader, printer) = PastReader::connect(args, keys.clone()).await?;
     let mut listing = Listing::new(printer, has_diff)?;
     let start = match since {
-        Some(time) => Some(reader.call(RevisionAtRequest { time_micros: time - 1 }).await?),
+        Some(time) => Some(last_before(args, &reader, time).await?),
         None => None,
     };
     // Where the revision at that time is unknown, the pages begin before it.
-    let mut awaited = since.filter(|_| start.as_ref().is_some_and(|it| !it.exact));
+    let mut awaited = start.filter(|it| !it.is_exact).map(|it| it.time_micros + 1);
     let mut request = ChangesRequest {
         key: keys.key,
         range_end: keys.range_end,
@@ -77,6 +78,16 @@ async fn history(args: &ParsedArgs) -> Result {
         listing.add(page)?;
     }
     listing.finish()
+}
+
+/// Finds the last revision before a time, and says on stderr how that was read. If this machine's clock and the
+/// leader's differ, it takes the earlier reading, which leaves no change out.
+async fn last_before(args: &ParsedArgs, reader: &PastReader, time: GivenTime) -> Result<Found> {
+    let (found, by_own_clock) = time.just_before().find(reader).await?;
+    let found = by_own_clock.filter(|own| own.time_micros < found.time_micros).unwrap_or(found);
+    let since = time::format(found.time_micros + 1);
+    print_error(&format!("--since {} is {since}\n", quote(args.text("since"))));
+    Ok(found)
 }
 
 /// Reads a page of whole revisions, and moves the request past it. `unfinished` keeps the start of a

@@ -12,7 +12,6 @@ mod report;
 use std::path::PathBuf;
 
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error, time};
-use etcd_proto::historypb::RevisionAtRequest;
 
 use self::report::Report;
 use self::revisions::Revisions;
@@ -23,6 +22,7 @@ use crate::key_range::NUL;
 use crate::past::keys::Keys;
 use crate::past::reader::PastReader;
 use crate::past::snapshot_file;
+use crate::past::time::{Found, GivenTime};
 use crate::terminal::read_line;
 
 /// The command is hidden so that `u` still stands for `user`.
@@ -56,7 +56,7 @@ pub(super) const UNDO: Command = Command {
 
 /// Where the earlier values come from.
 enum Source {
-    Time(i64),
+    Time(GivenTime),
     Revision(i64),
     Before(Revisions),
     Snapshot(PathBuf),
@@ -75,7 +75,7 @@ impl Source {
         let flags = ["to", "to-revision", "revision", "from-snapshot"];
         args.check_once(&["to-revision", "from-snapshot"])?;
         match flags.into_iter().filter(|name| args.is_set(name)).collect::<Vec<_>>()[..] {
-            ["to"] => time::read_flag(args, "to").map(Source::Time),
+            ["to"] => GivenTime::of_flag(args, "to").map(Source::Time),
             ["to-revision"] => match args.int("to-revision") {
                 ..1 => Err(Failure::bad_arguments("--to-revision must be 1 or more")),
                 revision => Ok(Source::Revision(revision)),
@@ -94,10 +94,10 @@ impl Source {
         let mut sources = Vec::new();
         let (values, snapshot_revision, is_before_all) = match self {
             Source::Time(time) => {
-                let revision = revision_at(reader, time).await?;
+                let Found { revision, time_micros, .. } = revision_at(reader, time).await?;
                 print_error(&format!(
                     "Taking {keys} back to {}, which is --to-revision {revision}.\n",
-                    time::format(time)
+                    time::format(time_micros)
                 ));
                 sources.push(revision);
                 (plan::values_at(reader, revision).await?, None, revision == 1)
@@ -201,16 +201,29 @@ async fn undo(args: &ParsedArgs) -> Result {
     }
 }
 
-async fn revision_at(reader: &PastReader, time_micros: i64) -> Result<i64> {
-    let found = reader.call(RevisionAtRequest { time_micros }).await?;
-    if !found.exact {
+async fn revision_at(reader: &PastReader, time: GivenTime) -> Result<Found> {
+    let (found, by_own_clock) = time.find(reader).await?;
+    let name = |it: Found| match it.is_exact {
+        true => format!("revision {}", it.revision),
+        false => "no known revision".to_owned(),
+    };
+    if let Some(own) = by_own_clock.filter(|own| name(*own) != name(found)) {
+        return Err(Failure::error(format!(
+            "this machine's clock and the leader's differ by {}s, so this time is doubtful: it means {} \
+             by this machine's clock, and {} by the leader's. Give a revision or an age instead",
+            own.time_micros.abs_diff(found.time_micros).div_ceil(1_000_000),
+            name(own),
+            name(found)
+        )));
+    }
+    if !found.is_exact {
         return Err(Failure::error(format!(
             "the revision at that time is unknown: {} is compacted and in no archive, or has no \
              time. Find one with `etcdctl history` and use --to-revision, or use --from-snapshot",
-            time::format(time_micros)
+            time::format(found.time_micros)
         )));
     }
-    Ok(found.revision)
+    Ok(found)
 }
 
 fn confirm() -> Result {

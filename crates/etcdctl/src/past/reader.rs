@@ -97,7 +97,8 @@ impl PastReader {
     }
 
     pub(crate) async fn has_history(&self) -> bool {
-        self.client.timed().call(RevisionAtRequest { time_micros: i64::MAX }).await.is_ok()
+        let request = RevisionAtRequest { time_micros: i64::MAX, age_micros: 0 };
+        self.client.timed().call(request).await.is_ok()
     }
 
     /// Whether this user can still read a revision after a compaction.

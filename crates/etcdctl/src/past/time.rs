@@ -1,0 +1,74 @@
+//! Finds the revision that a time on the command line means.
+
+use std::time::SystemTime;
+
+use etcd_cli::{ParsedArgs, time};
+use etcd_proto::historypb::RevisionAtRequest;
+
+use crate::Result;
+use crate::past::reader::PastReader;
+
+/// Clocks that differ by no more than this count as the same.
+const MAX_SKEW_MICROS: i64 = 2_000_000;
+
+/// The value of a flag.
+#[derive(Clone, Copy)]
+pub(crate) struct GivenTime {
+    time_micros: i64,
+    /// Set if it was given as an age, which the member takes from the leader's clock.
+    age_micros: Option<i64>,
+}
+
+/// A time on the leader's clock, and the revision then.
+#[derive(Clone, Copy)]
+pub(crate) struct Found {
+    pub(crate) time_micros: i64,
+    pub(crate) revision: i64,
+    /// If not, the revision at that time may be a later one.
+    pub(crate) is_exact: bool,
+}
+
+impl GivenTime {
+    pub(crate) fn of_flag(args: &ParsedArgs, name: &str) -> Result<GivenTime> {
+        let time_micros = time::read_flag(args, name)?;
+        Ok(GivenTime { time_micros, age_micros: time::as_age(&args.text(name)) })
+    }
+
+    /// The last microsecond before it.
+    pub(crate) fn just_before(self) -> GivenTime {
+        let age_micros = self.age_micros.map(|age| age.saturating_add(1));
+        GivenTime { time_micros: self.time_micros - 1, age_micros }
+    }
+
+    /// What the time means on the leader's clock. If this machine's clock differs, either may be wrong, and the
+    /// second result is what the time means on this one.
+    pub(crate) async fn find(self, reader: &PastReader) -> Result<(Found, Option<Found>)> {
+        let (found, leader_ahead_micros) = self.ask(reader).await?;
+        if self.age_micros.is_some() || leader_ahead_micros.abs() <= MAX_SKEW_MICROS {
+            return Ok((found, None));
+        }
+        let shifted = GivenTime { time_micros: self.time_micros + leader_ahead_micros, ..self };
+        Ok((found, Some(shifted.ask(reader).await?.0)))
+    }
+
+    /// Also returns by how much the leader's clock is ahead at least.
+    async fn ask(self, reader: &PastReader) -> Result<(Found, i64)> {
+        let age_micros = self.age_micros.map_or(0, |age| age.max(1));
+        let sent = now_micros();
+        let response =
+            reader.call(RevisionAtRequest { time_micros: self.time_micros, age_micros }).await?;
+        // Earlier releases do not tell the leader's time, and ignore the age.
+        let leader = Some(response.now_micros).filter(|time| *time != 0);
+        let by_age = leader.filter(|_| age_micros != 0).map(|now| now.saturating_sub(age_micros));
+        let found = Found {
+            time_micros: by_age.unwrap_or(self.time_micros),
+            revision: response.revision,
+            is_exact: response.exact,
+        };
+        Ok((found, leader.map_or(0, |time| time - time.max(sent).min(now_micros()))))
+    }
+}
+
+fn now_micros() -> i64 {
+    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_micros() as i64)
+}
