@@ -7,11 +7,12 @@ use std::path::Path;
 use etcd_backup::now_micros;
 use etcd_journal::{Journal, JournalWriter};
 use etcd_migration::Bootstrap;
-use etcd_mvcc::Replica;
+use etcd_mvcc::{ClockJump, ClockJumps, Replica};
 use etcd_proto::backuppb::Point;
 use etcd_proto::etcdserverpb::WatchResponse;
 use etcd_proto::leasepb::Lease;
 use etcd_proto::mvccpb::Event;
+use etcd_raft::LeaderClock;
 use etcd_storage::{Batch, Table};
 use prost::Message as _;
 
@@ -28,6 +29,8 @@ pub(super) struct JournaledCopy {
     pub(super) leases: BTreeSet<i64>,
     /// The index of the last entry.
     index: u64,
+    clock: LeaderClock,
+    jumps: ClockJumps,
     /// The events of a revision whose last fragment may be missing.
     pending: Vec<Event>,
 }
@@ -52,6 +55,8 @@ impl JournaledCopy {
             // Start at the current time, so that the indexes are higher than those of all earlier
             // copies.
             index: now_micros().unsigned_abs(),
+            clock: LeaderClock::new(now_micros),
+            jumps: ClockJumps::default(),
             pending: Vec::new(),
         };
         copy.entry(|_, _| Ok(()))?;
@@ -120,7 +125,12 @@ impl JournaledCopy {
         self.writer.begin_batch(&mut batch, || before);
         change(self, &mut batch)?;
         self.index += 1;
-        let point = self.point();
+        let stamp = self.clock.stamp();
+        if let Some(time_micros) = stamp.jumped_from_micros {
+            self.jumps.add(ClockJump::measured(Point { time_micros, ..before }, stamp.time_micros));
+            self.jumps.save(&mut batch);
+        }
+        let point = Point { time_micros: stamp.time_micros, ..self.point() };
         self.writer.end_command(&batch, point.revision, Default::default);
         self.writer.end_entry(&mut batch, point);
         self.writer.end_batch(&mut batch);
