@@ -27,14 +27,17 @@ fn an_idle_cluster_is_told_from_a_backup_that_has_ended() {
     setup.cluster.start_all();
     setup.archive.wait_for(1);
     setup.upload(2);
-    let restore = |age| setup.archive.run(&["restore", "--dry-run", "--to-time", age]);
+    let archive = setup.archive.clone();
+    let restore = |age| archive.run(&["restore", "--dry-run", "--to-time", age]);
     assert_fails(restore("2h"), &["complete only until", "revision 3 "]);
     assert_fails(setup.archive.run(&["verify", "--max-age=2h"]), &["complete only"]);
 
-    clock.set_offset(-3600);
+    super::clocks::rest_until(&mut setup, &clock, -90 * 60);
     let output = eventually("a heartbeat", || restore("2h").ok());
     assert!(output.contains("restore revision 3 "), "{output}");
     setup.archive.run(&["verify", "--max-age=2h"]).expect("no problem");
+    clock.set_offset(-3600);
+    eventually("the next heartbeat", || archive.run(&["verify", "--max-age=80m"]).ok());
     for flag in ["--max-age=0", "--max-age=-5m"] {
         assert_fails(setup.archive.run(&["verify", flag]), &["must be positive"]);
     }
