@@ -39,6 +39,8 @@ struct Period {
     doubt_micros: i64,
     /// How far the latest clock is ahead of its clock.
     lag_micros: i64,
+    /// The times that the jump after it has skipped, if nobody has measured that. It may lie anywhere in them.
+    skipped: Range<i64>,
 }
 
 /// The clocks disagree on the state that a time means.
@@ -63,7 +65,12 @@ impl TimeSearch {
         }
         let lags = clocks.iter().map(|it| it.lag_micros).filter(|lag| *lag != 0);
         let read = |lag: i64| Reading::new(&periods, time_micros.saturating_add(lag));
-        let readings = Vec::from_iter([0].into_iter().chain(lags).map(read));
+        let mut readings = Vec::from_iter([0].into_iter().chain(lags).map(read));
+        if !periods.iter().any(|it| it.times.contains(&time_micros)) {
+            for period in periods.iter().filter(|it| it.skipped.contains(&time_micros)) {
+                readings.extend([i64::MIN, i64::MAX].map(|time| Reading::within(period, time)));
+            }
+        }
         TimeSearch { is_forgotten: jumps.is_full() && readings[0].after == FIRST, readings }
     }
 
@@ -93,7 +100,8 @@ impl TimeSearch {
 /// The periods, the newest first.
 fn periods(jumps: &ClockJumps) -> Vec<Period> {
     let times = i64::MIN..i64::MAX;
-    let mut period = Period { after: FIRST, until: LAST, times, doubt_micros: 0, lag_micros: 0 };
+    let mut period =
+        Period { after: FIRST, until: LAST, times, doubt_micros: 0, lag_micros: 0, skipped: 0..0 };
     let mut periods = Vec::new();
     for jump in jumps.all.iter().rev() {
         let length = jump.to_micros.saturating_sub(jump.from_micros);
@@ -107,6 +115,7 @@ fn periods(jumps: &ClockJumps) -> Vec<Period> {
             times: i64::MIN..jump.from_micros,
             doubt_micros: length.saturating_neg().clamp(0, MAX_DOUBT_MICROS),
             lag_micros: if is_same_clock { 0 } else { lag_micros },
+            skipped: if jump.is_measured { 0..0 } else { jump.from_micros..jump.to_micros },
         };
         period.after = jump.position();
         period.times.start = jump.to_micros;
@@ -122,7 +131,11 @@ impl Reading {
         let own_time = |period: &Period| time_micros.saturating_sub(period.lag_micros);
         let period = periods.iter().find(|it| it.times.start <= own_time(it));
         let period = period.expect("the oldest period has no start");
-        Reading { after: period.after, until: period.until, time_micros: own_time(period) }
+        Reading::within(period, own_time(period))
+    }
+
+    fn within(period: &Period, time_micros: i64) -> Reading {
+        Reading { after: period.after, until: period.until, time_micros }
     }
 
     /// Whether a state was reached by this moment. That holds for all states up to one, and for no later one.
@@ -246,6 +259,7 @@ mod tests {
     fn jumps_that_nobody_has_measured_show_in_the_times() {
         let in_1970 = History::new(&[(20, 0), (5, -57 * YEAR), (20, 0)], false);
         assert_eq!([15, 30].map(|minute| in_1970.find(minute)), [Ok(Some(15)), Ok(Some(30))]);
+        assert_eq!(in_1970.find(22), Err(vec![21, 19, 24]));
         // The correction looks like a pause.
         let behind = History::new(&[(20, 0), (5, -60), (200, 0)], false);
         assert!(behind.find(22).is_err());
