@@ -54,10 +54,9 @@ const QUEUE: usize = 16 << 10;
 const MAX_UNAPPLIED: usize = 4;
 /// The pause before refused commands are proposed again, unless a new leader is known earlier.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
-/// How often the queued commands whose callers are gone are dropped. No memory limit counts those.
+/// How often the queued commands whose callers are gone are dropped. No memory limit counts those. An idle
+/// leader looks for a jump of its clock as often.
 const CLEANUP_INTERVAL: Duration = Duration::from_millis(100);
-/// How often an idle leader looks for a jump of its clock.
-const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The id of commands without a waiting caller.
 const NO_CALLER: u64 = 0;
@@ -185,8 +184,7 @@ impl ProposalBatcher {
         let mut forwarded = Vec::new();
         let mut cleanup = interval(CLEANUP_INTERVAL);
         cleanup.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut clock_check = interval(CLOCK_INTERVAL);
-        clock_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let has_clock = (self.machine.now_micros)() != 0;
         loop {
             let applied = self.applied.borrow().index;
             self.unapplied.retain(|index| *index > applied);
@@ -229,13 +227,17 @@ impl ProposalBatcher {
                     self.retry_at = None;
                 }
                 Some(()) = OptionFuture::from(wake_at.map(sleep_until)) => self.retry_at = None,
-                _ = cleanup.tick(), if self.local.len() > 0 => {
-                    self.local.extract(|proposal| !self.waiters.is_waiting(proposal.id));
-                }
-                _ = clock_check.tick(), if leader == Leader::This => {
-                    self.stamp(self.leader.current_with_term().1).await;
+                _ = cleanup.tick(), if self.local.len() > 0 || has_clock && leader == Leader::This => {
+                    self.clean_up().await;
                 }
             }
+        }
+    }
+
+    async fn clean_up(&mut self) {
+        self.local.extract(|proposal| !self.waiters.is_waiting(proposal.id));
+        if let (Leader::This, term) = self.leader.current_with_term() {
+            self.stamp(term).await;
         }
     }
 

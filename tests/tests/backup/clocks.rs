@@ -190,7 +190,6 @@ fn a_leader_with_another_clock_is_a_jump() {
     let (setup, clocks) = start_three([-3600; 3]);
     let good = put(&setup);
     let time = now();
-    put(&setup);
     let leader = setup.cluster.leader();
     let next = (leader + 1) % 3;
     clocks[next].set_offset(0);
