@@ -35,6 +35,7 @@ mod state_machine;
 mod openraft_metrics;
 mod disk_space;
 mod outbound;
+mod leader_clock;
 mod leader_watch;
 mod leadership_task;
 mod proposer;
@@ -56,6 +57,7 @@ pub use disk_space::DiskSpace;
 pub use entry::{Entry, Payload, Proposal};
 pub use error::{ChangeError, Error, ProposeError, ReadError, TransferError};
 pub use gate::comparisons::Agreement;
+pub use leader_clock::{LeaderClock, Stamp};
 pub use log::force_new_cluster::{
     force_new_cluster, force_new_cluster_at, purge_applied, was_in_each_quorum,
 };

@@ -2,6 +2,7 @@
 
 mod revisions;
 mod step;
+mod later;
 mod plan;
 mod slips;
 mod writes;
@@ -11,7 +12,6 @@ mod report;
 use std::path::PathBuf;
 
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error, time};
-use etcd_proto::historypb::RevisionAtRequest;
 
 use self::report::Report;
 use self::revisions::Revisions;
@@ -22,6 +22,7 @@ use crate::key_range::NUL;
 use crate::past::keys::Keys;
 use crate::past::reader::PastReader;
 use crate::past::snapshot_file;
+use crate::past::time::{Found, GivenTime};
 use crate::terminal::read_line;
 
 /// The command is hidden so that `u` still stands for `user`.
@@ -55,10 +56,18 @@ pub(super) const UNDO: Command = Command {
 
 /// Where the earlier values come from.
 enum Source {
-    Time(i64),
+    Time(GivenTime),
     Revision(i64),
     Before(Revisions),
     Snapshot(PathBuf),
+}
+
+struct Plan {
+    steps: Vec<Step>,
+    /// A reason to demand `--force`.
+    doubt: Option<String>,
+    /// The revisions that another run would have to read again.
+    sources: Vec<i64>,
 }
 
 impl Source {
@@ -66,7 +75,7 @@ impl Source {
         let flags = ["to", "to-revision", "revision", "from-snapshot"];
         args.check_once(&["to-revision", "from-snapshot"])?;
         match flags.into_iter().filter(|name| args.is_set(name)).collect::<Vec<_>>()[..] {
-            ["to"] => time::read_flag(args, "to").map(Source::Time),
+            ["to"] => GivenTime::of_flag(args, "to").map(Source::Time),
             ["to-revision"] => match args.int("to-revision") {
                 ..1 => Err(Failure::bad_arguments("--to-revision must be 1 or more")),
                 revision => Ok(Source::Revision(revision)),
@@ -79,32 +88,30 @@ impl Source {
         }
     }
 
-    /// Says how the command is understood, and returns the steps, with a reason to doubt them.
-    async fn plan(
-        self,
-        args: &ParsedArgs,
-        reader: &PastReader,
-    ) -> Result<(Vec<Step>, Option<String>)> {
+    /// Says how the command is understood, and makes its plan.
+    async fn plan(self, args: &ParsedArgs, reader: &PastReader) -> Result<Plan> {
         let keys = &reader.keys;
+        let mut sources = Vec::new();
         let (values, snapshot_revision, is_before_all) = match self {
             Source::Time(time) => {
-                let revision = revision_at(reader, time).await?;
+                let Found { revision, time_micros, .. } = revision_at(reader, time).await?;
                 print_error(&format!(
                     "Taking {keys} back to {}, which is --to-revision {revision}.\n",
-                    time::format(time)
+                    time::format(time_micros)
                 ));
+                sources.push(revision);
                 (plan::values_at(reader, revision).await?, None, revision == 1)
             }
             Source::Revision(revision) => {
                 print_error(&format!("Taking {keys} back to revision {revision}.\n"));
+                sources.push(revision);
                 (plan::values_at(reader, revision).await?, None, false)
             }
             Source::Before(revisions) => {
                 print_error(&format!("Taking back what revision {revisions} did to {keys}.\n"));
-                return Ok((
-                    select(args, reader, plan::before(reader, &revisions).await?).await?,
-                    None,
-                ));
+                let (steps, doubt) = plan::before(reader, &revisions).await?;
+                sources.extend(revisions.0.iter().flat_map(|it| [it.start() - 1, *it.end()]));
+                return Ok(Plan { steps: select(args, reader, steps).await?, doubt, sources });
             }
             Source::Snapshot(path) => {
                 let (revision, values) = snapshot_file::read(&path, keys)?;
@@ -124,17 +131,16 @@ impl Source {
             None if deletes && is_before_all => Some(slips::BEFORE_ALL.to_owned()),
             doubt => doubt.flatten(),
         };
-        Ok((steps, doubt))
+        Ok(Plan { steps, doubt, sources })
     }
 }
 
-/// Applies `--only-deleted` and `--with-leases`. To name a single key is to ask for it.
+/// Applies `--only-deleted` and `--with-leases`.
 async fn select(args: &ParsedArgs, reader: &PastReader, mut steps: Vec<Step>) -> Result<Vec<Step>> {
     if args.is_true("only-deleted") {
         steps.retain(|step| step.mod_revision == 0);
     }
-    let wants_leases = args.is_true("with-leases") || reader.keys.is_single();
-    plan::check_leases(&reader.client, &mut steps, wants_leases).await?;
+    plan::check_leases(&reader.client, &mut steps, args.is_true("with-leases")).await?;
     Ok(steps)
 }
 
@@ -153,10 +159,12 @@ async fn undo(args: &ParsedArgs) -> Result {
     };
     check(slips::stray_word(args))?;
     let (reader, printer) = PastReader::connect(args, keys).await?;
-    let (mut steps, doubt) = source.plan(args, &reader).await?;
+    let Plan { mut steps, doubt, sources } = source.plan(args, &reader).await?;
     let report = Report::of_plan(printer, &steps)?;
     check(doubt)?;
-    check(room::shortage(&reader.client, &steps).await)?;
+    if let Some(shortage) = room::shortage(&reader.client, &steps).await {
+        check(Some(format!("{shortage}. {}", room::advice(&reader, &sources).await)))?;
+    }
     if steps.is_empty() {
         check(slips::revision_as_key(args))?;
         print_error(&format!("There is nothing to undo.{}\n", slips::hint(args, &reader.keys)));
@@ -168,11 +176,15 @@ async fn undo(args: &ParsedArgs) -> Result {
     if args.is_true("dry-run") {
         return report.result(&steps, None);
     }
+    let has_history = reader.has_history().await;
     if !args.is_true("yes") && steps.iter().any(|step| step.status == Status::Planned) {
         confirm()?;
+        if has_history {
+            let absent_at = |step: &Step| (step.mod_revision == 0).then_some(reader.current);
+            check(later::mark_changed(&reader, &mut steps, absent_at, &Revisions(vec![])).await?)?;
+        }
     }
-    let has_history = reader.has_history().await;
-    let ended = writes::execute(&reader.client, &mut steps).await;
+    let ended = writes::execute(&reader.client, &mut steps, room::advice(&reader, &sources)).await;
     let written: Revisions = steps.iter().filter_map(Step::written_at).collect();
     let reverse = written.0.first().map(|first| match has_history {
         true => report::command_line(args, &format!("--revision {written}")),
@@ -189,16 +201,29 @@ async fn undo(args: &ParsedArgs) -> Result {
     }
 }
 
-async fn revision_at(reader: &PastReader, time_micros: i64) -> Result<i64> {
-    let found = reader.call(RevisionAtRequest { time_micros }).await?;
-    if !found.exact {
+async fn revision_at(reader: &PastReader, time: GivenTime) -> Result<Found> {
+    let (found, by_own_clock) = time.find(reader).await?;
+    let name = |it: Found| match it.is_exact {
+        true => format!("revision {}", it.revision),
+        false => "no known revision".to_owned(),
+    };
+    if let Some(own) = by_own_clock.filter(|own| name(*own) != name(found)) {
+        return Err(Failure::error(format!(
+            "this machine's clock and the leader's differ by {}s, so this time is doubtful: it means {} \
+             by this machine's clock, and {} by the leader's. Give a revision or an age instead",
+            own.time_micros.abs_diff(found.time_micros).div_ceil(1_000_000),
+            name(own),
+            name(found)
+        )));
+    }
+    if !found.is_exact {
         return Err(Failure::error(format!(
             "the revision at that time is unknown: {} is compacted and in no archive, or has no \
              time. Find one with `etcdctl history` and use --to-revision, or use --from-snapshot",
-            time::format(time_micros)
+            time::format(found.time_micros)
         )));
     }
-    Ok(found.revision)
+    Ok(found)
 }
 
 fn confirm() -> Result {
