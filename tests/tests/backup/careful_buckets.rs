@@ -55,6 +55,15 @@ impl Site {
         self.bucket.wait_for_next("total", &newest);
     }
 
+    /// Lets a day pass while the member is down.
+    fn rest_and_renew(&mut self) {
+        self.setup.member().kill();
+        let newest = self.bucket.last("total");
+        self.pass(1);
+        self.setup.cluster.start_all();
+        self.bucket.wait_for_next("total", &newest);
+    }
+
     /// Makes at least this many uploads, and returns the last revision.
     fn write(&self, uploads: usize) -> i64 {
         let client = self.setup.client();
@@ -160,9 +169,18 @@ fn expiry_pauses_for_a_day_after_both_clocks_have_jumped() {
     eventually("an expiry", || (!has_oldest()).then_some(()));
 }
 
+#[derive(PartialEq)]
+enum DaysPass {
+    /// Each start costs a full listing.
+    WhileDown,
+    /// One leader runs throughout, but the jumps of its clock make the times doubtful.
+    InJumps,
+}
+
 /// A site with a lifecycle rule, and what its backup has promised.
 struct Life {
     site: Site,
+    days_pass: DaysPass,
     random: StdRng,
     moments: Vec<(DateTime<Utc>, i64)>,
     revision: i64,
@@ -170,11 +188,21 @@ struct Life {
 }
 
 impl Life {
+    fn start(days_pass: DaysPass) -> Life {
+        let site = Site::start();
+        site.bucket.with(|it| it.sends_empty_token = true);
+        let revision = site.write(1);
+        Life { site, days_pass, random: rng(), moments: Vec::new(), revision, is_damaged: false }
+    }
+
     /// Lives for days with this many uploads each. Returns the requests of each day, and the delete
     /// markers that they have passed.
     fn days(&mut self, days: usize, uploads: usize) -> Vec<[usize; 2]> {
         Vec::from_iter((0..days).map(|_| {
-            self.site.pass_and_renew(1);
+            match self.days_pass {
+                DaysPass::WhileDown => self.site.rest_and_renew(),
+                DaysPass::InJumps => self.site.pass_and_renew(1),
+            }
             let now = self.site.bucket.with(|it| it.now());
             self.site.bucket.with(|it| {
                 for (_, object) in it.objects("") {
@@ -184,7 +212,9 @@ impl Life {
                 }
             });
             self.moments.retain(|(time, _)| now - *time <= RETENTION);
-            self.check();
+            if self.days_pass == DaysPass::WhileDown {
+                self.check();
+            }
             let first = self.random.random_range(0..=uploads);
             for uploads in [first, uploads - first] {
                 if uploads > 0 {
@@ -221,11 +251,8 @@ impl Life {
 }
 
 #[test]
-fn through_several_retentions_each_promised_moment_is_restorable_or_reported() {
-    let site = Site::start();
-    site.bucket.with(|it| it.sends_empty_token = true);
-    let revision = site.write(1);
-    let mut life = Life { site, random: rng(), moments: Vec::new(), revision, is_damaged: false };
+fn through_several_retentions_a_day_costs_no_more() {
+    let mut life = Life::start(DaysPass::InJumps);
     for uploads in [BUSY_UPLOADS, 0] {
         let days = life.days(8, uploads);
         assert!(!life.site.is_reported());
@@ -235,6 +262,15 @@ fn through_several_retentions_each_promised_moment_is_restorable_or_reported() {
             let last = days[6][cost].min(days[7][cost]);
             assert!(last <= filled + filled / 4 + 10, "{days:?}");
         }
+    }
+}
+
+#[test]
+fn through_several_retentions_each_promised_moment_is_restorable_or_reported() {
+    let mut life = Life::start(DaysPass::WhileDown);
+    for uploads in [BUSY_UPLOADS, 0] {
+        life.days(8, uploads);
+        assert!(!life.site.is_reported());
     }
     life.days(1, 10);
     life.site.bucket.with(|it| {
