@@ -150,10 +150,6 @@ fn run(command: Command) -> Result<()> {
         Command::ClusterKill { member } => cluster::kill(&checkout, &member),
         Command::ClusterRestart { member } => cluster::restart(&checkout, &member),
         Command::ClusterDown => cluster::down(&checkout),
-        Command::Test(options) if options.release => {
-            say!("`test --full --release` is deprecated: use `cargo xtask release`");
-            release::run(&checkout, &release::Options::default())
-        }
         Command::Test(options) => test_all::run(&checkout, &options),
         Command::Tidy => tidy::run(&checkout),
         Command::Codegen(options) => codegen::run(&checkout, &options),

@@ -46,7 +46,7 @@ pub(crate) struct Options {
     extended: bool,
     /// Run each test this often, beside a busy loop for each processor and with stalls of up to two
     /// seconds, to find those that fail by chance.
-    #[arg(long, value_name = "TIMES", conflicts_with_all = ["quick", "release"])]
+    #[arg(long, value_name = "TIMES", conflicts_with = "quick")]
     repeat: Option<NonZeroUsize>,
     /// Run all three tiers, with a new seed and all rounds of the random tests. Then run `torture`,
     /// the hosts and routines of `sweep`, `upgrade`, `compatibility`, and the `suites` of Kubernetes and etcd.
@@ -55,9 +55,6 @@ pub(crate) struct Options {
     /// Run only this check of the sources, and no tests.
     #[arg(long, exclusive = true, value_parser = PossibleValuesParser::new(checks::names()))]
     check: Option<String>,
-    /// Deprecated: with `--full`, the same as `cargo xtask release`.
-    #[arg(long, requires = "full", conflicts_with = "suites")]
-    pub(crate) release: bool,
 }
 
 impl Options {

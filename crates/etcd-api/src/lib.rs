@@ -6,7 +6,6 @@
 //!   etcd.
 //! - [`Leases`], [`Authentication`], [`Reconfiguration`], [`Health`] and [`Limits`] have the options of
 //!   their services, and [`Metrics`] counts calls.
-//! - [`Api`] and the functions that take it remain for programs that were written against an earlier release.
 //!
 //! A service checks a request, proposes a command or waits for a read index, and completes the header of
 //! the response.
@@ -36,8 +35,6 @@ mod routes;
 mod metrics;
 mod options;
 mod member_services;
-pub mod proxy;
-mod deprecated;
 #[cfg(test)]
 mod harness;
 
@@ -49,16 +46,7 @@ pub use call::metrics::Metrics;
 pub use call::overload::Overload;
 pub use call::stopping::Stopping;
 pub use cluster::reconfiguration::{Reconfiguration, Strictness};
-pub use deprecated::api::{AlarmLock, Api, Versions};
-#[expect(deprecated, reason = "programs that use them still compile")]
-pub use deprecated::api::{
-    add_peer_routes, auto_compact, expire_leases, promoter, raise_alarms, routes, routes_with,
-};
-pub use deprecated::service_options::ServiceOptions;
-#[expect(deprecated, reason = "programs that use the earlier names still compile")]
-pub use deprecated::{Alarming, Answer, Sent, check_shape, compact_by_itself};
 pub use error::Error;
-pub use etcd_grpc::call_metrics::Detail;
 pub use etcd_grpc::response_body::ResponseBody;
 pub use history::archive::{Archive, ArchiveRead};
 pub use kv::auto_compaction::Retention;

@@ -146,8 +146,7 @@ fn components(
     views: Views,
     options: &ApiOptions,
 ) -> Components {
-    let extended_headers = options.extended_headers && options.health.extends_headers;
-    let headers = ResponseHeaders::new(identity, &raft, &views, extended_headers);
+    let headers = ResponseHeaders::new(identity, &raft, &views, options.extended_headers);
     let leader_link =
         LeaderLink::new(identity, &raft, &views, options.leases.connect(), &options.stopping);
     let member_id = identity.member;
@@ -173,7 +172,7 @@ fn components(
         views: views.clone(),
         member_id,
         limits: options.limits.clone(),
-        raising: options.alarm_lock.clone(),
+        raising: Arc::default(),
         authorizer: authorizer.clone(),
         proposer: proposer.clone(),
     });

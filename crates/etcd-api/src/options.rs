@@ -41,8 +41,6 @@ pub struct ApiOptions {
     pub archive: Option<Arc<dyn Archive>>,
     /// Whether only root may read that history; by default every user may who can read the keys.
     pub root_only_archive: bool,
-    /// It is an option only because the released functions build the services several times.
-    pub(crate) alarm_lock: Arc<Mutex<()>>,
 }
 
 impl ApiOptions {
@@ -68,7 +66,6 @@ impl ApiOptions {
             audit: None,
             archive: None,
             root_only_archive: false,
-            alarm_lock: Arc::default(),
         }
     }
 }

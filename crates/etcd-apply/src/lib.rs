@@ -36,7 +36,6 @@ mod quota;
 mod views;
 mod access;
 mod applier;
-mod deprecated;
 #[cfg(test)]
 mod harness;
 
@@ -51,7 +50,6 @@ pub use cluster::Cluster;
 pub use cluster::alarms::Alarms;
 pub use cluster::downgrade::Downgrade;
 pub use command::cost::{LEASE_COST, put_cost, txn_cost};
-pub use deprecated::{Answer, AuthAnswer, Figures};
 pub use error::Error;
 pub use kind::Kind;
 pub use kv::list::List;

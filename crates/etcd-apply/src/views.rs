@@ -43,8 +43,7 @@ pub struct Views {
     pub storage: Storage,
     /// The quota of the storage.
     pub quota: Quota,
-    /// The same as [`Views::metrics`], for programs that were written against an earlier release.
-    pub figures: Arc<Metrics>,
+    metrics: Arc<Metrics>,
     shared: Arc<Shared>,
 }
 
@@ -89,8 +88,8 @@ impl Views {
             paged: PagedProposals::default(),
             is_read_replica: AtomicBool::new(false),
         };
-        let figures = Arc::default();
-        Views { mvcc, hub, lessor, auth, storage, quota, figures, shared: Arc::new(shared) }
+        let metrics = Arc::default();
+        Views { mvcc, hub, lessor, auth, storage, quota, metrics, shared: Arc::new(shared) }
     }
 
     /// Makes the cluster as of `applied` visible.
@@ -124,7 +123,7 @@ impl Views {
 
     /// The metrics of applied commands and of reads.
     pub fn metrics(&self) -> &Metrics {
-        &self.figures
+        &self.metrics
     }
 
     /// The memory budget of this member. No command depends on it.

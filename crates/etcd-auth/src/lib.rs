@@ -34,7 +34,6 @@ mod keys;
 mod jwt;
 mod token_kind;
 pub mod password;
-mod deprecated;
 
 pub use access::Right;
 pub use account::ROOT;

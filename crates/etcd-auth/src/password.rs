@@ -27,12 +27,6 @@ pub fn verify(password: &str, hash: &[u8]) -> bool {
     std::str::from_utf8(hash).is_ok_and(|hash| bcrypt::verify(password, hash).unwrap_or(false))
 }
 
-/// The earlier name of [`verify`].
-#[deprecated(note = "renamed to `verify`")]
-pub fn fits(password: &str, hash: &[u8]) -> bool {
-    verify(password, hash)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

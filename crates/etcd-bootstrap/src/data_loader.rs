@@ -5,7 +5,7 @@ use std::time::UNIX_EPOCH;
 
 use etcd_apply::{Applier, Views};
 use etcd_budget::Budget;
-use etcd_config::{Clustering, Config, Discovery, Member, ServerConfig};
+use etcd_config::{Clustering, Discovery, Member, ServerConfig};
 use etcd_membership::Member as Peer;
 use etcd_migration::DataPaths;
 use etcd_raft::{Identity, Membership};
@@ -80,28 +80,6 @@ impl<'c> DataLoader<'c> {
             max_learners: tuning.max_learners,
             force_new_cluster: unsafe_flags.force_new_cluster,
             budget,
-        }
-    }
-
-    /// Like [`DataLoader::for_member`], with a budget of its own.
-    #[deprecated(note = "use `DataLoader::for_member`")]
-    pub fn new(
-        config: &'c Config,
-        storage: StorageOptions,
-        dialer: &'c Dialer,
-        bootstrap_dialer: &'c Dialer,
-    ) -> DataLoader<'c> {
-        let Config { member, clustering, discovery, tuning, hazards, .. } = config;
-        DataLoader {
-            location: DataLocation::of(member, hazards, storage),
-            member,
-            clustering,
-            discovery,
-            dialer,
-            bootstrap_dialer,
-            max_learners: tuning.max_learners,
-            force_new_cluster: hazards.force_new_cluster,
-            budget: Budget::default(),
         }
     }
 

@@ -119,14 +119,6 @@ impl Import {
         })
     }
 
-    /// Like [`Import::routes`], but members that dial this one do not count.
-    #[deprecated(note = "use `Import::routes`")]
-    pub fn peer_routes() -> Router {
-        Router::new()
-            .route(ETCD_PROBE_PATH, get(|| async { StatusCode::NOT_FOUND }))
-            .fallback(|| async { StatusCode::SERVICE_UNAVAILABLE })
-    }
-
     /// Waits until a quorum of the members runs this server, and then replaces etcd's files.
     ///
     /// # Errors

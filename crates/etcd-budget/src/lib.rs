@@ -25,7 +25,6 @@ mod usage;
 mod budget;
 mod reservation;
 mod stalls;
-mod deprecated;
 #[cfg(test)]
 mod tests;
 
@@ -33,8 +32,6 @@ pub use blocking_threads::{keep_a_blocking_thread, max_blocking_threads};
 pub use budget::{Budget, Charge, Options};
 pub use client::Client;
 pub use counted::Counted;
-#[expect(deprecated, reason = "programs that use the earlier names still compile")]
-pub use deprecated::MAX_WAIT;
 pub use error::Error;
 pub use holders::Holder;
 pub use pool::Pool;

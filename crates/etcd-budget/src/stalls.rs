@@ -31,10 +31,6 @@ impl Budget {
     /// memory that it holds. Call it when the stall begins. It never completes while memory is
     /// plentiful.
     pub async fn must_make_way(&self, client: &Client) {
-        self.time_out(|timeouts| timeouts.get(&client.address).copied()).await;
-    }
-
-    pub(crate) async fn time_out(&self, own: impl Fn(&StallTimeouts) -> Option<Duration>) {
         let timeout = self.options().stall_timeout;
         if timeout.is_zero() {
             return std::future::pending().await;
@@ -45,7 +41,7 @@ impl Budget {
             let mut listed = self.stall_timeouts();
             listed.take_if(|(at, _)| at.elapsed() >= LIST_INTERVAL);
             let (_, all) = listed.get_or_insert_with(|| (Instant::now(), self.list(timeout)));
-            if own(all).is_some_and(|own| started.elapsed() >= own) {
+            if all.get(&client.address).is_some_and(|own| started.elapsed() >= *own) {
                 return;
             }
         }

@@ -37,11 +37,8 @@ mod help;
 mod sources;
 mod load;
 mod recheck;
-mod deprecated;
 
 pub use crate::config::ServerConfig;
-pub use crate::deprecated::config::{Config, Loaded, ResourceLimits};
-pub use crate::deprecated::{Fault, Hazards, Place};
 pub use crate::diagnostic::{Diagnostic, Location, Position};
 pub use crate::error::Error;
 pub use crate::feature_gates::FeatureGates;

@@ -54,10 +54,6 @@ pub fn parse_int(text: &str) -> Result<i64, NumberError> {
     i64::try_from(number).map_err(|_| NumberError::Range)
 }
 
-/// The earlier name of [`NumberError`].
-#[deprecated(note = "renamed to `NumberError`")]
-pub use NumberError as NumberFault;
-
 #[cfg(test)]
 mod tests {
     use super::*;

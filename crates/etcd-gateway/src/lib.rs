@@ -29,7 +29,6 @@ mod gateway;
 mod debug;
 mod peer;
 mod routes;
-mod deprecated;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 
@@ -37,7 +36,6 @@ pub use access::Access;
 pub use app_state::{AppState, Profiling};
 pub use debug::heap_profile::sample_memory;
 pub use debug::profile_routes::profile_routes;
-pub use deprecated::{Facts, Looks};
 pub use gateway::Gateway;
 pub use probe_metrics::ProbeMetrics;
 pub use routes::{client_routes, metrics_routes, peer_routes};

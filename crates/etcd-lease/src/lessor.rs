@@ -123,7 +123,6 @@ impl Lessor {
             base: now.after(extension),
             extension,
             time_without_quorum: Duration::ZERO,
-            confirmed: now,
             checkpoint_interval,
             all_queued: false,
         });

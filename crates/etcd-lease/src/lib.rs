@@ -32,12 +32,10 @@ mod row;
 mod spread;
 mod writer;
 mod lessor;
-mod deprecated;
 #[cfg(test)]
 mod lessor_tests;
 
 pub use clock::Clock;
-pub use deprecated::{Ending, Figures, Writer};
 pub use error::Error;
 pub use lessor::{Due, Leadership, Lessor, PendingRevocation, Renewal, TimeToLive};
 pub use metrics::Metrics;

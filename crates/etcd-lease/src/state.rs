@@ -59,8 +59,6 @@ pub(crate) struct LeaderState {
     pub(crate) extension: Duration,
     /// The longest total that was reported in this term.
     pub(crate) time_without_quorum: Duration,
-    /// When a quorum last confirmed this member. Only the deprecated `Lessor::confirm` uses it.
-    pub(crate) confirmed: Timestamp,
     /// How often the remaining time to live of a long lease is replicated; `None` for never.
     pub(crate) checkpoint_interval: Option<Duration>,
     /// Whether all leases are in the expiry queue.
@@ -79,8 +77,7 @@ pub(crate) struct State {
     leader: Option<LeaderState>,
     /// The term of the last applied entry.
     term: u64,
-    /// Incremented whenever all expiries become invalid: in a new term, and when the leader restarts
-    /// them.
+    /// Incremented whenever all expiries become invalid, as in a new term.
     epoch: u32,
     /// The expiry queue: times and ids of leases.
     ///
@@ -175,24 +172,6 @@ impl State {
         if let Some(leader) = &mut self.leader {
             leader.all_queued = true;
         }
-    }
-
-    /// Restarts all expiries as after a promotion, if this member leads in `term` and `is_due` says so. That function
-    /// may also update the state of the leader.
-    #[must_use]
-    pub(crate) fn restart_if(
-        &mut self,
-        term: u64,
-        now: Timestamp,
-        is_due: impl FnOnce(&mut LeaderState) -> bool,
-    ) -> Option<OldQueues> {
-        let leader = self.leader.as_mut().filter(|it| it.term == term && term == self.term)?;
-        if !is_due(leader) {
-            return None;
-        }
-        let leader =
-            LeaderState { base: now.after(leader.extension), all_queued: false, ..*leader };
-        Some(self.promote(leader))
     }
 
     /// Takes the total time without a quorum in `term`, and returns by how much it has grown. The leases of earlier terms
@@ -405,7 +384,6 @@ mod tests {
             base: at(0),
             extension: Duration::ZERO,
             time_without_quorum: Duration::ZERO,
-            confirmed: at(0),
             checkpoint_interval: None,
             all_queued: true,
         };

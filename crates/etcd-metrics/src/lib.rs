@@ -13,10 +13,8 @@ mod counter;
 mod histogram;
 mod histograms;
 mod stopwatch;
-mod deprecated;
 
 pub use counter::{Counter, Gauge, GaugeGuard};
-pub use deprecated::{Count, Held, Lap, Level, Scale};
 pub use histogram::{Buckets, Distribution, Histogram};
 pub use histograms::Histograms;
 pub use stopwatch::Stopwatch;

@@ -5,11 +5,10 @@ use std::io::Read as _;
 use std::path::Path;
 use std::time::Duration;
 
-use etcd_api::Api;
 use etcd_apply::{PrefixQuota, PrefixQuotas, Reply, Views};
 use etcd_bootstrap::{Error, blocking};
 use etcd_budget::{Rate, RateLimits};
-use etcd_config::{Config, Limits, LimitsFile, ResourceLimits, ServerConfig};
+use etcd_config::{Limits, LimitsFile};
 use etcd_gateway::PREFIX_QUOTAS_HEADER;
 use etcd_membership::Member;
 use etcd_raft::Raft;
@@ -56,21 +55,6 @@ impl TenantLimits {
         let target = Target { raft, views, dialer, request_timeout };
         self.apply(&target);
         self.follow(target)
-    }
-
-    /// The earlier form of [`TenantLimits::read`].
-    ///
-    /// # Errors
-    /// As [`TenantLimits::read`].
-    #[deprecated(note = "use `TenantLimits::read`")]
-    pub fn load(flags: ResourceLimits) -> Result<TenantLimits, Error> {
-        TenantLimits::read(ServerConfig::from((Config::default(), flags)).limits)
-    }
-
-    /// The earlier form of [`TenantLimits::start`].
-    #[deprecated(note = "use `TenantLimits::start`")]
-    pub fn enforce(self, api: Api) -> impl Future<Output = ()> {
-        self.start(api.raft, api.views, api.reconfiguration.dialer, api.limits.request_timeout)
     }
 
     async fn follow(mut self, target: Target) {

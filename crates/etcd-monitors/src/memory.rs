@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use etcd_apply::Views;
 use etcd_budget::Options;
-use etcd_config::{Config, Limits, ResourceLimits, ServerConfig};
+use etcd_config::Limits;
 use etcd_storage::StorageOptions;
 
 use self::system::CgroupLimit;
@@ -36,12 +36,6 @@ pub fn budget_options(limits: &Limits) -> Options {
         max_watchers: given(limits.max_watchers).unwrap_or(usize::MAX),
         stall_timeout: limits.stalled_client_timeout,
     }
-}
-
-/// The earlier form of [`budget_options`].
-#[deprecated(note = "use `budget_options`")]
-pub fn options(limits: &ResourceLimits) -> Options {
-    budget_options(&ServerConfig::from((Config::default(), limits.clone())).limits)
 }
 
 /// Below a limit of 1 GiB the caches shrink with it.

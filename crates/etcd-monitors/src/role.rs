@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use etcd_api::Api;
 use etcd_apply::{Reply, Views};
 use etcd_config::{Role, ServerConfig};
 use etcd_raft::Raft;
@@ -32,10 +31,4 @@ pub fn apply(role: Role, raft: Raft<Reply>, views: &Views) -> impl Future<Output
             logged = earlier;
         }
     }
-}
-
-/// The earlier form of [`apply`].
-#[deprecated(note = "use `apply`")]
-pub fn enforce(role: Role, api: Api) -> impl Future<Output = ()> {
-    apply(role, api.raft, &api.views)
 }

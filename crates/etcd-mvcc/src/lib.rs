@@ -40,12 +40,9 @@ mod compactor;
 mod large_range;
 mod mvcc;
 mod live_checksum;
-mod deprecated;
 
 pub use clock_jumps::{ClockJump, ClockJumps};
 pub use compactor::{Compactor, CompactorOptions, Hashing};
-#[expect(deprecated, reason = "programs that use the earlier names still compile")]
-pub use deprecated::{Figures, Listing, put_field_head};
 pub use error::Error;
 pub use event::Event;
 pub use fields::{Fields, field_bytes, put_field_header};

@@ -181,28 +181,6 @@ impl Mvcc {
         )
     }
 
-    /// As [`Self::changes`], but a change whose record is lost to damage comes with an empty `record`.
-    ///
-    /// # Errors
-    /// As [`Self::changes`]. Damage still fails the read if it has cost the keys too.
-    #[deprecated(note = "use `changes_within`, which reads less")]
-    pub fn changes_with_losses(
-        &self,
-        from: Revision,
-        wanted: &dyn Fn(&[u8]) -> bool,
-        limits: HistoryLimits,
-    ) -> Result<(Vec<Event>, Revision), Error> {
-        history::history(
-            &self.store,
-            from,
-            None,
-            wanted,
-            limits,
-            PageEnd::BetweenChanges,
-            Losses::List,
-        )
-    }
-
     /// As [`Self::changes`] for the keys of `range`, but a change whose record is lost to damage comes with an empty
     /// `record`. It reads as little as [`Self::history_within`].
     ///

@@ -18,13 +18,10 @@ mod deep;
 mod decode;
 mod encode;
 mod command;
-mod deprecated;
 
 pub use command::{CommandParts, decode_command, decode_parts};
 pub use decode::{MAX_DEPTH, Malformed, count_operations, decode_txn};
 pub use deep::Deep;
-#[expect(deprecated, reason = "programs that use the earlier names still compile")]
-pub use deprecated::{LIMIT, with_room};
 pub use encode::{Backwards, Encode, encode};
 pub use nested::Nested;
 pub use stack::with_stack;

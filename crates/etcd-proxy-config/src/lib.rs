@@ -14,8 +14,6 @@ mod gateway_flags;
 mod tls_flags;
 mod grpc_proxy_flags;
 mod command;
-#[cfg(feature = "clap")]
-mod deprecated;
 
 pub use addresses::{Addresses, Endpoint, resolve_listen_address};
 pub use command::{Command, Usage};

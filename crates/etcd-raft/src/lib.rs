@@ -46,13 +46,10 @@ mod channels;
 mod inbound;
 mod retention;
 mod raft;
-mod deprecated;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 
 pub use applied::Applied;
-#[expect(deprecated, reason = "programs that use the earlier names still compile")]
-pub use deprecated::{Figures, LogFacts, PeerFigures, make_alone};
 pub use disk_space::DiskSpace;
 pub use entry::{Entry, Payload, Proposal};
 pub use error::{ChangeError, Error, ProposeError, ReadError, TransferError};

@@ -282,8 +282,7 @@ impl ProposalBatcher {
     /// Whether commands could be sent if the window were open.
     fn wants_window(&self) -> bool {
         let has_local = self.local.len() > 0 && !self.awaits_apply();
-        (has_local || !self.forwarded.is_empty())
-            && self.state_proposal.as_ref().is_none_or(|it| it.proposal.is_relevant.is_some())
+        has_local || !self.forwarded.is_empty()
     }
 
     /// Appends a batch to this member's log.

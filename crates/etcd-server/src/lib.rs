@@ -10,7 +10,6 @@
 #![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod version;
-pub mod logging;
 mod limits;
 mod tls;
 mod certificate_metrics;
@@ -30,7 +29,6 @@ mod server;
 mod embedded;
 mod process;
 mod proxies;
-mod deprecated;
 
 pub use etcd_bootstrap::{CLUSTER_VERSION, ETCD_VERSION, Error, MIN_CLUSTER_VERSION};
 pub use process::{run, run_with_allocator};

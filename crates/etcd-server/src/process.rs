@@ -14,7 +14,7 @@ use signal_hook::low_level::emulate_default_handler;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::allocator_metrics::AllocatedBytes;
-use crate::logging::{self, FATAL};
+use etcd_logging::FATAL;
 use crate::server::background::Process;
 use crate::server::runtime;
 use crate::server::start::bind;
@@ -212,7 +212,7 @@ fn exit_by_signal(signal: i32) -> ExitCode {
 /// Logs to standard error, for errors before the configured outputs are open.
 fn log_to_stderr() {
     // Fails if logging is set up already, which is fine as well.
-    let _ = logging::init_stderr();
+    let _ = etcd_logging::init_stderr();
 }
 
 fn print(text: &str) -> ExitCode {

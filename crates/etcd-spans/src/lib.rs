@@ -21,11 +21,9 @@ mod backlog;
 mod export;
 mod spans;
 mod request;
-mod deprecated;
 
 pub use apply_times::{ApplyTimes, Expected};
 pub use attribute::{Attribute, Value};
-pub use deprecated::{Applies, Export, FamilyFacts, JournalFacts, Note, Place, TraceFacts};
 pub use export::{Error, ExportOptions};
 pub use incoming::Incoming;
 pub use journal::{ErrorAge, Journal, JournalSnapshot};

@@ -29,12 +29,9 @@ mod state;
 mod maintainer;
 mod log;
 mod salvage;
-mod deprecated;
 
 pub use batch::{Batch, BatchPosition};
 pub use conversion_pause::ConversionPause;
-#[expect(deprecated, reason = "programs that use the earlier names still compile")]
-pub use deprecated::{Done, Engine, Leap, LogFigures, StateFigures};
 pub use error::Error;
 pub use log::{Log, LogOperation, LogOptions, OnWritten, SimulatedLogWriter};
 pub use maintainer::{Compression, Maintainer};

@@ -16,11 +16,8 @@ mod flaw;
 mod authority;
 mod x509_v1;
 mod limits;
-mod deprecated;
 
 pub use authority::{Authority, Side, self_signed};
-#[expect(deprecated, reason = "programs that use the earlier names still compile")]
-pub use deprecated::{BEGUN_HANDSHAKE, allows_files, own_authority};
 pub use flaw::Flaw;
 pub use identity::{Identity, rename_over};
 pub use limits::{PARTIAL_HANDSHAKE, raise_open_file_limit};

@@ -28,13 +28,10 @@ mod upgrade;
 mod listener;
 mod dial;
 mod relay;
-mod deprecated;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 
 pub use connection::{Connection, Remote, TlsInfo};
-#[expect(deprecated, reason = "programs that use the earlier names still compile")]
-pub use deprecated::{Answering, Answers, TlsFacts};
 pub use dial::proxies::Proxies;
 pub use dial::shared_connection::{Keepalive, SharedConnection};
 pub use dial::{DialOptions, Dialer};

@@ -26,7 +26,6 @@ mod recent_changes;
 mod hub;
 mod progress_push;
 mod watch_stream;
-mod deprecated;
 #[cfg(test)]
 mod harness;
 #[cfg(test)]
@@ -35,7 +34,6 @@ mod stress_tests;
 mod progress_push_tests;
 
 pub use changes::Change;
-pub use deprecated::{Begun, Feed, Figures, News, Told};
 pub use error::Error;
 pub use hub::{EventBatch, Hub};
 pub use metrics::Metrics;

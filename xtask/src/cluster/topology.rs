@@ -11,8 +11,6 @@ pub(crate) enum Topology {
     Local {
         members: u16,
         base_port: u16,
-        /// Older versions of `cluster.json` call this field `doors`.
-        #[serde(alias = "doors")]
         security: Security,
     },
     /// One member per configuration file.

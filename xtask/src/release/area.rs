@@ -101,7 +101,6 @@ impl Area {
 
 /// Whether no build of the programs reads this path below `crates`.
 fn is_beside_the_code(path: &str) -> bool {
-    let path = path.strip_prefix("deprecated/").unwrap_or(path);
     let inside = path.split_once('/').map_or(path, |(_, inside)| inside);
     match inside.split_once('/') {
         Some(("src", file)) => file.ends_with("_tests.rs"),
@@ -122,8 +121,7 @@ mod tests {
             (".cargo/static.toml", Area::Product),
             ("crates/a/build.rs", Area::Product),
             ("crates/a/src/tests/help.md", Area::Product),
-            ("crates/deprecated/a/src/lib.rs", Area::Product),
-            ("crates/deprecated/a/README.md", Area::CrateTests),
+            ("crates/a/README.md", Area::CrateTests),
             ("crates/a/src/store_tests.rs", Area::CrateTests),
             ("crates/a/tests/main.rs", Area::CrateTests),
             ("tests/new/file", Area::Tools),

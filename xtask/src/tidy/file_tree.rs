@@ -39,11 +39,10 @@ impl Tree {
         self.files.get(path).map(String::as_str)
     }
 
-    /// The names of the directories in `crates/`, except the one of deprecated crates.
+    /// The names of the directories in `crates/`.
     pub(crate) fn crates(&self) -> BTreeSet<&str> {
         let inside = self.files.keys().filter_map(|path| path.strip_prefix("crates/"));
-        let names = inside.filter_map(|path| path.split_once('/')).map(|(name, _)| name);
-        names.filter(|name| *name != "deprecated").collect()
+        inside.filter_map(|path| path.split_once('/')).map(|(name, _)| name).collect()
     }
 
     #[cfg(test)]

@@ -20,8 +20,6 @@ pub enum Defragmenting {
 pub struct Health {
     status: Arc<watch::Sender<ServingStatus>>,
     defragmenting: Defragmenting,
-    /// Exists only for the deprecated `without_extended_headers`, which clears it.
-    pub(crate) extends_headers: bool,
 }
 
 /// Sets the status of a defragmentation until it is dropped.
@@ -31,14 +29,7 @@ impl Health {
     /// Starts with the status `SERVING`: listeners accept no client before the member serves.
     pub fn new(defragmenting: Defragmenting) -> Health {
         let (status, _) = watch::channel(ServingStatus::Serving);
-        Health { status: Arc::new(status), defragmenting, extends_headers: true }
-    }
-
-    /// Gives responses exactly the headers of etcd 3.7.
-    #[must_use]
-    #[deprecated(note = "use `ApiOptions::extended_headers`")]
-    pub fn without_extended_headers(self) -> Health {
-        Health { extends_headers: false, ..self }
+        Health { status: Arc::new(status), defragmenting }
     }
 
     pub(crate) fn begin_defragmentation(&self) -> Defragmentation<'_> {

@@ -12,8 +12,8 @@ use crate::proposer::commit::Commit;
 type Build = Box<dyn FnOnce(&[Bytes]) -> Vec<Bytes> + Send>;
 
 pub(crate) struct StateProposal {
-    /// Selects the commands for `pending`. `None` if the leader must append nothing while the proposal waits.
-    pub(crate) is_relevant: Option<fn(&[u8]) -> bool>,
+    /// Selects the commands for `pending`.
+    pub(crate) is_relevant: fn(&[u8]) -> bool,
     pub(crate) build: Build,
     /// Receives the number of commands with their entry, or `None` if there are none.
     pub(crate) appended: oneshot::Sender<Option<(usize, Commit)>>,
@@ -31,8 +31,7 @@ pub(super) struct WaitingProposal {
 
 impl WaitingProposal {
     pub(super) fn collect(&mut self, appended: &[Proposal]) {
-        let Some(is_relevant) = self.proposal.is_relevant else { return };
-        let relevant = appended.iter().filter(|it| is_relevant(&it.command));
+        let relevant = appended.iter().filter(|it| (self.proposal.is_relevant)(&it.command));
         // A forwarded command shares the memory of its whole batch.
         self.pending.extend(relevant.map(|it| Bytes::copy_from_slice(&it.command)));
     }

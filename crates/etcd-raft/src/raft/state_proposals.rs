@@ -27,29 +27,6 @@ impl<R: Send + 'static> Raft<R> {
         build: impl FnOnce(&[Bytes]) -> Vec<Bytes> + Send + 'static,
         deadline: Instant,
     ) -> Result<usize, ProposeError> {
-        self.propose_built(Some(is_relevant), build, deadline).await
-    }
-
-    /// As [`Raft::propose_after_pending`], but no command is pending: all other proposals wait until this leader has
-    /// applied its whole log.
-    ///
-    /// # Errors
-    /// As there.
-    #[deprecated(note = "use `propose_after_pending`, which holds up no other proposal")]
-    pub async fn propose_from_state(
-        &self,
-        build: impl FnOnce() -> Vec<Bytes> + Send + 'static,
-        deadline: Instant,
-    ) -> Result<usize, ProposeError> {
-        self.propose_built(None, |_| build(), deadline).await
-    }
-
-    async fn propose_built(
-        &self,
-        is_relevant: Option<fn(&[u8]) -> bool>,
-        build: impl FnOnce(&[Bytes]) -> Vec<Bytes> + Send + 'static,
-        deadline: Instant,
-    ) -> Result<usize, ProposeError> {
         let (appended, entry) = oneshot::channel();
         let proposal = StateProposal { is_relevant, build: Box::new(build), appended };
         let applied = async {

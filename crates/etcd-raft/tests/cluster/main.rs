@@ -138,46 +138,15 @@ async fn each_command_before_a_built_one_is_in_the_state_or_pending() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[expect(deprecated)]
-async fn no_command_comes_between_a_state_and_the_commands_built_from_it() {
-    const OTHERS: usize = 600;
+async fn only_the_leader_builds_commands_and_it_may_build_none() {
     let (_cluster, members) = start_with_stable_leader().await;
     let at = leader(&members).await;
-    let mut callers = tokio::task::JoinSet::new();
-    for number in 0..OTHERS {
-        let raft = members[number % 3].raft.clone();
-        callers.spawn(async move { raft.propose(command(number), default_deadline()).await });
-    }
-    let mut decided = 0;
-    while let Some(answered) = callers.join_next().await {
-        answered.expect("no panic").expect("applied");
-        if callers.len() % 20 == 0 {
-            let storage = members[at].storage.clone();
-            let see = move || {
-                let seen = count(&storage);
-                vec![
-                    Bytes::from(format!("after {seen}")),
-                    Bytes::from(format!("after {}", seen + 1)),
-                ]
-            };
-            assert_eq!(members[at].raft.propose_from_state(see, default_deadline()).await, Ok(2));
-            decided += 2;
-        }
-    }
-    let commands = members[at].commands();
-    assert_eq!(commands.len(), OTHERS + decided);
-    let misplaced = |(place, command): &(usize, &Bytes)| {
-        let seen = std::str::from_utf8(command).expect("text").strip_prefix("after ");
-        seen.is_some_and(|seen| seen != place.to_string())
-    };
-    assert_eq!(commands.iter().enumerate().find(misplaced), None);
-    assert_eq!(members[at].raft.propose_from_state(Vec::new, default_deadline()).await, Ok(0));
+    let none = members[at].raft.propose_after_pending(|_| true, |_| Vec::new(), default_deadline());
+    assert_eq!(none.await, Ok(0));
     let follower = &members[(at + 1) % 3].raft;
-    let never = || panic!("it does not lead");
-    assert_eq!(
-        follower.propose_from_state(never, default_deadline()).await,
-        Err(ProposeError::Dropped)
-    );
+    let never = |_: &[Bytes]| panic!("it does not lead");
+    let refused = follower.propose_after_pending(|_| true, never, default_deadline());
+    assert_eq!(refused.await, Err(ProposeError::Dropped));
 }
 
 /// How many commands were applied.

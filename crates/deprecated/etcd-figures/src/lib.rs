@@ -1,3 +1,0 @@
-//! The earlier name of [`etcd_metrics`].
-
-pub use etcd_metrics::*;
