@@ -37,7 +37,6 @@ impl ClusterServices {
             reconfiguration: reconfiguration.clone(),
         });
         let forwarder = Arc::new(PromotionForwarder {
-            reconfiguration: reconfiguration.clone(),
             leader_link: member.leader_link.clone(),
         });
         let promoter = Arc::new(Promoter {

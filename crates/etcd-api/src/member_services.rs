@@ -3,21 +3,19 @@
 use std::sync::Arc;
 
 use axum::extract::Request;
-use axum::http::HeaderValue;
 use etcd_apply::{Reply, Views};
 use etcd_audit::AuditLog;
 use etcd_membership::MemberId;
 use etcd_raft::{Identity, Raft};
 use futures_util::future::BoxFuture;
 use prometheus::Registry;
-use tonic::Status;
 use tonic::service::Routes;
 
 use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::response_header::ResponseHeaders;
-use crate::cluster::{ClusterServices, promotion};
+use crate::cluster::ClusterServices;
 use crate::components::Components;
 use crate::concurrency::ConcurrencyServices;
 use crate::kv::{KvReads, KvWrites, auto_compaction};
@@ -94,14 +92,6 @@ impl MemberServices {
     /// Adds the gRPC services that other members call.
     pub fn add_peer_routes(&self, routes: Routes) -> Routes {
         peers::add(routes, &self.lease, &self.cluster, &self.concurrency)
-    }
-
-    /// The handler with which earlier releases promote learners over plain HTTP. It takes the caller's token.
-    pub fn promoter(
-        &self,
-    ) -> impl Fn(MemberId, Option<HeaderValue>) -> BoxFuture<'static, Result<(), Status>> + use<>
-    {
-        promotion::http_handler(self.cluster.promoter.clone())
     }
 
     /// Tells whether an HTTP request may do what only root may, by its token or its certificate.

@@ -42,7 +42,6 @@ struct VersionBody {
     etcdserver: String,
     #[serde(default)]
     etcdcluster: String,
-    build: Option<String>,
 }
 
 /// Whether a member has published its client URLs, which needs a quorum.
@@ -73,11 +72,6 @@ pub(crate) async fn fetch_first_cluster(
 /// The server version of a member, such as "3.7.5".
 pub async fn version(dialer: &Dialer, peer: &Member, timeout: Duration) -> Option<String> {
     Some(versions(dialer, peer, timeout).await?.etcdserver)
-}
-
-/// Whether a member runs release 0.1.0 of this server, which reports no version of its own.
-pub async fn runs_first_release(dialer: &Dialer, peer: &Member, timeout: Duration) -> Option<bool> {
-    Some(versions(dialer, peer, timeout).await?.build.is_none())
 }
 
 /// The cluster version that a member reports: "3.7.0", or other text if there is none yet.

@@ -12,11 +12,6 @@ pub(crate) fn get<T: 'static>(handler: impl Handler<T, AppState>) -> MethodRoute
     on(MethodFilter::GET, handler).on(MethodFilter::HEAD, not_allowed).fallback(not_allowed)
 }
 
-/// A POST-only route.
-pub(crate) fn post<T: 'static>(handler: impl Handler<T, AppState>) -> MethodRouter<AppState> {
-    on(MethodFilter::POST, handler).fallback(|| async { method_not_allowed("POST") })
-}
-
 /// The response of Go's server to an unknown path.
 pub(crate) async fn not_found() -> Response {
     text(StatusCode::NOT_FOUND, "404 page not found\n")

@@ -39,4 +39,4 @@ pub use debug::profile_routes::profile_routes;
 pub use gateway::Gateway;
 pub use probe_metrics::ProbeMetrics;
 pub use routes::{client_routes, metrics_routes, peer_routes};
-pub use version::{PREFIX_QUOTAS_HEADER, TIME_HEADER};
+pub use version::TIME_HEADER;

@@ -1,7 +1,5 @@
 //! The HTTP routes that only the peer listener serves.
 
 pub(crate) mod members;
-pub(crate) mod promote;
-pub(crate) mod rejoin;
 pub(crate) mod downgrade;
 pub(crate) mod hash_kv;

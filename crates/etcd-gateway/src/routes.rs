@@ -1,25 +1,17 @@
 //! The HTTP routers of the client, metrics and peer listeners.
 
-use std::sync::Arc;
-
 use axum::Router;
 use axum::middleware;
 use axum::routing::any;
-use etcd_membership::MemberId;
-use futures_util::future::BoxFuture;
-use http::HeaderValue;
-use tonic::Status;
 
 use crate::gateway::routes::v3_routes;
 use crate::health::health;
 use crate::health::probes::{livez, livez_check, readyz, readyz_check};
-use crate::http_methods::{get, not_found, post};
+use crate::http_methods::{get, not_found};
 use crate::metrics::metrics;
 use crate::peer::downgrade::downgrade_enabled;
 use crate::peer::hash_kv::hash_kv;
 use crate::peer::members::members;
-use crate::peer::promote::{self, Promote};
-use crate::peer::rejoin::rejoin;
 use crate::version::{peer_version, version};
 use crate::{Access, AppState, Gateway};
 use crate::{access, debug, redirects, request_body};
@@ -57,19 +49,9 @@ fn monitoring_routes() -> Router<AppState> {
         .route("/readyz/{check}", get(readyz_check))
 }
 
-/// The router of the peer listener. `promote` promotes a learner, authorized by the client's token.
-pub fn peer_routes(
-    state: AppState,
-    promote: impl Fn(MemberId, Option<HeaderValue>) -> BoxFuture<'static, Result<(), Status>>
-    + Send
-    + Sync
-    + 'static,
-) -> Router {
-    let promote: Promote = Arc::new(promote);
-    let promoting = move |state, id, headers| promote::promote(promote.clone(), state, id, headers);
+/// The router of the peer listener.
+pub fn peer_routes(state: AppState) -> Router {
     Router::new()
-        .route("/members/promote/{id}", post(promoting))
-        .route("/members/rejoin/{id}", post(rejoin))
         .route("/downgrade/enabled", get(downgrade_enabled))
         .route("/members", get(members))
         .route("/members/hashkv", get(hash_kv))

@@ -11,8 +11,8 @@ use crate::AppState;
 
 /// The header in which `/version` of the peer listener has the member's time, as in RFC 3339.
 pub const TIME_HEADER: &str = "x-etcd-time";
-/// The header that `/version` of the peer listener has if the member applies quotas of prefixes.
-pub const PREFIX_QUOTAS_HEADER: &str = "x-etcd-prefix-quotas";
+/// A leader of 0.1.7 sets no quota until `/version` of each peer listener has this header.
+const PREFIX_QUOTAS_HEADER: &str = "x-etcd-prefix-quotas";
 
 /// The body of `/version`; etcd's fields in etcd's order, then the version of this server itself.
 #[derive(Serialize)]

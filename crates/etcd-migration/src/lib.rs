@@ -44,7 +44,6 @@ pub use import::inspection::Inspection;
 pub use recovery::join::{known_peers, peers_to_join};
 pub use recovery::{ForcedCluster, Recovery};
 pub use staged_import::StagedImport;
-pub use tools::decompress::decompress;
 pub use tools::defrag::{DatabaseSize, Defragmentation};
 pub use tools::hash_kv::KeyHistory;
 pub use tools::provenance::Provenance;

@@ -7,7 +7,6 @@ mod source;
 mod restore_target;
 pub(crate) mod hash_kv;
 pub(crate) mod defrag;
-pub(crate) mod decompress;
 pub(crate) mod storage_version;
 pub(crate) mod status;
 pub(crate) mod snapshot_digest;

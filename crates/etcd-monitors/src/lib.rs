@@ -15,6 +15,5 @@ pub mod kept_data;
 pub mod limits_file;
 pub mod member_metrics;
 pub mod memory;
-pub mod role;
 pub mod slow_disk;
 pub mod start_files;

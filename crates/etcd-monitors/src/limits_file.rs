@@ -9,10 +9,7 @@ use etcd_apply::{PrefixQuota, PrefixQuotas, Reply, Views};
 use etcd_bootstrap::{Error, blocking};
 use etcd_budget::{Rate, RateLimits};
 use etcd_config::{Limits, LimitsFile};
-use etcd_gateway::PREFIX_QUOTAS_HEADER;
-use etcd_membership::Member;
 use etcd_raft::Raft;
-use etcd_transport::Dialer;
 use tokio::time::{Instant, sleep};
 
 /// How often the file is read.
@@ -29,7 +26,6 @@ pub struct TenantLimits {
 struct Target {
     raft: Raft<Reply>,
     views: Views,
-    dialer: Dialer,
     request_timeout: Duration,
 }
 
@@ -49,10 +45,9 @@ impl TenantLimits {
         self,
         raft: Raft<Reply>,
         views: Views,
-        dialer: Dialer,
         request_timeout: Duration,
     ) -> impl Future<Output = ()> {
-        let target = Target { raft, views, dialer, request_timeout };
+        let target = Target { raft, views, request_timeout };
         self.apply(&target);
         self.follow(target)
     }
@@ -137,9 +132,7 @@ fn read(path: &Path) -> Result<LimitsFile, String> {
     parsed.map_err(|reason| format!("--limits-file {}: {reason}", path.display()))
 }
 
-/// Proposes the wanted quotas if this member leads and they differ from the current ones. Before
-/// the first quota is set, every member must confirm that it supports quotas. Later changes skip
-/// that check, so they work while a member is down.
+/// Proposes the wanted quotas if this member leads and they differ from the current ones.
 async fn replicate(target: &Target, wanted: PrefixQuotas) -> Result<(), String> {
     let current = target.views.prefix_quotas();
     if !target.raft.status().is_leader()
@@ -147,32 +140,9 @@ async fn replicate(target: &Target, wanted: PrefixQuotas) -> Result<(), String> 
     {
         return Ok(());
     }
-    let deadline = || Instant::now() + target.request_timeout;
-    // A new leader may not have applied the latest members and quotas yet.
-    target.raft.wait_for_read_index(deadline()).await.map_err(|error| error.to_string())?;
-    if target.views.prefix_quotas().is_empty() {
-        let cluster = target.views.cluster();
-        for member in
-            cluster.members.iter().filter(|member| member.id != target.raft.status().member)
-        {
-            if !knows_quotas(target, member).await {
-                return Err(format!("quotas wait for member {}: it is down or too old", member.id));
-            }
-        }
-    }
-    let reply = target.raft.propose(wanted.command(), deadline()).await;
+    let deadline = Instant::now() + target.request_timeout;
+    let reply = target.raft.propose(wanted.command(), deadline).await;
     reply.map_err(|error| error.to_string())?.map_err(|refusal| refusal.to_string())?;
     tracing::info!(prefixes = wanted.quotas.len(), "updated the quotas of prefixes");
     Ok(())
-}
-
-async fn knows_quotas(target: &Target, member: &Member) -> bool {
-    for url in &member.peer_urls {
-        if let Ok(response) =
-            target.dialer.get(url, "/version", etcd_bootstrap::peer_client::VERSION_TIMEOUT).await
-        {
-            return response.headers().contains_key(PREFIX_QUOTAS_HEADER);
-        }
-    }
-    false
 }

@@ -51,6 +51,13 @@ pub fn register(state: &AppState, role: Role, clustering: &Clustering) {
             }),
         );
         families.gauges(
+            "etcd_member_too_old",
+            "Whether this member refuses that one, since its release is too old.",
+            members.iter().map(|(name, id)| {
+                (vec![("Remote", name.as_str())], raft.is_too_old(*id).into())
+            }),
+        );
+        families.gauges(
             "etcd_member_copy_refused",
             "Whether this member refuses a process that has that one's id, since another process has answered as that member.",
             members.iter().map(|(name, id)| {

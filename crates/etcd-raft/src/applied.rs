@@ -14,7 +14,7 @@ use crate::{Entry, Error, Membership, Payload, Position};
 
 const POSITION: &[u8] = b"applied";
 const MEMBERSHIP: &[u8] = b"membership";
-/// The ids of the removed members, in eight bytes each. Releases up to 0.1.6 neither read nor update it.
+/// The ids of the removed members, in eight bytes each. It may be missing.
 const REMOVED: &[u8] = b"removed";
 
 /// The last applied position, and the membership there. It is written in one batch with the changes of the entries up
@@ -81,7 +81,6 @@ impl Applied {
         for entry in entries {
             if let Payload::Membership(after) = &entry.payload {
                 self.removed.extend(before.members.keys());
-                // Releases up to 0.1.6 could add a removed id again.
                 self.removed.retain(|id| !after.members.contains_key(id));
                 before = after;
             }
@@ -128,7 +127,7 @@ impl Applied {
         let membership = Membership::from_record(record.map_err(|_| unreadable())?);
         let ids = row(REMOVED)?.unwrap_or_default();
         let ids = ids.as_chunks().0.iter().map(|id| MemberId(u64::from_be_bytes(*id)));
-        let removed = ids.filter(|id| !membership.members.contains_key(id)).collect();
+        let removed = ids.collect();
         let unsaved = Unsaved::default();
         Ok(Applied { position, membership, previous: position, removed, unsaved })
     }

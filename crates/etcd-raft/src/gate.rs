@@ -16,9 +16,9 @@ use etcd_storage::LogOperation;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
 
-use crate::Position;
 use crate::gate::comparisons::Comparisons;
 use crate::gate::handshake::Handshake;
 use crate::gate::incarnations::{Claim, Incarnation, Incarnations};
@@ -43,35 +43,26 @@ const COPIED_AT: &str = "copied-at";
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Remote {
     pub(crate) id: MemberId,
-    /// As it was when the stream was opened; `None` for an earlier release.
+    /// As it was when the stream was opened; `None` for [`Remote::dialed`].
     pub(crate) record: Option<StatusRecord>,
-    /// `None` if it need not be verified.
+    /// `None` for [`Remote::dialed`].
     incarnation: Option<Incarnation>,
-    /// The end of its log when the stream was opened, if it has said that.
-    last: Position,
 }
 
 impl Remote {
-    pub(crate) fn new(id: MemberId, handshake: Option<&Handshake>) -> Remote {
-        let record = handshake.map(|it| it.record);
-        let incarnation = Handshake::incarnation(handshake);
-        // A rejoining member of an earlier release refuses probes, so it cannot be verified. That
-        // is safe: it only asks for a rejoin point, and gets no requests on its streams.
-        let is_exempt = incarnation == Incarnation::EARLIER_RELEASE
-            && record.is_some_and(|it| matches!(it.status, MemberStatus::Rejoining { .. }));
-        let last = handshake.map(|it| it.last).unwrap_or_default();
-        Remote { id, record, incarnation: (!is_exempt).then_some(incarnation), last }
+    pub(crate) fn new(id: MemberId, handshake: &Handshake) -> Remote {
+        Remote { id, record: Some(handshake.record), incarnation: Some(handshake.incarnation) }
     }
 
     /// The other end of a stream that this member has opened. It has no record or incarnation to
     /// check, since the task of that stream checks them.
     pub(crate) fn dialed(id: MemberId) -> Remote {
-        Remote { id, record: None, incarnation: None, last: Position::default() }
+        Remote { id, record: None, incarnation: None }
     }
 
     /// The member and the process that the other end claims to be; `None` if that need not be
     /// verified.
-    pub(crate) fn claim(&self) -> Option<Claim> {
+    fn claim(&self) -> Option<Claim> {
         Some((self.id, self.incarnation?))
     }
 }
@@ -92,8 +83,8 @@ pub(crate) struct Gate {
     comparisons: OnceLock<Comparisons>,
     /// The members as applied here.
     members: watch::Receiver<Arc<Members>>,
-    /// The applied position, if this crate [tracks the members](Gate::track_members).
-    applied: Option<watch::Receiver<Position>>,
+    /// Whether the gate [records who has run](Gate::keep_participants), since the state machine does not.
+    keeps_participants: bool,
     state: Mutex<State>,
     log: LogView,
     tasks: Tasks,
@@ -116,12 +107,8 @@ struct State {
     stored: Addresses,
     /// Further members that this one has heard of while it rejoins.
     contacts: Addresses,
-    /// The members whose vote this one has taken because they lost their data.
-    demoted: BTreeSet<u64>,
-    /// The members whose latest handshake shows that they take no proposals that are bound to a term.
-    without_binding: BTreeSet<u64>,
-    /// The same for automatic promotions and leader priorities.
-    without_roles: BTreeSet<u64>,
+    /// The members whose latest stream had no handshake that this release accepts.
+    too_old: BTreeSet<u64>,
     /// The members of the log whose latest handshake shows another history, each with the time of that handshake.
     other_histories: BTreeMap<u64, Instant>,
 }
@@ -147,7 +134,7 @@ impl Gate {
             has_difference: log.mark(DIFFERENCE).is_some_and(|value| *value == [1]).into(),
             comparisons: OnceLock::new(),
             members,
-            applied: None,
+            keeps_participants: false,
             state,
             log,
             tasks,
@@ -269,6 +256,7 @@ impl Gate {
         let state = self.state.lock();
         let urls = state.addresses.get(&self.member.0).cloned().unwrap_or_default();
         Handshake {
+            protocol: handshake::PROTOCOL,
             record,
             is_leader: state.is_leader,
             last,
@@ -301,24 +289,44 @@ impl Gate {
     pub(crate) fn has_run(&self, id: MemberId) -> bool {
         let has_published =
             self.members.borrow().get(id).is_some_and(|it| !it.client_urls.is_empty());
-        has_published || self.was_demoted(id) || self.state.lock().participants.contains(&id.0)
+        has_published || self.state.lock().participants.contains(&id.0)
+    }
+
+    /// Reads the handshake of another member, or refuses that member as too old. To Raft that is a partition.
+    pub(crate) fn read_handshake(
+        &self,
+        id: MemberId,
+        metadata: &MetadataMap,
+    ) -> Result<Handshake, Status> {
+        let too_old = &mut self.state.lock().too_old;
+        if let Some(handshake) = Handshake::read(metadata) {
+            too_old.remove(&id.0);
+            return Ok(handshake);
+        }
+        let reason = format!(
+            "member {id} runs a release before 0.1.7, or a proxy drops the header {}: such a cluster cannot be upgraded \
+             one member at a time, so stop all members, and start them with this release",
+            handshake::HEADER
+        );
+        if too_old.len() < MAX_CONTACTS && too_old.insert(id.0) {
+            tracing::error!(remote_peer_id = %id, "{reason}");
+        }
+        Err(Status::failed_precondition(reason))
+    }
+
+    /// Whether [`Gate::read_handshake`] has refused this member the last time.
+    pub(crate) fn is_too_old(&self, id: MemberId) -> bool {
+        self.state.lock().too_old.contains(&id.0)
     }
 
     /// Learns from the handshake of a verified member, unless that member is refused.
     pub(crate) fn accept_handshake(
         &self,
         id: MemberId,
-        handshake: Option<Handshake>,
+        handshake: Handshake,
     ) -> Result<Remote, Status> {
-        let remote = Remote::new(id, handshake.as_ref());
-        self.record_features(id, handshake.as_ref());
-        let Some(Handshake { record: theirs, is_leader, last, urls, receiver_ran, .. }) = handshake
-        else {
-            self.check(&remote)?;
-            let is_member = self.state.lock().addresses.contains_key(&id.0);
-            self.update(|own| own.history.is_mixed |= is_member);
-            return Ok(remote);
-        };
+        let remote = Remote::new(id, &handshake);
+        let Handshake { record: theirs, is_leader, last, urls, receiver_ran, .. } = handshake;
         let own = self.record();
         self.record_history(id, own.history, theirs.history);
         if is_leader && !own.history.matches(theirs.history) && self.has_always_been_alone() {
@@ -348,30 +356,6 @@ impl Gate {
             self.add_contacts([(id.0, urls)]);
         }
         Ok(remote)
-    }
-
-    /// Whether a member takes proposals that are bound to a term. Releases up to 0.1.1 do not.
-    pub(crate) fn binds_terms(&self, id: MemberId) -> bool {
-        !self.state.lock().without_binding.contains(&id.0)
-    }
-
-    /// Whether a member knows automatic promotions and leader priorities, or has never been connected.
-    pub(crate) fn knows_roles(&self, id: MemberId) -> bool {
-        !self.state.lock().without_roles.contains(&id.0)
-    }
-
-    fn record_features(&self, id: MemberId, handshake: Option<&Handshake>) {
-        let state = &mut *self.state.lock();
-        for (members, has_feature) in [
-            (&mut state.without_binding, handshake.is_some_and(|it| it.binds_terms)),
-            (&mut state.without_roles, handshake.is_some_and(|it| it.knows_roles)),
-        ] {
-            if has_feature {
-                members.remove(&id.0);
-            } else if members.len() < MAX_CONTACTS {
-                members.insert(id.0);
-            }
-        }
     }
 
     fn record_history(&self, id: MemberId, own: History, theirs: History) {
@@ -413,7 +397,7 @@ impl Gate {
 
     /// Refuses members that were removed from the cluster.
     pub(crate) fn check_removed(&self, remote: &Remote) -> Result<(), Status> {
-        let is_removed = !self.may_be_ahead(remote) && self.members.borrow().is_removed(remote.id);
+        let is_removed = self.members.borrow().is_removed(remote.id);
         let is_same =
             |theirs: StatusRecord| self.record().history.shares_members_with(theirs.history);
         match is_removed && remote.record.is_none_or(is_same) {
@@ -470,24 +454,25 @@ impl Gate {
         self.state.lock().encoded_history.clone()
     }
 
-    /// As [`Gate::follow`] for the result of the leader's [`Gate::lead`], which earlier releases leave empty.
+    /// As [`Gate::follow`] for the result of the leader's [`Gate::lead`].
     pub(crate) fn follow_encoded(&self, history: &[u8]) -> Result<(), Status> {
         if self.status() == MemberStatus::Active && self.state.lock().encoded_history == history {
             return Ok(());
         }
-        self.follow(serde_json::from_slice(history).ok())?;
+        let unreadable = |_| Status::invalid_argument("the leader's history is unreadable");
+        self.follow(serde_json::from_slice(history).map_err(unreadable)?)?;
         self.record_participants_of(history);
         Ok(())
     }
 
     /// Checks that this member may follow a leader, and takes the leader's history.
-    pub(crate) fn follow(&self, leader: Option<History>) -> Result<(), Status> {
+    pub(crate) fn follow(&self, leader: History) -> Result<(), Status> {
         self.check_may_follow()?;
         let own = self.record().history;
-        if let Some(leader) = leader.filter(|leader| !own.matches(*leader)) {
+        if !own.matches(leader) {
             return Err(mismatch(own, leader));
         }
-        self.take_part(leader.unwrap_or(History::of(Origin::Unknown)));
+        self.take_part(leader);
         Ok(())
     }
 
@@ -502,7 +487,6 @@ impl Gate {
     pub(crate) fn set_role(&self, is_leader: bool, members: &Addresses) {
         let mut state = self.state.lock();
         state.is_leader = is_leader;
-        state.demoted.retain(|id| members.contains_key(id));
         if !members.is_empty() {
             state.addresses.clone_from(members);
         }
@@ -546,14 +530,6 @@ impl Gate {
                 contacts.insert(id, urls);
             }
         }
-    }
-
-    pub(crate) fn was_demoted(&self, id: MemberId) -> bool {
-        self.state.lock().demoted.contains(&id.0)
-    }
-
-    pub(crate) fn record_demotion(&self, id: MemberId) {
-        self.state.lock().demoted.insert(id.0);
     }
 }
 

@@ -16,7 +16,7 @@ use axum::middleware::{Next, from_fn};
 use etcd_membership::{ClusterId, MemberId};
 use etcd_proto::raftpb::peer_server::{Peer, PeerServer};
 use etcd_proto::raftpb::snapshots_server::{Snapshots, SnapshotsServer};
-use etcd_proto::raftpb::{Message, MessageBatch, SnapshotChunk, TransferMessage};
+use etcd_proto::raftpb::{Message, MessageBatch, TransferMessage};
 use etcd_storage::Storage;
 use etcd_transport::Connection;
 use futures_util::Stream;
@@ -29,7 +29,6 @@ use tonic::service::Routes;
 use tonic::{Code, Extensions, Request, Response, Status, Streaming};
 
 use crate::gate::Remote;
-use crate::gate::handshake::Handshake;
 use crate::inbound::incoming_stream::IncomingStream;
 use crate::inbound::message_handler::MessageHandler;
 use crate::inbound::verification::Verifier;
@@ -41,7 +40,7 @@ use crate::peer_stream::message_stream::{MessageStream, calling_member};
 use crate::peer_stream::reverse_calls::ReverseCalls;
 use crate::peer_stream::route::{MAX_MESSAGE_BYTES, cluster_mismatch, header};
 use crate::snapshot::transfer::{self, Duplex, SnapshotReceiver};
-use crate::snapshot::{self, SnapshotFiles};
+use crate::snapshot::SnapshotFiles;
 use crate::{Applied, DiskSpace, Identity, Metrics, Position};
 
 /// The limit of a message of a snapshot transfer. The largest lists the files, with about 100 bytes for each.
@@ -188,7 +187,7 @@ impl Shared {
         let admitted =
             self.verify(metadata, connection).await.and_then(|()| self.pass_gate(metadata));
         admitted.inspect_err(|status| match status.code() {
-            Code::FailedPrecondition => {
+            Code::FailedPrecondition if !self.handler.peers.gate().is_too_old(from) => {
                 tracing::warn!(remote_peer_id = %from, "{}", status.message())
             }
             Code::PermissionDenied => tracing::warn!(
@@ -199,19 +198,21 @@ impl Shared {
         })
     }
 
-    /// Refuses removed members, and copies.
+    /// Refuses members that are too old or removed, and copies.
     async fn verify(&self, metadata: &MetadataMap, via: Option<&Connection>) -> Result<(), Status> {
-        let handshake = Handshake::read(metadata);
-        let remote = Remote::new(sender(metadata), handshake.as_ref());
-        self.handler.peers.gate().check_removed(&remote)?;
-        let Some(claim) = remote.claim() else { return Ok(()) };
-        let is_refused_as_copy = handshake.is_some_and(|it| it.is_refused_as_copy);
-        self.verifier.verify(claim, is_refused_as_copy, via.map_or("", Connection::address)).await
+        let gate = self.handler.peers.gate();
+        let from = sender(metadata);
+        let handshake = gate.read_handshake(from, metadata)?;
+        gate.check_removed(&Remote::new(from, &handshake))?;
+        let claim = (from, handshake.incarnation);
+        let address = via.map_or("", Connection::address);
+        self.verifier.verify(claim, handshake.is_refused_as_copy, address).await
     }
 
     fn pass_gate(&self, metadata: &MetadataMap) -> Result<Remote, Status> {
         let gate = self.handler.peers.gate();
-        let remote = gate.accept_handshake(sender(metadata), Handshake::read(metadata))?;
+        let from = sender(metadata);
+        let remote = gate.accept_handshake(from, gate.read_handshake(from, metadata)?)?;
         gate.check_incoming(&remote).map(|()| remote)
     }
 
@@ -287,7 +288,8 @@ impl Shared {
         };
         let snapshot = Snapshot { meta, snapshot: files };
         let vote = codec::vote(&header);
-        self.handler.peers.gate().follow(from.record.map(|record| record.history))?;
+        let record = from.record.expect("an admitted stream has a handshake");
+        self.handler.peers.gate().follow(record.history)?;
         kept_state::keep_if_in_doubt(&self.handler, &self.storage, applied.position, is_confirmed)
             .await?;
         Ok(codec::snapshot_response_to_wire(&self.handler.install(vote, snapshot).await?))
@@ -302,7 +304,7 @@ fn sender(metadata: &MetadataMap) -> MemberId {
 
 /// Whether the member that opened a stream accepts requests on it.
 fn accepts_requests(metadata: &MetadataMap) -> bool {
-    header::REVERSE.iter().any(|name| metadata.contains_key(*name))
+    metadata.contains_key(header::REVERSE)
 }
 
 /// Whether a stream was opened only for the handshake of its response.
@@ -335,20 +337,6 @@ impl Peer for PeerService {
         let (stream, body) = MessageStream::accept(request.into_inner());
         shared.handler.tasks.spawn_connection(shared.serve(from, accepts_requests, stream));
         Ok(Response::from_parts(shared.stream_metadata(from.id), Box::pin(body), Extensions::new()))
-    }
-
-    async fn snapshot(
-        &self,
-        request: Request<Streaming<SnapshotChunk>>,
-    ) -> Result<Response<Message>, Status> {
-        let shared = self.shared()?;
-        shared.check_address(request.metadata())?;
-        let sender = shared.admit(request.metadata(), request.extensions().get()).await?;
-        let is_confirmed = is_confirmed(&request);
-        let _permit = shared.admit_snapshot()?;
-        let (chunks, tasks) = (request.into_inner(), &shared.handler.tasks);
-        let receiving = snapshot::receive(&shared.storage, &shared.metrics, chunks, tasks);
-        shared.install_snapshot(sender, is_confirmed, receiving).await.map(Response::new)
     }
 }
 

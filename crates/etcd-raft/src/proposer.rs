@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_membership::MemberId;
-use etcd_proto::raftpb::Proposal;
+use etcd_proto::raftpb::{Proposal, ProposalBatch};
 use futures_util::future::OptionFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt};
@@ -38,8 +38,7 @@ use crate::proposer::queue::ProposalQueue;
 use crate::proposer::state_proposal::{StateProposal, WaitingProposal};
 use crate::state_machine::adapter::OpenRaft;
 use crate::state_machine::erased::MachineFunctions;
-use crate::state_machine::timed_batch::TimedBatch;
-use crate::state_machine::waiters::{Sent, Waiters};
+use crate::state_machine::waiters::Waiters;
 use crate::tasks::Tasks;
 use crate::{Position, ProposeError};
 
@@ -295,7 +294,7 @@ impl ProposalBatcher {
             self.take_forwarded(term, &mut batch, &mut forwarded);
         }
         self.takes_forwarded_first = !self.takes_forwarded_first;
-        let local = if batch.is_full() { Vec::new() } else { self.take_local(Sent::Bound) };
+        let local = if batch.is_full() { Vec::new() } else { self.take_local() };
         batch.extend(local.clone());
         self.take_forwarded(term, &mut batch, &mut forwarded);
         if batch.proposals.is_empty() {
@@ -393,8 +392,7 @@ impl ProposalBatcher {
 
     /// Forwards a batch to the leader.
     fn forward(&mut self, leader: &Leader, term: u64, member: u64, urls: &[String]) {
-        let is_bound = self.peers.gate().binds_terms(MemberId(member));
-        let local = self.take_local(if is_bound { Sent::Bound } else { Sent::Untraceable });
+        let local = self.take_local();
         if local.is_empty() {
             return;
         }
@@ -402,7 +400,7 @@ impl ProposalBatcher {
         let applied = self.waiters.applied(local[0].id);
         let commands = encode(local.clone(), 0);
         self.window.send(commands.len(), self.tasks.busy_time());
-        let request = forwarding::request(commands, local.len(), is_bound.then_some(term));
+        let request = forwarding::request(commands, local.len(), term);
         let response = connection.call(request);
         let mut watch = self.leader.clone();
         let (leader, peers) = (leader.clone(), self.peers.clone());
@@ -426,14 +424,14 @@ impl ProposalBatcher {
     }
 
     /// Takes a batch of this member's commands. The caller keeps them, to propose them again if they are refused.
-    fn take_local(&mut self, sent: Sent) -> Vec<Proposal> {
+    fn take_local(&mut self) -> Vec<Proposal> {
         if self.awaits_apply() {
             return Vec::new();
         }
         let mut local = self.local.take(BATCH_COMMANDS, BATCH_BYTES);
         local
             .extend(self.local.take_small(BATCH_COMMANDS - local.len(), self.machine.may_overtake));
-        self.waiters.dispatch(&mut local, sent);
+        self.waiters.dispatch(&mut local);
         local
     }
 
@@ -447,7 +445,7 @@ impl ProposalBatcher {
         while !batch.is_full()
             && let Some(next) = self.forwarded.pop_front()
         {
-            if next.term.is_some_and(|bound| bound != term) {
+            if next.term != term {
                 next.respond(ForwardResult::Refused);
             } else {
                 batch.extend(next.proposals);
@@ -525,5 +523,5 @@ async fn applied_term(
 }
 
 fn encode(proposals: Vec<Proposal>, time_micros: i64) -> Bytes {
-    Bytes::from(TimedBatch { proposals, time_micros }.encode_to_vec())
+    Bytes::from(ProposalBatch { proposals, time_micros }.encode_to_vec())
 }

@@ -129,7 +129,7 @@ impl Inner {
             let mut gate =
                 Gate::new(options.member, stored, members.clone(), log.view(), tasks.clone());
             if !machine.tracks_members() {
-                gate.track_members(applied_position.clone());
+                gate.keep_participants();
             }
             let (own, connector) = (
                 (options.cluster, options.member, gate),

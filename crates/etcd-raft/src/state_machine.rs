@@ -6,7 +6,6 @@ pub(crate) mod erased;
 pub(crate) mod state_hash;
 pub(crate) mod pending_reads;
 pub(crate) mod waiters;
-pub(crate) mod timed_batch;
 pub(crate) mod unsaved_position;
 pub(crate) mod adapter;
 pub(crate) mod replay;

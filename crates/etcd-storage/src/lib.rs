@@ -34,7 +34,7 @@ pub use batch::{Batch, BatchPosition};
 pub use conversion_pause::ConversionPause;
 pub use error::Error;
 pub use log::{Log, LogOperation, LogOptions, OnWritten, SimulatedLogWriter};
-pub use maintainer::{Compression, Maintainer};
+pub use maintainer::Maintainer;
 pub use metrics::{LogMetrics, StateMetrics};
 pub use options::StorageOptions;
 pub use revisions::{LostRow, RowSummary, Summarizer};

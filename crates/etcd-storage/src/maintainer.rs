@@ -41,15 +41,6 @@ const SCRUB_PERIOD: Duration = Duration::from_secs(24 * 3600);
 /// How long all work rests after an error such as a full disk.
 const RETRY_PAUSE: Duration = Duration::from_secs(30);
 
-/// Whether files may be compressed. Release 0.1.0 cannot read compressed files.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Compression {
-    /// Files are compressed unless they are young or often read.
-    Allowed,
-    /// No further files are compressed.
-    Suspended,
-}
-
 /// Does the background work of one state, of which it must be the only maintainer. The state is
 /// correct without it, but starts more slowly and takes more space.
 #[derive(Debug)]
@@ -114,14 +105,9 @@ impl Maintainer {
         self.storage.generation().revisions.contents().files().any(|file| file.bytes > 0)
     }
 
-    /// Whether a file waits for [`Compression::Allowed`]. Does not block.
-    pub fn wants_compression(&self) -> bool {
-        self.next_to_compress(&self.storage.generation().revisions.closed()).is_some()
-    }
-
     /// Works on at most one file, and returns how long to pause before the next call. Damage is
     /// reported by [`Storage::damage`]; other errors are logged, and lose nothing.
-    pub fn step(&mut self, now: Instant, compression: Compression) -> Duration {
+    pub fn step(&mut self, now: Instant) -> Duration {
         let generation = self.storage.generation();
         if !generation.is_writable {
             return POLL_INTERVAL;
@@ -134,7 +120,7 @@ impl Maintainer {
                 return RETRY_PAUSE;
             }
         }
-        let Some((task, file)) = self.pick(&generation, now, compression) else {
+        let Some((task, file)) = self.pick(&generation, now) else {
             return if self.is_busy || now < self.next_small_index {
                 POLL_INTERVAL / 4
             } else {
@@ -171,7 +157,6 @@ impl Maintainer {
         &mut self,
         generation: &Generation,
         now: Instant,
-        compression: Compression,
     ) -> Option<(Task, IndexedFile)> {
         let contents = generation.revisions.contents();
         let files: Vec<_> = contents.files().filter(|file| file.bytes > 0).cloned().collect();
@@ -207,7 +192,7 @@ impl Maintainer {
             return urgent;
         }
         let compress =
-            self.next_to_compress(&contents.closed).filter(|_| compression == Compression::Allowed);
+            self.next_to_compress(&contents.closed);
         compress.map(|file| (Task::Compress, file.clone())).or_else(|| {
             find(Task::Decompress, &|file, state| {
                 state.hot_until.is_some() && file.file.is_compressed() && !file.is_damaged()

@@ -387,33 +387,6 @@ impl Storage {
         Guard::into_inner(self.writable()?).reclaim()
     }
 
-    /// Decompresses all files, so that release 0.1.0 can open the state. Returns their number.
-    /// No [`Maintainer`](crate::Maintainer) may run.
-    ///
-    /// # Errors
-    /// `NoSpace`, `Damaged` or `Io`. Nothing is lost, and another call continues.
-    pub fn decompress(&self) -> Result<usize, Error> {
-        let generation = Guard::into_inner(self.writable()?);
-        let next =
-            || generation.revisions.closed().iter().find(|it| it.file.is_compressed()).cloned();
-        let mut count = 0;
-        while let Some(file) = next() {
-            generation.replace_file(&file, Replacement::plain(&file.file, file.bytes.into())?)?;
-            count += 1;
-        }
-        let synced = std::fs::File::open(&generation.path).and_then(|it| it.sync_all());
-        synced.map(|()| count).map_err(|error| Error::from_io(&generation.path, &error))
-    }
-
-    /// Decompresses the files of a checkpoint of this state, so that release 0.1.0 can read it.
-    /// The state's own files do not change.
-    ///
-    /// # Errors
-    /// `NoSpace`, `Damaged` or `Io`.
-    pub fn decompress_checkpoint(&self, checkpoint: &Path) -> Result<(), Error> {
-        self.generation().record_checkpoint_damage(revisions::decompress_directory(checkpoint))
-    }
-
     /// Keeps the [`Maintainer`](crate::Maintainer) from changing the form of files.
     pub fn pause_conversions(&self) -> ConversionPause {
         ConversionPause::new(self.generation().pauses.clone())

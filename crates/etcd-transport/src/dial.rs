@@ -140,7 +140,7 @@ impl Dialer {
 
     /// Like [`Dialer::channel`], to a [`PeerListener`](crate::PeerListener). Each connection starts as HTTP/1.1 and is
     /// upgraded to HTTP/2, so that it also passes a reverse proxy that cannot carry gRPC. If the other side does not
-    /// upgrade, as an earlier release or a proxy for gRPC, the channel connects again with plain HTTP/2.
+    /// upgrade, as a proxy for gRPC does, the channel connects again with plain HTTP/2.
     ///
     /// # Errors
     /// Fails like [`Dialer::channel`].

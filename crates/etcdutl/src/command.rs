@@ -17,7 +17,6 @@ pub(crate) enum Task {
     HashKv,
     Salvage,
     Verify,
-    Decompress,
     Defrag,
     Migrate,
     Export,
@@ -299,23 +298,6 @@ const ROOT: Command<Task> = Command {
         VERIFY,
         PREFLIGHT,
         ROLLBACK,
-        Command {
-            name: "decompress",
-            synopsis: "decompress --data-dir {data dir} [flags]",
-            about: "Makes a data directory readable for release 0.1.0 of this server",
-            action: Action::Run(Task::Decompress),
-            is_hidden: true,
-            group: ADDITIONS,
-            flags: &[Flag::new(
-                "data-dir",
-                Kind::Text,
-                "",
-                "Required. The data directory of a stopped member.",
-            )
-            .required()
-            .candidates(Candidates::Directories)],
-            ..Command::EMPTY
-        },
         Command {
             name: "defrag",
             synopsis: "defrag [flags]",

@@ -1,4 +1,4 @@
-//! The commands `decompress`, `defrag` and `migrate`, which change the data of a stopped member.
+//! The commands `defrag` and `migrate`, which change the data of a stopped member.
 
 use std::fs;
 use std::time::Instant;
@@ -13,14 +13,6 @@ use crate::log;
 
 /// The oldest storage version that can be migrated.
 const OLDEST: Version = Version { major: 3, minor: 5 };
-
-/// Decompresses a member's files of revisions.
-pub(crate) fn decompress(parsed: &ParsedArgs) -> Result<String, Failure> {
-    let paths = DataPaths { data_dir: parsed.text("data-dir").into(), wal_dir: None };
-    let files = etcd_migration::decompress(&paths, parsed.time_limit("timeout"))?;
-    log::info("finished decompressing directory", &[("files", json!(files))]);
-    Ok(String::new())
-}
 
 /// Rewrites a member's database without its free space.
 pub(crate) fn defrag(parsed: &ParsedArgs) -> Result<String, Failure> {

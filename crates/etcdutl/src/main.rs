@@ -85,7 +85,6 @@ fn run(args: &[String]) -> Result<String, Failure> {
         Task::HashKv => hash_kv::hash_kv(&parsed),
         Task::Salvage => compare::after(salvage::salvage, &parsed),
         Task::Verify => salvage::verify(&parsed),
-        Task::Decompress => data_dir::decompress(&parsed),
         Task::Defrag => data_dir::defrag(&parsed),
         Task::Migrate => data_dir::migrate(&parsed),
         Task::Export => export::export(&parsed),

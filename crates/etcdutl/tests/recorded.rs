@@ -15,10 +15,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The commands that etcd's program lacks.
-const ADDITIONS: [&str; 10] = [
+const ADDITIONS: [&str; 9] = [
     "backup",
     "compare",
-    "decompress",
     "export",
     "follow",
     "member",

@@ -90,15 +90,8 @@ fn routines(arguments: &Arguments) -> Vec<bool> {
     let earlier = earlier.unwrap_or(&server);
     let heading =
         "members that serve after each step (x: it fails), and the longest pause of writes";
-    let verdicts = in_lanes(arguments.lanes, heading, pairs, |pair| {
+    in_lanes(arguments.lanes, heading, pairs, |pair| {
         let (name, etcd) = (name(&pair), pair.run_on_etcd());
-        if pair.is_upgrade()
-            && let Some(reason) =
-                control(pair).run_on(earlier, earlier, &etcd).serves_less_than_etcd()
-        {
-            println!("{name:52} left out, since the earlier release fails on its own: {reason}");
-            return None;
-        }
         let this = pair.run_on(&server, earlier, &etcd);
         let difference = this.serves_less_than_etcd().or(this.pauses_longer_than(&etcd));
         let row = format!("{name:52} this {this}   etcd {etcd}");
@@ -106,16 +99,8 @@ fn routines(arguments: &Arguments) -> Vec<bool> {
             Some(reason) => println!("{row}  WORSE: {reason}; see {}", this.keep_files().display()),
             None => println!("{row}"),
         }
-        Some(difference.is_some())
-    });
-    verdicts.into_iter().flatten().collect()
-}
-
-/// The pair that shows whether an earlier release bears the condition on its own. A dead proxy leaves one direction of
-/// a link. Release 0.1.0 needs both, but ignores proxies, so only a closed port can show that.
-fn control(pair: Pair) -> Pair {
-    let name = pair.name().replace("a dead proxy", "one direction refused");
-    Pair::all().find(|it| it.name() == name).expect("each routine has each condition")
+        difference.is_some()
+    })
 }
 
 /// Runs the points on this many threads, and returns their results in order.

@@ -27,7 +27,7 @@ fn main() {
     println!("this release has installed a snapshot of the earlier one");
     check_snapshot(None, Some(&earlier));
     println!(
-        "the earlier release has installed a snapshot of compressed files, and opened them decompressed"
+        "the earlier release has installed a snapshot of compressed files, and started on them"
     );
 }
 
@@ -67,8 +67,6 @@ fn check_snapshot(sender: Option<&Path>, receiver: Option<&Path>) {
     if sender.is_none() {
         let member = &mut cluster.members[0];
         member.stop(Signal::TERM);
-        revision_files::decompress(member);
-        etcd_tests::operator::remove_guard(member);
         member.program = receiver.map(Path::to_owned);
         member.start();
         assert_eq!(hash(member), sent, "going back has changed the data");

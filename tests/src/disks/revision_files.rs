@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use crate::member::Member;
-use crate::process::built_program;
 
 /// How the names of revision files start.
 pub const ROWS: &str = "revisions-0";
@@ -24,18 +22,6 @@ pub fn has_no_leftovers(member: &Member) -> bool {
     let rows = files(member, ROWS);
     files(member, TEMPORARY).is_empty()
         && files(member, INDEX).keys().all(|number| rows.contains_key(number))
-}
-
-/// Runs `etcdutl decompress` on a stopped member.
-///
-/// # Panics
-///
-/// When that fails, or leaves a compressed file.
-pub fn decompress(member: &Member) {
-    let mut command = Command::new(built_program("etcdutl"));
-    let output = command.args(["decompress", "--data-dir"]).arg(&member.data_dir).output();
-    assert!(output.as_ref().is_ok_and(|output| output.status.success()), "{output:?}");
-    assert!(!has_compressed(member));
 }
 
 /// The plain length in the header of a compressed file; `None` for other files.

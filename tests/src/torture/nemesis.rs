@@ -141,9 +141,6 @@ impl Nemesis {
         if let Some(earlier) = &self.earlier_release {
             let member = &mut self.cluster.members[member];
             member.program = member.program.is_none().then(|| earlier.clone());
-            if member.program.is_some() {
-                crate::operator::remove_guard(member);
-            }
         }
     }
 

@@ -1,6 +1,7 @@
 //! A member is killed while it compresses files of revisions, and while a compaction rewrites them. Its disk fills up
 //! while it compresses them.
 
+use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
@@ -8,7 +9,7 @@ use etcd_proto::etcdserverpb::CompactionRequest;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::random::{rng, rounds};
 use etcd_tests::revision_files::{
-    ROWS, TEMPORARY, compressed_len, decompress, files, has_compressed, has_no_leftovers,
+    ROWS, TEMPORARY, compressed_len, files, has_compressed, has_no_leftovers,
 };
 use etcd_tests::wait::{PATIENCE, eventually};
 use etcd_tests::{Client, Cluster, ClusterConfig, Fixture, Member, Signal, SmallDisk};
@@ -35,17 +36,18 @@ fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
     for key in 0..KEYS {
         put(key, 0);
     }
-    cluster.members[0].process().wait_for_line("compression of revisions is enabled");
-    // A member that is stopped before it has closed two files would have none to compress.
     cluster.wait_for_same_revision();
     for round in 1..=rounds(2) {
         let victim = 1 + round % 2;
         let member = &mut cluster.members[victim];
-        // With plain files again the member has work to do.
+        // What the member misses gives it new files to compress.
         member.stop(Signal::TERM);
-        decompress(member);
+        let compressed = compressed_files(member);
+        for key in 0..KEYS {
+            put(key, round);
+        }
         member.start();
-        kill_after(member, &mut random, has_begun_to_compress);
+        kill_after(member, &mut random, |member| has_begun_to_compress(member, &compressed));
         let was_compressing = !files(member, TEMPORARY).is_empty();
         member.start();
         wait_until_ready(member);
@@ -98,16 +100,20 @@ fn a_disk_that_fills_up_during_a_compression_loses_nothing() {
         let client = client(member);
         eventually("a hash", || client.hash_kv(revision).ok()).hash
     };
-    let writer = client(&member);
-    let revisions = (0..KEYS).map(|key| writer.put(&format!("k{key}"), &value(key, 0)));
-    let revision = revisions.map(|put| put.expect("a put")).max().expect("some keys");
+    let fill = |member: &Member| {
+        let writer = client(member);
+        let revisions = (0..KEYS).map(|key| writer.put(&format!("k{key}"), &value(key, 0)));
+        revisions.map(|put| put.expect("a put")).max().expect("some keys")
+    };
+    let revision = fill(&member);
     let expected = hash(&member, revision);
 
     eventually("a pause in the middle of a file", || {
-        member.stop(Signal::TERM);
-        decompress(&member);
-        member.start();
-        wait_for(&member, has_begun_to_compress);
+        member.kill();
+        member.delete_data();
+        member.start_serving();
+        fill(&member);
+        wait_for(&member, |member| has_begun_to_compress(member, &[]));
         member.process().pause();
         if files(&member, TEMPORARY).is_empty() {
             member.process().signal(Signal::CONT);
@@ -135,8 +141,13 @@ fn value(key: usize, round: usize) -> String {
     format!("{key:04} {round:04} ").repeat(VALUE_BYTES * 3 / 40) + &LETTERS
 }
 
-fn has_begun_to_compress(member: &Member) -> bool {
-    !files(member, TEMPORARY).is_empty() || has_compressed(member)
+fn compressed_files(member: &Member) -> Vec<PathBuf> {
+    files(member, ROWS).into_values().filter(|path| compressed_len(path).is_some()).collect()
+}
+
+fn has_begun_to_compress(member: &Member, compressed_before: &[PathBuf]) -> bool {
+    !files(member, TEMPORARY).is_empty()
+        || compressed_files(member).iter().any(|path| !compressed_before.contains(path))
 }
 
 fn client(member: &Member) -> Client {

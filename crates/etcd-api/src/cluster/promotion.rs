@@ -3,18 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::HeaderValue;
 use etcd_apply::{Reply, Views};
 use etcd_grpc::deadline::Deadline;
 use etcd_membership::{Change, MemberId};
 use etcd_raft::Raft;
-use futures_util::future::BoxFuture;
 use tokio::time::Instant;
-use tonic::Status;
 
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
-use crate::call::limits::NO_LIMIT;
 use crate::call::read_index::wait_until_applied;
 use crate::cluster::member_changes::MemberChanges;
 use crate::cluster::promotion_client::{PromotionForwarder, failure_reason};
@@ -25,22 +21,6 @@ use crate::{Error, Limits, Metrics, Reconfiguration, Strictness};
 const READY_PERCENT: u64 = 90;
 /// The pause before the leader is asked again (etcd: 500 ms).
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-
-/// The handler of `/members/promote/ID` on the peer listener, which members without the Promotion
-/// service use. It promotes a learner as the user of the token.
-pub(crate) fn http_handler(
-    promoter: Arc<Promoter>,
-) -> impl Fn(MemberId, Option<HeaderValue>) -> BoxFuture<'static, Result<(), Status>> {
-    move |id, token| {
-        let promoter = promoter.clone();
-        Box::pin(async move {
-            let caller =
-                Caller::forwarded(token.and_then(|token| token.to_str().ok()?.parse().ok()));
-            let deadline = Deadline::of(caller.metadata(), NO_LIMIT);
-            Ok(promoter.promote(&caller, id, deadline).await?)
-        })
-    }
-}
 
 /// Promotes learners.
 pub(crate) struct Promoter {

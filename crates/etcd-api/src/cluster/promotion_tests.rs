@@ -1,12 +1,9 @@
-//! Promotions that a follower forwards to leaders of this release and of earlier ones.
+//! Promotions that a follower forwards to the leader.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::Path;
-use axum::http::{HeaderMap, StatusCode};
-use axum::routing::post;
 use etcd_membership::{ClusterId, Member, MemberId};
 use etcd_proto::etcdserverpb::{AuthenticateRequest, MemberAddRequest};
 use etcd_raft::Identity;
@@ -20,12 +17,12 @@ use crate::harness::{CLUSTER, Harness, MEMBER, api_options, dialer, leases};
 use crate::{Error, LeaseOptions, Leases, MemberServices};
 
 /// A leader whose peer listener has these services.
-fn leader(grpc: Routes, http: Router) -> Member {
+fn leader(grpc: Routes) -> Member {
     let urls = vec!["http://127.0.0.1:0".to_owned()];
     let options = ListenOptions { urls, ..ListenOptions::default() };
     let listener = PeerListener::bind(options, SanCheck::Skip).expect("a free port");
     let url = format!("http://{}", listener.local_addresses()[0]);
-    tokio::spawn(listener.serve(grpc.prepare(), http, CancellationToken::new()));
+    tokio::spawn(listener.serve(grpc.prepare(), Router::new(), CancellationToken::new()));
     Member::unstarted(MemberId(7), vec![url])
 }
 
@@ -63,7 +60,7 @@ async fn the_leaders_decision_is_returned() {
     let request = MemberAddRequest { peer_urls: vec!["http://b:1".to_owned()], is_learner: true };
     let added = harness.cluster().member_add(request).await.expect("a learner").into_inner();
     let learner = added.member.expect("the learner").id;
-    let leader = leader(harness.services.add_peer_routes(Routes::default()), Router::new());
+    let leader = leader(harness.services.add_peer_routes(Routes::default()));
     let elsewhere = follower(&harness, ClusterId(1));
     let follower = follower(&harness, CLUSTER);
     for (id, error) in [
@@ -84,44 +81,10 @@ async fn the_leader_checks_the_callers_token() {
     let (name, password) = ("root".to_owned(), "secret".to_owned());
     let login = harness.auth().authenticate(AuthenticateRequest { name, password }).await;
     let token = login.expect("the right password").into_inner().token;
-    let leader = leader(harness.services.add_peer_routes(Routes::default()), Router::new());
+    let leader = leader(harness.services.add_peer_routes(Routes::default()));
     let follower = follower(&harness, CLUSTER);
     assert_eq!(promote(&follower, &leader, None, 1).await, None);
     assert_eq!(promote(&follower, &leader, Some("wrong"), 1).await, None);
     let decision = promote(&follower, &leader, Some(&token), 1).await;
     assert_eq!(decision, Some(Err(Error::MemberNotFound)));
-}
-
-/// The peer listener of release 0.1.0, which promotes learners over plain HTTP alone.
-async fn first_release(Path(id): Path<u64>, headers: HeaderMap) -> (StatusCode, &'static str) {
-    if headers.get("authorization").is_none_or(|token| token != "root's") {
-        return (StatusCode::INTERNAL_SERVER_ERROR, "{\"message\":\"Internal Server Error\"}");
-    }
-    let not_ready = "etcdserver: can only promote a learner member which is in sync with leader\n";
-    match id {
-        1 => (StatusCode::OK, "[]"),
-        2 => (StatusCode::NOT_FOUND, "membership: ID not found\n"),
-        3 => {
-            let text = "membership: can only promote a learner member\n";
-            (StatusCode::PRECONDITION_FAILED, text)
-        }
-        _ => (StatusCode::PRECONDITION_FAILED, not_ready),
-    }
-}
-
-#[tokio::test]
-async fn a_leader_of_the_first_release_is_asked_over_http() {
-    let harness = Harness::alone().await;
-    let http = Router::new().route("/members/promote/{id}", post(first_release));
-    let leader = leader(Routes::default(), http);
-    let follower = follower(&harness, CLUSTER);
-    for (id, decision) in [
-        (1, Ok(())),
-        (2, Err(Error::MemberNotFound)),
-        (3, Err(Error::MemberNotLearner)),
-        (4, Err(Error::LearnerNotReady)),
-    ] {
-        assert_eq!(promote(&follower, &leader, Some("root's"), id).await, Some(decision));
-    }
-    assert_eq!(promote(&follower, &leader, None, 1).await, None);
 }

@@ -122,12 +122,6 @@ impl ClusterService {
         let (caller, request) = Caller::split(request);
         let member = new_member(&request.peer_urls, true)?;
         self.authorizer.permit_admin(&caller, deadline).await?;
-        if let Some(id) = self.raft.member_of_earlier_release() {
-            return Err(Status::failed_precondition(format!(
-                "etcdserver: member {id} runs an earlier release, which does not know --auto-promote: \
-                 upgrade it, or use member promote"
-            )));
-        }
         self.changes.check_add(&member)?;
         self.raft.add_auto_promoted(member.clone(), deadline.at).await.map_err(Error::from)?;
         let (header, members) = self.header_and_members();

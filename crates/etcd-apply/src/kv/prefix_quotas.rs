@@ -38,8 +38,7 @@ pub struct PrefixQuotas {
 }
 
 impl PrefixQuotas {
-    /// The command that replaces all quotas. Members of earlier releases ignore it and would
-    /// diverge, so it may be proposed only if there is none.
+    /// The command that replaces all quotas.
     pub fn command(&self) -> Bytes {
         let mut command = Vec::new();
         message::encode(COMMAND_FIELD, self, &mut command);

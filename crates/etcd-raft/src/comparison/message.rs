@@ -1,6 +1,6 @@
 //! The message in which a member asks another one for its checksum.
 //!
-//! It is a ping with a context. Releases up to 0.1.2 answer it as any other, and so without a checksum.
+//! It is a ping with a context.
 
 use bytes::Bytes;
 use etcd_proto::raftpb::Message;
@@ -10,8 +10,7 @@ use crate::state_machine::checksum::Checksum;
 
 /// The context of the request.
 const CHECKSUM: &[u8] = b"Checksum";
-/// Flags in `reject_hint`: the first in the request, the others in the response. Release 0.1.3
-/// neither sets nor reads them.
+/// Flags in `reject_hint`: the first in the request, the others in the response.
 const NEEDS_RESTART: u64 = 1;
 const IS_FROM_SNAPSHOT: u64 = 2;
 const HAS_DIFFERENCE: u64 = 4;

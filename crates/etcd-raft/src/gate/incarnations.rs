@@ -13,13 +13,8 @@ use tokio::time::Instant;
 const MAX_PROCESSES: usize = 256;
 
 /// Tells a process from all others. It is drawn anew at each start.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Incarnation(u64);
-
-impl Incarnation {
-    /// Stands for any process of a release up to 0.1.4, since those name no incarnation.
-    pub(crate) const EARLIER_RELEASE: Incarnation = Incarnation(0);
-}
 
 /// A process, with the member that it claims to be.
 pub(crate) type Claim = (MemberId, Incarnation);
@@ -45,7 +40,7 @@ struct Others {
 
 impl Others {
     fn is_admitted(&self, (member, incarnation): Claim) -> bool {
-        self.admitted.get(&member).map_or(Incarnation::EARLIER_RELEASE, |it| it.0) == incarnation
+        self.admitted.get(&member).is_some_and(|it| it.0 == incarnation)
     }
 }
 
@@ -68,7 +63,7 @@ impl Incarnations {
         });
     }
 
-    /// Whether a process counts as its member. One of an earlier release does until another one is admitted.
+    /// Whether a process counts as its member.
     pub(crate) fn is_admitted(&self, claim: Claim) -> bool {
         self.others.borrow().is_admitted(claim)
     }
@@ -94,11 +89,9 @@ impl Incarnations {
         })
     }
 
-    /// Whether a process was proved to be a copy. Processes of earlier releases cannot be told
-    /// apart, so for them the proof expires once the copy has not dialed for `memory`.
-    pub(crate) fn is_copy(&self, claim: Claim, memory: Duration) -> bool {
-        let dialed = self.others.borrow().copies.get(&claim).map(|it| it.1);
-        dialed.is_some_and(|at| claim.1 != Incarnation::EARLIER_RELEASE || at.elapsed() <= memory)
+    /// Whether a process was proved to be a copy.
+    pub(crate) fn is_copy(&self, claim: Claim) -> bool {
+        self.others.borrow().copies.contains_key(&claim)
     }
 
     /// Whether a copy of this member has been refused for at least `lasting`, the last time within `memory`.

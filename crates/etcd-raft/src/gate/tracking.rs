@@ -1,4 +1,4 @@
-//! Who has run and who was removed, for a state machine that does not [track](crate::StateMachine::tracks_members) that.
+//! Who has run, for a state machine that does not [track](crate::StateMachine::tracks_members) that.
 //!
 //! A member on an empty directory learns only from its peers that it has lost data. So each member keeps the
 //! *participants*, those that have led or followed, in a mark of its log.
@@ -8,10 +8,8 @@ use std::collections::BTreeSet;
 use etcd_membership::MemberId;
 use etcd_storage::LogOperation;
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
 
-use super::{Gate, Remote, State};
-use crate::Position;
+use super::{Gate, State};
 use crate::log::status_record::encode;
 use crate::recovery::history::History;
 
@@ -19,7 +17,7 @@ const PARTICIPANTS: &str = "participants";
 /// Far more than a cluster has members. Removed ones are forgotten.
 const MAX_PARTICIPANTS: usize = 1024;
 
-/// What a leader sends with heartbeats. Releases up to 0.1.6 read only the history.
+/// What a leader sends with heartbeats.
 #[derive(Serialize, Deserialize)]
 struct Announcement {
     #[serde(flatten)]
@@ -37,17 +35,13 @@ impl State {
 
 impl Gate {
     /// Loads the participants, and records them from now on.
-    pub(crate) fn track_members(&mut self, applied: watch::Receiver<Position>) {
+    pub(crate) fn keep_participants(&mut self) {
         let history = self.record().history;
         let stored = self.log.mark(PARTICIPANTS).and_then(|it| serde_json::from_slice(&it).ok());
         let state = self.state.get_mut();
         state.participants = stored.unwrap_or_default();
         state.encode_history(history);
-        self.applied = Some(applied);
-    }
-
-    pub(crate) fn tracks_members(&self) -> bool {
-        self.applied.is_some()
+        self.keeps_participants = true;
     }
 
     /// Notes that a follower has stored an entry of this leader.
@@ -57,7 +51,7 @@ impl Gate {
 
     /// Notes the participants in a leader's [`Announcement`].
     pub(super) fn record_participants_of(&self, announcement: &[u8]) {
-        if self.tracks_members()
+        if self.keeps_participants
             && let Ok(Announcement { participants, .. }) = serde_json::from_slice(announcement)
         {
             self.record_participants(&Vec::from_iter(participants));
@@ -66,7 +60,7 @@ impl Gate {
 
     pub(super) fn record_participants(&self, ids: &[u64]) {
         let is_known = |id| self.state.lock().participants.contains(id);
-        if !self.tracks_members() || ids.iter().all(is_known) {
+        if !self.keeps_participants || ids.iter().all(is_known) {
             return;
         }
         let members = self.members.borrow().clone();
@@ -84,13 +78,6 @@ impl Gate {
             state.encode_history(record.history);
         }
     }
-
-    /// Whether a member has entries that are not applied here. One of them may undo its removal: releases up to 0.1.6
-    /// could add a removed id again, unless the state machine tracked the members.
-    pub(super) fn may_be_ahead(&self, remote: &Remote) -> bool {
-        self.applied.as_ref().is_some_and(|applied| remote.last > *applied.borrow())
-            && remote.record.is_some_and(|it| it.history.fork == self.record().history.fork)
-    }
 }
 
 #[cfg(test)]
@@ -99,7 +86,7 @@ mod tests {
     use crate::recovery::history::Origin;
 
     #[test]
-    fn earlier_releases_read_the_history_of_an_announcement() {
+    fn an_announcement_can_be_read_as_its_history() {
         let history = History { id: u64::MAX, ..History::of(Origin::Restore(7)) };
         let mut state = State::default();
         state.encode_history(history);

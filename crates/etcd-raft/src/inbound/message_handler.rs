@@ -21,7 +21,7 @@ use crate::member_change::report::{self, ReportResponse};
 use crate::openraft_types::{AppendEntriesRequest, AppendResult, Vote};
 use crate::outbound::Peers;
 use crate::outbound::priorities::Priorities;
-use crate::peer_stream::call::{MSG_BOUND_PROP, ping_request};
+use crate::peer_stream::call::ping_request;
 use crate::peer_stream::codec;
 use crate::peer_stream::reverse_calls::is_reverse;
 use crate::proposer::forwarding::{ForwardResult, ForwardedBatch};
@@ -82,9 +82,7 @@ impl MessageHandler {
             MessageType::MsgPreVote => Box::pin(self.pre_vote(&message)).await?,
             MessageType::MsgTimeoutNow => Box::pin(self.transfer(&message)).await?,
             MessageType::MsgReadIndex => Box::pin(self.read_index()).await,
-            _ if kind == MessageType::MsgProp || message.r#type == MSG_BOUND_PROP => {
-                self.propose(message).await?
-            }
+            MessageType::MsgBoundProp => self.propose(message).await?,
             MessageType::MsgMemberChange => {
                 Box::pin(reconfiguration::respond(&self.channels.member_changes, &message)).await?
             }
@@ -160,7 +158,6 @@ impl MessageHandler {
     /// A heartbeat names only entries that this member has acknowledged, so its response waits for no disk.
     async fn heartbeat(&self, message: Message) -> Result<Message, Status> {
         self.peers.gate().follow_encoded(&message.context)?;
-        let is_earlier_release = message.context.is_empty();
         let request = append_request(message)?;
         let (vote, previous) = (request.vote, request.prev_log_id);
         let committed = Position::of(request.leader_commit);
@@ -169,14 +166,6 @@ impl MessageHandler {
         // The previous entry of a heartbeat is the last one that this member has acknowledged.
         if matches!(result, Err(AppendError::Conflict { .. })) {
             let (gate, entry) = (self.peers.gate(), Position::of(previous));
-            // A leader of an earlier release sends no history. So this member cannot tell whether
-            // its log is an older copy of the leader's, and must not rejoin with it.
-            if is_earlier_release
-                && gate.status() == MemberStatus::Active
-                && self.log.last().index > 0
-            {
-                return Err(gate.report_damage(self.out_of_range(entry)));
-            }
             gate.observe(Event::LostEntry { leader: vote.leader_id.voted_for, entry });
             gate.check_may_follow()
                 .inspect_err(|_| tracing::warn!("{}", self.out_of_range(entry)))?;
@@ -290,9 +279,8 @@ MemberId(vote.leader_id.voted_for))))
                 .map_err(|error| Status::invalid_argument(error.to_string()))?;
             proposals.extend(batch.proposals);
         }
-        let term = (message.r#type == MSG_BOUND_PROP).then_some(message.term);
         let (sender, result) = oneshot::channel();
-        let batch = ForwardedBatch { proposals, term, result: sender };
+        let batch = ForwardedBatch { proposals, term: message.term, result: sender };
         let queued = self.channels.forwards.send(batch).await;
         queued.map_err(|_| Status::unavailable("the member is stopping"))?;
         Ok(result.await.unwrap_or(ForwardResult::Unknown).to_wire())

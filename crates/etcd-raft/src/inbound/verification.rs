@@ -53,7 +53,7 @@ impl Verifier {
             () = incarnations.admitted(claim) => return Ok(()),
             on_stream = answers => on_stream == Ok(true),
         };
-        if !has_original && !is_refused_as_copy && !incarnations.is_copy(claim, timing.max_wait()) {
+        if !has_original && !is_refused_as_copy && !incarnations.is_copy(claim) {
             // A process that was admitted meanwhile may have had no stream yet to answer the ping
             // on.
             if incarnations.admitted_as(claim.0) != before {

@@ -89,7 +89,7 @@ pub(crate) struct Response {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum ResponseKind {
     Append,
-    /// With the follower's applied index. Releases up to 0.1.3 report 0.
+    /// With the follower's applied index.
     Heartbeat {
         applied: u64,
     },
@@ -122,7 +122,7 @@ pub(crate) enum Event {
         sent: Instant,
         result: Ping,
     },
-    /// A follower hears this member, but cannot connect to it. Members of release 0.1.0 do not report that.
+    /// A follower hears this member, but cannot connect to it.
     Unreachable {
         follower: u64,
     },

@@ -97,7 +97,7 @@ impl From<Payload> for RaftPayload {
                     command: proposal.command,
                 };
                 let proposals = proposals.into_iter().map(proposal).collect();
-                let batch = ProposalBatch { proposals };
+                let batch = ProposalBatch { proposals, time_micros: 0 };
                 RaftPayload::Normal(Commands(Bytes::from(batch.encode_to_vec())))
             }
         }

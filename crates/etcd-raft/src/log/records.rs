@@ -18,7 +18,7 @@ pub(crate) const MESSAGE_BYTES: usize = 1 << 20;
 /// The most entries that are read at once.
 pub(crate) const READ_ENTRIES: u64 = 64;
 pub(crate) const VOTE: &str = "vote";
-/// A copy of the vote, which releases up to 0.1.1 do not update.
+/// A copy of the vote. If it is behind the vote, a server of format 1 or 2 has used the log since.
 pub(crate) const VOTE_COPY: &str = "vote-copy";
 const PURGED: &str = "purged";
 pub(crate) const COMMITTED: &str = "committed";

@@ -40,7 +40,7 @@ impl StatusRecord {
                 _ => StatusRecord::new(MemberStatus::Active, Origin::Unknown),
             });
         };
-        // An earlier release has used the log since, and may have added members.
+        // A server of format 1 or 2 has used the log since, and may have added members.
         record.history.is_mixed |= log.mark(VOTE) != log.mark(VOTE_COPY);
         // The first entry of a new cluster has term 0, and a restored state term 1.
         let (origin, first_term) = match record.history.origin {
@@ -50,7 +50,7 @@ impl StatusRecord {
         if record.status != MemberStatus::Joining || term <= first_term {
             return Ok(record);
         }
-        // The member crashed as it began to lead, or an earlier release has used the log since.
+        // The member crashed as it began to lead, or a server of format 1 or 2 has used the log since.
         let history = History { origin, ..record.history };
         Ok(StatusRecord { status: MemberStatus::Active, history })
     }

@@ -12,10 +12,7 @@ pub(crate) enum ChangeRequest {
     Change(Change),
     /// Adds a learner that the leader promotes.
     AddAutoPromoted(Member),
-    /// Takes the vote of a member that has lost its data and does not run.
-    Rejoin(MemberId),
-    /// Commits an entry without a member that has lost data. A leader of release 0.1.1 reads it as `Rejoin`, which
-    /// does that, too.
+    /// Commits an entry without a member that has lost data.
     RejoinPoint(MemberId),
 }
 
@@ -29,11 +26,6 @@ pub(crate) enum ChangeResult {
     /// This member does not lead. It has done nothing.
     NotLeader,
 }
-
-/// The kind of a rejoin, which [`Kind`] reserves.
-const REJOIN: i32 = 4;
-/// Also reserved. Earlier releases refuse it as unreadable.
-const ADD_AUTO_PROMOTED: i32 = 5;
 
 /// The result is unknown: the change may be made.
 const UNKNOWN: u8 = 0;
@@ -55,17 +47,16 @@ pub(crate) fn request_to_wire(request: &ChangeRequest) -> Bytes {
     let (kind, record) = match request {
         ChangeRequest::Change(change) => change_record(change),
         ChangeRequest::AddAutoPromoted(member) => {
-            (ADD_AUTO_PROMOTED, change_record(&Change::Add(member.clone())).1)
+            (Kind::AddAutoPromoted, change_record(&Change::Add(member.clone())).1)
         }
-        ChangeRequest::Rejoin(id) => (REJOIN, MemberRecord { id: id.0, ..MemberRecord::default() }),
         ChangeRequest::RejoinPoint(id) => {
-            (REJOIN, MemberRecord { id: id.0, awaits_vote: true, ..MemberRecord::default() })
+            (Kind::RejoinPoint, MemberRecord { id: id.0, awaits_vote: true, ..MemberRecord::default() })
         }
     };
-    MemberChange { kind, member: Some(record) }.encode_to_vec().into()
+    MemberChange { kind: kind.into(), member: Some(record) }.encode_to_vec().into()
 }
 
-fn change_record(change: &Change) -> (i32, MemberRecord) {
+fn change_record(change: &Change) -> (Kind, MemberRecord) {
     let mut record = MemberRecord { id: change.member().0, ..MemberRecord::default() };
     let kind = match change {
         Change::Add(member) => {
@@ -80,7 +71,7 @@ fn change_record(change: &Change) -> (i32, MemberRecord) {
         }
         Change::Promote(_) => Kind::Promote,
     };
-    (kind.into(), record)
+    (kind, record)
 }
 
 /// The reverse of [`request_to_wire`].
@@ -88,23 +79,15 @@ pub(crate) fn request_from_wire(context: &[u8]) -> Option<ChangeRequest> {
     let MemberChange { kind, member } = MemberChange::decode(context).ok()?;
     let MemberRecord { id, peer_urls, is_learner, awaits_vote } = member?;
     let id = MemberId(id);
-    if kind == ADD_AUTO_PROMOTED {
-        let learner = Member { is_learner: true, ..Member::unstarted(id, peer_urls) };
-        return Some(ChangeRequest::AddAutoPromoted(learner));
-    }
-    if kind == REJOIN {
-        return Some(if awaits_vote {
-            ChangeRequest::RejoinPoint(id)
-        } else {
-            ChangeRequest::Rejoin(id)
-        });
-    }
-    Some(ChangeRequest::Change(match Kind::try_from(kind).ok()? {
-        Kind::Add => Change::Add(Member { is_learner, ..Member::unstarted(id, peer_urls) }),
-        Kind::Remove => Change::Remove(id),
-        Kind::UpdatePeerUrls => Change::UpdatePeerUrls(id, peer_urls),
-        Kind::Promote => Change::Promote(id),
-    }))
+    let member = |is_learner, urls| Member { is_learner, ..Member::unstarted(id, urls) };
+    Some(match Kind::try_from(kind).ok()? {
+        Kind::Add => ChangeRequest::Change(Change::Add(member(is_learner, peer_urls))),
+        Kind::Remove => ChangeRequest::Change(Change::Remove(id)),
+        Kind::UpdatePeerUrls => ChangeRequest::Change(Change::UpdatePeerUrls(id, peer_urls)),
+        Kind::Promote => ChangeRequest::Change(Change::Promote(id)),
+        Kind::RejoinPoint => awaits_vote.then_some(ChangeRequest::RejoinPoint(id))?,
+        Kind::AddAutoPromoted => ChangeRequest::AddAutoPromoted(member(true, peer_urls)),
+    })
 }
 
 /// The fields of a message with the result; `None` if it is unknown.
@@ -154,7 +137,6 @@ mod tests {
             Change::Promote(id),
         ];
         for request in changes.map(ChangeRequest::Change).into_iter().chain([
-            ChangeRequest::Rejoin(id),
             ChangeRequest::RejoinPoint(id),
             ChangeRequest::AddAutoPromoted(member),
         ]) {

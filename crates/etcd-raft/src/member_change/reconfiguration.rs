@@ -13,7 +13,6 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use crate::Position;
-use crate::gate::Gate;
 use crate::leader_watch::{Leader, LeaderWatch};
 use crate::leadership::Fallback;
 use crate::member_change::encoding::{
@@ -134,7 +133,6 @@ impl Reconfiguration {
                 ChangeRequest::AddAutoPromoted(member) => {
                     self.change(&Change::Add(member.clone()), Promotion::Automatic).await
                 }
-                ChangeRequest::Rejoin(id) => self.rejoin(*id).await,
                 ChangeRequest::RejoinPoint(id) => self.rejoin_point(*id).await,
             }
         };
@@ -175,7 +173,7 @@ impl Reconfiguration {
                 match self.append(change, promotion, &current).await {
                     Attempt::Applied(index) => {
                         return Some(ChangeResult::Applied(
-                            self.give_free_vote(Gate::was_demoted).await.unwrap_or(index),
+                            self.give_free_vote().await.unwrap_or(index),
                         ));
                     }
                     Attempt::Unknown => return None,
@@ -213,48 +211,6 @@ impl Reconfiguration {
 
     fn reaches_quorum_of(&self, voters: &BTreeSet<u64>) -> bool {
         voters.iter().filter(|id| self.is_connected(**id)).count() > voters.len() / 2
-    }
-
-    /// Takes the vote of a member that has lost its data, as members of release 0.1.1 ask before they start. It gets
-    /// the vote back as a new member does: when it has caught up.
-    async fn rejoin(&mut self, id: MemberId) -> Option<ChangeResult> {
-        loop {
-            if self.leader.current() != Leader::This {
-                return Some(ChangeResult::NotLeader);
-            }
-            let Some(current) = self.applied_membership().await else {
-                return Some(ChangeResult::NotLeader);
-            };
-            if let Some(error) = self.check_rejoin(id, &current) {
-                return Some(ChangeResult::Rejected(error));
-            }
-            self.context.peers.gate().record_demotion(id);
-            let (mut voters, nodes) = voters_and_nodes(&current);
-            let attempt = match voters.remove(&id.0) {
-                // The entry takes effect at once. If the other voters then had no quorum, even the
-                // member's return with its data could not restore one.
-                true if !self.reaches_quorum_of(&voters) => Attempt::Retry,
-                // A promoted voter may still have the learner's mark. Clear it first, or the member
-                // would become a learner when it loses its vote.
-                true if nodes[&id.0].is_learner => {
-                    let node = Node { is_learner: false, ..nodes[&id.0].clone() };
-                    self.set_node(id.0, node, &current).await;
-                    Attempt::Retry
-                }
-                true => self.append_membership(voters, nodes, &current).await,
-                false => Attempt::Applied(Position::of(*current.log_id()).index),
-            };
-            match attempt {
-                Attempt::Applied(index) => {
-                    // Openraft must forget the entries that the member had acknowledged.
-                    self.catch_up_round = None;
-                    self.context.peers.acknowledged(id.0).allow_revert();
-                    return Some(ChangeResult::Applied(index));
-                }
-                Attempt::Unknown => return None,
-                Attempt::Retry => tokio::time::sleep(RETRY_PAUSE).await,
-            }
-        }
     }
 
     /// The error if a member may not rejoin.
@@ -357,10 +313,8 @@ impl Reconfiguration {
 
     /// Gives a new member its vote, if it is connected and has caught up.
     async fn promote_to_voter(&mut self) {
-        // A member that has run before gets no vote until it has caught up: an earlier leader may
-        // have taken its vote because it lost its data.
         if self.leader.current() != Leader::This
-            || self.give_free_vote(Gate::has_run).await.is_some()
+            || self.give_free_vote().await.is_some()
         {
             self.catch_up_round = None;
             return;
@@ -387,11 +341,12 @@ impl Reconfiguration {
 
     /// Gives a new member its vote at once if the number of voters is even. The quorum stays the same, and the member
     /// can stand in for a voter that fails. Returns the index of the entry.
-    async fn give_free_vote(&self, is_excluded: fn(&Gate, MemberId) -> bool) -> Option<u64> {
+    ///
+    /// A member that has run before must catch up first: in old data, a leader may have taken its vote after a loss.
+    async fn give_free_vote(&self) -> Option<u64> {
         let current = self.leader.metrics.with(|metrics| metrics.membership_config.clone());
         let gate = self.context.peers.gate();
-
-        let id = awaiting_vote(&current).find(|id| !is_excluded(gate, MemberId(*id)))?;
+        let id = awaiting_vote(&current).find(|id| !gate.has_run(MemberId(*id)))?;
         current.voter_ids().count().is_multiple_of(2).then_some(())?;
         self.give_vote(id, &current).await
     }

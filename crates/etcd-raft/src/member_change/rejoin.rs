@@ -143,7 +143,7 @@ impl Rejoin {
         });
         let responses: Responses = join_all(asked).await.into_iter().flatten().collect();
         // Sorted so that the addresses from the longest log overwrite the others.
-        let mut details: Vec<_> = responses.values().flat_map(|(_, it)| &it.details).collect();
+        let mut details: Vec<_> = responses.values().map(|(_, it)| &it.details).collect();
         details.sort_by_key(|details| details.report.last);
         peers.gate().add_contacts(details.iter().flat_map(|details| details.addresses.clone()));
         let leaders = responses
@@ -179,8 +179,7 @@ impl Rejoin {
         };
         let response = ask(leader, limit).await.filter(|response| response.last.index >= index);
         Ok(response.map(|ReportResponse { vote, last, details }| {
-            let history = details.map_or(History::of(Origin::Unknown), |details| details.history);
-            (RejoinPoint { term: vote.leader_id.term, floor: last }, history)
+            (RejoinPoint { term: vote.leader_id.term, floor: last }, details.history)
         }))
     }
 
@@ -194,13 +193,7 @@ impl Rejoin {
         let (mut reports, mut history) = (BTreeMap::new(), peers.gate().record().history);
         let others = responses.into_iter().map(|(id, (_, response))| (id, response));
         for (id, response) in others.chain([(member.0, own)]) {
-            let Some(details) = response.details else {
-                return Err(
-                    "no leader takes this member back, and others run an earlier release; \
-                            start all members, or remove this one and add it again"
-                        .to_owned(),
-                );
-            };
+            let details = response.details;
             if !history.matches(details.history) {
                 return Err("the other members have different histories; stop those whose data \
                             are not wanted"
@@ -252,5 +245,5 @@ impl Rejoin {
 
 async fn ask(connection: &PeerConnection, limit: Duration) -> Option<ReportResponse> {
     let response = timeout(limit, connection.call(report::request())).await.ok()?.ok()?;
-    Some(ReportResponse::from_wire(&response))
+    ReportResponse::from_wire(&response)
 }

@@ -1,6 +1,6 @@
 //! The message in which a rejoining member asks another one for its term, its log and its members.
 //!
-//! It is a pre-vote request that no member grants. So earlier releases answer it, too, with their term and log.
+//! It is a pre-vote request that no member grants.
 
 use bytes::Bytes;
 use etcd_proto::raftpb::{Message, MessageType};
@@ -23,8 +23,7 @@ const REPORT: &[u8] = b"Report";
 pub(crate) struct ReportResponse {
     pub(crate) vote: Vote,
     pub(crate) last: Position,
-    /// `None` from an earlier release.
-    pub(crate) details: Option<Details>,
+    pub(crate) details: Details,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -57,7 +56,7 @@ impl ReportResponse {
             let (term, candidate) = (vote.leader_id.term, vote.leader_id.voted_for);
             let is_last_leader = survived_term == Some(last.term) && [0, own].contains(&candidate);
             let report = Report { status, term, last, voters, members, is_last_leader };
-            ReportResponse { vote, last, details: Some(Details { report, history, addresses }) }
+            ReportResponse { vote, last, details: Details { report, history, addresses } }
         };
         raft.with_raft_state(respond).await.ok()
     }
@@ -68,9 +67,9 @@ impl ReportResponse {
         Message { context: encode(&self.details), ..message }
     }
 
-    pub(crate) fn from_wire(message: &Message) -> ReportResponse {
+    pub(crate) fn from_wire(message: &Message) -> Option<ReportResponse> {
         let VoteResponse { vote, last_log_id, .. } = codec::vote_response_from_wire(message);
-        let details = serde_json::from_slice(&message.context).ok();
-        ReportResponse { vote, last: Position::of(last_log_id), details }
+        let details = serde_json::from_slice(&message.context).ok()?;
+        Some(ReportResponse { vote, last: Position::of(last_log_id), details })
     }
 }

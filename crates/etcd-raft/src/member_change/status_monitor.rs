@@ -3,7 +3,6 @@
 use openraft::ServerState;
 
 use crate::member_change::reconfiguration::Context;
-use crate::openraft_metrics::OpenRaftMetrics;
 use crate::recovery::member_status::MemberStatus;
 use crate::tasks::Tasks;
 
@@ -15,20 +14,9 @@ pub(crate) fn start(context: &Context, tasks: &Tasks) {
 }
 
 async fn record_own_removal(context: Context) {
-    let Context { member, raft, peers, mut members, .. } = context;
-    let mut metrics = OpenRaftMetrics::of(&raft);
-    while members.wait_for(|members| members.is_removed(member)).await.map(drop).is_ok() {
-        // Releases up to 0.1.6 could add a removed id again, unless the state machine tracked the members.
-        let may_be_added_again = metrics.read_and_update(|metrics| {
-            metrics.membership_config.get_node(&member.0).is_some()
-                || metrics.cluster_committed.map(|it| it.index) > metrics.last_log_index
-        });
-        if !peers.gate().tracks_members() || !may_be_added_again {
-            return peers.gate().record_removal();
-        }
-        if metrics.changed().await.is_err() {
-            return;
-        }
+    let Context { member, peers, mut members, .. } = context;
+    if members.wait_for(|members| members.is_removed(member)).await.map(drop).is_ok() {
+        peers.gate().record_removal();
     }
 }
 

@@ -22,8 +22,6 @@ struct State {
     /// The vote of this member as the leader. Acknowledgements to an earlier one do not count.
     vote: Option<Vote>,
     last: Option<LogId>,
-    /// The member has lost its data, and starts again with an empty log.
-    may_revert: bool,
     has_lost_entries: bool,
 }
 
@@ -38,11 +36,6 @@ pub(crate) enum Reverted {
 }
 
 impl AcknowledgedLog {
-    /// Allows the member to lack entries once.
-    pub(crate) fn allow_revert(&self) {
-        self.state.lock().may_revert = true;
-    }
-
     /// Forgets the acknowledgements of a member that has rejoined, if `result` contradicts one up to `before`.
     pub(crate) fn revert(&self, result: &AppendResult, before: Option<LogId>) {
         if matches!(result, Err(AppendError::Conflict { log_id: conflict, .. }) if Some(*conflict) <= before)
@@ -67,7 +60,7 @@ impl AcknowledgedLog {
     ) -> Result<AppendResult, Reverted> {
         let mut state = self.state.lock();
         if state.vote.as_ref() != Some(vote) {
-            *state = State { vote: Some(*vote), may_revert: state.may_revert, ..State::default() };
+            *state = State { vote: Some(*vote), ..State::default() };
         }
         match &result {
             Ok(matching) => {
@@ -80,13 +73,10 @@ impl AcknowledgedLog {
                 if Some(*conflict) > before {
                     return Err(Reverted::Reordered);
                 }
-                if !std::mem::take(&mut state.may_revert) {
-                    if !std::mem::replace(&mut state.has_lost_entries, true) {
-                        tracing::warn!(%member, "the member has lost entries that it had acknowledged");
-                    }
-                    return Err(Reverted::LostEntries);
+                if !std::mem::replace(&mut state.has_lost_entries, true) {
+                    tracing::warn!(%member, "the member has lost entries that it had acknowledged");
                 }
-                state.last = None;
+                return Err(Reverted::LostEntries);
             }
             Err(_) => {}
         }
@@ -112,7 +102,7 @@ mod tests {
         assert!(!check(1, conflict(5)));
         assert!(check(2, conflict(5)), "another term");
         assert!(check(2, Ok(Some(id(5)))));
-        log.allow_revert();
+        log.revert(&conflict(4), log.last());
         assert!(check(2, conflict(4)), "it starts again");
         assert!(check(2, Ok(Some(id(2)))));
         assert!(!check(2, conflict(2)));

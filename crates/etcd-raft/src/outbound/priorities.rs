@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-/// The priority of a member that tells none, as those of earlier releases do.
+/// The priority of a member that tells none.
 const DEFAULT: u32 = 1;
-/// The first byte of a `context` that has a priority. Earlier releases read that as an empty one.
+/// The first byte of a `context` that has a priority.
 const TAG: u8 = 2;
 
 pub(crate) struct Priorities {

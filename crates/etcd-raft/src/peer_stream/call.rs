@@ -25,10 +25,6 @@ pub(crate) fn ping_request() -> Message {
 /// The `context` of a forwarded proposal whose sender does not wait for the news of its success.
 pub(crate) const DEFERRABLE: &[u8] = b"Deferrable";
 
-/// The type of a `MsgProp` that the leader may append only in the message's `term`. Releases up to 0.1.1 refuse it as
-/// unknown, so none appends it in another term. It is not a [`MessageType`], since programs match on all of those.
-pub(crate) const MSG_BOUND_PROP: i32 = 69;
-
 /// The result of a request.
 pub(crate) type CallResult = Result<Message, CallError>;
 

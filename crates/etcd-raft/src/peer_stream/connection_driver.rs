@@ -17,7 +17,6 @@ use tonic::{Request, Status};
 
 use crate::PeerMetrics;
 use crate::gate::Remote;
-use crate::gate::handshake::Handshake;
 use crate::peer_stream::attempts::{Attempts, Opened};
 use crate::peer_stream::backoff::pause_after;
 use crate::peer_stream::call::{CallError, PeerCall, ping_request};
@@ -41,7 +40,7 @@ pub(crate) type RequestHandler =
 pub(crate) struct ConnectionOptions {
     pub(crate) route: Route,
     pub(crate) connector: Connector,
-    /// How long a call may wait on a stream without keep-alives: one of release 0.1.0, or a reverse one.
+    /// How long a call may wait on a reverse stream, which has no keep-alives.
     pub(crate) response_timeout: Duration,
     pub(crate) timing: Timing,
     /// The interval of pings while calls are pending, which reveal lost messages; `None` for no pings.
@@ -229,9 +228,7 @@ impl ConnectionDriver {
         let (mut metadata, ..) = with_metadata(Request::new(()), route).into_parts();
         if self.options.is_for_heartbeats {
             route.gate.check_may_follow()?;
-            for name in header::REVERSE {
-                metadata.insert(name, 1_u64.into());
-            }
+            metadata.insert(header::REVERSE, 1_u64.into());
         }
         let (mut urls, connector) = (route.urls.current().to_vec(), connector.clone());
         let first_url = self.failures.checked_rem(urls.len()).unwrap_or(0);
@@ -246,8 +243,8 @@ impl ConnectionDriver {
         took: Duration,
     ) -> Result<OpenStream, Status> {
         let ConnectionOptions { route, timing, response_timeout, .. } = &self.options;
-        let handshake = Handshake::read(&metadata);
-        route.gate.incarnations().admit((route.to, Handshake::incarnation(handshake.as_ref())));
+        let handshake = route.gate.read_handshake(route.to, &metadata)?;
+        route.gate.incarnations().admit((route.to, handshake.incarnation));
         route.urls.record_answer();
         let remote = route.gate.accept_handshake(route.to, handshake)?;
         self.check(&remote)?;
@@ -256,14 +253,9 @@ impl ConnectionDriver {
         }
         let keep_alive = metadata.get(header::KEEP_ALIVE);
         let keep_alive = keep_alive.and_then(|interval| interval.to_str().ok()?.parse().ok());
-        let (min_timeout, ping_interval) = match keep_alive.map(Duration::from_millis) {
-            Some(interval) => (interval * 3, self.options.ping_interval),
-            // A member of release 0.1.0 counts no messages. Its responses to pings would only
-            // keep a stream open that has lost some.
-            None => (*response_timeout, None),
-        };
+        let min_timeout = keep_alive.map_or(*response_timeout, |it| Duration::from_millis(it) * 3);
         let keep_alive =
-            KeepAlive::new(*timing, min_timeout, took, ping_interval, stream.is_framed);
+            KeepAlive::new(*timing, min_timeout, took, self.options.ping_interval, stream.is_framed);
         Ok(OpenStream { remote, stream, keep_alive })
     }
 

@@ -29,7 +29,7 @@ impl MessageCounts {
         }
     }
 
-    /// Counts a received batch. Members of release 0.1.0 send zero, which always passes.
+    /// Counts a received batch.
     pub(crate) fn receive(&mut self, batch: &MessageBatch) -> Result<(), LostMessages> {
         for message in &batch.messages {
             if is_ping(message) && message.index > self.received {

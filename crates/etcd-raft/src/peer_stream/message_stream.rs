@@ -100,7 +100,7 @@ pub(crate) struct Connector {
 
 impl Connector {
     /// Opens a stream, and returns it with the metadata of the response. It falls back to gRPC if the
-    /// member does not switch protocols: it is of release 0.1.0, a proxy is in between, or it
+    /// member does not switch protocols: a proxy is in between, or it
     /// refuses this member and says why over gRPC. The caller must limit the time.
     pub(crate) async fn open(
         &self,

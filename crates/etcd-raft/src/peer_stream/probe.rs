@@ -28,9 +28,8 @@ pub(crate) async fn probe(
         connector.open(url, metadata.clone()).map(|it| it.map(|(_, response)| response)).boxed()
     });
     let (response, _) = timeout(limit, select_ok(attempts)).await.ok()?.ok()?;
-    let handshake = Handshake::read(&response);
+    let handshake = Handshake::read(&response)?;
     // Clusters that were founded with the same flags have the same ids, but neither is a copy of the other.
-    let ids = [Some(route.gate.record()), handshake.as_ref().map(|it| it.record)];
-    let [own, theirs] = ids.map(|record| record.map_or(0, |it| it.history.id));
-    (own == theirs || own == 0 || theirs == 0).then(|| Handshake::incarnation(handshake.as_ref()))
+    let [own, theirs] = [route.gate.record(), handshake.record].map(|record| record.history.id);
+    (own == theirs || own == 0 || theirs == 0).then_some(handshake.incarnation)
 }

@@ -69,9 +69,8 @@ pub(crate) mod header {
     pub(crate) const FROM: &str = "x-server-from";
     pub(crate) const TO: &str = "x-raft-to";
     pub(crate) const VERSION: &str = "x-server-version";
-    /// The member that opens the stream accepts requests on it. Release 0.1.5 knows only the second name, and earlier
-    /// ones only the first.
-    pub(crate) const REVERSE: [&str; 2] = ["x-raft-reverse", "x-raft-reverse-verified"];
+    /// The member that opens the stream accepts requests on it.
+    pub(crate) const REVERSE: &str = "x-raft-reverse";
     /// The stream is opened only for the handshake of the response. Its sender is not verified, as that would take
     /// a probe in turn.
     pub(crate) const PROBE: &str = "x-raft-probe";

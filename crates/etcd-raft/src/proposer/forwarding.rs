@@ -4,7 +4,7 @@ use bytes::Bytes;
 use etcd_proto::raftpb::{Entry, Message, MessageType, Proposal};
 use tokio::sync::oneshot;
 
-use crate::peer_stream::call::{DEFERRABLE, MSG_BOUND_PROP};
+use crate::peer_stream::call::DEFERRABLE;
 
 /// The leader may defer its response to a batch of up to this many commands: the sender sees them in its log. Larger
 /// batches are a sign of full load, where the log is applied later.
@@ -16,8 +16,8 @@ const NO_DISK_SPACE: &[u8] = &[1];
 /// A batch of another member, for which this one is the leader.
 pub(crate) struct ForwardedBatch {
     pub(crate) proposals: Vec<Proposal>,
-    /// The only term in which it may be appended. Releases up to 0.1.1 name none.
-    pub(crate) term: Option<u64>,
+    /// The only term in which it may be appended.
+    pub(crate) term: u64,
     pub(crate) result: oneshot::Sender<ForwardResult>,
 }
 
@@ -29,10 +29,10 @@ impl ForwardedBatch {
 }
 
 /// The request for `commands`, an encoded batch of `count` commands, which is bound to `term`.
-pub(crate) fn request(commands: Bytes, count: usize, term: Option<u64>) -> Message {
+pub(crate) fn request(commands: Bytes, count: usize, term: u64) -> Message {
     Message {
-        r#type: if term.is_some() { MSG_BOUND_PROP } else { MessageType::MsgProp.into() },
-        term: term.unwrap_or_default(),
+        r#type: MessageType::MsgBoundProp.into(),
+        term,
         entries: vec![Entry { data: commands, ..Entry::default() }],
         context: Bytes::from_static(if count <= DEFERRABLE_COMMANDS { DEFERRABLE } else { b"" }),
         ..Message::default()
@@ -48,7 +48,7 @@ pub(crate) enum ForwardResult {
     Refused,
     /// It is in no log: some commands need disk space that the leader lacks.
     NoDiskSpace,
-    /// It may be in a log. A leader of release 0.1.0 says no more of a committed batch.
+    /// It may be in a log.
     Unknown,
 }
 

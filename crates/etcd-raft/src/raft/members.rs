@@ -54,7 +54,6 @@ impl<R: Send + 'static> Raft<R> {
     }
 
     /// Adds a member as a learner. Whichever member leads promotes it once it has kept up for five election timeouts.
-    /// Check [`Raft::member_of_earlier_release`] first: such a leader does not take the request.
     ///
     /// # Errors
     /// See [`ChangeError`].
@@ -79,9 +78,9 @@ impl<R: Send + 'static> Raft<R> {
         marked.contains(&self.shared.member.0)
     }
 
-    /// A member that knew neither automatic promotions nor leader priorities when it was last connected.
-    pub fn member_of_earlier_release(&self) -> Option<MemberId> {
-        self.members().iter().map(|it| it.id).find(|id| !self.shared.peers.gate().knows_roles(*id))
+    /// Whether this member refuses that one, since its release is too old.
+    pub fn is_too_old(&self, member: MemberId) -> bool {
+        self.shared.peers.gate().is_too_old(member)
     }
 
     /// Sends a request whose effect on the members is `change`.
@@ -98,39 +97,6 @@ impl<R: Send + 'static> Raft<R> {
             () = self.removed(), if removes_itself => Ok(()),
             () = tokio::time::sleep_until(deadline) => Err(ChangeError::TimedOut),
             () = self.shared.tasks.stopping() => Err(ChangeError::Stopped),
-        }
-    }
-
-    /// Lets a member that has lost its data start again with its id. It must not run during the call, and must then
-    /// start with an empty log and state. It gets the data from the other members, and its vote when it has caught
-    /// up.
-    ///
-    /// [`crate::mark_rejoining`] is safer: with it the member itself knows of its loss, and this call is not needed.
-    ///
-    /// # Errors
-    /// See [`ChangeError`]. `Refused` with `IdExists` if the member runs.
-    pub async fn rejoin(&self, member: MemberId, deadline: Instant) -> Result<(), ChangeError> {
-        tokio::select! {
-            done = self.try_rejoin(member, deadline) => done,
-            () = tokio::time::sleep_until(deadline) => Err(ChangeError::TimedOut),
-            () = self.shared.tasks.stopping() => Err(ChangeError::Stopped),
-        }
-    }
-
-    async fn try_rejoin(&self, member: MemberId, deadline: Instant) -> Result<(), ChangeError> {
-        let request = ChangeRequest::Rejoin(member);
-        let mut watch = self.shared.leader.clone();
-        loop {
-            let leader = watch.current();
-            match self.send_to_leader(&leader, &request).await {
-                Some(ChangeResult::Applied(index)) => {
-                    return self.wait_until_applied(index, deadline).await;
-                }
-                Some(ChangeResult::Rejected(error)) => return Err(error.into()),
-                // The request is idempotent.
-                Some(ChangeResult::NotLeader) | None => {}
-            }
-            drop(tokio::time::timeout(RETRY_PAUSE, watch.changed_from(&leader)).await);
         }
     }
 
@@ -231,7 +197,7 @@ impl<R: Send + 'static> Raft<R> {
     }
 
     /// Tells apart the pasts of clusters with one id: it changes with a bootstrap, a restore and a forced cluster.
-    /// It is zero for data from etcd or an earlier release.
+    /// It is zero for data from etcd, or of the formats 1 and 2.
     pub fn history_id(&self) -> u64 {
         self.shared.peers.gate().record().history.digest()
     }

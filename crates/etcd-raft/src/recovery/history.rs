@@ -34,7 +34,7 @@ pub(crate) enum Origin {
     /// The member has no data, so it can join any history.
     #[default]
     None,
-    /// The data come from etcd or from an earlier release.
+    /// The data come from etcd, or have the format 1 or 2.
     Unknown,
     /// An empty state.
     Bootstrap,

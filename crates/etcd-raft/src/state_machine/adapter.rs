@@ -1,5 +1,6 @@
 //! Adapts a state machine to openraft.
 
+use etcd_proto::raftpb::ProposalBatch;
 use std::sync::Arc;
 use std::time::SystemTime;
 use std::{io, vec};
@@ -21,7 +22,6 @@ use crate::snapshot::{ScratchDirectory, Snapshot, SnapshotFiles};
 use crate::state_machine::checksum::is_restart;
 use crate::state_machine::erased::AnyMachine;
 use crate::state_machine::state_hash;
-use crate::state_machine::timed_batch::TimedBatch;
 use crate::state_machine::unsaved_position::SaveCheck;
 use crate::state_machine::waiters::{ReplySender, Waiters};
 use crate::tasks::{TaskGuard, Tasks};
@@ -320,7 +320,7 @@ pub(crate) fn entry_from_openraft(entry: RaftEntry) -> io::Result<(Entry, i64)> 
             Payload::Membership(Membership::from_openraft(position, &membership))
         }
         RaftPayload::Normal(commands) => {
-            let batch = TimedBatch::decode(commands.0).map_err(io::Error::other)?;
+            let batch = ProposalBatch::decode(commands.0).map_err(io::Error::other)?;
             time_micros = batch.time_micros;
             let proposals = batch.proposals.into_iter().map(|proposal| Proposal {
                 id: proposal.id,

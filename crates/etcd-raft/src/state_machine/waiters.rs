@@ -49,10 +49,10 @@ struct Waiter<R> {
 
 /// Whether this member can learn that a proposal which it has sent will never be applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Sent {
+enum Sent {
     /// The proposal can enter the log in one term only, and this member applies each entry of that term.
     Bound,
-    /// The leader may append the proposal in any term, or a snapshot may have it.
+    /// A snapshot may have it.
     Untraceable,
 }
 
@@ -126,11 +126,11 @@ impl<R> Waiters<R> {
     }
 
     /// Marks proposals as dispatched. Those without a caller are removed from `proposals`.
-    pub(crate) fn dispatch(&self, proposals: &mut Vec<Proposal>, sent: Sent) {
+    pub(crate) fn dispatch(&self, proposals: &mut Vec<Proposal>) {
         let mut waiting = self.waiting.lock();
         proposals.retain(|proposal| match waiting.callers.get_mut(&proposal.id) {
             Some(waiter) => {
-                waiter.sent = Some(sent);
+                waiter.sent = Some(Sent::Bound);
                 true
             }
             None => false,
@@ -301,21 +301,19 @@ mod tests {
     #[test]
     fn only_a_bound_proposal_that_a_later_term_lacks_is_lost() {
         let waiters = Waiters::<u8>::new(1);
-        let send = |sent, term| {
+        let send = |term| {
             let (id, reply) = waiters.register(Instant::now() + Duration::from_secs(600));
-            waiters.dispatch(&mut vec![proposal(id)], sent);
+            waiters.dispatch(&mut vec![proposal(id)]);
             waiters.keep_unresolved(vec![proposal(id)], term);
             (id, reply)
         };
-        let (_, mut before_snapshot) = send(Sent::Bound, 3);
+        let (_, mut before_snapshot) = send(3);
         waiters.snapshot_installed(12);
-        let (_, mut unbound) = send(Sent::Untraceable, 3);
-        let [(applied, _), (lost, _), (current, _)] = [3, 3, 4].map(|term| send(Sent::Bound, term));
+        let [(applied, _), (lost, _), (current, _)] = [3, 3, 4].map(send);
         assert_eq!(waiters.take_lost(3), []);
         waiters.take([applied].into_iter());
         assert_eq!(waiters.take_lost(4), [proposal(lost)]);
         assert_eq!(before_snapshot.try_recv(), Ok(Err(ProposeError::Unknown)));
-        assert_eq!(unbound.try_recv(), Ok(Err(ProposeError::Unknown)));
         assert_eq!(waiters.unresolved_term(), Some(4));
         assert_eq!(waiters.take_lost(5), [proposal(current)], "each is lost once");
     }
@@ -351,7 +349,7 @@ mod tests {
         tokio::task::yield_now().await;
         let (_, sooner) = wait(2);
         let (answered, first) = wait(1);
-        waiters.dispatch(&mut vec![proposal(sent)], Sent::Bound);
+        waiters.dispatch(&mut vec![proposal(sent)]);
         let reply = waiters.take([answered].into_iter()).pop().flatten().expect("it waits");
         assert_eq!(reply.send(Ok(7)), Ok(()));
         let at = |reply: Reply| (Instant::now().duration_since(started).as_secs(), reply);

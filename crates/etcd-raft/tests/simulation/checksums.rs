@@ -64,8 +64,8 @@ fn without_a_majority_all_are_disputed_and_none_gives_up_its_data() {
 fn members_that_were_upgraded_one_after_the_other_compare() {
     check(3, async {
         let cluster = Cluster::new(TRIO).await;
-        for earlier_releases in [1.0, 0.0] {
-            *cluster.earlier_releases.lock() = earlier_releases;
+        for without_checksum in [1.0, 0.0] {
+            *cluster.without_checksum.lock() = without_checksum;
             for id in cluster.ids() {
                 cluster.crash([id], Crash::Kill).await;
                 cluster.recover().await;

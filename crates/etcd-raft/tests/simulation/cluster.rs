@@ -75,8 +75,8 @@ pub(crate) struct Cluster {
     running: Mutex<BTreeMap<u64, Member>>,
     /// The time of each sync of the log, by member. It outlasts a restart.
     pub(crate) sync_times: Mutex<BTreeMap<u64, Duration>>,
-    /// The chance that a member keeps no checksum after its start, as an earlier release.
-    pub(crate) earlier_releases: Mutex<f64>,
+    /// The chance that a member keeps no checksum after its start, as if its state had none.
+    pub(crate) without_checksum: Mutex<f64>,
 }
 
 impl Cluster {
@@ -84,7 +84,7 @@ impl Cluster {
     pub(crate) async fn new(config: Config) -> Cluster {
         tracing::info!(?config);
         let network = Network::new(config.latency);
-        let (checker, strays, running, sync_times, earlier_releases) = Default::default();
+        let (checker, strays, running, sync_times, without_checksum) = Default::default();
         let cluster = Cluster {
             config,
             network,
@@ -93,7 +93,7 @@ impl Cluster {
             last_id: config.members.into(),
             running,
             sync_times,
-            earlier_releases,
+            without_checksum,
         };
         cluster.checker().lock().membership = membership(1..=config.members);
         for id in 1..=config.members {
@@ -244,8 +244,8 @@ impl Cluster {
     }
 
     fn state_machine(&self, member: u64, storage: &Storage, checker: &SharedChecker) -> HashChain {
-        let is_earlier = rand::random_bool(*self.earlier_releases.lock());
-        let has_checksum = !is_earlier && self.config.machine == Machine::Full;
+        let lacks_checksum = rand::random_bool(*self.without_checksum.lock());
+        let has_checksum = !lacks_checksum && self.config.machine == Machine::Full;
         let checksum = has_checksum.then(|| RunningChecksum::load(storage).expect("a state"));
         let (storage, checker) = (storage.clone(), checker.clone());
         HashChain { member, storage, checker, checksum, defect: Arc::default() }

@@ -27,7 +27,7 @@ pub(crate) struct HashChain {
     pub(crate) member: u64,
     pub(crate) storage: Storage,
     pub(crate) checker: Arc<Mutex<Checker>>,
-    /// `None` for a member that runs as an earlier release would.
+    /// `None` for a member that keeps no checksum.
     pub(crate) checksum: Option<RunningChecksum>,
     /// Unless it is zero, it changes the outcomes that the checksum sees.
     pub(crate) defect: Arc<AtomicU32>,

@@ -37,14 +37,13 @@ pub(crate) enum Fault {
     TransferLeader,
     AddMember,
     RemoveMember,
-    Rejoin,
     Wipe,
     CutAnyLinks,
     Priorities,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Fault; 24] = {
+    pub(crate) const ALL: [Fault; 23] = {
         use Fault::*;
         [
             Kill,
@@ -67,7 +66,6 @@ impl Fault {
             TransferLeader,
             AddMember,
             RemoveMember,
-            Rejoin,
             Wipe,
             CutAnyLinks,
             Priorities,
@@ -132,7 +130,7 @@ pub(crate) async fn run(seconds: u64, syncs: Syncs, machine: Machine) {
     };
     let end = Instant::now() + Duration::from_secs(seconds);
     let cluster = Cluster::new(config).await;
-    *cluster.earlier_releases.lock() = choose([0.0, 0.0, 0.3]);
+    *cluster.without_checksum.lock() = choose([0.0, 0.0, 0.3]);
     if config.members == 1 {
         cluster.member(1).expect("it runs").fill_a_message().await;
     }
@@ -437,8 +435,7 @@ impl Nemesis<'_> {
                 self.fewest_voters -= 1;
                 self.change_members(Change::Remove(MemberId(target)));
             }
-            Fault::Rejoin | Fault::Wipe if !self.may_lose(target) => {}
-            Fault::Rejoin => self.rejoin(target).await,
+            Fault::Wipe if !self.may_lose(target) => {}
             Fault::Wipe => cluster.wipe_and_start(target, Flags::Existing).await,
             Fault::CutAnyLinks => {
                 let links: u128 = rand::random();
@@ -491,20 +488,6 @@ impl Nemesis<'_> {
                 tracing::info!(?result, ?change);
             })
         });
-    }
-
-    /// Kills a member, and starts it without its data if the leader takes its vote.
-    async fn rejoin(&mut self, id: u64) {
-        (self.may_change, self.fewest_voters) = (true, self.fewest_voters - 1);
-        if self.cluster.member(id).is_none() {
-            return;
-        }
-        self.cluster.crash([id], Crash::Kill).await;
-        self.cluster.load(Duration::from_secs(1)).await;
-        let Some(other) = self.cluster.any_member() else { return };
-        if other.raft.rejoin(MemberId(id), deadline()).await.is_ok() {
-            self.cluster.wipe_and_start(id, Flags::Existing).await;
-        }
     }
 }
 

@@ -308,11 +308,11 @@ impl Scenario {
         let ids: Vec<_> = self.running().iter().map(|member| member.id).collect();
         self.stop_before_change(ids.clone()).await;
         if self.moment == Moment::BeforeUpgrade {
-            *cluster.earlier_releases.lock() = 1.0;
+            *cluster.without_checksum.lock() = 1.0;
             for id in &ids {
                 cluster.start(*id).await;
             }
-            *cluster.earlier_releases.lock() = 0.0;
+            *cluster.without_checksum.lock() = 0.0;
             for id in ids {
                 self.write(2).await;
                 sleep(Duration::from_millis(500)).await;
@@ -450,7 +450,7 @@ impl Scenario {
         let keeps =
             |id: &u64| has_write(&self.member(*id)) || kept_write(&self.member(*id)).is_some();
         assert!(self.good.iter().any(keeps), "safety: the write is gone from all members");
-        // Otherwise the majority may have confirmed the odd member just before, or the receiver ran an earlier release.
+        // Otherwise the majority may have confirmed the odd member just before, or the receiver kept no checksum.
         if self.moment == Moment::BeforeMove {
             assert!(self.good.iter().all(keeps), "safety: a member has kept nothing aside");
         }

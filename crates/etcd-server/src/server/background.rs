@@ -9,7 +9,7 @@ use etcd_monitors::cluster_version::VersionMonitor;
 use etcd_monitors::corruption::CorruptionChecker;
 use etcd_monitors::limits_file::TenantLimits;
 use etcd_monitors::{
-    checksum_alarm, clock_drift, disk_space, etcd_peers, kept_data, memory, role, slow_disk,
+    checksum_alarm, clock_drift, disk_space, etcd_peers, kept_data, memory, slow_disk,
 };
 use etcd_raft::Agreement;
 
@@ -121,17 +121,15 @@ impl Server {
         tasks.spawn(etcd_api::reap_tokens(views.auth.clone()));
         tasks.spawn(etcd_api::keep_tokens_fresh(views.auth.clone(), raft.clone()));
 
-        tasks.spawn(file_maintenance::run(
-            id,
-            views.clone(),
-            dialer.clone(),
-            tasks.background.clone(),
-        ));
+        tasks.spawn(file_maintenance::run(views.storage.clone(), tasks.background.clone()));
         tasks.spawn(flush::run(views.storage.clone()));
         tasks.spawn(peers_file::update(raft.clone(), paths.member()));
 
-        tasks.spawn(role::apply(config.role, raft.clone(), views));
-        tasks.spawn(tenant_limits.start(raft.clone(), views.clone(), dialer.clone(), timeout));
+        raft.set_leader_priority(config.role.leader_priority);
+        if config.role.read_replica {
+            views.serve_as_read_replica();
+        }
+        tasks.spawn(tenant_limits.start(raft.clone(), views.clone(), timeout));
         let directories = vec![paths.state(), paths.log()];
         tasks.spawn(disk_space::monitor(raft.clone(), views.storage.clone(), directories));
         tasks.spawn(kept_data::monitor(&self.http, paths));

@@ -112,22 +112,3 @@ fn sample(file: &IndexedFile) -> Result<Option<(Compressor, u64)>, Error> {
     let bytes = DICTIONARY_BYTES as u64 + u64::from(file.bytes) * compressed as u64 / plain as u64;
     Ok((compressed * RATIO_MIN <= plain).then_some((compressor, bytes)))
 }
-
-/// Decompresses all revision files of a checkpoint. Stops as soon as the rest would not fit.
-pub(crate) fn decompress_directory(directory: &Path) -> Result<(), Error> {
-    let (mut numbers, mut bytes) = (Vec::new(), 0);
-    for (_, _, number) in file_names::list(directory).filter(|file| file.1 == FileKind::Rows) {
-        let file = RowFile::open(directory, number)?;
-        if file.is_compressed() {
-            numbers.push(number);
-            bytes += file.len()?;
-        }
-    }
-    numbers.into_iter().try_for_each(|number| {
-        free_space::check(directory, bytes, Reserve::Large)?;
-        let file = RowFile::open(directory, number)?;
-        let len = file.len()?;
-        bytes -= len;
-        Replacement::plain(&file, len)?.install(&file).map(drop)
-    })
-}

@@ -40,7 +40,7 @@ mod salvage;
 pub(crate) use appender::Appender;
 pub(crate) use block::{Rows, correct_bit, push_row};
 pub(crate) use contents::{Contents, RowLocation};
-pub(crate) use conversion::{Replacement, decompress_directory};
+pub(crate) use conversion::Replacement;
 pub use damage::LostRow;
 pub(crate) use index_file::IndexPart;
 pub(crate) use indexed_file::IndexedFile;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use etcd_storage::{Batch, Compression, Maintainer, Storage, StorageOptions, Table};
+use etcd_storage::{Batch, Maintainer, Storage, StorageOptions, Table};
 
 const FIRST: &str = "00000001/revisions-0000000000000001";
 const FIRST_INDEX: &str = "00000001/revisions-f000000000000001";
@@ -39,7 +39,7 @@ fn put(storage: &Storage, rows: Range<u32>) {
 fn maintain(storage: &Storage) {
     let (mut maintainer, begin) = (Maintainer::new(storage.clone()), Instant::now());
     for step in 1..=10 {
-        maintainer.step(begin + Duration::from_secs(30 * step), Compression::Allowed);
+        maintainer.step(begin + Duration::from_secs(30 * step));
     }
 }
 
@@ -132,7 +132,7 @@ fn rows_that_are_too_many_for_a_flush_are_indexed_in_the_background_or_at_a_stop
 }
 
 #[test]
-fn an_index_file_of_release_0_1_1_is_used() {
+fn an_index_file_of_format_2_is_used() {
     let root = tempfile::tempdir().unwrap();
     let storage = open(root.path());
     put(&storage, 0..8000);

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use etcd_storage::{Batch, Compression, Error, Maintainer, Storage, StorageOptions, Table};
+use etcd_storage::{Batch, Error, Maintainer, Storage, StorageOptions, Table};
 
 /// The rows of the first file, and those of a full one.
 const OLD_ROWS: u32 = 200;
@@ -50,14 +50,14 @@ fn names(root: &Path) -> BTreeSet<String> {
 }
 
 /// Lets a maintainer work for half a minute of its own time.
-fn work(maintainer: &mut Maintainer, from: Instant, compression: Compression) {
+fn work(maintainer: &mut Maintainer, from: Instant) {
     for step in 1..=15 {
-        maintainer.step(from + Duration::from_secs(2 * step), compression);
+        maintainer.step(from + Duration::from_secs(2 * step));
     }
 }
 
 fn maintain(storage: &Storage) {
-    work(&mut Maintainer::new(storage.clone()), Instant::now(), Compression::Allowed);
+    work(&mut Maintainer::new(storage.clone()), Instant::now());
 }
 
 /// A state with a small old file, and a full young one that is not flushed.
@@ -112,25 +112,19 @@ fn check(storage: &Storage, rows: impl Iterator<Item = u32> + Clone) -> Result<u
 }
 
 #[test]
-fn compression_waits_for_permission_and_is_undone_byte_for_byte() {
+fn compression_changes_neither_a_value_nor_the_quota() {
     let directory = tempfile::tempdir().unwrap();
     let (root, storage) = (directory.path(), filled(directory.path()));
-    let (plain, sizes) = (fs::read(path(root, FIRST)).unwrap(), storage.sizes());
-    work(&mut Maintainer::new(storage.clone()), Instant::now(), Compression::Suspended);
-    assert_eq!(len(root, FIRST), plain.len() as u64);
+    let sizes = storage.sizes();
     maintain(&storage);
     assert_eq!(storage.sizes(), sizes, "the quota counts plain bytes");
-    let copy = storage.scratch_directory("copy");
-    storage.checkpoint(&copy).unwrap();
-    assert!(copy.join(FIRST_INDEX).exists());
-    storage.decompress_checkpoint(&copy).unwrap();
-    assert!(fs::read(copy.join(FIRST)).unwrap() == plain);
     assert!(len(root, FIRST) < 100_000);
     for row in 0..OLD_ROWS {
         assert!(storage.get(Table::Key, &row.to_be_bytes()).unwrap().unwrap() == value(row));
     }
-    assert_eq!(storage.decompress().unwrap(), 1, "the young file is plain");
-    assert!(fs::read(path(root, FIRST)).unwrap() == plain);
+    let copy = storage.scratch_directory("copy");
+    storage.checkpoint(&copy).unwrap();
+    assert!(copy.join(FIRST_INDEX).exists());
 }
 
 #[test]
@@ -139,7 +133,6 @@ fn a_crash_takes_a_compressed_file_back_to_the_last_flush() {
     let (root, storage) = (directory.path(), open(directory.path()).unwrap());
     put(&storage, 0..OLD_ROWS);
     storage.flush().unwrap();
-    let flushed = len(root, FIRST);
     put(&storage, OLD_ROWS..OLD_ROWS + 2 * FULL_ROWS);
     maintain(&storage);
     assert!(len(root, FIRST) < 1_000_000);
@@ -149,9 +142,6 @@ fn a_crash_takes_a_compressed_file_back_to_the_last_flush() {
     assert_eq!(names(root), [FIRST, FIRST_INDEX].map(str::to_owned).into());
     assert_eq!(check(&storage, 0..OLD_ROWS).unwrap(), 0, "its index file covers more than is left");
     put(&storage, OLD_ROWS..OLD_ROWS + 5);
-    check(&storage, 0..OLD_ROWS + 5).unwrap();
-    storage.decompress().unwrap();
-    assert_eq!(len(root, FIRST), flushed);
     check(&storage, 0..OLD_ROWS + 5).unwrap();
 }
 
@@ -249,7 +239,7 @@ fn a_file_is_plain_while_it_is_read_often() {
     let storage = filled(root.path());
     let (mut maintainer, begin) = (Maintainer::new(storage.clone()), Instant::now());
     let mut is_plain_at = |minutes: u64| {
-        work(&mut maintainer, begin + Duration::from_secs(60 * minutes), Compression::Allowed);
+        work(&mut maintainer, begin + Duration::from_secs(60 * minutes));
         len(root.path(), FIRST) > 1_000_000
     };
     assert!(!is_plain_at(0));
@@ -288,9 +278,9 @@ fn check_that_small_index_waits_for(read: fn(&Storage)) {
     let storage = open(root.path()).expect("it opens again");
     let (mut maintainer, begin) = (Maintainer::new(storage.clone()), Instant::now());
     read(&storage);
-    maintainer.step(begin + Duration::from_secs(1), Compression::Allowed);
+    maintainer.step(begin + Duration::from_secs(1));
     assert!(!path(root.path(), FIRST_INDEX).exists());
-    work(&mut maintainer, begin + Duration::from_secs(1), Compression::Allowed);
+    work(&mut maintainer, begin + Duration::from_secs(1));
     assert!(path(root.path(), FIRST_INDEX).exists());
 }
 
@@ -301,10 +291,10 @@ fn a_conversion_that_cannot_write_loses_nothing_and_is_tried_again() {
     let obstacle = path(root.path(), "revisions-e000000000000001");
     fs::create_dir(&obstacle).unwrap();
     let (mut maintainer, begin) = (Maintainer::new(storage.clone()), Instant::now());
-    work(&mut maintainer, begin, Compression::Allowed);
+    work(&mut maintainer, begin);
     assert!(maintainer.wants_compression());
     fs::remove_dir(obstacle).unwrap();
-    work(&mut maintainer, begin + Duration::from_secs(60), Compression::Allowed);
+    work(&mut maintainer, begin + Duration::from_secs(60));
     assert!(len(root.path(), FIRST) < 100_000);
     storage.flush().unwrap();
     check(&storage, 0..OLD_ROWS + FULL_ROWS).unwrap();
@@ -317,7 +307,7 @@ fn a_pause_delays_compression_but_not_for_ever() {
     let _pause = storage.pause_conversions();
     let (mut maintainer, begin) = (Maintainer::new(storage), Instant::now());
     let is_plain_at = |minutes: u64| {
-        work(&mut maintainer, begin + Duration::from_secs(60 * minutes), Compression::Allowed);
+        work(&mut maintainer, begin + Duration::from_secs(60 * minutes));
         len(root.path(), FIRST) > 1_000_000
     };
     assert_eq!([0, 29, 31].map(is_plain_at), [true, true, false]);

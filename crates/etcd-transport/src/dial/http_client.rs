@@ -51,21 +51,6 @@ impl Dialer {
         self.exchange(url, path, request, headers, limit).await
     }
 
-    /// Like [`Dialer::get`], but sends `POST path` with headers and no body.
-    ///
-    /// # Errors
-    /// Fails like [`Dialer::get`].
-    pub async fn post(
-        &self,
-        url: &str,
-        path: &str,
-        headers: HeaderMap,
-        limit: Duration,
-    ) -> Result<Response<Bytes>, Error> {
-        let request = Request::post(path).body(Full::new(Bytes::new()));
-        self.exchange(url, path, request, headers, limit).await
-    }
-
     /// Like [`Dialer::get`], for a request with any method. Its URI is the path.
     ///
     /// # Errors

@@ -18,7 +18,7 @@ use crate::Applied;
 use crate::openraft_types::Vote;
 use crate::peer_stream::codec;
 use crate::peer_stream::route::{Connect, MAX_MESSAGE_BYTES, Route, with_metadata};
-use crate::snapshot::{self, ScratchDirectory, SendError, invalid, scratch_directory};
+use crate::snapshot::{ScratchDirectory, SendError, invalid, scratch_directory};
 use crate::tasks::Tasks;
 
 /// A receiver whose disk hangs still sends keep-alives. So each of its steps may take this long, plus the time to
@@ -52,13 +52,8 @@ struct Sender {
 
 impl Sender {
     async fn run(self) -> Result<Message, SendError> {
-        let Sender { storage, vote, route, connect, tasks } = &self;
-        let duplex = match self.open().await {
-            Err(status) if status.code() == Code::Unimplemented => {
-                return snapshot::send(storage, vote, route, connect, tasks).await;
-            }
-            opened => opened.inspect_err(|status| route.gate.record_refusal(status))?,
-        };
+        let Sender { storage, route, tasks, .. } = &self;
+        let duplex = self.open().await.inspect_err(|status| route.gate.record_refusal(status))?;
         let pause = storage.pause_conversions();
         let (checkpoint, offer) = self.checkpoint().await?;
         let sent = self.transfer(duplex, checkpoint.path(), offer).await;

@@ -12,14 +12,14 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
         return vec![different_clusters(survey)];
     }
     let members = survey.members.iter();
-    let copies = members.clone().filter_map(|it| copy(survey, it));
+    let refused = members.clone().filter_map(|it| copy(survey, it).or_else(|| too_old(survey, it)));
     if !survey.has_quorum {
         // The refused process may be a member that the quorum lacks. Admitting it loses nothing, so that comes first.
         let late = survey.with_health(Health::RunsEtcd).map(runs_etcd);
-        return copies.chain(late).chain([no_quorum(survey)]).collect();
+        return refused.chain(late).chain([no_quorum(survey)]).collect();
     }
     let own = members.clone().filter_map(|it| check_member(survey, it));
-    let mut findings: Vec<_> = copies.chain(own).collect();
+    let mut findings: Vec<_> = refused.chain(own).collect();
     findings.extend(members.clone().filter_map(|it| peer_urls(survey, it)));
     // Otherwise the endpoint may be that of a member which has its own finding.
     if members.clone().all(|member| member.last.id().is_some()) {
@@ -52,6 +52,18 @@ fn copy(survey: &Survey, member: &Member) -> Option<Finding> {
             .note("If it runs on a copy of the member's data, stop it for good. It could get in by restarting while the member is down.")
             .note("If it is to be the member, stop the other process, and make the peer URLs lead to this one:")
             .run(format!("etcdctl member update {id:x} --peer-urls NEW_URL")),
+    )
+}
+
+fn too_old(survey: &Survey, member: &Member) -> Option<Finding> {
+    let id = member.record.id;
+    let refusal = |it: &Member| it.last.metrics.of_peer("etcd_member_too_old", "Remote", id);
+    let witness = survey.members.iter().find(|it| refusal(it) > Some(0.0))?.name();
+    let predicate = format!("runs a release that is too old for {witness}");
+    Some(
+        Finding::about(member, "too-old", &predicate)
+            .note("Such a cluster cannot be upgraded one member at a time. Stop all members, and start them with the new release.")
+            .note("If its release is not old, a proxy between the members drops the header x-raft-handshake-bin."),
     )
 }
 
