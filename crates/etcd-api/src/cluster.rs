@@ -36,9 +36,7 @@ impl ClusterServices {
             member_id: member.member_id,
             reconfiguration: reconfiguration.clone(),
         });
-        let forwarder = Arc::new(PromotionForwarder {
-            leader_link: member.leader_link.clone(),
-        });
+        let forwarder = Arc::new(PromotionForwarder { leader_link: member.leader_link.clone() });
         let promoter = Arc::new(Promoter {
             raft: member.raft.clone(),
             views: member.views.clone(),

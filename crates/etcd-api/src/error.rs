@@ -8,21 +8,31 @@ macro_rules! table {
         #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
         pub enum Error {
             $($(#[$doc])* #[error($text)] $name,)*
-            /// An error that etcd has no constant for. Its code is `Unknown`, unless a limit
-            /// of this server was reached.
+            /// A limit of memory or of a rate was reached.
+            #[error(transparent)]
+            Budget(#[from] etcd_budget::Error),
+            /// A write would take a prefix over its quota.
+            #[error("{}", etcd_apply::Refusal::PrefixQuota)]
+            PrefixQuota,
+            /// Any other error that etcd has no constant for.
             #[error("{0}")]
             Other(String),
         }
 
         impl Error {
-            /// All errors but [`Error::Other`], in the order of etcd's list.
+            /// The errors that etcd has too, in the order of its list.
             pub const ROWS: &[Error] = &[$(Error::$name),*];
 
             /// The code of the gRPC status.
             pub fn code(&self) -> Code {
                 match self {
                     $(Error::$name => Code::$code,)*
-                    Error::Other(text) => code_of_other(text),
+                    Error::Budget(etcd_budget::Error::TooLarge) | Error::PrefixQuota => {
+                        Code::ResourceExhausted
+                    }
+                    // The only code on which etcd's clients retry a read.
+                    Error::Budget(_) => Code::Unavailable,
+                    Error::Other(_) => Code::Unknown,
                 }
             }
         }
@@ -189,22 +199,6 @@ impl Error {
     /// The reply does not match the kind of its command, which would be a bug.
     pub(crate) fn unexpected_reply() -> Error {
         Error::other("etcdserver: the reply is of another kind than the request")
-    }
-}
-
-/// The text for a write that exceeds the quota of a prefix.
-pub(crate) const PREFIX_QUOTA_EXCEEDED: &str = "etcdserver: quota of the key prefix exceeded";
-
-/// The errors for limits have no variants, as programs match on all of those.
-fn code_of_other(text: &str) -> Code {
-    use etcd_budget::Error::{Exhausted, RateLimited, TooLarge};
-    if text == Exhausted.to_string() || text == RateLimited.to_string() {
-        // The only code on which etcd's clients retry a read.
-        Code::Unavailable
-    } else if text == TooLarge.to_string() || text == PREFIX_QUOTA_EXCEEDED {
-        Code::ResourceExhausted
-    } else {
-        Code::Unknown
     }
 }
 

@@ -3,13 +3,6 @@
 use etcd_apply::Refusal;
 
 use crate::Error;
-use crate::error::PREFIX_QUOTA_EXCEEDED;
-
-impl From<etcd_budget::Error> for Error {
-    fn from(error: etcd_budget::Error) -> Error {
-        Error::other(error)
-    }
-}
 
 impl From<Refusal> for Error {
     fn from(refusal: Refusal) -> Error {
@@ -25,11 +18,10 @@ impl From<Refusal> for Error {
             Refusal::Corrupt => Error::Corrupt,
             Refusal::MemberNotFound => Error::MemberNotFound,
             Refusal::Auth(refusal) => refusal.into(),
-            Refusal::LOST_RESULT => Error::other(
-                "etcdserver: the write was applied, but a value in its response is damaged; the log names the key",
-            ),
-            Refusal::PREFIX_QUOTA => Error::other(PREFIX_QUOTA_EXCEEDED),
-            refusal @ (Refusal::Unsupported(_) | Refusal::Malformed) => Error::other(refusal),
+            Refusal::PrefixQuota => Error::PrefixQuota,
+            Refusal::LostResult | Refusal::Unsupported(_) | Refusal::Malformed => {
+                Error::other(refusal)
+            }
         }
     }
 }

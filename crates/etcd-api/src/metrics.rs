@@ -10,8 +10,8 @@ mod consensus;
 use std::sync::Arc;
 
 use etcd_audit::AuditLog;
-use etcd_grpc::families;
-use etcd_grpc::families::Families;
+use etcd_metrics::families;
+use etcd_metrics::families::Families;
 use prometheus::Registry;
 
 use crate::Metrics;

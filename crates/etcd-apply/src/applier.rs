@@ -471,7 +471,7 @@ impl Applier {
         let mut result = change(&mut txn);
         if let (Ok(_), Some(error)) = (&result, txn.lost_result()) {
             tracing::error!(%error, "a write was applied, but its response is lost");
-            result = Err(Refusal::LOST_RESULT.into());
+            result = Err(Refusal::LostResult.into());
         }
         self.events.add(txn.finish().events);
         result

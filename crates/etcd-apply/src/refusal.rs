@@ -45,12 +45,12 @@ pub enum Refusal {
     /// The command cannot be decoded, or is empty.
     #[error("etcdserver: malformed command")]
     Malformed,
-}
-
-impl Refusal {
-    /// A write would take a prefix over its quota. It is no variant of its own, as programs match
-    /// on all of them.
-    pub const PREFIX_QUOTA: Refusal = Refusal::Unsupported("over the quota of its prefix");
+    /// A write would take a prefix over its quota.
+    #[error("etcdserver: quota of the key prefix exceeded")]
+    PrefixQuota,
     /// The command was executed, but this member cannot read key-values that its response needs.
-    pub const LOST_RESULT: Refusal = Refusal::Unsupported("that returns a damaged value");
+    #[error(
+        "etcdserver: the write was applied, but a value in its response is damaged; the log names the key"
+    )]
+    LostResult,
 }

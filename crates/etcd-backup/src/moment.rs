@@ -3,8 +3,10 @@
 use std::fmt;
 use std::time::{Duration, Instant, SystemTime};
 
-use etcd_cli::time;
 use etcd_proto::backuppb::{Point, Record};
+
+/// The end of the year 9999, after which RFC 3339 has no times.
+const LAST_MICROS: i64 = 253_402_300_799_999_999;
 
 /// A larger step back in time means that a clock was wrong, before or after it.
 const MAX_SKEW_MICROS: i64 = 60_000_000;
@@ -32,7 +34,7 @@ impl Moment {
 
 impl fmt::Display for Moment {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "revision {} ({})", self.revision, time::format(self.time_micros))
+        write!(formatter, "revision {} ({})", self.revision, format_time(self.time_micros))
     }
 }
 
@@ -42,6 +44,12 @@ pub fn may_share_past(one: (u64, i64), other: (u64, i64)) -> bool {
     let (earlier, later) = (one.min(other), one.max(other));
     let most = (later.0 - earlier.0).saturating_add(1).saturating_mul(MAX_REVISIONS_PER_ENTRY);
     earlier.1 <= later.1 && earlier.1.abs_diff(later.1) <= most
+}
+
+/// A Unix time in microseconds, as in RFC 3339.
+pub fn format_time(micros: i64) -> impl fmt::Display {
+    let since_epoch = Duration::from_micros(micros.clamp(0, LAST_MICROS).unsigned_abs());
+    humantime::format_rfc3339_micros(SystemTime::UNIX_EPOCH + since_epoch)
 }
 
 /// The Unix time of this machine, as commands and archives record it.

@@ -33,13 +33,9 @@ pub enum Error {
     /// An error of raft.
     #[error(transparent)]
     Raft(#[from] etcd_raft::Error),
-}
-
-// An error of a migration has no variant of its own, which would break programs that match on the enum.
-impl From<etcd_migration::Error> for Error {
-    fn from(error: etcd_migration::Error) -> Error {
-        Error::Data(error.to_string())
-    }
+    /// An error of an import from etcd.
+    #[error(transparent)]
+    Migration(#[from] etcd_migration::Error),
 }
 
 impl Error {

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use etcd_metrics::Counter;
 use prometheus::{HistogramOpts, HistogramVec, Registry};
 
-use crate::families::{Families, Labels};
+use crate::method_metrics;
 use crate::method_metrics::MethodMetrics;
 use crate::methods::{ALL, Methods};
-use crate::{families, method_metrics};
+use etcd_metrics::families;
+use etcd_metrics::families::{Families, Labels};
 
 /// Clients cannot add keys, so the hash need not resist collisions.
 type MethodsByPath = HashMap<String, Arc<MethodMetrics>, foldhash::fast::FixedState>;

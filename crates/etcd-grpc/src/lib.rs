@@ -15,8 +15,6 @@ pub mod status_compat;
 pub mod decoder;
 pub mod unary_fast_path;
 pub mod watch_fragments;
-pub mod families;
-pub mod process_metrics;
 pub mod method_metrics;
 pub mod call_metrics;
 pub mod request_counter;

@@ -4,8 +4,9 @@
 //! - [`GaugeGuard`] counts work in progress in a gauge.
 //! - [`Histogram`] counts durations or numbers in buckets; [`Histograms`] is an array of them.
 //! - [`Stopwatch`] times consecutive steps of work.
+//! - With the feature `prometheus`, the module `families` exports them, and `process` the metrics of the process.
 //!
-//! Never in this crate: a metric's name or format, a lock.
+//! Never in this crate: a metric of a member, a lock.
 //!
 #![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
@@ -13,6 +14,10 @@ mod counter;
 mod histogram;
 mod histograms;
 mod stopwatch;
+#[cfg(feature = "prometheus")]
+pub mod families;
+#[cfg(feature = "prometheus")]
+pub mod process;
 
 pub use counter::{Counter, Gauge, GaugeGuard};
 pub use histogram::{Buckets, Distribution, Histogram};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use etcd_bootstrap::peer_client::ensure_no_etcd;
 use etcd_gateway::AppState;
-use etcd_grpc::families;
 use etcd_membership::{Member, MemberId};
+use etcd_metrics::families;
 use etcd_transport::Dialer;
 use futures_util::future::{BoxFuture, join_all};
 use tokio::sync::watch;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use etcd_bootstrap::{blocking, damaged_copy};
 use etcd_gateway::AppState;
-use etcd_grpc::families;
+use etcd_metrics::families;
 use etcd_migration::DataPaths;
 use etcd_storage::KeptCopy;
 use tokio::sync::watch;

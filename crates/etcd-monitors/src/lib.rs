@@ -1,4 +1,4 @@
-//! The background tasks that watch a running member and its cluster, one in each module.
+//! The background tasks of a running member, one in each module.
 //!
 //! Never in this crate: the handling of a request.
 //!
@@ -7,10 +7,13 @@
 pub mod checksum_alarm;
 pub mod clock_drift;
 pub mod cluster_version;
+pub mod compactor_thread;
 pub mod corruption;
 pub mod damage;
 pub mod disk_space;
 pub mod etcd_peers;
+pub mod file_maintenance;
+pub mod flush;
 pub mod kept_data;
 pub mod limits_file;
 pub mod member_metrics;

@@ -4,7 +4,7 @@ use std::time::UNIX_EPOCH;
 
 use etcd_config::{AutoCompaction, Clustering, Role};
 use etcd_gateway::AppState;
-use etcd_grpc::families;
+use etcd_metrics::families;
 use etcd_raft::Agreement;
 
 /// Registers the gauges `etcd_member_…`.
@@ -53,9 +53,9 @@ pub fn register(state: &AppState, role: Role, clustering: &Clustering) {
         families.gauges(
             "etcd_member_too_old",
             "Whether this member refuses that one, since its release is too old.",
-            members.iter().map(|(name, id)| {
-                (vec![("Remote", name.as_str())], raft.is_too_old(*id).into())
-            }),
+            members
+                .iter()
+                .map(|(name, id)| (vec![("Remote", name.as_str())], raft.is_too_old(*id).into())),
         );
         families.gauges(
             "etcd_member_copy_refused",

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use etcd_bootstrap::{Error, blocking};
 use etcd_gateway::AppState;
-use etcd_grpc::families;
+use etcd_metrics::families;
 use tokio::sync::watch;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

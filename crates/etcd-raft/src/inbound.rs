@@ -39,8 +39,8 @@ use crate::peer_stream::framing::UPGRADE;
 use crate::peer_stream::message_stream::{MessageStream, calling_member};
 use crate::peer_stream::reverse_calls::ReverseCalls;
 use crate::peer_stream::route::{MAX_MESSAGE_BYTES, cluster_mismatch, header};
-use crate::snapshot::transfer::{self, Duplex, SnapshotReceiver};
 use crate::snapshot::SnapshotFiles;
+use crate::snapshot::transfer::{self, Duplex, SnapshotReceiver};
 use crate::{Applied, DiskSpace, Identity, Metrics, Position};
 
 /// The limit of a message of a snapshot transfer. The largest lists the files, with about 100 bytes for each.

@@ -14,11 +14,11 @@ use signal_hook::low_level::emulate_default_handler;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::allocator_metrics::AllocatedBytes;
-use etcd_logging::FATAL;
 use crate::server::background::Process;
 use crate::server::runtime;
 use crate::server::start::bind;
 use crate::{Error, limits, start_log, systemd, version};
+use etcd_logging::FATAL;
 
 /// Makes the member send its clients away, and keep voting. `etcdctl pod` sends it before it removes a member, since a
 /// removal fails the calls in flight. etcd crashes on this signal, so no script sends it.

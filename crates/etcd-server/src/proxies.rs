@@ -5,9 +5,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use etcd_config::{LogFormat, LogLevel, LogOutput, Logging};
-use etcd_grpcproxy::GrpcProxy;
-use etcd_proxy_config::{Command, Usage};
-use etcd_tcpproxy::TcpProxy;
+use etcd_proxy::config::{Command, Usage};
+use etcd_proxy::grpc::GrpcProxy;
+use etcd_proxy::tcp::TcpProxy;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{limits, process, systemd};

@@ -153,11 +153,7 @@ impl Maintainer {
         took
     }
 
-    fn pick(
-        &mut self,
-        generation: &Generation,
-        now: Instant,
-    ) -> Option<(Task, IndexedFile)> {
+    fn pick(&mut self, generation: &Generation, now: Instant) -> Option<(Task, IndexedFile)> {
         let contents = generation.revisions.contents();
         let files: Vec<_> = contents.files().filter(|file| file.bytes > 0).cloned().collect();
         self.observe(generation, &files, now);
@@ -191,8 +187,7 @@ impl Maintainer {
         if urgent.is_some() || is_paused || self.is_busy && now < self.next_conversion {
             return urgent;
         }
-        let compress =
-            self.next_to_compress(&contents.closed);
+        let compress = self.next_to_compress(&contents.closed);
         compress.map(|file| (Task::Compress, file.clone())).or_else(|| {
             find(Task::Decompress, &|file, state| {
                 state.hot_until.is_some() && file.file.is_compressed() && !file.is_damaged()

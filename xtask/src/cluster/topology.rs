@@ -8,11 +8,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Topology {
     /// Members on loopback.
-    Local {
-        members: u16,
-        base_port: u16,
-        security: Security,
-    },
+    Local { members: u16, base_port: u16, security: Security },
     /// One member per configuration file.
     Files(Vec<PathBuf>),
 }

@@ -5,17 +5,13 @@ use std::collections::BTreeSet;
 use super::file_tree::Tree;
 use super::manifests;
 
-const PROXIES: [&str; 2] = ["etcd-grpcproxy", "etcd-tcpproxy"];
+const PROXIES: &str = "etcd-proxy";
 const MEMBER_LIBRARIES: [&str; 2] = ["openraft", "rocksdb"];
 
 pub(crate) fn check(tree: &Tree) -> Vec<String> {
-    let mut problems = Vec::new();
-    for proxy in PROXIES {
-        let used = dependencies(tree, proxy);
-        let libraries = MEMBER_LIBRARIES.iter().filter(|library| used.contains(*library));
-        problems.extend(libraries.map(|library| format!("{proxy} must not depend on {library}")));
-    }
-    problems
+    let used = dependencies(tree, PROXIES);
+    let libraries = MEMBER_LIBRARIES.iter().filter(|library| used.contains(*library));
+    libraries.map(|library| format!("{PROXIES} must not depend on {library}")).collect()
 }
 
 /// What a crate depends on, directly or through other crates of the workspace.
@@ -36,10 +32,10 @@ mod tests {
     #[test]
     fn an_indirect_dependency_of_a_proxy_is_reported() {
         let tree = Tree::of(&[
-            ("crates/etcd-grpcproxy/Cargo.toml", "[dependencies]\na.workspace = true"),
+            ("crates/etcd-proxy/Cargo.toml", "[dependencies]\na.workspace = true"),
             ("crates/a/Cargo.toml", "[dependencies]\nrocksdb.workspace = true"),
             ("crates/b/Cargo.toml", "[dependencies]\nopenraft.workspace = true"),
         ]);
-        assert_eq!(check(&tree), ["etcd-grpcproxy must not depend on rocksdb"]);
+        assert_eq!(check(&tree), ["etcd-proxy must not depend on rocksdb"]);
     }
 }

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use etcd_grpc::call_metrics::CallMetrics;
-use etcd_grpc::families::Families;
-use etcd_grpc::process_metrics;
+use etcd_metrics::families::Families;
 use prometheus::Registry;
 
 use crate::Detail;
@@ -32,7 +31,7 @@ impl Metrics {
     /// # Panics
     /// If the registry has them.
     pub fn register_process(registry: &Registry) {
-        process_metrics::register(registry);
+        etcd_metrics::process::register(registry);
     }
 
     /// etcd's own metrics of requests.

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use etcd_apply::{Kind, Outcome};
 use etcd_grpc::deadline::Deadline;
-use etcd_grpc::families::Families;
 use etcd_grpc::methods::RpcType;
+use etcd_metrics::families::Families;
 use etcd_metrics::{Buckets, Counter, Histogram, Histograms};
 use parking_lot::Mutex;
 use tokio::time::Instant;

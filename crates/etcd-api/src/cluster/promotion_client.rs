@@ -9,9 +9,9 @@ use etcd_proto::membershippb::promotion_client::PromotionClient;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
+use crate::Error;
 use crate::call::caller::{AUTHORIZATION, Caller};
 use crate::leader_link::LeaderLink;
-use crate::Error;
 
 /// Forwards promotions to the leader.
 pub(crate) struct PromotionForwarder {

@@ -2,7 +2,7 @@
 
 use etcd_apply::PrefixUsage;
 use etcd_budget::{Budget, Pool};
-use etcd_grpc::families::Families;
+use etcd_metrics::families::Families;
 
 use crate::components::Components;
 

@@ -1,6 +1,6 @@
 //! The memory of a member's caches, by which an operator tells them from a leak.
 
-use etcd_grpc::families::Families;
+use etcd_metrics::families::Families;
 
 use crate::components::Components;
 

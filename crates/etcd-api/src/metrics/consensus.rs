@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use etcd_grpc::families::{Families, Labels};
 use etcd_membership::MemberId;
+use etcd_metrics::families::{Families, Labels};
 use etcd_metrics::{Counter, Distribution};
 use etcd_raft::{PeerMetrics, Transfers};
 

@@ -1,6 +1,6 @@
 //! Metrics of the write-ahead log, of the state's files, and of RocksDB.
 
-use etcd_grpc::families::{Families, Labels};
+use etcd_metrics::families::{Families, Labels};
 use etcd_storage::EngineStats;
 
 use crate::components::Components;

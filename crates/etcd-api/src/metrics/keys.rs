@@ -1,7 +1,7 @@
 //! Metrics of keys, watchers, leases and applied commands.
 
 use etcd_apply::{Outcome, Views};
-use etcd_grpc::families::Families;
+use etcd_metrics::families::Families;
 use etcd_proto::etcdserverpb::AlarmType;
 
 pub(super) fn collect(views: &Views, families: &mut Families) {

@@ -1,6 +1,6 @@
 //! Metrics of the member's identity, version and feature gates.
 
-use etcd_grpc::families::Families;
+use etcd_metrics::families::Families;
 
 use crate::Feature;
 use crate::components::Components;

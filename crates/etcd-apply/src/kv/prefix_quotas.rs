@@ -115,7 +115,7 @@ impl QuotaTracker {
                 |used: i64, added: i64, max: i64| max > 0 && added > 0 && used + added > max;
             if exceeds(*keys, added.0, quota.max_keys) || exceeds(*bytes, added.1, quota.max_bytes)
             {
-                return Err(Refusal::PREFIX_QUOTA.into());
+                return Err(Refusal::PrefixQuota.into());
             }
         }
         Ok(())

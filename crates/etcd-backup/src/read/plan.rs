@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use etcd_cli::time;
+use crate::moment::format_time;
 
 use crate::format::name::Name;
 use crate::read::timeline::Span;
@@ -99,7 +99,7 @@ impl<'t> Plan<'t> {
         Err(Error::NotRestorable(format!(
             "the backup is complete only until {}, and lacks whatever was written after that. To \
              accept its last state, {}, give --timeline={} --to-index={} as the target",
-            time::format(complete_micros),
+            format_time(complete_micros),
             Moment::of(end),
             self.timeline.id,
             end.index

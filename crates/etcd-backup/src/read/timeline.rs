@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-use etcd_cli::time;
+use crate::moment::format_time;
 use etcd_proto::backuppb::Point;
 use futures_util::StreamExt as _;
 
@@ -165,15 +165,15 @@ impl Timeline {
         if age > max_age {
             warnings.push(match self.complete_micros {
                 0 => format!("timeline {id} has nothing restorable"),
-                end => format!("timeline {id} is complete only up to {}", time::format(end)),
+                end => format!("timeline {id} is complete only up to {}", format_time(end)),
             });
         }
         if now.saturating_sub(state.gap_micros) < DAY_MICROS {
-            let found = time::format(state.gap_micros);
+            let found = format_time(state.gap_micros);
             warnings.push(format!("timeline {id} has a gap, which was found at {found}"));
         }
         warnings.extend(state.shortening_micros().map(|at| {
-            let (shorter, at) = (retention_text(state.shorter_retention_micros), time::format(at));
+            let (shorter, at) = (retention_text(state.shorter_retention_micros), format_time(at));
             format!("the retention of timeline {id} shrinks to {shorter} at {at}")
         }));
         warnings
@@ -360,7 +360,7 @@ impl fmt::Display for Timeline {
         }
         if !self.ranges.is_empty() {
             let life = if self.is_live() && !self.has_successor { "live" } else { "not live" };
-            write!(formatter, "\n  {life}: complete until {}", time::format(self.complete_micros))?;
+            write!(formatter, "\n  {life}: complete until {}", format_time(self.complete_micros))?;
         }
         for part in &self.unfinished_bases {
             write!(formatter, "\n  unfinished base: {part} has no manifest")?;

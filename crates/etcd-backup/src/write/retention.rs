@@ -1,6 +1,6 @@
 //! Decides which retention is in force, so that one member's slip deletes no history.
 
-use etcd_cli::time;
+use crate::moment::format_time;
 
 use crate::Schedule;
 use crate::catalog::Catalog;
@@ -36,7 +36,7 @@ pub(crate) fn update(state: &mut TimelineState, schedule: &Schedule, catalog: &C
     if let Some(at) = waiting.filter(|_| wanted < state.retention_micros) {
         let (wanted, recorded) = (retention_text(wanted), retention_text(state.retention_micros));
         tracing::warn!(
-            deletes_from = time::format(at),
+            deletes_from = %format_time(at),
             confirm_with = format!("--backup-retention={wanted},was={recorded}"),
             "this member's --backup-retention is shorter than the archive's, and will delete history"
         );

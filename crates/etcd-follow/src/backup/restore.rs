@@ -4,11 +4,11 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use etcd_backup::format_time;
 use etcd_backup::{
     Archive, Moment, Origin, Plan, Sink, Target, Timeline, TimelineEnd, TimelineId, may_share_past,
     replay,
 };
-use etcd_cli::time;
 use etcd_migration::{AuthState, AuthTables, BUMP_STEP, Bootstrap, bump_state};
 use etcd_mvcc::Replica;
 use etcd_proto::backuppb::Record;
@@ -126,7 +126,7 @@ pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Rest
     let timelines = describe_once_confirmed(archive, options, &progress).await?;
     let candidates = timeline_choice::candidates(&timelines, options.target);
     let plans = etcd_backup::plans(archive, candidates, options.target).await?;
-    let complete = time::format(plans[0].timeline().complete_micros);
+    let complete = format_time(plans[0].timeline().complete_micros);
     progress.print(&format!("the backup is complete until {complete}"));
     if plans[0].is_doubtful() && !options.accepts_doubtful {
         return Err(refusal(
@@ -220,7 +220,7 @@ async fn describe_once_confirmed(
             ([only], Target::Time(time))
                 if only.complete_micros < time && only.is_live() && Instant::now() < deadline =>
             {
-                let complete = time::format(only.complete_micros);
+                let complete = format_time(only.complete_micros);
                 progress.show(format!(
                     "the backup is complete until {complete}: waiting for the cluster's next heartbeat"
                 ));

@@ -59,7 +59,7 @@ fn may_have_succeeded_in_etcd(proposal: &Proposal, reply: &Reply) -> bool {
 
 /// A working copy has no quota, so only one refusal can follow an execution.
 fn was_executed(reply: &Reply) -> bool {
-    reply.as_ref().err().is_none_or(|refusal| *refusal == Refusal::LOST_RESULT)
+    reply.as_ref().err().is_none_or(|refusal| *refusal == Refusal::LostResult)
 }
 
 /// Encodes the request among `proposals` that etcd needs; empty if it needs none. Returns `None` if it needs several,

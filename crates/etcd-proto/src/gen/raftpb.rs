@@ -174,7 +174,7 @@ pub struct MemberRecord {
     /// It gets the log, but has no vote.
     #[prost(bool, tag = "3")]
     pub is_learner: bool,
-    /// It gets a vote when it has caught up with the log. Releases up to 0.1.1 ignore this for a learner.
+    /// It gets a vote when it has caught up with the log.
     #[prost(bool, tag = "4")]
     pub awaits_vote: bool,
 }
@@ -217,6 +217,10 @@ pub mod member_change {
         Remove = 1,
         UpdatePeerUrls = 2,
         Promote = 3,
+        /// The member has lost data, and asks for an entry that is committed without it. `awaits_vote` must be set.
+        RejoinPoint = 4,
+        /// As ADD, for a learner that the leader promotes.
+        AddAutoPromoted = 5,
     }
     impl Kind {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -229,6 +233,8 @@ pub mod member_change {
                 Self::Remove => "REMOVE",
                 Self::UpdatePeerUrls => "UPDATE_PEER_URLS",
                 Self::Promote => "PROMOTE",
+                Self::RejoinPoint => "REJOIN_POINT",
+                Self::AddAutoPromoted => "ADD_AUTO_PROMOTED",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -238,6 +244,8 @@ pub mod member_change {
                 "REMOVE" => Some(Self::Remove),
                 "UPDATE_PEER_URLS" => Some(Self::UpdatePeerUrls),
                 "PROMOTE" => Some(Self::Promote),
+                "REJOIN_POINT" => Some(Self::RejoinPoint),
+                "ADD_AUTO_PROMOTED" => Some(Self::AddAutoPromoted),
                 _ => None,
             }
         }
@@ -258,50 +266,9 @@ pub struct Proposal {
 pub struct ProposalBatch {
     #[prost(message, repeated, tag = "1")]
     pub proposals: ::prost::alloc::vec::Vec<Proposal>,
-}
-/// A part of a snapshot in transit.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SnapshotChunk {
-    #[prost(oneof = "snapshot_chunk::Part", tags = "1, 2, 3, 4")]
-    pub part: ::core::option::Option<snapshot_chunk::Part>,
-}
-/// Nested message and enum types in `SnapshotChunk`.
-pub mod snapshot_chunk {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Part {
-        /// First, and once: the MsgSnap.
-        #[prost(message, tag = "1")]
-        Header(super::Message),
-        /// Opens a file.
-        #[prost(message, tag = "2")]
-        File(super::SnapshotFile),
-        /// The next bytes of the open file.
-        #[prost(bytes, tag = "3")]
-        Data(::prost::bytes::Bytes),
-        /// Last, and once.
-        #[prost(message, tag = "4")]
-        End(super::SnapshotEnd),
-    }
-}
-/// A file of a snapshot.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SnapshotFile {
-    /// A plain file name, without any folder.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// In bytes.
-    #[prost(uint64, tag = "2")]
-    pub size: u64,
-}
-/// What the receiver checks before it trusts a snapshot.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SnapshotEnd {
-    /// CRC-32C over all data bytes, in order.
-    #[prost(uint32, tag = "1")]
-    pub crc32c: u32,
-    /// The number of data bytes.
-    #[prost(uint64, tag = "2")]
-    pub bytes: u64,
+    /// The Unix time at which the leader appended the entry; zero for none.
+    #[prost(int64, tag = "2")]
+    pub time_micros: i64,
 }
 /// The type of a message. The numbers below 64 are those of etcd's raft; this server sends only
 /// those that it needs.
@@ -310,7 +277,6 @@ pub struct SnapshotEnd {
 pub enum MessageType {
     MsgHup = 0,
     MsgBeat = 1,
-    /// A ProposalBatch for the leader, in `entries`.
     MsgProp = 2,
     MsgApp = 3,
     MsgAppResp = 4,
@@ -336,7 +302,7 @@ pub enum MessageType {
     MsgStorageApply = 21,
     MsgStorageApplyResp = 22,
     MsgForgetLeader = 23,
-    /// The result of a MsgProp.
+    /// The result of a MsgBoundProp.
     MsgPropResp = 64,
     /// The result of a snapshot.
     MsgSnapResp = 65,
@@ -347,6 +313,8 @@ pub enum MessageType {
     /// A ping, or the response to one. `index` is the number of messages sent before it on its stream.
     /// `reject` reports to the leader that the sender cannot connect to it.
     MsgGreeting = 68,
+    /// A ProposalBatch for the leader, in `entries`. The leader may append it only in `term`.
+    MsgBoundProp = 69,
 }
 impl MessageType {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -384,6 +352,7 @@ impl MessageType {
             Self::MsgMemberChange => "MsgMemberChange",
             Self::MsgMemberChangeResp => "MsgMemberChangeResp",
             Self::MsgGreeting => "MsgGreeting",
+            Self::MsgBoundProp => "MsgBoundProp",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -418,6 +387,7 @@ impl MessageType {
             "MsgMemberChange" => Some(Self::MsgMemberChange),
             "MsgMemberChangeResp" => Some(Self::MsgMemberChangeResp),
             "MsgGreeting" => Some(Self::MsgGreeting),
+            "MsgBoundProp" => Some(Self::MsgBoundProp),
             _ => None,
         }
     }
@@ -467,7 +437,7 @@ pub mod peer_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// The peer listener's one service.
+    /// The service for Raft's messages.
     #[derive(Debug, Clone)]
     pub struct PeerClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -560,26 +530,6 @@ pub mod peer_client {
             req.extensions_mut().insert(GrpcMethod::new("raftpb.Peer", "Messages"));
             self.inner.streaming(req, path, codec).await
         }
-        /// Carries one snapshot: a header, then each file's name and bytes, then the end. The answer is
-        /// a MsgSnapResp.
-        pub async fn snapshot(
-            &mut self,
-            request: impl tonic::IntoStreamingRequest<Message = super::SnapshotChunk>,
-        ) -> std::result::Result<tonic::Response<super::Message>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::FittingCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/raftpb.Peer/Snapshot");
-            let mut req = request.into_streaming_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftpb.Peer", "Snapshot"));
-            self.inner.client_streaming(req, path, codec).await
-        }
     }
 }
 /// Generated server implementations.
@@ -608,14 +558,8 @@ pub mod peer_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::MessageBatch>>,
         ) -> std::result::Result<tonic::Response<Self::MessagesStream>, tonic::Status>;
-        /// Carries one snapshot: a header, then each file's name and bytes, then the end. The answer is
-        /// a MsgSnapResp.
-        async fn snapshot(
-            &self,
-            request: tonic::Request<tonic::Streaming<super::SnapshotChunk>>,
-        ) -> std::result::Result<tonic::Response<super::Message>, tonic::Status>;
     }
-    /// The peer listener's one service.
+    /// The service for Raft's messages.
     #[derive(Debug)]
     pub struct PeerServer<T> {
         inner: Arc<T>,
@@ -734,53 +678,6 @@ pub mod peer_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/raftpb.Peer/Snapshot" => {
-                    #[allow(non_camel_case_types)]
-                    struct SnapshotSvc<T: Peer>(pub Arc<T>);
-                    impl<
-                        T: Peer,
-                    > tonic::server::ClientStreamingService<super::SnapshotChunk>
-                    for SnapshotSvc<T> {
-                        type Response = super::Message;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<
-                                tonic::Streaming<super::SnapshotChunk>,
-                            >,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Peer>::snapshot(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SnapshotSvc(inner);
-                        let codec = crate::codec::FittingCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.client_streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -930,7 +827,6 @@ pub mod snapshots_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Members of earlier releases lack this service. They get all files through `Peer.Snapshot`.
     #[derive(Debug, Clone)]
     pub struct SnapshotsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -1052,7 +948,6 @@ pub mod snapshots_server {
             request: tonic::Request<tonic::Streaming<super::TransferMessage>>,
         ) -> std::result::Result<tonic::Response<Self::TransferStream>, tonic::Status>;
     }
-    /// Members of earlier releases lack this service. They get all files through `Peer.Snapshot`.
     #[derive(Debug)]
     pub struct SnapshotsServer<T> {
         inner: Arc<T>,

@@ -49,9 +49,10 @@ pub(crate) fn request_to_wire(request: &ChangeRequest) -> Bytes {
         ChangeRequest::AddAutoPromoted(member) => {
             (Kind::AddAutoPromoted, change_record(&Change::Add(member.clone())).1)
         }
-        ChangeRequest::RejoinPoint(id) => {
-            (Kind::RejoinPoint, MemberRecord { id: id.0, awaits_vote: true, ..MemberRecord::default() })
-        }
+        ChangeRequest::RejoinPoint(id) => (
+            Kind::RejoinPoint,
+            MemberRecord { id: id.0, awaits_vote: true, ..MemberRecord::default() },
+        ),
     };
     MemberChange { kind: kind.into(), member: Some(record) }.encode_to_vec().into()
 }
@@ -136,10 +137,11 @@ mod tests {
             Change::UpdatePeerUrls(id, urls),
             Change::Promote(id),
         ];
-        for request in changes.map(ChangeRequest::Change).into_iter().chain([
-            ChangeRequest::RejoinPoint(id),
-            ChangeRequest::AddAutoPromoted(member),
-        ]) {
+        for request in changes
+            .map(ChangeRequest::Change)
+            .into_iter()
+            .chain([ChangeRequest::RejoinPoint(id), ChangeRequest::AddAutoPromoted(member)])
+        {
             assert_eq!(request_from_wire(&request_to_wire(&request)), Some(request));
         }
         assert_eq!(request_from_wire(b"\xff"), None);

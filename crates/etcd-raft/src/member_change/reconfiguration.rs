@@ -313,9 +313,7 @@ impl Reconfiguration {
 
     /// Gives a new member its vote, if it is connected and has caught up.
     async fn promote_to_voter(&mut self) {
-        if self.leader.current() != Leader::This
-            || self.give_free_vote().await.is_some()
-        {
+        if self.leader.current() != Leader::This || self.give_free_vote().await.is_some() {
             self.catch_up_round = None;
             return;
         }

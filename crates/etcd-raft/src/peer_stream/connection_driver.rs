@@ -254,8 +254,13 @@ impl ConnectionDriver {
         let keep_alive = metadata.get(header::KEEP_ALIVE);
         let keep_alive = keep_alive.and_then(|interval| interval.to_str().ok()?.parse().ok());
         let min_timeout = keep_alive.map_or(*response_timeout, |it| Duration::from_millis(it) * 3);
-        let keep_alive =
-            KeepAlive::new(*timing, min_timeout, took, self.options.ping_interval, stream.is_framed);
+        let keep_alive = KeepAlive::new(
+            *timing,
+            min_timeout,
+            took,
+            self.options.ping_interval,
+            stream.is_framed,
+        );
         Ok(OpenStream { remote, stream, keep_alive })
     }
 

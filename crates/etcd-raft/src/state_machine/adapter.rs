@@ -19,7 +19,7 @@ use crate::openraft_types::{
     LogId, RaftEntry, RaftPayload, SnapshotMeta, StoredMembership, TypeConfig,
 };
 use crate::snapshot::{ScratchDirectory, Snapshot, SnapshotFiles};
-use crate::state_machine::checksum::is_restart;
+use crate::state_machine::checksum::restarts_checksum;
 use crate::state_machine::erased::AnyMachine;
 use crate::state_machine::state_hash;
 use crate::state_machine::unsaved_position::SaveCheck;
@@ -281,7 +281,7 @@ impl ApplyBatch {
     }
 
     fn ends_with_restart(&self) -> bool {
-        self.entries.last().is_some_and(is_restart)
+        self.entries.last().is_some_and(restarts_checksum)
     }
 
     /// Whether it has only commands that are applied within microseconds.
@@ -355,9 +355,9 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
                     self.log.read_committed_entries(first..first + queued.len() as u64).await;
                 let batch = read.and_then(|entries| ApplyBatch::new(entries, &mut queued));
                 let batch = batch.map_err(|error| self.runner().first_error.record(error))?;
-                let is_restart = batch.ends_with_restart();
+                let restarts_checksum = batch.ends_with_restart();
                 self.apply_batch(batch).await?;
-                if is_restart {
+                if restarts_checksum {
                     self.begin_state_hash().await?;
                 }
             }

@@ -119,7 +119,7 @@ enum Hashing {
 }
 
 /// Whether the checksums start again at an entry.
-pub(crate) fn is_restart(entry: &Entry) -> bool {
+pub(crate) fn restarts_checksum(entry: &Entry) -> bool {
     matches!(&entry.payload, Payload::Commands(proposals) if proposals.is_empty())
 }
 
@@ -209,7 +209,7 @@ impl RunningChecksum {
             Payload::Membership(it) => it.members.keys().map(|id| id.0).fold(hash, mix),
         };
         let recent = &mut *self.0.lock();
-        if is_restart(entry) {
+        if restarts_checksum(entry) {
             recent.reset(Checksum::empty(index));
             recent.hashing = Hashing::Running;
             return;

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use etcd_bootstrap::{peer_client, peers_file};
 use etcd_config::ServerConfig;
-use etcd_housekeeping::{file_maintenance, flush};
 use etcd_monitors::cluster_version::VersionMonitor;
 use etcd_monitors::corruption::CorruptionChecker;
 use etcd_monitors::limits_file::TenantLimits;
 use etcd_monitors::{
     checksum_alarm, clock_drift, disk_space, etcd_peers, kept_data, memory, slow_disk,
 };
+use etcd_monitors::{file_maintenance, flush};
 use etcd_raft::Agreement;
 
 use super::Server;

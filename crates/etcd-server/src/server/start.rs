@@ -14,7 +14,7 @@ use etcd_bootstrap::{DataLoader, ETCD_VERSION, LoadedData, check_cluster_version
 use etcd_budget::Budget;
 use etcd_config::ServerConfig;
 use etcd_gateway::{Access, AppState, Gateway, Profiling};
-use etcd_housekeeping::CompactorThread;
+use etcd_monitors::compactor_thread::CompactorThread;
 use etcd_monitors::limits_file::TenantLimits;
 use etcd_monitors::{damage, member_metrics, memory};
 use etcd_raft::{Hooks, Raft};
