@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 
 use crc32c::crc32c_append;
 use etcd_mvcc::{LiveChecksum, Mvcc};
-use etcd_proto::authpb::User;
+use etcd_proto::authpb::{Role, User};
 use etcd_storage::{Batch, BatchPosition, Storage, Table, TableId};
 use prost::Message as _;
 
@@ -69,8 +69,8 @@ impl StateHash {
 /// Visits the parts of a row that count. A deleted row has no value.
 ///
 /// Leaves out what healthy members of etcd may have stored differently, and so have brought along: the TTL of a
-/// lease, which each has raised to its own minimum, a password that each has salted itself, and the revision of
-/// authentication.
+/// lease, which each has raised to its own minimum, a password that each has salted itself, the order of a role's
+/// permissions, which each has sorted with an unstable sort, and the revision of authentication.
 fn visit_row(table: Table, key: &[u8], value: Option<&[u8]>, mut visit: impl FnMut(&[u8])) {
     let kind = [table as u8, value.is_some().into()];
     let value = value.unwrap_or_default();
@@ -80,7 +80,21 @@ fn visit_row(table: Table, key: &[u8], value: Option<&[u8]>, mut visit: impl FnM
         Table::AuthUsers => {
             add(User::decode(value).unwrap_or_default().roles.join("\0").as_bytes())
         }
+        Table::AuthRoles => add(&rights(&Role::decode(value).unwrap_or_default())),
         Table::Auth if key == AUTH_REVISION.as_bytes() => {}
         _ => add(value),
     }
+}
+
+/// Encodes the sorted ranges of a role, each with its rights.
+fn rights(role: &Role) -> Vec<u8> {
+    let mut encoded = Vec::new();
+    for (range, rights) in etcd_auth::rights_by_range(role) {
+        for bound in range {
+            encoded.extend((bound.len() as u64).to_be_bytes());
+            encoded.extend_from_slice(bound);
+        }
+        encoded.extend(rights.map(u8::from));
+    }
+    encoded
 }

@@ -1,5 +1,7 @@
 //! The keys that a user may read and write, by the permissions of all its roles.
 
+use std::collections::BTreeMap;
+
 use etcd_proto::authpb::permission::Type;
 use etcd_proto::authpb::{Permission, Role};
 
@@ -68,6 +70,19 @@ impl Keys {
             false => self.union.cover(key, range_end),
         }
     }
+}
+
+/// The start and the end of each range of a role, and whether the role may read and write it. The result does not
+/// depend on the order of the permissions, nor on how many of them share a range.
+pub fn rights_by_range(role: &Role) -> BTreeMap<[&[u8]; 2], [bool; 2]> {
+    let mut ranges = BTreeMap::<_, [bool; 2]>::new();
+    for permission in &role.key_permission {
+        let range = [&permission.key[..], &permission.range_end[..]];
+        let [may_read, may_write] = ranges.entry(range).or_default();
+        *may_read |= grants(permission, Right::Read);
+        *may_write |= grants(permission, Right::Write);
+    }
+    ranges
 }
 
 /// Whether a permission grants a right that another one on the same range does not.

@@ -36,7 +36,7 @@ mod token_kind;
 pub mod password;
 mod deprecated;
 
-pub use access::Right;
+pub use access::{Right, rights_by_range};
 pub use account::ROOT;
 pub use auth::Auth;
 pub use error::Error;

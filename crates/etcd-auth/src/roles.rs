@@ -83,6 +83,18 @@ impl Store {
         Ok(())
     }
 
+    /// Whether a grant would change the type of a permission that shares its start key with another one. What that grant
+    /// stores depends on their order, which can differ between the members of a cluster that came from etcd.
+    pub fn grant_depends_on_order(&self, role: &str, permission: &Permission) -> bool {
+        let Ok(role) = self.role(role) else { return false };
+        let mut sharing = role.key_permission.iter().filter(|held| held.key == permission.key);
+        is_valid_range(&permission.key, &permission.range_end)
+            && sharing.clone().count() > 1
+            && sharing.any(|held| {
+                held.range_end == permission.range_end && held.perm_type != permission.perm_type
+            })
+    }
+
     /// Whether a role has exactly this permission, and none on the same range that grants more. If
     /// it had both, its users would have the rights of both.
     pub fn has_granted(&self, role: &str, permission: &Permission) -> bool {

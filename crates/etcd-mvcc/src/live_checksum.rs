@@ -6,7 +6,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use etcd_storage::{RowSummary, Summaries};
+use etcd_storage::{RowSummary, Summaries, crc_summand};
 
 use crate::record::Record;
 use crate::revision::RecordKey;
@@ -62,16 +62,17 @@ impl LiveChecksum {
     }
 
     fn sum_of(&self, part: usize) -> Result<u64, Error> {
-        let (mut sum, mut outcome) = (0, Ok(()));
+        let mut sum = 0_u64;
+        let mut outcome = Ok(());
         self.summaries.scan(part, |row| {
-            outcome = self.summand(row).map(|crc| sum += u64::from(crc));
+            outcome = self.summand(row).map(|summand| sum = sum.wrapping_add(summand));
             if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         outcome.map(|()| sum)
     }
 
-    /// The CRC of a live record, and zero for others.
-    fn summand(&self, row: RowSummary<'_>) -> Result<u32, Error> {
+    /// What a record adds to the sum: zero unless it is live.
+    fn summand(&self, row: RowSummary<'_>) -> Result<u64, Error> {
         let damaged = |reason| Error::damaged(row.key, reason);
         // A damaged record may name another key, so it is not known whether it is live.
         let crc = row.value_crc().ok_or_else(|| damaged("its value is lost"))?;
@@ -81,6 +82,6 @@ impl LiveChecksum {
         let state = self.store.index.read().get(key).and_then(|history| history.at(self.revision));
         // A restore that raises the revision leaves a record without a key.
         let is_live = !key.is_empty() && state.is_some_and(|state| state.revision == revision);
-        Ok(if is_live { crc } else { 0 })
+        Ok(if is_live { crc_summand(crc) } else { 0 })
     }
 }

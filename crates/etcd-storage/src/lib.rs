@@ -12,6 +12,7 @@
 //!
 #![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
+mod crc_summand;
 mod error;
 mod failing_reads;
 mod descriptors;
@@ -33,6 +34,7 @@ mod deprecated;
 
 pub use batch::{Batch, BatchPosition};
 pub use conversion_pause::ConversionPause;
+pub use crc_summand::crc_summand;
 #[expect(deprecated, reason = "programs that use the earlier names still compile")]
 pub use deprecated::{Done, Engine, Leap, LogFigures, StateFigures};
 pub use error::Error;

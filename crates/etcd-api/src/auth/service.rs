@@ -101,9 +101,10 @@ impl AuthService {
     /// Grants a permission, which replaces an earlier one on the same range.
     ///
     /// The command alone may leave the earlier permission beside the new one
-    /// ([`Store::grant_permission`]), and the user would keep a right that the administrator wants
-    /// to take away. In that case this revokes all permissions on the range and grants the new one
-    /// again. A new rule for the command itself would make members of different releases diverge.
+    /// ([`Store::grant_permission`]), and on some members only. The user would keep a right that the
+    /// administrator wants to take away. Where that can happen, or has happened through a concurrent
+    /// change, this revokes all permissions on the range together with the grant. A new rule for the
+    /// command itself would make members of different releases diverge.
     ///
     /// [`Store::grant_permission`]: etcd_auth::Store::grant_permission
     async fn grant(
@@ -112,22 +113,28 @@ impl AuthService {
         request: AuthRoleGrantPermissionRequest,
     ) -> Result<Option<ResponseHeader>, Status> {
         let grant = || command!(auth_role_grant_permission)(request.clone());
-        let (_, mut header) = self.propose(caller, grant()).await?;
         let AuthRoleGrantPermissionRequest { name, perm } = &request;
         let permission = perm.clone().unwrap_or_default();
-        for _ in 0..MAX_REPLACEMENTS {
+        let mut revokes = self.views.auth.store().grant_depends_on_order(name, &permission);
+        for _ in 0..=MAX_REPLACEMENTS {
+            let (_, header) = if revokes {
+                let revoke = AuthRoleRevokePermissionRequest {
+                    role: name.clone(),
+                    key: permission.key.clone(),
+                    range_end: permission.range_end.clone(),
+                };
+                let revoke = command!(auth_role_revoke_permission)(revoke);
+                // Both commands are proposed at once, in this order, and share a log entry. So no user
+                // temporarily loses a right that the new permission grants. The revocation fails if
+                // another administrator was faster.
+                join(self.propose(caller, revoke), self.propose(caller, grant())).await.1?
+            } else {
+                self.propose(caller, grant()).await?
+            };
             if self.views.auth.store().has_granted(name, &permission) {
                 return Ok(header);
             }
-            let (key, range_end) = (permission.key.clone(), permission.range_end.clone());
-            let revoke = AuthRoleRevokePermissionRequest { role: name.clone(), key, range_end };
-            let revoke = command!(auth_role_revoke_permission)(revoke);
-            // Both commands are proposed at once, in this order, and share a log entry. So no user
-            // temporarily loses a right that the new permission grants. The revocation fails if
-            // another administrator was faster.
-            let (_, granted) =
-                join(self.propose(caller, revoke), self.propose(caller, grant())).await;
-            (_, header) = granted?;
+            revokes = true;
         }
         // Other administrators keep changing the same permission.
         Err(Error::TooManyRequests.into())

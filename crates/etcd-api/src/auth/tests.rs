@@ -173,7 +173,10 @@ async fn a_weaker_permission_replaces_a_stronger_one_at_any_position_in_the_role
     }
     harness.kv().put(with_token(&ann, put("x1", "1"))).await.expect("permitted");
     let lowered = permission_on(Type::Read, "x".to_owned(), "y");
+    let before = harness.views.auth.store().revision();
     grant(&lowered).await;
+    // A grant before the revocation could store other rights on a member with another order.
+    assert_eq!(harness.views.auth.store().revision(), before + 2);
     check(harness.kv().put(with_token(&ann, put("x1", "2"))).await, Code::PermissionDenied, DENIED);
     harness.kv().range(with_token(&ann, get("x1"))).await.expect("reading is still permitted");
     harness.kv().put(with_token(&ann, put("x", "2"))).await.expect("another permission");

@@ -1,6 +1,7 @@
 //! The running checksum covers keys, leases and users, and is the same in every release.
 
-use etcd_proto::authpb::User;
+use etcd_proto::authpb::permission::Type;
+use etcd_proto::authpb::{Permission, Role, User};
 use etcd_proto::etcdserverpb::{
     AuthUserAddRequest, InternalRaftRequest, LeaseGrantRequest, TxnRequest,
 };
@@ -41,7 +42,10 @@ fn one_value_one_lease_or_one_user_changes_the_checksum() {
         assert!(other.0 != checksum && other.1 != state, "{value} {lease} {user}");
     }
     // If this changes, members of two releases would take each other for corrupt: see the module `outcome`.
-    assert_eq!((&checksum[25..], state), (&0x1_835e_874b_u64.to_be_bytes()[..], 3_905_461_171));
+    assert_eq!(
+        (&checksum[25..], state),
+        (&0x0772_3d34_d06c_73b5_u64.to_be_bytes()[..], 951_450_439)
+    );
 }
 
 #[test]
@@ -76,4 +80,27 @@ fn what_healthy_members_of_etcd_store_differently_does_not_count() {
         (of_changes, outcome::of_state(&views.mvcc, &views.storage).expect("a hash"))
     });
     assert_eq!(hashes[0], hashes[1]);
+}
+
+#[test]
+fn a_role_counts_by_its_ranges_and_their_rights() {
+    let hash = |permissions: &[(Type, &'static str, &'static str)]| {
+        let permission = |&(kind, key, range_end): &(Type, &'static str, &'static str)| {
+            Permission { perm_type: kind as i32, key: key.into(), range_end: range_end.into() }
+        };
+        let key_permission = permissions.iter().map(permission).collect();
+        let role = Role { name: "app".into(), key_permission };
+        let mut batch = Batch::new();
+        let start = batch.position();
+        batch.put(Table::AuthRoles, b"app", &role.encode_to_vec());
+        outcome::of_changes(&batch, start)
+    };
+    let key = (Type::Read, "a", "");
+    let range = |kind| (kind, "a", "b");
+    let expected = hash(&[key, range(Type::Readwrite)]);
+    assert_eq!(hash(&[range(Type::Readwrite), key]), expected);
+    assert_eq!(hash(&[range(Type::Write), key, range(Type::Read), key]), expected);
+    for other in [range(Type::Read), range(Type::Write), (Type::Readwrite, "ab", ""), key] {
+        assert_ne!(hash(&[key, other]), expected, "{other:?}");
+    }
 }

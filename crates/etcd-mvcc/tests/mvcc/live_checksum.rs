@@ -32,6 +32,18 @@ fn only_the_live_records_count() {
 }
 
 #[test]
+fn the_same_change_to_several_keys_changes_it() {
+    let mut stores = [(); 2].map(|()| TestStore::new());
+    for keys in 1..=64 {
+        let checksums = [0, 1].map(|side| {
+            stores[side].put(&format!("/shard/{keys:02}"), ["node-a", "node-b"][side]);
+            checksum(&stores[side])
+        });
+        assert_ne!(checksums[0], checksums[1], "{keys} keys");
+    }
+}
+
+#[test]
 fn index_files_and_compactions_do_not_change_it() {
     let value = "v".repeat(70_000);
     let mut store = store("past", [("a", &value), ("b", "")]);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::{Buf as _, BufMut as _};
 use crc32c::crc32c_append;
 use etcd_membership::MemberId;
-use etcd_storage::{Batch, Storage, Table};
+use etcd_storage::{Batch, Storage, Table, crc_summand};
 use parking_lot::Mutex;
 
 use crate::{Applied, Entry, Error, Payload};
@@ -30,10 +30,9 @@ const RECENT_ENTRIES: usize = 8192;
 pub(crate) enum Covers {
     /// It says nothing of the state, and is not compared.
     OnlyEntries = 1,
-    /// The state at its start, which this member has hashed itself. Release 0.1.3 has the value 2 for that, but its
-    /// members also take checksums from their leader. Releases 0.1.4 to 0.1.6 have 3, and hash the TTLs of leases.
-    /// Unreleased builds with 4 hash the keys in their order.
-    State = 5,
+    /// The state at its start, which this member has hashed itself. Stored states and archives have the values 2 to 5,
+    /// for checksums of other kinds.
+    State = 6,
 }
 
 /// The checksum after one entry. It is the sum of a hash of each entry, so it does not depend on batches.
@@ -157,8 +156,9 @@ impl Recent {
     fn at(&self, index: u64) -> Option<Checksum> {
         let later = usize::try_from(self.latest.index.checked_sub(index)?).ok()?;
         (later <= self.hashes.len() && index >= self.latest.start).then(|| {
-            let added: u64 = self.hashes.range(..later).copied().map(u64::from).sum();
-            Checksum { index, sum: self.latest.sum.wrapping_sub(added), ..self.latest }
+            let summands = self.hashes.range(..later).copied().map(crc_summand);
+            let sum = summands.fold(self.latest.sum, u64::wrapping_sub);
+            Checksum { index, sum, ..self.latest }
         })
     }
 }
@@ -218,7 +218,7 @@ impl RunningChecksum {
             return;
         }
         let hash = mix(hash, index);
-        let sum = recent.latest.sum.wrapping_add(hash.into());
+        let sum = recent.latest.sum.wrapping_add(crc_summand(hash));
         recent.latest = Checksum { index, sum, ..recent.latest };
         recent.hashes.truncate(RECENT_ENTRIES - 1);
         recent.hashes.push_front(hash);
@@ -357,6 +357,18 @@ mod tests {
     }
 
     #[test]
+    fn the_same_difference_in_several_entries_changes_the_sum() {
+        for outcome in 1..=100 {
+            let [one, other] = [(); 2].map(|()| starting_at(0));
+            for index in 1..=16 {
+                add(&one, index..=index, 0);
+                add(&other, index..=index, outcome);
+                assert!(one.latest().differs_from(other.latest()), "{outcome} in {index} entries");
+            }
+        }
+    }
+
+    #[test]
     fn only_digests_with_the_same_start_can_differ() {
         let digest = |start, outcome| {
             let checksum = starting_at(start);
@@ -378,7 +390,7 @@ mod tests {
         assert_eq!(checksum.up_to(2), Some(second));
         assert_eq!([1, last + 1].map(|index| checksum.up_to(index)), [Some(checksum.latest()); 2]);
         assert_eq!(Checksum::from_bytes(&second.to_bytes()), Some(second));
-        for tag in [1, 2, 3, 4, 6] {
+        for tag in [1, 2, 3, 4, 5, 7] {
             assert_eq!(
                 Checksum::from_bytes(&[tag; CHECKSUM_BYTES]),
                 None,
