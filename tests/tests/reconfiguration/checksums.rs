@@ -4,13 +4,14 @@ use std::fs;
 use std::path::PathBuf;
 
 use super::recovery::{self, Writes};
-use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};
+use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, TxnRequest};
 use etcd_tests::client::Consistency::{Linearizable, Serializable};
 use etcd_tests::data_directory::{self, DataCopy};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::eventually;
 use etcd_tests::{
-    Cluster, ClusterConfig, Etcdctl, Etcdutl, Member, Release, Scrape, Signal, operator,
+    Cluster, ClusterConfig, Etcdctl, Etcdutl, Failure, Member, Release, Scrape, Signal,
+    http_client, operator,
 };
 
 const DIFFERS: &str = "the data of this member differ";
@@ -225,6 +226,34 @@ fn assert_values(cluster: &Cluster, values: [&str; 3]) {
     }
 }
 
+/// Waits until the follower refuses each kind of read, and checks that it still is ready and takes writes.
+#[track_caller]
+fn assert_refuses_reads(follower: &Member) {
+    let client = follower.client();
+    let is_refusal = |it: &Failure| it.message == "etcdserver: unhealthy cluster";
+    eventually("a refusal", || client.get("key", Linearizable).err().filter(is_refusal));
+    assert!(client.get("key", Serializable).is_err_and(|it| is_refusal(&it)));
+    assert!(client.txn(TxnRequest::default()).is_err_and(|it| is_refusal(&it)));
+    let readyz = http_client::request("GET", &format!("{}/readyz", follower.client_url), &[]);
+    assert_eq!(readyz.expect("a response").status, 200);
+    client.put("other", "").expect("a put");
+}
+
+#[test]
+fn of_two_members_that_differ_only_the_leader_serves_reads() {
+    if !server_is_ours() {
+        return;
+    }
+    let values = ["wrong", "right", "right"];
+    let cluster = without_third_member(values);
+    for leader in [0, 1] {
+        recovery::lead(&cluster, leader);
+        assert_refuses_reads(&cluster.members[1 - leader]);
+        let read = cluster.members[leader].client().get("key", Linearizable).expect("a read");
+        assert_eq!(read.expect("the key").value, values[leader]);
+    }
+}
+
 /// What `etcdutl compare` says of a stopped member, and of the snapshot with the value "right".
 fn compare(cluster: &Cluster, member: usize) -> String {
     let snapshot = cluster.home.path().join("right get key.db");
@@ -276,7 +305,12 @@ fn an_odd_leader_and_its_copy_do_not_overwrite_the_last_good_member() {
         Some(doctor(&cluster.members)).filter(|text| text.contains("down: m2"))
     });
     cluster.members[1].start_serving();
-    assert_values(&cluster, ["wrong", "right", "wrong"]);
+    recovery::lead(&cluster, 0);
+    assert_refuses_reads(&cluster.members[1]);
+    for member in [0, 2].map(|index| &cluster.members[index]) {
+        let read = eventually("a read", || member.client().get("key", Linearizable).ok());
+        assert_eq!(read.expect("the key").value, "wrong", "{}", member.name);
+    }
     assert!(advice.contains("First start m2") && !advice.contains("member replace"), "{advice}");
     assert!(advice.contains("gone for good, remove it"), "{advice}");
     let key = r#""key": 5 bytes from revision 2 on m1, m3 (a copy); 5 bytes from revision 2 on m2"#;

@@ -19,6 +19,7 @@ use crate::call::request_metrics::RequestType;
 use crate::call::request_stats::{RequestStats, RequestSummary, ResponseSize};
 use crate::call::span_attributes;
 use crate::call::span_attributes::READ_INDEX;
+use crate::kv::different_data::check_readable;
 use crate::kv::range_encoder::EncodedRangeResponse;
 use crate::kv::reader::{RangeReader, RangeSummary};
 use crate::kv::request_checks::check_range;
@@ -81,6 +82,7 @@ impl RangeHandler {
             let _step = caller.step(READ_INDEX, Vec::new);
             make_linearizable(&self.raft, deadline).await?;
         }
+        check_readable(&self.raft, caller)?;
         let (key, end) = (&request.key, &request.range_end);
         let identity = self.authorizer.permit_read(caller, deadline, key, end).await?;
         let started = if waits { Instant::now() } else { deadline.started };

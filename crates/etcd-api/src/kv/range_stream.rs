@@ -23,6 +23,7 @@ use crate::call::read_index::make_linearizable;
 use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
 use crate::call::span_attributes::READ_INDEX;
+use crate::kv::different_data::check_readable;
 use crate::kv::range_encoder::EncodedRangeResponse;
 use crate::kv::reader::{CLIENT_PAGE_BYTES, FIRST_BYTES, RangeReader};
 use crate::kv::request_checks::check_range;
@@ -68,6 +69,7 @@ impl RangeStreamHandler {
             let _step = caller.step(READ_INDEX, Vec::new);
             make_linearizable(&self.raft, deadline).await?;
         }
+        check_readable(&self.raft, &caller)?;
         let (key, end) = (&request.key, &request.range_end);
         let identity = self.authorizer.permit_read(&caller, deadline, key, end).await?;
         Ok(start(Arc::clone(self), request, caller, identity, step))

@@ -26,6 +26,7 @@ use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
 use crate::call::span_attributes::READ_INDEX;
 use crate::call::txn_kinds::{is_guarded_delete, is_read_only, is_serializable};
+use crate::kv::different_data::check_readable;
 use crate::kv::needed_values::ValueCheck;
 use crate::kv::reader::RangeReader;
 use crate::kv::request_checks::check_txn;
@@ -208,6 +209,7 @@ impl TxnHandler {
             make_linearizable(&self.raft, deadline).await?;
             deadline = deadline.begun_now();
         }
+        check_readable(&self.raft, caller)?;
         let read = self.read_txn_now(caller, request, deadline).await;
         self.metrics.requests().observe_read(RequestType::ReadonlyTxn, deadline, &read);
         read

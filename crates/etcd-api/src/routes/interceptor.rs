@@ -10,6 +10,7 @@ use etcd_membership::MemberId;
 use etcd_raft::Raft;
 use tonic::Status;
 
+use crate::kv::different_data::ALLOW_DISPUTED;
 use crate::{Error, Metrics, Stopping};
 
 /// What a member serves while its data may be wrong: all that an operator needs to look, to save a snapshot and to
@@ -20,8 +21,6 @@ const DISPUTED_SERVICES: [&str; 4] = [
     "/etcdserverpb.Auth/Authenticate",
     "/grpc.health.",
 ];
-/// The header with which `etcdctl doctor` reads the keys of such a member.
-const ALLOW_DISPUTED: &str = "allow-disputed";
 
 /// What decides whether this member serves a call.
 pub(super) struct Interceptor {

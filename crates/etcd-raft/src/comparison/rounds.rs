@@ -77,6 +77,9 @@ impl Rounds {
                 .gate()
                 .set_disputed(matches!(agreement, Agreement::Disputed | Agreement::Outvoted));
             peers.gate().set_difference(agreement.has_difference());
+            if !agreement.has_difference() {
+                self.comparisons.differing.lock().clear();
+            }
             results.send_replace(Comparison { begun, ..found });
             let is_settled = has_heard_leader && agreement == Agreement::Agreed;
             let pause = async {
@@ -157,12 +160,25 @@ impl Rounds {
             heard.has_heard_difference |=
                 has_difference && (report.is_from_snapshot || last_index <= own.index);
             heard.has_heard_leader |= leader == Some(id);
-            heard.reports.extend(checksum.map(|checksum| Report { checksum, is_from_snapshot }));
+            if let Some(checksum) = checksum {
+                self.note_difference(id, own, checksum);
+                heard.reports.push(Report { checksum, is_from_snapshot });
+            }
             if let Some(term) = led_term
                 && let Some(reason) = self.contradiction(own, id, term, last_index).await
             {
                 return Err(reason);
             }
+        }
+    }
+
+    /// Records whether a voter differs. A checksum of another entry says nothing about that.
+    fn note_difference(&self, voter: u64, own: Checksum, theirs: Checksum) {
+        let mut differing = self.comparisons.differing.lock();
+        if theirs.differs_from(own) {
+            differing.insert(voter);
+        } else if theirs == own {
+            differing.remove(&voter);
         }
     }
 
@@ -259,8 +275,8 @@ fn log_change(before: Agreement, now: Agreement, index: u64) {
         }
         Agreement::Undecided => tracing::error!(
             index,
-            "members have different data, and too few can be compared to tell which are right; all keep \
-             serving their own: start the members that are down, and run `etcdctl doctor`"
+            "members have different data, and too few can be compared to tell which are right; a follower \
+             that differs from its leader serves no reads: start the members that are down, and run `etcdctl doctor`"
         ),
         Agreement::Disputed => tracing::error!(
             index,

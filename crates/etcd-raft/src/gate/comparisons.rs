@@ -1,5 +1,6 @@
 //! The results of the comparisons of checksums, and the requests for further ones.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -23,7 +24,8 @@ pub enum Agreement {
     /// [`Error::Damaged`](crate::Error::Damaged).
     Outvoted,
     /// A voter has another one, but a majority may have this one: the remaining voters are down, are too far behind, or
-    /// have copied their states. The member keeps serving, and an operator should be told.
+    /// have copied their states. An operator should be told. The member keeps serving, but no reads while it
+    /// [differs from its leader](crate::Raft::differs_from_leader).
     Undecided,
 }
 
@@ -73,6 +75,9 @@ pub(crate) struct Comparisons {
     /// The start of the last call of [`Comparisons::fresh`] that timed out. Rounds that began
     /// earlier no longer confirm the state.
     outdated_before: Arc<Mutex<Option<Instant>>>,
+    /// The voters that had another checksum when they were last compared with this member, since its state was last
+    /// confirmed.
+    pub(crate) differing: Arc<Mutex<BTreeSet<u64>>>,
     latest: watch::Receiver<Comparison>,
     snapshot_questions: mpsc::Sender<SnapshotQuestion>,
 }
@@ -86,6 +91,7 @@ impl Comparisons {
             wanted: Arc::default(),
             uncovered_end: Arc::default(),
             outdated_before: Arc::default(),
+            differing: Arc::default(),
             latest,
             snapshot_questions,
         }

@@ -66,6 +66,13 @@ impl<R: Send + 'static> Raft<R> {
         peers.probe(member).await.is_some_and(|found| found != peers.gate().incarnations().own)
     }
 
+    /// Whether this member's state is known to differ from its leader's, and no majority has confirmed it. It should then
+    /// serve no reads, so that all clients read one state. Takes no lock while no difference is known.
+    pub fn differs_from_leader(&self) -> bool {
+        let differs = |it: MemberId| self.shared.comparisons.differing.lock().contains(&it.0);
+        self.shared.peers.gate().has_difference() && self.leader().is_some_and(differs)
+    }
+
     /// Whether this member must not serve its state, since no majority can have it. Takes no lock.
     pub fn is_disputed(&self) -> bool {
         self.shared.peers.gate().is_disputed()
