@@ -52,6 +52,11 @@ impl Loaded {
         let scheduled = compaction_revision(storage, SCHEDULED)?.unwrap_or(-1);
         storage.set_summarizer(record::summarize);
         let (tree, last) = read_all(storage, RUN_BYTES)?;
+        // With a garbled name in the index, the real key would have its previous value.
+        if let Some(row) = storage.lost_rows().iter().find(|row| !row.is_summary_verified) {
+            let unknown = || Error::damaged(&row.key, "the name of its key is lost");
+            return Err(storage.damage().map_or_else(unknown, Error::from));
+        }
         let revision = last.max(finished).max(scheduled).max(1);
         let index = Index::loaded(tree, revision);
         Ok(Loaded { index, revision, compacted: finished.max(scheduled), finished })

@@ -31,7 +31,8 @@ fn a_lone_member_serves_as_many_keys_as_etcd_after_the_same_damage() {
         (SMALL, ONE_BIT, false),
         (SMALL, ZEROS, true),
         (LARGE, ONE_BIT, true),
-        (LARGE, ZEROS, false),
+        (LARGE, ONE_BIT, false),
+        (LARGE, ZEROS, true),
     ] {
         let [etcd, ours] = [Some(Release::V3_7.server()), None].map(|program| {
             let fixture = Fixture::new();

@@ -1,9 +1,11 @@
 //! `etcdutl verify` finds damage, and `etcdutl salvage` saves all else.
 
 use super::damaged_files::files;
-use super::marked_store::{KEYS, LARGE, SMALL, VICTIM, fill, find, locate, overwrite, served};
+use super::marked_store::{
+    KEYS, LARGE, SMALL, VICTIM, fill, find, locate, overwrite, remove_indexes, served,
+};
 use etcd_tests::client::Consistency::Linearizable;
-use etcd_tests::operator::{assert_fails, command, succeed};
+use etcd_tests::operator::{assert_fails, assert_refuses, command, succeed};
 use etcd_tests::process::{built_program, server_is_ours};
 use etcd_tests::{Etcdctl, Fixture, Member, Signal, data_directory};
 use std::fs;
@@ -83,6 +85,32 @@ fn a_lost_value_is_named_and_its_key_deleted() {
     if server_is_ours() {
         assert_eq!(check(|member| overwrite(locate(member), b"damage"), VICTIM), (KEYS - 1, true));
     }
+}
+
+/// The damage may have hit the name of a key, which would then have its previous value.
+#[test]
+fn a_lone_member_that_cannot_tell_which_key_is_lost_names_salvage() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = restored_member(&fixture);
+    let client = member.start_serving();
+    client.put(VICTIM, "previous").expect("a put");
+    fill(&client, LARGE);
+    member.stop(Signal::TERM);
+    remove_indexes(&member);
+    let (file, in_value) = locate(&member);
+    let before_value = &fs::read(&file).expect("a file")[..in_value as usize - 50];
+    let name = before_value.windows(VICTIM.len()).rposition(|it| it == VICTIM.as_bytes());
+    overwrite((file, name.expect("the name") as u64), b"XXXX");
+    assert_refuses(&mut member, None, "`etcdutl salvage`");
+    let snapshot = fixture.home().join("snapshot");
+    let text = etcdutl(&member, &["salvage", "--to", snapshot.to_str().expect("text")]);
+    let text = text.expect("a snapshot");
+    assert!(text.contains("the names of lost keys may be garbled"), "{text}");
+    data_directory::restore(&member, &snapshot);
+    assert_eq!(served(&member.start_serving(), LARGE).0, KEYS - 1);
 }
 
 #[test]

@@ -13,6 +13,8 @@ pub struct LostRow {
     pub key: Bytes,
     /// The summary of its value. Without an index file it is the damaged value itself.
     pub summary: Bytes,
+    /// Whether a checksum has confirmed the summary. Otherwise the damage may have changed any part of it.
+    pub is_summary_verified: bool,
     /// Its number in the file.
     pub(super) number: u32,
 }

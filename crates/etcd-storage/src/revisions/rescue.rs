@@ -63,8 +63,12 @@ impl IndexedFile {
         let trusted = corrected.as_deref().filter(|it| it.len() <= CORRECTED_BYTES_MAX);
         let checked = || self.check_rows_by_index(block, bytes.get(HEADER_LEN..)?);
         trusted.and_then(verified).or_else(checked).or_else(|| {
-            let rows = corrected.as_deref().filter(|_| is_read)?.get(HEADER_LEN..)?;
-            let lost = self.row_numbers(block).zip(Rows::new(rows)).map(lost_row);
+            let corrected = corrected.as_deref().filter(|_| is_read)?;
+            let is_summary_verified = verified(corrected).is_some();
+            let rows = corrected.get(HEADER_LEN..)?;
+            let lost = self.row_numbers(block).zip(Rows::new(rows));
+            let lost =
+                lost.map(|(number, row)| LostRow { is_summary_verified, ..lost_row(number, row) });
             self.is_well_formed(block, rows).then(|| (rows.to_vec(), lost.collect()))
         })
     }
@@ -114,7 +118,7 @@ impl IndexedFile {
                 let value = bytes.get(rows.len() + ROW_HEADER_LEN + key.len()..)?;
                 let value = value.get(..len as usize)?;
                 if crc32c::crc32c_append(crc32c::crc32c(key), value) != checksum {
-                    lost.push(lost_row((number, Row { key, value: entry })));
+                    lost.push(lost_row(number, Row { key, value: entry }));
                 }
                 push_row(&mut rows, key, value);
             }
@@ -154,7 +158,7 @@ impl IndexedFile {
     }
 }
 
-fn lost_row((number, row): (u32, Row<'_>)) -> LostRow {
+fn lost_row(number: u32, row: Row<'_>) -> LostRow {
     let [key, summary] = [row.key, row.value].map(Bytes::copy_from_slice);
-    LostRow { key, summary, number }
+    LostRow { key, summary, is_summary_verified: true, number }
 }

@@ -132,6 +132,10 @@ fn visit_block(
     let (rows, damage) = reader.read_or_rescue(file, block)?;
     damage.inspect(|damage| visit(Salvaged::Damage(damage.error.clone())));
     let lost = damage.and_then(|damage| damage.lost.as_deref()).unwrap_or_default();
+    if lost.iter().any(|row| !row.is_summary_verified && !file.deleted.contains(row.number)) {
+        let reason = "the names of lost keys may be garbled: the real keys would have an older value, or none";
+        visit(Salvaged::Damage(Error::damaged(&file.file.path, reason)));
+    }
     for (number, row) in file.row_numbers(block).zip(Rows::new(rows)) {
         // Parts may overlap, as a file and its rewritten copy do.
         if RowKey::new(row.key) <= *last {
