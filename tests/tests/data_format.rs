@@ -69,6 +69,14 @@ const FORMAT_6: Written = Written {
     member: 0x8e9e_05c5_2164_694d,
 };
 
+/// Written by the release of commit 32425c7b, with the same files as [`FORMAT_5`].
+const FORMAT_7: Written = Written {
+    fixture: "fixtures/data-format-7.tar.gz",
+    revision: 44,
+    hash: 3_940_643_203,
+    member: 0x8e9e_05c5_2164_694d,
+};
+
 /// The backup of the member of format 3, with its key file. It is not encrypted up to revision 21.
 const ARCHIVE_FORMAT_1: &str = "fixtures/archive-format-1.tar.gz";
 
@@ -154,6 +162,11 @@ fn data_of_format_6_open_whole() {
 }
 
 #[test]
+fn data_of_format_7_open_whole() {
+    check_opens_whole(&FORMAT_7);
+}
+
+#[test]
 fn an_archive_of_format_1_is_restored_and_continued() {
     let history = restore_and_continue(&FORMAT_3, ARCHIVE_FORMAT_1);
     let deletion = "42, 2026-12-30T01:42:27.911355Z, -, 127.0.0.1:34850, DELETE, k7\n";
@@ -187,6 +200,15 @@ fn an_archive_of_release_0_1_5_is_restored_and_continued() {
         restore_and_continue(&FORMAT_6, FORMAT_6.fixture),
         "8, 2027-01-02T18:08:58.028378Z, -, 127.0.0.1:44814, PUT, k7\n\
          42, 2027-01-02T18:09:07.613762Z, -, 127.0.0.1:55230, DELETE, k7\n"
+    );
+}
+
+#[test]
+fn an_archive_of_release_0_1_7_is_restored_and_continued() {
+    assert_eq!(
+        restore_and_continue(&FORMAT_7, FORMAT_7.fixture),
+        "8, 2027-01-05T06:35:21.101776Z, -, 127.0.0.1:37198, PUT, k7\n\
+         42, 2027-01-05T06:35:25.709738Z, -, 127.0.0.1:45510, DELETE, k7\n"
     );
 }
 

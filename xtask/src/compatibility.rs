@@ -18,7 +18,7 @@ use crate::checkout::Checkout;
 use crate::rocksdb;
 
 /// The commits of all releases, the oldest first.
-pub(crate) const RELEASES: [&str; 7] = [
+pub(crate) const RELEASES: [&str; 8] = [
     "77cd4f6f04cc5ae7fc3d07285102178e5eae1a73",
     "e6717778daef562aa4e7f9756cda9a78e5afb3bd",
     "b9b355094b252af8620f8e6e9fdc71b5f23b8198",
@@ -26,6 +26,7 @@ pub(crate) const RELEASES: [&str; 7] = [
     "2939160010285748513ecabc8bee0a547c40943f",
     "495c045f8b2b5c14cb99fc17967eafaa1f8e3de6",
     "60ed97d2c711c1422f67005dca17ba5945900d32",
+    "32425c7b614b36293d695a29f36f61ad6fb9f545",
 ];
 /// The folders of a crate with programs that use it from outside.
 const PROGRAMS: [&str; 2] = ["examples", "tests"];
