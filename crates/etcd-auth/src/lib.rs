@@ -35,7 +35,7 @@ mod jwt;
 mod token_kind;
 pub mod password;
 
-pub use access::Right;
+pub use access::{Right, rights_by_range};
 pub use account::ROOT;
 pub use auth::Auth;
 pub use error::Error;

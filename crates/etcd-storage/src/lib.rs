@@ -12,6 +12,7 @@
 //!
 #![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
+mod crc_summand;
 mod error;
 mod failing_reads;
 mod descriptors;
@@ -32,6 +33,7 @@ mod salvage;
 
 pub use batch::{Batch, BatchPosition};
 pub use conversion_pause::ConversionPause;
+pub use crc_summand::crc_summand;
 pub use error::Error;
 pub use log::{Log, LogOperation, LogOptions, OnWritten, SimulatedLogWriter};
 pub use maintainer::Maintainer;
@@ -45,7 +47,7 @@ pub use space::disk::Disk;
 pub use space::reserve_file::RESERVE_FILE;
 pub use space::spare_inodes::Inodes;
 pub use space::spill::{Spill, SpilledChunk};
-pub use state::Storage;
+pub use state::{Storage, StorageInternals};
 pub use state::frozen_revisions::FrozenRevisions;
 pub use state::kept_copy::{KeepReason, KeptCopy};
 pub use state::summaries::Summaries;
