@@ -211,11 +211,3 @@ pub(crate) fn check_lock(root: &Path) -> Result<()> {
     read_metadata(root, &["--locked"]).map(|_| ())
 }
 
-/// Whether cargo has this subcommand.
-pub(crate) fn has_command(name: &str) -> bool {
-    let output = Command::new("cargo").arg("--list").output();
-    output.is_ok_and(|output| {
-        let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        text.lines().any(|line| line.split_whitespace().next() == Some(name))
-    })
-}

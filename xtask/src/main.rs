@@ -106,9 +106,9 @@ enum Command {
     },
     /// Fuzz requests and parsers.
     Fuzz(fuzz::Options),
-    /// Check that programs written against earlier releases still compile: before each release.
-    Compatibility(compatibility::Options),
-    /// Upgrade a cluster under load from an earlier release, and roll it back: before each release.
+    /// Check that the documented programs of the last release still work: before each release.
+    Compatibility,
+    /// Upgrade a cluster under load from the last release, and roll it back: before each release.
     Upgrade(upgrade::Options),
     /// Fetch and run Kubernetes' storage tests, etcd's robustness suite, and the tests of two clients.
     Suites(suites::Options),
@@ -160,7 +160,7 @@ fn run(command: Command) -> Result<()> {
         Command::Torture { arguments } => test_program::torture(&checkout, &arguments),
         Command::Sweep { arguments } => test_program::run(&checkout, "sweep", &arguments),
         Command::Fuzz(options) => fuzz::run(&checkout, &options),
-        Command::Compatibility(options) => compatibility::run(&checkout, &options),
+        Command::Compatibility => compatibility::run(&checkout),
         Command::Upgrade(options) => upgrade::run(&checkout, &options),
         Command::Suites(options) => suites::run(&checkout, &options),
         Command::DeployCheck(options) => deploy_check::run(&checkout, &options),

@@ -1,4 +1,4 @@
-//! `cargo xtask upgrade`: rolling upgrades from an earlier release and rollbacks to it, under the
+//! `cargo xtask upgrade`: rolling upgrades from the last release and rollbacks to it, under the
 //! clients and checkers of the torture run.
 
 use std::path::{Path, PathBuf};
@@ -11,27 +11,21 @@ use crate::{cargo, compatibility, rocksdb, test_program};
 /// Options of `upgrade`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// The server of the earlier release. By default each earlier release is built.
+    /// The server of the earlier release. By default the last release is built.
     #[arg(long, value_name = "PATH")]
     from: Option<PathBuf>,
-    /// Build and check only the release of this commit.
-    #[arg(long, conflicts_with = "from", value_parser = compatibility::release)]
-    commit: Option<String>,
 }
 
-/// Checks the upgrade from the given server, or from each earlier release.
+/// Checks the upgrade from the given server, or from the last release.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     if let Some(path) = &options.from {
         let earlier = path.canonicalize().with_context(|| format!("finding {}", path.display()))?;
         return check(checkout, &earlier);
     }
-    compatibility::selected(options.commit.as_deref()).into_iter().try_for_each(|commit| {
-        say!("Upgrading from the release of commit {commit:.7}");
-        check(checkout, &compatibility::build_release(checkout, commit)?)
-    })
+    check(checkout, &compatibility::build_release(checkout)?)
 }
 
-/// Checks that each release installs a snapshot of the other, and that the earlier one opens decompressed files.
+/// Checks that each release installs a snapshot of the other, and that the earlier one starts on the data of this one.
 /// Then upgrades a cluster and rolls it back, twice, and upgrades one in each faulty network of the sweep.
 fn check(checkout: &Checkout, earlier: &Path) -> Result<()> {
     let earlier = format!("--upgrade-from={}", earlier.display());

@@ -23,7 +23,6 @@ use crate::components::Components;
 
 /// The services that change members, for clients and for other members.
 pub(crate) struct ClusterServices {
-    pub(crate) promoter: Arc<Promoter>,
     pub(crate) service: Arc<ClusterService>,
     pub(crate) peer_service: Arc<PromotionService>,
 }
@@ -57,10 +56,8 @@ impl ClusterServices {
             changes: changes.clone(),
             promoter: promoter.clone(),
         });
-        let peer_service = Arc::new(PromotionService {
-            leader_link: member.leader_link.clone(),
-            promoter: promoter.clone(),
-        });
-        ClusterServices { promoter, service, peer_service }
+        let peer_service =
+            Arc::new(PromotionService { leader_link: member.leader_link.clone(), promoter });
+        ClusterServices { service, peer_service }
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use etcd_apply::{Reply, Views};
 use etcd_membership::MemberId;
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 
 use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
@@ -17,7 +17,7 @@ use crate::{Authentication, Limits, Metrics, Stopping};
 
 /// The parts that several services use. Each exists once in a member.
 pub(crate) struct Components {
-    pub(crate) raft: Raft<Reply>,
+    pub(crate) raft: RaftInternals<Reply>,
     pub(crate) views: Views,
     pub(crate) member_id: MemberId,
     pub(crate) limits: Limits,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use etcd_apply::{Applier, Views};
 use etcd_auth::TokenKind;
+use etcd_grpc::call_metrics::Detail;
 use etcd_membership::{ClusterId, Member, MemberId};
 use etcd_mvcc::CompactorOptions;
 use etcd_proto::etcdserverpb::auth_client::AuthClient;
@@ -18,7 +19,7 @@ use etcd_proto::etcdserverpb::{
     InternalRaftRequest, PutRequest, RangeRequest,
 };
 use etcd_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
-use etcd_raft::{Identity, Membership, Options, Raft, RaftMember, ReadError};
+use etcd_raft::{Identity, Membership, Options, Raft, RaftInternals, RaftMember, ReadError};
 use etcd_storage::{Batch, Log, LogOptions, Storage, StorageOptions, Table};
 use etcd_transport::{DialOptions, Dialer};
 use futures_util::stream::BoxStream;
@@ -29,8 +30,8 @@ use tokio::time::Instant;
 use tonic::{Response, Status, Streaming};
 
 use crate::{
-    ApiOptions, Authentication, AuthenticationOptions, Defragmenting, Detail, Health, LeaseOptions,
-    Leases, Limits, MemberServices, Metrics, Reconfiguration, Services, Stopping, Strictness,
+    ApiOptions, Authentication, AuthenticationOptions, Defragmenting, Health, LeaseOptions, Leases,
+    Limits, MemberServices, Metrics, Reconfiguration, Services, Stopping, Strictness,
 };
 
 pub(crate) const MEMBER: MemberId = MemberId(0x8e9e_05c5_2164_694d);
@@ -47,7 +48,7 @@ pub(crate) enum Start {
 }
 
 pub(crate) struct Harness {
-    pub(crate) raft: Raft<etcd_apply::Reply>,
+    pub(crate) raft: RaftInternals<etcd_apply::Reply>,
     pub(crate) views: Views,
     pub(crate) stopping: Stopping,
     pub(crate) health: Health,
@@ -86,7 +87,8 @@ impl Harness {
         views.quota.limit_to(0);
         let bootstrap = matches!(start, Start::Alone).then(alone);
         let log = Log::open(&directory.path().join("log"), &LogOptions::default()).expect("a log");
-        let raft = Raft::start(options(log, bootstrap), applier).await.expect("raft starts");
+        let raft = Raft::start_with_dialer(options(log, bootstrap), applier, dialer()).await;
+        let raft = raft.expect("raft starts").internals();
         if let Start::Alone = start {
             let deadline = Instant::now() + Duration::from_secs(60);
             while raft.wait_for_read_index(deadline).await == Err(ReadError::LeaderChanged) {}
@@ -229,20 +231,12 @@ pub(crate) fn leases() -> LeaseOptions {
 }
 
 fn options(log: Log, bootstrap: Option<Membership>) -> Options {
-    Options {
-        member: MEMBER,
-        cluster: CLUSTER,
-        version: "3.7.5",
-        bootstrap,
-        log,
-        connect: Arc::new(|_| Err("there is nobody else".to_owned())),
-        heartbeat_interval: Duration::from_millis(20),
-        election_timeout: Duration::from_millis(100),
-        snapshot_entries: 10_000,
-        catch_up_entries: 5000,
-        pre_vote: true,
-        max_learners: 1,
-    }
+    let mut options = Options::new(MEMBER, CLUSTER, log, &dialer());
+    options.bootstrap = bootstrap;
+    options.connect = Arc::new(|_| Err("there is nobody else".to_owned()));
+    options.heartbeat_interval = Duration::from_millis(20);
+    options.election_timeout = Duration::from_millis(100);
+    options
 }
 
 /// The responses of a call that begins with the first wait for one. Its headers come only with a message.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use etcd_apply::{Reply, Views};
 use etcd_membership::{ClusterId, Member, MemberId};
 use etcd_proto::leasepb::leader_client::LeaderClient;
-use etcd_raft::{Connect, Identity, Raft};
+use etcd_raft::{Connect, Identity, RaftInternals};
 use etcd_transport::Dialer;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -29,7 +29,7 @@ pub(crate) enum Leader {
 
 /// This member's connection to the leader.
 pub(crate) struct LeaderLink {
-    raft: Raft<Reply>,
+    raft: RaftInternals<Reply>,
     views: Views,
     cluster_id: ClusterId,
     member_id: MemberId,
@@ -42,7 +42,7 @@ pub(crate) struct LeaderLink {
 impl LeaderLink {
     pub(crate) fn new(
         identity: Identity,
-        raft: &Raft<Reply>,
+        raft: &RaftInternals<Reply>,
         views: &Views,
         connect: Connect,
         stopping: &Stopping,

@@ -47,6 +47,7 @@ pub use call::overload::Overload;
 pub use call::stopping::Stopping;
 pub use cluster::reconfiguration::{Reconfiguration, Strictness};
 pub use error::Error;
+pub use etcd_grpc::call_metrics::Detail;
 pub use etcd_grpc::response_body::ResponseBody;
 pub use history::archive::{Archive, ArchiveRead};
 pub use kv::auto_compaction::Retention;

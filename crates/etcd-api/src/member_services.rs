@@ -5,8 +5,7 @@ use std::sync::Arc;
 use axum::extract::Request;
 use etcd_apply::{Reply, Views};
 use etcd_audit::AuditLog;
-use etcd_membership::MemberId;
-use etcd_raft::{Identity, Raft};
+use etcd_raft::{Identity, RaftInternals};
 use futures_util::future::BoxFuture;
 use prometheus::Registry;
 use tonic::service::Routes;
@@ -45,7 +44,7 @@ impl MemberServices {
     /// Builds the services. It starts no task.
     pub fn new(
         identity: Identity,
-        raft: Raft<Reply>,
+        raft: RaftInternals<Reply>,
         views: Views,
         options: ApiOptions,
     ) -> MemberServices {
@@ -132,7 +131,7 @@ impl MemberServices {
 
 fn components(
     identity: Identity,
-    raft: Raft<Reply>,
+    raft: RaftInternals<Reply>,
     views: Views,
     options: &ApiOptions,
 ) -> Components {

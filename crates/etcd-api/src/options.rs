@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use etcd_audit::AuditLog;
 use etcd_spans::Spans;
-use tokio::sync::Mutex;
 
 use crate::{
     Archive, Authentication, Defragmenting, Health, Leases, Limits, Metrics, Reconfiguration,

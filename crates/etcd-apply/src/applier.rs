@@ -221,7 +221,7 @@ impl Applier {
         // The storage has the records of this batch now, and its compactions have not begun.
         self.journal.pin(compacted + 1..=self.writer.compact_revision());
         for (results, selections) in self.paged.drain(..) {
-            results.deliver(selections, self.storage.freeze_revisions());
+            results.deliver(selections, self.storage.internals().freeze_revisions());
         }
         Ok(replies)
     }

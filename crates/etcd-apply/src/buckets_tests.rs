@@ -161,7 +161,7 @@ fn large_state() -> Harness {
     // A checkpoint closes the file, which then gets an index file. The last row is in none.
     let storage = &harness.views.storage;
     storage.checkpoint(&storage.scratch_directory("copy")).expect("a checkpoint");
-    storage.write_indexes().expect("the disk has room");
+    storage.internals().write_indexes().expect("the disk has room");
     harness.put("k", "last");
     harness
 }

@@ -52,7 +52,7 @@ impl Store {
     /// Grants a permission to a role, or changes the type of an existing one.
     ///
     /// As in etcd, only the first permission with the same start key is found. So a later one is added a
-    /// second time instead of changed. This must stay, as members of earlier releases execute the same
+    /// second time instead of changed. This must stay, as members of all releases execute the same
     /// commands and must store the same rows. The proposer of a grant checks the result with
     /// [`Store::has_granted`].
     ///

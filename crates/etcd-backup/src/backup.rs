@@ -9,7 +9,7 @@ use etcd_journal::Journal;
 use etcd_proto::historypb::{
     ArchivedRangeRequest, ArchivedRangeResponse, ChangesRequest, ChangesResponse,
 };
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -60,7 +60,7 @@ impl Backup {
         schedule: Schedule,
         cluster_id: u64,
         journal: Journal,
-        raft: Raft<R>,
+        raft: RaftInternals<R>,
     ) -> Backup {
         let consensus: Box<dyn Consensus> = Box::new(raft);
         Backup::new(archive, schedule, Source::new(cluster_id, journal, consensus))

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use etcd_journal::{Journal, Relation};
 use etcd_proto::backuppb::Point;
-use etcd_raft::{Agreement, Raft, RunningChecksum};
+use etcd_raft::{Agreement, RaftInternals, RunningChecksum};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
@@ -64,7 +64,7 @@ pub(crate) trait Consensus: Send + Sync {
     }
 }
 
-impl<R: Send + 'static> Consensus for Raft<R> {
+impl<R: Send + 'static> Consensus for RaftInternals<R> {
     fn is_leader(&self) -> bool {
         self.status().is_leader()
     }
@@ -74,7 +74,7 @@ impl<R: Send + 'static> Consensus for Raft<R> {
     }
 
     fn history_id(&self) -> u64 {
-        Raft::history_id(self)
+        RaftInternals::history_id(self)
     }
 
     fn catch_up(&self) -> BoxFuture<'_, Result<(), Error>> {
@@ -83,17 +83,17 @@ impl<R: Send + 'static> Consensus for Raft<R> {
     }
 
     fn checksum(&self) -> Vec<u8> {
-        Raft::checksum(self).unwrap_or_default()
+        RaftInternals::checksum(self).unwrap_or_default()
     }
 
     fn differs_from(&self, checksum: &[u8]) -> bool {
-        Raft::differs_from(self, checksum)
+        RaftInternals::differs_from(self, checksum)
     }
 
     fn check_state(&self) -> BoxFuture<'_, Result<(), Error>> {
         let comparison = async move {
             // After an import the members hash their states first. A lone one does not.
-            while Raft::checksum(self).is_none() && self.members().len() > 1 {
+            while RaftInternals::checksum(self).is_none() && self.members().len() > 1 {
                 sleep(POLL_INTERVAL).await;
             }
             self.compare_checksums().await
@@ -273,7 +273,8 @@ impl Source {
     /// Whether the disk needs the room of replaced files that are still open. May block.
     pub(crate) fn needs_disk_space(&self) -> bool {
         let storage = self.journal.storage();
-        let disk = || storage.disk(&storage.scratch_directory("."));
-        storage.borrowed_bytes() > 0 && disk().is_ok_and(|disk| disk.free < 3 * disk.low_bytes())
+        let disk = || storage.internals().disk(&storage.scratch_directory("."));
+        storage.internals().borrowed_bytes() > 0
+            && disk().is_ok_and(|disk| disk.free < 3 * disk.low_bytes())
     }
 }

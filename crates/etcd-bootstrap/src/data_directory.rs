@@ -236,7 +236,7 @@ pub(crate) fn move_damaged_data(paths: &DataPaths) -> Result<PathBuf, Error> {
 pub(crate) fn stored_members(location: &DataLocation) -> Vec<Member> {
     let DataLocation { paths, storage, .. } = location;
     let mut members = peers_file::read(&paths.member());
-    // Earlier releases write no list of peers.
+    // Old directories have no list of peers.
     if members.is_empty()
         && let Ok(Some(state)) = Storage::open_to_read(&paths.state(), storage.clone())
         && let Ok(applied) = Applied::load(&state)

@@ -140,7 +140,7 @@ impl<'c> DataLoader<'c> {
         let directory = self.location.paths.member();
         let founders = Founders::new(identity, initial_members.as_ref(), dialer, &directory);
         if self.force_new_cluster {
-            data.storage.begin_to_write()?;
+            data.storage.internals().begin_to_write()?;
             let now = UNIX_EPOCH.elapsed().map_or(0, |it| it.as_micros() as i64);
             etcd_raft::force_new_cluster_at(&data.log, &data.storage, identity.member, now).await?;
         } else if is_restart && founders.has_refused().await {
@@ -151,10 +151,10 @@ impl<'c> DataLoader<'c> {
         let budget = self.budget.clone();
         let open = move || {
             let members = etcd_raft::Applied::load(&storage)?.membership.members;
-            storage.set_only_copy(is_forced || members.len() == 1);
+            storage.internals().set_only_copy(is_forced || members.len() == 1);
             let opened = Applier::with_budget(storage.clone(), budget)?;
             // Everything was read without an error, and nothing was changed yet.
-            storage.begin_to_write()?;
+            storage.internals().begin_to_write()?;
             // A full disk must not keep the member from starting.
             if let Err(error) = etcd_migration::guard_against_etcd(&paths) {
                 tracing::warn!(%error, "failed to guard the data directory; never start etcd on it");

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::http::{HeaderMap, StatusCode, Uri};
-use axum::routing::get;
 use etcd_apply::Version;
 use etcd_config::Clustering;
 use etcd_membership::{Member, MemberId, Members};

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use etcd_apply::Reply;
 use etcd_membership::{Member, MemberId};
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use futures_util::future::BoxFuture;
 
 use crate::blocking::blocking;
@@ -15,7 +15,7 @@ use crate::blocking::blocking;
 const NAME: &str = "peers";
 
 /// Keeps the file in the directory `member` up to date.
-pub fn update(raft: Raft<Reply>, member: PathBuf) -> BoxFuture<'static, ()> {
+pub fn update(raft: RaftInternals<Reply>, member: PathBuf) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let path = member.join(NAME);
         loop {

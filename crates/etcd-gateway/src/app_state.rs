@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use etcd_apply::{Reply, Views};
 use etcd_membership::ClusterId;
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use etcd_spans::Recent;
 use prometheus::Registry;
 
@@ -16,7 +16,7 @@ pub struct AppState {
     /// The member's cluster.
     pub cluster: ClusterId,
     /// The raft node, for the leader and for read indexes.
-    pub raft: Raft<Reply>,
+    pub raft: RaftInternals<Reply>,
     /// The applied state.
     pub views: Views,
     /// How long a health check may wait for the cluster.
@@ -37,7 +37,7 @@ impl AppState {
     /// A state with a new registry, and without debug pages.
     pub fn new(
         cluster: ClusterId,
-        raft: Raft<Reply>,
+        raft: RaftInternals<Reply>,
         views: Views,
         request_timeout: Duration,
         server_version: &'static str,

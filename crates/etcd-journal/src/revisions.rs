@@ -27,7 +27,7 @@ impl Pins {
     pub(crate) fn pin(&mut self, storage: &Storage, revisions: RangeInclusive<i64>) {
         let (first, last) = ((self.released + 1).max(*revisions.start()), *revisions.end());
         if first <= last {
-            let mut files = storage.freeze_revisions();
+            let mut files = storage.internals().freeze_revisions();
             files.retain(&put_key(first, 0), &put_key(last, i64::MAX));
             self.pins.push_back((first..=last, files));
         }
@@ -71,7 +71,7 @@ impl<'j> RevisionReader<'j> {
     fn fill(&mut self, main: i64, sub: i64) -> Result<(), Error> {
         // Freeze the storage before looking at the pins. A compaction pins rows before it removes
         // them, so one of the two has the row.
-        let current = self.storage.freeze_revisions();
+        let current = self.storage.internals().freeze_revisions();
         let pinned = self.pins.lock().pins.iter().find(|it| it.0.contains(&main)).cloned();
         let RevisionReader { records, values, .. } = self;
         records.clear();

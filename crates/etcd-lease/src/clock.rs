@@ -61,11 +61,6 @@ impl Timestamp {
         Timestamp(self.0.saturating_add(nanoseconds))
     }
 
-    pub(crate) fn before(self, time: Duration) -> Timestamp {
-        let nanoseconds = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-        Timestamp(self.0.saturating_sub(nanoseconds))
-    }
-
     /// Seconds from `now` until this time, rounded towards zero. Negative if it is past.
     pub(crate) fn seconds_from(self, now: Timestamp) -> i64 {
         let nanoseconds = i128::from(self.0) - i128::from(now.0);

@@ -14,7 +14,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use tempfile::TempDir;
 
-use crate::{Clock, Due, Error, Leadership, LeaseWriter, Lessor, MAX_TTL_SECONDS, Renewal};
+use crate::{Clock, Error, Leadership, LeaseWriter, Lessor, MAX_TTL_SECONDS, Renewal};
 
 const RETRY: Duration = Duration::from_secs(7);
 const EXTENSION: Duration = Duration::from_secs(1);

@@ -161,7 +161,7 @@ impl Recovery {
 
     /// Applies the whole log of a forced member, and returns the revision.
     fn apply_all(&self, log: &Log, storage: &Storage) -> Result<i64, Error> {
-        storage.set_only_copy(true);
+        storage.internals().set_only_copy(true);
         let opened = Applier::open(storage.clone());
         let (mut applier, views) = opened.map_err(Error::state(&self.paths.data_dir))?;
         etcd_raft::replay(log, &mut applier)?;

@@ -6,14 +6,18 @@ use etcd_apply::{Reply, Views};
 use etcd_proto::CHECKSUM_ALARM_ID;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest};
-use etcd_raft::{Agreement, Raft};
+use etcd_raft::{Agreement, RaftInternals};
 use futures_util::future::BoxFuture;
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
 
 /// While this member leads, raises the alarm when its checksum is disputed, and disarms it when a majority agrees. Runs
 /// until it is dropped.
-pub fn monitor(raft: Raft<Reply>, views: Views, timeout: Duration) -> BoxFuture<'static, ()> {
+pub fn monitor(
+    raft: RaftInternals<Reply>,
+    views: Views,
+    timeout: Duration,
+) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let (member_id, alarm) = (CHECKSUM_ALARM_ID, AlarmType::Corrupt as i32);
         loop {

@@ -10,7 +10,7 @@ use etcd_gateway::TIME_HEADER;
 use etcd_logging::REMINDER_INTERVAL;
 use etcd_membership::{Member, MemberId};
 use etcd_mvcc::ClockJumps;
-use etcd_raft::{Raft, Status};
+use etcd_raft::{RaftInternals, Status};
 use etcd_transport::Dialer;
 use futures_util::future::BoxFuture;
 use tokio::task::spawn_blocking;
@@ -25,7 +25,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until it is dropped.
-pub fn monitor(raft: Raft<Reply>, views: Views, dialer: Dialer) -> BoxFuture<'static, ()> {
+pub fn monitor(raft: RaftInternals<Reply>, views: Views, dialer: Dialer) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let mut logged_at = BTreeMap::<MemberId, Instant>::new();
         let (mut sampled_at, mut time) = (Instant::now(), SystemTime::now());

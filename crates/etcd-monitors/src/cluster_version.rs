@@ -8,7 +8,7 @@ use etcd_apply::{Reply, Version, Views};
 use etcd_bootstrap::{CLUSTER_VERSION, ETCD_VERSION, MIN_CLUSTER_VERSION, peer_client};
 use etcd_proto::etcdserverpb::InternalRaftRequest;
 use etcd_proto::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use etcd_transport::Dialer;
 use futures_util::future::BoxFuture;
 use prost::Message as _;
@@ -20,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(4);
 /// Sets the cluster version while this member is the leader. It is cheap to clone.
 #[derive(Clone)]
 pub struct VersionMonitor {
-    raft: Raft<Reply>,
+    raft: RaftInternals<Reply>,
     views: Views,
     dialer: Dialer,
     /// The timeout of a command.
@@ -30,7 +30,7 @@ pub struct VersionMonitor {
 impl VersionMonitor {
     /// `timeout` bounds each command that the monitor proposes.
     pub fn new(
-        raft: Raft<Reply>,
+        raft: RaftInternals<Reply>,
         views: Views,
         dialer: Dialer,
         timeout: Duration,

@@ -12,7 +12,7 @@ use etcd_membership::{ClusterId, MemberId};
 use etcd_mvcc::KeyValueHash;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest};
-use etcd_raft::{Identity, Raft};
+use etcd_raft::{Identity, RaftInternals};
 use etcd_transport::Dialer;
 use futures_util::future::{BoxFuture, join_all};
 use prost::Message as _;
@@ -143,7 +143,7 @@ impl CorruptionChecker {
     /// While this member is the leader, compares the keys of all members every `period`.
     pub fn check_periodically(
         self,
-        raft: Raft<Reply>,
+        raft: RaftInternals<Reply>,
         period: Duration,
         timeout: Duration,
     ) -> BoxFuture<'static, ()> {
@@ -165,7 +165,7 @@ impl CorruptionChecker {
     /// Returns the first member whose hash or revisions are inconsistent with the leader's.
     async fn find_corrupt(
         &self,
-        raft: &Raft<Reply>,
+        raft: &RaftInternals<Reply>,
         timeout: Duration,
     ) -> Result<Option<MemberId>, String> {
         let (before, peers) = self.all_hashes().await.map_err(|error| error.to_string())?;
@@ -192,7 +192,7 @@ impl CorruptionChecker {
     /// While this member is the leader, compares the hashes that compactions have computed, every `period`.
     pub fn check_compactions(
         self,
-        raft: Raft<Reply>,
+        raft: RaftInternals<Reply>,
         period: Duration,
         timeout: Duration,
     ) -> BoxFuture<'static, ()> {
@@ -232,7 +232,7 @@ impl CorruptionChecker {
     /// Raises an alarm for each member whose hash differs from that of the majority.
     async fn compare_compaction(
         &self,
-        raft: &Raft<Reply>,
+        raft: &RaftInternals<Reply>,
         own: &KeyValueHash,
         peers: &[PeerResult],
         timeout: Duration,
@@ -249,7 +249,7 @@ impl CorruptionChecker {
         }
     }
 
-    async fn raise_alarm(&self, raft: &Raft<Reply>, member: MemberId, timeout: Duration) {
+    async fn raise_alarm(&self, raft: &RaftInternals<Reply>, member: MemberId, timeout: Duration) {
         tracing::warn!(corrupted_peer_id = %member, "found corruption; raising an alarm");
         let alarm = AlarmRequest {
             action: AlarmAction::Activate as i32,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use etcd_apply::{Reply, Views};
 use etcd_bootstrap::{Error, blocking, mark_damaged};
 use etcd_migration::DataPaths;
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
@@ -20,7 +20,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// damaged, so the next start gets them from the other members. As long as the others have no quorum, the member
 /// keeps running: all data that it can read are correct.
 pub fn wait_for_damage<'a>(
-    raft: &'a Raft<Reply>,
+    raft: &'a RaftInternals<Reply>,
     views: &'a Views,
     paths: &'a DataPaths,
 ) -> BoxFuture<'a, Error> {
@@ -28,7 +28,7 @@ pub fn wait_for_damage<'a>(
         let mut recheck_at = Instant::now();
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            views.storage.set_only_copy(is_alone(views));
+            views.storage.internals().set_only_copy(is_alone(views));
             if views.storage.damage().is_none() {
                 continue;
             }
@@ -37,7 +37,7 @@ pub fn wait_for_damage<'a>(
                 continue;
             }
             let storage = views.storage.clone();
-            blocking(move || storage.recheck_damage()).await;
+            blocking(move || storage.internals().recheck_damage()).await;
             let Some(damage) = views.mvcc.damage() else { continue };
             if !can_recover {
                 recheck_at = Instant::now() + RECHECK_INTERVAL;
@@ -94,7 +94,7 @@ async fn record(damage: Error, paths: &DataPaths) -> Error {
     blocking(move || mark_damaged(&directory, &text)).await.err().unwrap_or(damage)
 }
 
-fn others_have_quorum(raft: &Raft<Reply>) -> bool {
+fn others_have_quorum(raft: &RaftInternals<Reply>) -> bool {
     let (own, now) = (raft.status().member, Instant::now());
     let voters = raft.voters();
     let others = voters.iter().filter(|id| **id != own && raft.is_active_since(**id, now));

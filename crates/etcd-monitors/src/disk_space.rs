@@ -6,7 +6,7 @@ use std::time::Duration;
 use etcd_apply::Reply;
 use etcd_bootstrap::blocking;
 use etcd_logging::REMINDER_INTERVAL;
-use etcd_raft::{DiskSpace, Raft};
+use etcd_raft::{DiskSpace, RaftInternals};
 use etcd_storage::{Disk, Inodes, Storage};
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
@@ -24,7 +24,7 @@ const FASTEST_BYTES_PER_MILLISECOND: u64 = 1 << 20;
 
 /// Monitors the disks of some directories: that of the state, and that of the log. Runs until it is dropped.
 pub fn monitor(
-    raft: Raft<Reply>,
+    raft: RaftInternals<Reply>,
     storage: Storage,
     directories: Vec<PathBuf>,
 ) -> BoxFuture<'static, ()> {
@@ -59,7 +59,7 @@ pub fn monitor(
             else {
                 continue;
             };
-            storage.set_refuses_puts(current != DiskSpace::Enough);
+            storage.internals().set_refuses_puts(current != DiskSpace::Enough);
             if is_logged(space, current, logged_at.elapsed()) {
                 log(current, disk, path);
                 (space, logged_at) = (current, Instant::now());
@@ -95,17 +95,17 @@ struct Measurement {
 
 /// Adjusts the reserves, and measures the disks. Blocks.
 fn measure(storage: &Storage, directories: &[PathBuf]) -> Measurement {
-    storage.adjust_reserve();
+    storage.internals().adjust_reserve();
     let inodes: Vec<_> = directories.iter().map(|path| Inodes::measure_and_reserve(path)).collect();
-    let before = storage.borrowed_bytes();
+    let before = storage.internals().borrowed_bytes();
     let disks = directories.iter().zip(&inodes).map(|(path, inodes)| {
-        let disk = storage.disk(path).ok()?;
+        let disk = storage.internals().disk(path).ok()?;
         // Without new files, a disk is full whatever bytes it has.
         let usable = if *inodes == Inodes::Exhausted { disk.full_bytes() / 2 } else { disk.free };
         Some(Disk::new(disk.free.min(usable), disk.size))
     });
     let disks = disks.collect();
-    let borrowed = before.max(storage.borrowed_bytes());
+    let borrowed = before.max(storage.internals().borrowed_bytes());
     let fewest_inodes = inodes.into_iter().zip(directories.iter().cloned()).min();
     Measurement { disks, borrowed, fewest_inodes }
 }

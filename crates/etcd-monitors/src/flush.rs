@@ -17,12 +17,12 @@ pub async fn run(storage: Storage) {
     loop {
         sleep(pause).await;
         pause = INTERVAL;
-        if !storage.has_unflushed_changes() {
+        if !storage.internals().has_unflushed_changes() {
             continue;
         }
         let (storage, start) = (storage.clone(), Instant::now());
         // Without room the log keeps the changes. After any other error the next commit fails too.
-        let flush = move || storage.check_space_to_flush().map(|()| storage.flush());
+        let flush = move || storage.internals().check_space_to_flush().map(|()| storage.flush());
         if let Ok(Err(error)) = blocking(flush).await {
             tracing::error!(%error, "failed to flush the state");
         }

@@ -9,7 +9,7 @@ use etcd_apply::{PrefixQuota, PrefixQuotas, Reply, Views};
 use etcd_bootstrap::{Error, blocking};
 use etcd_budget::{Rate, RateLimits};
 use etcd_config::{Limits, LimitsFile};
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use tokio::time::{Instant, sleep};
 
 /// How often the file is read.
@@ -24,7 +24,7 @@ pub struct TenantLimits {
 
 /// What the limits are applied to.
 struct Target {
-    raft: Raft<Reply>,
+    raft: RaftInternals<Reply>,
     views: Views,
     request_timeout: Duration,
 }
@@ -43,7 +43,7 @@ impl TenantLimits {
     /// Puts the rates into force. The future follows the file until it is dropped.
     pub fn start(
         self,
-        raft: Raft<Reply>,
+        raft: RaftInternals<Reply>,
         views: Views,
         request_timeout: Duration,
     ) -> impl Future<Output = ()> {

@@ -58,7 +58,7 @@ pub async fn monitor(views: Views) {
         let sockets = cgroup.as_ref().and_then(|cgroup| cgroup.excess_socket_bytes(limit));
         let used = resident + sockets.unwrap_or(0);
         if used > limit / 4 * 3 {
-            views.storage.clear_cache();
+            views.storage.internals().clear_cache();
         }
         let counted = budget.total_used();
         budget.update(expected_bytes(&views).max(used.saturating_sub(counted)));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use etcd_apply::Reply;
 use etcd_logging::REMINDER_INTERVAL;
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
@@ -15,7 +15,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 const RECOVERY: Duration = Duration::from_secs(5);
 
 /// Runs until it is dropped.
-pub fn monitor(raft: Raft<Reply>) -> BoxFuture<'static, ()> {
+pub fn monitor(raft: RaftInternals<Reply>) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let mut logged_at: Option<Instant> = None;
         let (mut slow_at, mut longest) = (Instant::now(), Duration::ZERO);

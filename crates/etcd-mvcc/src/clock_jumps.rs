@@ -4,7 +4,7 @@ use etcd_proto::backuppb::Point;
 use etcd_storage::{Batch, Storage, Table};
 use prost::Message as _;
 
-/// The key in [`Table::Raft`]. Earlier releases ignore it.
+/// The key in [`Table::Raft`].
 const ROW: &[u8] = b"clockJumps";
 /// Older jumps are forgotten. Each upload of the backup repeats them all, in about 40 bytes each.
 const MAX_JUMPS: usize = 32;
@@ -99,7 +99,7 @@ impl ClockJumps {
         other.all.iter().for_each(|jump| self.add(*jump));
     }
 
-    /// Adds the jump that two consecutive states show, unless one is known there. Earlier releases record none.
+    /// Adds the jump that two consecutive states show, unless one is known there. Data before format 8 record none.
     pub fn infer(&mut self, before: Point, next: Point) {
         let between = position(before)..position(next);
         if let Some(jump) = ClockJump::inferred(before, next.time_micros)

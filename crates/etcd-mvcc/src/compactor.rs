@@ -122,7 +122,7 @@ impl Compactor {
         let Some(removed) = self.remove(job, epoch)? else { return Ok(()) };
         self.store.metrics.compactions.record_duration(started.elapsed());
         self.store.metrics.record_compaction();
-        let sizes = self.store.storage().database_sizes();
+        let sizes = self.store.storage().internals().database_sizes();
         tracing::info!(
             compact_revision = job.revision, took = ?started.elapsed(),
             number_of_keys_compacted = removed, current_db_size_bytes = sizes.total,
@@ -138,7 +138,7 @@ impl Compactor {
         // finished.
         let mut hasher = Hasher::for_compaction(&self.store, job.previous, job.revision);
         let end = Revision::first_of(job.revision + 1).put_key();
-        let summaries = self.store.current().1.summaries();
+        let summaries = self.store.current().1.internals().summaries();
         let batch_rows = self.options.batch_limit.saturating_mul(HASHED_BATCHES);
         let (mut rows, mut stopped) = (0_usize, None);
         for part in 0..summaries.parts() {
@@ -169,7 +169,8 @@ impl Compactor {
     /// Removes the records. Returns their number; `None` if the job must be abandoned.
     fn remove(&self, job: Job, epoch: u64) -> Result<Option<usize>, Error> {
         // A pinned handle cannot change the state that a snapshot installs meanwhile.
-        let pinned = self.store.unless_abandoned(epoch, || self.store.storage().pinned());
+        let pinned =
+            self.store.unless_abandoned(epoch, || self.store.storage().internals().pinned());
         let Some(storage) = pinned else { return Ok(None) };
         let (mut removed, mut dropped) = (0, Vec::new());
         let mut from = Some(Vec::new());
@@ -208,7 +209,7 @@ impl Compactor {
     fn reclaim(&self, epoch: u64) -> Result<Pause, Error> {
         loop {
             let (started, revision) = (Stopwatch::start(), self.store.visible());
-            let has_more = self.store.storage().reclaim()?;
+            let has_more = self.store.storage().internals().reclaim()?;
             let must_rest = has_more && self.store.visible() != revision;
             let rest = if must_rest { started.elapsed() } else { Duration::ZERO };
             let pause = self.store.schedule.pause(epoch, rest);

@@ -36,7 +36,7 @@ impl Mvcc {
         let store = Arc::clone(&self.store);
         let replacements = store.replacements();
         let (revision, storage) = store.current();
-        let summaries = storage.summaries();
+        let summaries = storage.internals().summaries();
         LiveChecksum { store, replacements, revision, summaries, next_part: 0, sum: 0 }
     }
 }

@@ -50,10 +50,12 @@ impl Loaded {
     pub(crate) fn read(storage: &Storage) -> Result<Loaded, Error> {
         let finished = compaction_revision(storage, FINISHED)?.unwrap_or(-1);
         let scheduled = compaction_revision(storage, SCHEDULED)?.unwrap_or(-1);
-        storage.set_summarizer(record::summarize);
+        storage.internals().set_summarizer(record::summarize);
         let (tree, last) = read_all(storage, RUN_BYTES)?;
         // With a garbled name in the index, the real key would have its previous value.
-        if let Some(row) = storage.lost_rows().iter().find(|row| !row.is_summary_verified) {
+        if let Some(row) =
+            storage.internals().lost_rows().iter().find(|row| !row.is_summary_verified)
+        {
             let unknown = || Error::damaged(&row.key, "the name of its key is lost");
             return Err(storage.damage().map_or_else(unknown, Error::from));
         }
@@ -67,16 +69,16 @@ impl Loaded {
 /// its first start need not read the values.
 ///
 /// # Errors
-/// Those of [`Storage::write_indexes`].
+/// Those of [`StorageInternals::write_indexes`].
 pub fn write_indexes(storage: &Storage) -> Result<(), etcd_storage::Error> {
-    storage.set_summarizer(record::summarize);
-    storage.write_indexes()
+    storage.internals().set_summarizer(record::summarize);
+    storage.internals().write_indexes()
 }
 
 /// Sorts all changes by key, and adds them to a tree: in revision order nearly every insert would be
 /// a cache miss. Also returns the last main revision.
 fn read_all(storage: &Storage, run_bytes: usize) -> Result<(TreeBuilder, i64), Error> {
-    let (summaries, next_part) = (storage.summaries(), AtomicUsize::new(0));
+    let (summaries, next_part) = (storage.internals().summaries(), AtomicUsize::new(0));
     let read = || {
         // An error stops the other threads too.
         read_parts(&summaries, &next_part, run_bytes)

@@ -81,7 +81,7 @@ impl Store {
     /// replaces it in storage.
     pub(crate) fn pin_storage(&self) {
         let _step = self.compaction_step.lock();
-        let pinned = self.storage().pinned();
+        let pinned = self.storage().internals().pinned();
         // Waits for readers that are freezing or pinning the unpinned storage.
         let _index = self.index.write();
         self.storage.store(Arc::new(pinned));
@@ -126,7 +126,7 @@ impl Store {
     pub(crate) fn current(&self) -> (i64, Storage) {
         // The two are replaced only under the write lock.
         let _index = self.index.read();
-        (self.visible(), self.storage().pinned())
+        (self.visible(), self.storage().internals().pinned())
     }
 
     /// Freezes the stored rows. They include every record that a cursor finds later, because a
@@ -134,7 +134,7 @@ impl Store {
     pub(crate) fn freeze(&self) -> FrozenRevisions {
         // Without the lock, a snapshot could be installed in between, while the index is still the old one.
         let _index = self.index.read();
-        self.storage().freeze_revisions()
+        self.storage().internals().freeze_revisions()
     }
 
     /// Caches the hash that the compaction of `epoch` has computed, unless the compaction must be

@@ -33,7 +33,7 @@ impl StateMachine for Store {
         &self.0
     }
 
-    fn apply(&mut self, entries: &[Entry], applied: &Applied) -> Result<Vec<()>> {
+    fn apply(&mut self, entries: &[Entry], _: &Applied) -> Result<Vec<()>> {
         let mut batch = Batch::new();
         let mut replies = Vec::new();
         for proposal in entries.iter().flat_map(Entry::proposals) {
@@ -42,7 +42,6 @@ impl StateMachine for Store {
             batch.put(KEYS, parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
             replies.push(());
         }
-        applied.save(&mut batch);
         self.0.commit(batch)?;
         Ok(replies)
     }

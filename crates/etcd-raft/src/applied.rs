@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use bytes::Bytes;
 use etcd_membership::MemberId;
 use etcd_proto::raftpb::MembershipRecord;
-use etcd_storage::{Batch, Storage, Table, View};
+use etcd_storage::{Batch, Storage, StorageInternals, Table, View};
 use prost::Message as _;
 
 use crate::{Entry, Error, Membership, Payload, Position};
@@ -29,26 +28,7 @@ pub struct Applied {
     pub(crate) previous: Position,
     /// The members that have left the membership. Empty if the state machine tracks the members itself.
     pub(crate) removed: BTreeSet<MemberId>,
-    unsaved: Unsaved,
 }
-
-/// Whether the record has advanced since it was saved. That is no part of its value.
-#[derive(Debug, Default)]
-struct Unsaved(AtomicBool);
-
-impl Clone for Unsaved {
-    fn clone(&self) -> Unsaved {
-        Unsaved(self.0.load(Relaxed).into())
-    }
-}
-
-impl PartialEq for Unsaved {
-    fn eq(&self, _: &Unsaved) -> bool {
-        true
-    }
-}
-
-impl Eq for Unsaved {}
 
 impl Applied {
     /// Adds the record to the batch with the changes of the entries up to it.
@@ -62,17 +42,6 @@ impl Applied {
                 batch.put(Table::Raft, REMOVED, &ids);
             }
         }
-        self.unsaved.0.store(false, Relaxed);
-    }
-
-    /// Whether `storage` has this position. It is read only if this record was not saved, since a clone may have been.
-    pub(crate) fn is_saved_in(&self, storage: &Storage) -> Result<bool, Error> {
-        if self.unsaved.0.load(Relaxed) {
-            let stored = storage.get(Table::Raft, POSITION)?;
-            let position = stored.and_then(|bytes| Position::from_bytes(&bytes));
-            self.unsaved.0.store(position != Some(self.position), Relaxed);
-        }
-        Ok(!self.unsaved.0.load(Relaxed))
     }
 
     /// Notes the members that the next batch removes. Must be called before [`Applied::advance`].
@@ -89,9 +58,7 @@ impl Applied {
 
     /// Advances the record to the end of the next batch.
     pub(crate) fn advance(&mut self, entries: &[Entry]) {
-        if !std::mem::replace(self.unsaved.0.get_mut(), true) {
-            self.previous = self.position;
-        }
+        self.previous = self.position;
         for entry in entries {
             self.position = entry.position;
             if let Payload::Membership(membership) = &entry.payload {
@@ -114,7 +81,7 @@ impl Applied {
     pub(crate) fn load_checkpoint(directory: &Path) -> Result<Applied, Error> {
         Applied::read(|key| match key {
             REMOVED => Ok(None),
-            _ => Storage::read_checkpoint(directory, Table::Raft, key),
+            _ => StorageInternals::read_checkpoint(directory, Table::Raft, key),
         })
     }
 
@@ -128,8 +95,7 @@ impl Applied {
         let ids = row(REMOVED)?.unwrap_or_default();
         let ids = ids.as_chunks().0.iter().map(|id| MemberId(u64::from_be_bytes(*id)));
         let removed = ids.collect();
-        let unsaved = Unsaved::default();
-        Ok(Applied { position, membership, previous: position, removed, unsaved })
+        Ok(Applied { position, membership, previous: position, removed })
     }
 }
 

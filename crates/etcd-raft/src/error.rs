@@ -20,7 +20,7 @@ pub enum ProposeError {
     /// No leader accepted it before the deadline: it has no effect.
     #[error("no leader accepted the proposal in time")]
     NotAccepted,
-    /// The leader lacks disk space (see [`Raft::lacks_disk_space`](crate::Raft::lacks_disk_space)), or too many
+    /// The leader lacks disk space (see [`RaftInternals::lacks_disk_space`](crate::RaftInternals::lacks_disk_space)), or too many
     /// proposals wait for a leader: it has no effect.
     #[error("the leader is not accepting proposals")]
     Dropped,

@@ -3,6 +3,7 @@
 pub(crate) mod incarnations;
 pub(crate) mod handshake;
 pub(crate) mod comparisons;
+mod founding;
 mod tracking;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -109,6 +110,8 @@ struct State {
     contacts: Addresses,
     /// The members whose latest stream had no handshake that this release accepts.
     too_old: BTreeSet<u64>,
+    /// The members whose handshake was accepted; `None` unless this one [waits for all founders](founding).
+    answered: Option<BTreeSet<u64>>,
     /// The members of the log whose latest handshake shows another history, each with the time of that handshake.
     other_histories: BTreeMap<u64, Instant>,
 }
@@ -355,6 +358,7 @@ impl Gate {
         if !self.status().may_follow() {
             self.add_contacts([(id.0, urls)]);
         }
+        self.record_answer(id);
         Ok(remote)
     }
 

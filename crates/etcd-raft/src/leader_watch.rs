@@ -137,7 +137,8 @@ impl LeaderWatch {
             view.committed = Position::of(metrics.local_committed).index;
         });
         View {
-            may_campaign: gate.status().may_campaign(),
+            may_campaign: gate.status().may_campaign()
+                && !gate.awaits_founders(view.voters.iter().copied()),
             is_joining: gate.status() == MemberStatus::Joining,
             is_behind: gate.is_behind(),
             awaits_vote: peers.awaits_vote(),

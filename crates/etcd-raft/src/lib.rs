@@ -1,14 +1,14 @@
 //! Replicates a state machine: one log in one order on every member. Wraps openraft.
 //!
-//! - [`Raft`] is a member's handle. It proposes commands, gets read indexes, changes the members, and transfers
-//!   leadership.
-//! - [`StateMachine`] is the replicated state. It applies each [`Entry`], and saves [`Applied`] with its changes.
-//!   With a [`RunningChecksum`], a member whose state differs from the others finds that out.
-//! - [`Options`] has the member, its cluster, and the way to connect to other members.
+//! A program needs three types, and the README below has a whole one:
 //!
-//! For data of a member that does not run: [`force_new_cluster`] removes all other members, [`LogImport`] fills a new
-//! log with the entries of another server, and [`replay`] applies the rest of a log to a copy of the state.
-//! [`mark_joining`], [`mark_rejoining`] and [`mark_restored`] prepare the log of a new, an emptied and a restored member.
+//! - [`StateMachine`] is the replicated state. It applies each [`Entry`]. Only three of its methods have no default.
+//! - [`Options`] has the member, its cluster and its log.
+//! - [`Raft`] is a member's handle. It proposes commands, gets read indexes, changes the members, and transfers
+//!   leadership. [`Raft::status`] has its view of the cluster.
+//!
+//! With a [`RunningChecksum`], a member whose state differs from the others finds that out. [`force_new_cluster`] makes
+//! a stopped member the only one, and [`mark_rejoining`] prepares the log of one that has lost its data.
 //!
 //! Never in this crate: the meaning of a command. Never in its interface: openraft's types.
 //!
@@ -54,27 +54,31 @@ pub use disk_space::DiskSpace;
 pub use entry::{Entry, Payload, Proposal};
 pub use error::{ChangeError, Error, ProposeError, ReadError, TransferError};
 pub use gate::comparisons::Agreement;
-pub use leader_clock::{LeaderClock, Stamp};
-pub use log::force_new_cluster::{
-    force_new_cluster, force_new_cluster_at, purge_applied, was_in_each_quorum,
-};
-pub use log::hard_state::HardState;
+pub use log::force_new_cluster::force_new_cluster;
 pub use log::identity::Identity;
-pub use log::import::LogImport;
-pub use log::stats::LogStats;
-pub use log::status_record::{
-    history_id, is_recovering, mark_imported, mark_joining, mark_rejoining, mark_restored,
-};
+pub use log::status_record::mark_rejoining;
 pub use membership::{Membership, RaftMember};
 pub use metrics::{Metrics, PeerMetrics, Transfers};
-pub use peer_stream::message_stream::{ConnectFramed, calling_member};
 pub use peer_stream::route::Connect;
 pub use position::Position;
-pub use raft::{Options, Progress, Raft, check_state};
-pub use recovery::history::first_term;
+pub use raft::{Founding, Options, Raft};
 pub use state_machine::checksum::RunningChecksum;
 pub use state_machine::hooks::{Hooks, OnApplied};
-pub use state_machine::replay::{read_entries, replay, replay_committed};
 pub use state_machine::{StateHasher, StateMachine, StateMachineError};
 pub use status::Status;
-pub use tasks::BlockingExecutor;
+
+// What only etcd's server and its tools need. It can change in any release.
+#[doc(hidden)]
+pub use {
+    leader_clock::{LeaderClock, Stamp},
+    log::force_new_cluster::{force_new_cluster_at, purge_applied, was_in_each_quorum},
+    log::hard_state::HardState,
+    log::import::LogImport,
+    log::stats::LogStats,
+    log::status_record::{history_id, is_recovering, mark_imported, mark_joining, mark_restored},
+    peer_stream::message_stream::{ConnectFramed, calling_member},
+    raft::{Progress, RaftInternals, check_state},
+    recovery::history::first_term,
+    state_machine::replay::{read_entries, replay, replay_committed},
+    tasks::BlockingExecutor,
+};

@@ -16,7 +16,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_membership::MemberId;
 use etcd_proto::raftpb::{Proposal, ProposalBatch};
 use futures_util::future::OptionFuture;
 use futures_util::stream::FuturesUnordered;

@@ -12,6 +12,7 @@ mod state_proposals;
 mod comparing;
 
 use std::marker::PhantomData;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,16 +46,15 @@ use crate::read_index::leader_confirmation::confirm_leader;
 use crate::retention::purge_log;
 use crate::state_machine::adapter::{MachineRunner, OpenRaft, PublishedState, StateMachineAdapter};
 use crate::state_machine::erased::{AnyMachine, MachineFunctions, erase};
-use crate::state_machine::unsaved_position::SaveCheck;
 use crate::state_machine::waiters::Waiters;
 use crate::tasks::{BlockingExecutor, Failure, Tasks, Thread};
 use crate::{
-    DiskSpace, Error, Hooks, LogStats, Metrics, Position, ProposeError, ReadError, RunningChecksum,
+    DiskSpace, Error, LogStats, Metrics, Position, ProposeError, ReadError, RunningChecksum,
     StateMachine, Status,
 };
 
 pub use members::Progress;
-pub use options::Options;
+pub use options::{Founding, Options};
 pub use starting::check_state;
 use starting::{
     StartedTasks, config, first_proposal_id, load_applied, open_log, peer_service, prepare_log,
@@ -70,6 +70,24 @@ pub struct Raft<R> {
 impl<R> Clone for Raft<R> {
     fn clone(&self) -> Raft<R> {
         Raft { shared: self.shared.clone(), reply: PhantomData }
+    }
+}
+
+/// A [`Raft`] with the methods that only etcd's server needs. They can change in any release.
+#[doc(hidden)]
+pub struct RaftInternals<R>(Raft<R>);
+
+impl<R> Clone for RaftInternals<R> {
+    fn clone(&self) -> RaftInternals<R> {
+        RaftInternals(self.0.clone())
+    }
+}
+
+impl<R> Deref for RaftInternals<R> {
+    type Target = Raft<R>;
+
+    fn deref(&self) -> &Raft<R> {
+        &self.0
     }
 }
 
@@ -113,7 +131,6 @@ impl Inner {
         (machine, functions): (AnyMachine, MachineFunctions),
         framed: Option<ConnectFramed>,
         executor: Option<BlockingExecutor>,
-        hooks: Hooks,
     ) -> BoxFuture<'static, Result<Arc<Inner>, Error>> {
         Box::pin(async move {
             let (tasks, thread) = runtime(executor)?;
@@ -131,6 +148,9 @@ impl Inner {
             if !machine.tracks_members() {
                 gate.keep_participants();
             }
+            if options.founding == Founding::AllFounders {
+                gate.wait_for_all_founders();
+            }
             let (own, connector) = (
                 (options.cluster, options.member, gate),
                 Connector { grpc: options.connect, framed },
@@ -144,12 +164,11 @@ impl Inner {
             let runner = MachineRunner {
                 machine,
                 applied,
-                save_check: SaveCheck::default(),
                 waiters: waiters.clone(),
                 published,
                 first_error: first_error.clone(),
                 metrics: metrics.clone(),
-                on_applied: hooks.on_applied,
+                on_applied: options.hooks.on_applied,
                 guard: tasks.guard(),
             };
             let machine = StateMachineAdapter::new(runner, log.clone(), tasks.clone());
@@ -227,50 +246,12 @@ impl<R: Send + 'static> Raft<R> {
     /// # Errors
     /// The log or the state is damaged, they do not fit each other, or the log has the [`Identity`](crate::Identity) of
     /// another member or cluster. Neither is changed then. A log without an identity gets that of `options`.
-    pub async fn start<M: StateMachine<Reply = R>>(
-        options: Options,
-        machine: M,
-    ) -> Result<Raft<R>, Error> {
-        Raft::start_with(options, machine, None, None, Hooks::default()).await
-    }
-
-    /// As [`Raft::start`], but sends messages in the framed protocol where it can, which tolerates slower links.
-    ///
-    /// # Errors
-    /// As [`Raft::start`].
     pub async fn start_with_dialer<M: StateMachine<Reply = R>>(
         options: Options,
         machine: M,
         dialer: Dialer,
     ) -> Result<Raft<R>, Error> {
-        Raft::start_with_hooks(options, machine, dialer, Hooks::default()).await
-    }
-
-    /// As [`Raft::start_with_dialer`], with a clock and an observer.
-    ///
-    /// # Errors
-    /// As [`Raft::start`].
-    pub async fn start_with_hooks<M: StateMachine<Reply = R>>(
-        options: Options,
-        machine: M,
-        dialer: Dialer,
-        hooks: Hooks,
-    ) -> Result<Raft<R>, Error> {
-        Raft::start_with(options, machine, Some(connect_framed(dialer)), None, hooks).await
-    }
-
-    /// As [`Raft::start`] for a deterministic simulation. The member starts no thread: its tasks run on the current
-    /// runtime, and its blocking work on `executor`. Without `framed` it uses only gRPC.
-    ///
-    /// # Errors
-    /// As [`Raft::start`].
-    pub async fn start_simulated<M: StateMachine<Reply = R>>(
-        options: Options,
-        machine: M,
-        framed: Option<ConnectFramed>,
-        executor: BlockingExecutor,
-    ) -> Result<Raft<R>, Error> {
-        Raft::start_with(options, machine, framed, Some(executor), Hooks::default()).await
+        Raft::start_with(options, machine, Some(connect_framed(dialer)), None).await
     }
 
     async fn start_with<M: StateMachine<Reply = R>>(
@@ -278,12 +259,17 @@ impl<R: Send + 'static> Raft<R> {
         machine: M,
         framed: Option<ConnectFramed>,
         executor: Option<BlockingExecutor>,
-        hooks: Hooks,
     ) -> Result<Raft<R>, Error> {
         let (machine, mut functions) = erase(machine);
-        functions.now_micros = hooks.clock.unwrap_or(functions.now_micros);
-        let shared = Inner::start(options, (machine, functions), framed, executor, hooks).await?;
+        functions.now_micros = options.hooks.clock.unwrap_or(functions.now_micros);
+        let shared = Inner::start(options, (machine, functions), framed, executor).await?;
         Ok(Raft { shared, reply: PhantomData })
+    }
+
+    /// The handle with the methods that only etcd's server needs.
+    #[doc(hidden)]
+    pub fn internals(&self) -> RaftInternals<R> {
+        RaftInternals(self.clone())
     }
 
     /// Proposes a command, and waits until this member has applied it.
@@ -295,14 +281,10 @@ impl<R: Send + 'static> Raft<R> {
         command: Bytes,
         deadline: Instant,
     ) -> impl Future<Output = Result<R, ProposeError>> + Send {
-        self.propose_with_id(command, deadline, |_| ())
+        self.submit(command, deadline, |_| ())
     }
 
-    /// As [`Raft::propose`]. Passes the command's [`crate::Proposal::id`] to `on_id` before it is proposed.
-    ///
-    /// # Errors
-    /// As [`Raft::propose`].
-    pub async fn propose_with_id(
+    async fn submit(
         &self,
         command: Bytes,
         deadline: Instant,
@@ -341,6 +323,108 @@ impl<R: Send + 'static> Raft<R> {
         &self.shared.metrics
     }
 
+    /// This member's view of the consensus.
+    pub fn status(&self) -> Status {
+        let applied = *self.shared.applied.borrow();
+        let member = self.shared.member;
+        let (term, leader) = self.shared.leader.term_and_leader();
+        self.shared.leader.metrics.with(|metrics| {
+            let node = metrics.membership_config.get_node(&member.0);
+            Status {
+                member,
+                leader: leader.map(MemberId),
+                term,
+                committed: Position::of(metrics.local_committed).index.max(applied.index),
+                applied,
+                is_learner: node.is_some_and(|node| node.is_learner),
+            }
+        })
+    }
+
+    /// Waits until this member has applied the entry at `index`.
+    ///
+    /// # Errors
+    /// `TimedOut`, `Stopped`.
+    pub async fn applied(&self, index: u64, deadline: Instant) -> Result<(), ReadError> {
+        let mut applied = self.shared.applied.clone();
+        tokio::select! {
+            reached = applied.wait_for(|applied| applied.index >= index) => {
+                reached.map(drop).map_err(|_| ReadError::Stopped)
+            }
+            () = tokio::time::sleep_until(deadline) => Err(ReadError::TimedOut),
+            () = self.shared.tasks.stopping() => Err(ReadError::Stopped),
+        }
+    }
+
+    /// Completes when there has been no leader for long: at three samples in a row, one in each election timeout, as
+    /// etcd checks it for streams that require a leader. Never completes once the member stops.
+    pub fn leader_lost(&self) -> impl Future<Output = ()> + Send + use<R> {
+        self.shared.leader.lost()
+    }
+
+    /// Sets the free space of this member's disks. At the start it is `Enough`.
+    pub fn set_disk_space(&self, space: DiskSpace) {
+        self.shared.peers.disk_spaces().set_own(space);
+    }
+
+    /// Stops the consensus. Pending calls fail with `Stopped`.
+    pub async fn shutdown(&self) {
+        self.shared.tasks.stop();
+        self.shared.waiters.clear();
+        self.shared.stop_openraft().await;
+        self.shared.tasks.stopped().await;
+        // Callers may have been added since the first `clear`.
+        self.shared.waiters.clear();
+    }
+
+    /// Completes with the error when the consensus has failed. The process must end then. After
+    /// [`Error::Damaged`] the member must not vote again before it has rejoined: see [`crate::mark_rejoining`].
+    pub async fn failed(&self) -> Error {
+        let shared = &self.shared;
+        // The error is in the full metrics, but those change with every entry. So wait for the end
+        // of the server metrics, which rarely change.
+        let mut servers = shared.leader.servers.clone();
+        tokio::select! {
+            () = servers.ended() => {}
+            failure = shared.tasks.failed() => return match failure {
+                Failure::Panic(reason) => Error::Stopped(reason),
+                Failure::Damage(reason) => Error::Damaged(reason),
+            },
+        }
+        let failed = shared.leader.metrics.with(|metrics| metrics.running_state.clone().err());
+        let reason = failed.map_or_else(|| "its task ended".to_owned(), |f| f.to_string());
+        Error::Stopped(shared.first_error.text().unwrap_or(reason))
+    }
+}
+
+impl<R: Send + 'static> RaftInternals<R> {
+    /// As [`Raft::start_with_dialer`] for a deterministic simulation. The member starts no thread: its tasks run on the
+    /// current runtime, and its blocking work on `executor`. Without `framed` it uses only gRPC.
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn start_simulated<M: StateMachine<Reply = R>>(
+        options: Options,
+        machine: M,
+        framed: Option<ConnectFramed>,
+        executor: BlockingExecutor,
+    ) -> Result<RaftInternals<R>, Error> {
+        Raft::start_with(options, machine, framed, Some(executor)).await.map(RaftInternals)
+    }
+
+    /// As [`Raft::propose`]. Passes the command's [`crate::Proposal::id`] to `on_id` before it is proposed.
+    ///
+    /// # Errors
+    /// As [`Raft::propose`].
+    pub fn propose_with_id(
+        &self,
+        command: Bytes,
+        deadline: Instant,
+        on_id: impl FnOnce(u64),
+    ) -> impl Future<Output = Result<R, ProposeError>> {
+        self.submit(command, deadline, on_id)
+    }
+
     /// Statistics of this member's log. `None` when the member has stopped.
     pub fn log_stats(&self) -> Option<LogStats> {
         self.shared.log.stats()
@@ -356,7 +440,7 @@ impl<R: Send + 'static> Raft<R> {
         self.shared.leader.changes()
     }
 
-    /// Completes when [`Raft::leader_changes`] exceeds `changes`. Never completes once the member stops.
+    /// Completes when [`RaftInternals::leader_changes`] exceeds `changes`. Never completes once the member stops.
     pub async fn leader_changed_since(&self, changes: u64) {
         if self.shared.leader.clone().changed_since(changes).await.is_err() {
             std::future::pending().await
@@ -376,30 +460,12 @@ impl<R: Send + 'static> Raft<R> {
         (len(&self.shared.channels.submissions), len(&self.shared.channels.reads))
     }
 
-    /// This member's view of the consensus.
-    pub fn status(&self) -> Status {
-        let applied = *self.shared.applied.borrow();
-        let member = self.shared.member;
-        let (term, leader) = self.shared.leader.term_and_leader();
-        self.shared.leader.metrics.with(|metrics| {
-            let node = metrics.membership_config.get_node(&member.0);
-            Status {
-                member,
-                leader: leader.map(MemberId),
-                term,
-                committed: Position::of(metrics.local_committed).index.max(applied.index),
-                applied,
-                is_learner: node.is_some_and(|node| node.is_learner),
-            }
-        })
-    }
-
     /// The leader, if this member heard it, or was itself confirmed by a quorum, within two election timeouts.
     pub fn leader(&self) -> Option<MemberId> {
         self.shared.leader.id().map(MemberId)
     }
 
-    /// As [`Raft::leader`], but waits for the result of an election. `None` once this member has had no contact with a
+    /// As [`RaftInternals::leader`], but waits for the result of an election. `None` once this member has had no contact with a
     /// leader, or as the leader with a quorum, for two election timeouts.
     pub async fn leader_after_election(&self) -> Option<MemberId> {
         self.shared.leader.after_election().await.map(MemberId)
@@ -456,69 +522,14 @@ impl<R: Send + 'static> Raft<R> {
         self.applied(self.shared.leader.metrics.with(committed), deadline).await
     }
 
-    /// Waits until this member has applied the entry at `index`.
-    ///
-    /// # Errors
-    /// `TimedOut`, `Stopped`.
-    pub async fn applied(&self, index: u64, deadline: Instant) -> Result<(), ReadError> {
-        let mut applied = self.shared.applied.clone();
-        tokio::select! {
-            reached = applied.wait_for(|applied| applied.index >= index) => {
-                reached.map(drop).map_err(|_| ReadError::Stopped)
-            }
-            () = tokio::time::sleep_until(deadline) => Err(ReadError::TimedOut),
-            () = self.shared.tasks.stopping() => Err(ReadError::Stopped),
-        }
-    }
-
     /// Waits until all proposals on this member have a reply.
     pub async fn settled(&self) {
         self.shared.waiters.wait_until_empty().await;
     }
 
-    /// Completes when there has been no leader for long: at three samples in a row, one in each election timeout, as
-    /// etcd checks it for streams that require a leader. Never completes once the member stops.
-    pub fn leader_lost(&self) -> impl Future<Output = ()> + Send + use<R> {
-        self.shared.leader.lost()
-    }
-
-    /// Sets the free space of this member's disks. At the start it is `Enough`.
-    pub fn set_disk_space(&self, space: DiskSpace) {
-        self.shared.peers.disk_spaces().set_own(space);
-    }
-
     /// Whether the leader has recently dropped commands of this member for lack of disk space.
     pub fn lacks_disk_space(&self) -> bool {
         self.shared.peers.disk_spaces().has_recent_refusal()
-    }
-
-    /// Stops the consensus. Pending calls fail with `Stopped`.
-    pub async fn shutdown(&self) {
-        self.shared.tasks.stop();
-        self.shared.waiters.clear();
-        self.shared.stop_openraft().await;
-        self.shared.tasks.stopped().await;
-        // Callers may have been added since the first `clear`.
-        self.shared.waiters.clear();
-    }
-
-    /// Completes with the error when the consensus has failed. The process must end then. After
-    /// [`Error::Damaged`] the member must not vote again before it has rejoined: see [`crate::mark_rejoining`].
-    pub async fn failed(&self) -> Error {
-        let shared = &self.shared;
-        // The error is in the full metrics, but those change with every entry. So wait for the end
-        // of the server metrics, which rarely change.
-        let mut servers = shared.leader.servers.clone();
-        tokio::select! {
-            () = servers.ended() => {}
-            failure = shared.tasks.failed() => return match failure {
-                Failure::Panic(reason) => Error::Stopped(reason),
-                Failure::Damage(reason) => Error::Damaged(reason),
-            },
-        }
-        let failed = shared.leader.metrics.with(|metrics| metrics.running_state.clone().err());
-        let reason = failed.map_or_else(|| "its task ended".to_owned(), |f| f.to_string());
-        Error::Stopped(shared.first_error.text().unwrap_or(reason))
     }
 }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use etcd_storage::Storage;
+use etcd_storage::{Storage, StorageInternals};
 use tonic::{Code, Status};
 
 use crate::Applied;
@@ -85,7 +85,7 @@ pub(crate) async fn verify(
 ) -> Result<(Applied, SnapshotFiles), Status> {
     let checked = tasks.run_blocking(move || {
         // Damage on the sender's disk must be found before this replaces the member's own state.
-        Storage::verify_checkpoint(&scratch.0).map_err(crate::Error::from)?;
+        StorageInternals::verify_checkpoint(&scratch.0).map_err(crate::Error::from)?;
         Ok::<_, crate::Error>((Applied::load_checkpoint(&scratch.0)?, scratch))
     });
     let (applied, scratch) = checked.await?.map_err(|error| {

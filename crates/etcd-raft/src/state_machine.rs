@@ -6,13 +6,12 @@ pub(crate) mod erased;
 pub(crate) mod state_hash;
 pub(crate) mod pending_reads;
 pub(crate) mod waiters;
-pub(crate) mod unsaved_position;
 pub(crate) mod adapter;
 pub(crate) mod replay;
 
 use etcd_budget::Budget;
 use etcd_membership::Members;
-use etcd_storage::Storage;
+use etcd_storage::{Batch, Storage};
 
 use self::checksum::RunningChecksum;
 use crate::{Applied, Entry};
@@ -32,9 +31,9 @@ pub trait StateMachine: Send + Sync + 'static {
     /// The storage of the state. Raft flushes, copies and replaces the state through it.
     fn storage(&self) -> &Storage;
 
-    /// Applies committed entries in order. Must commit exactly one batch to [`storage`], with all their changes and
-    /// [`Applied::save`], and return one reply for each [`Proposal`], in order. If it commits changes without that
-    /// call, an error is logged, and [`Raft::start`](crate::Raft::start) refuses the flushed state.
+    /// Applies committed entries in order, and returns one reply for each [`Proposal`], in order. Must commit all their
+    /// changes to [`storage`] in one batch. The storage adds the applied position to that batch if this thread commits
+    /// it. Another thread must call [`Applied::save`] itself.
     ///
     /// [`storage`]: StateMachine::storage
     /// [`Proposal`]: crate::Proposal
@@ -127,4 +126,19 @@ pub trait StateMachine: Send + Sync + 'static {
 
     /// Called when the storage has the state of a snapshot. Must replace everything that was loaded from the old one.
     fn reload(&mut self) -> Result<(), StateMachineError>;
+}
+
+/// Applies entries, and has `applied` committed together with their changes.
+pub(crate) fn apply_and_save<M: StateMachine + ?Sized>(
+    machine: &mut M,
+    entries: &[Entry],
+    times_micros: &[i64],
+    applied: &Applied,
+) -> Result<Vec<M::Reply>, StateMachineError> {
+    let mut position = Batch::new();
+    applied.save(&mut position);
+    let storage = machine.storage().clone();
+    storage
+        .internals()
+        .commit_with(position, || machine.apply_timed(entries, times_micros, applied))
 }

@@ -7,7 +7,7 @@ use etcd_apply::Reply;
 use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::InternalRaftRequest;
 use etcd_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use prost::Message as _;
 use tokio::time::Instant;
 
@@ -19,7 +19,7 @@ const MAX_TIMEOUTS: u32 = 4;
 
 /// Proposes the name and client URLs of a member until they are applied.
 pub(crate) async fn attributes(
-    raft: &Raft<Reply>,
+    raft: &RaftInternals<Reply>,
     member: MemberId,
     name: String,
     client_urls: Vec<String>,
@@ -54,7 +54,7 @@ pub(crate) async fn attributes(
 
 /// Waits until a member that was added to a running cluster is a voter. Operators may stop another
 /// member as soon as this one serves.
-pub(crate) async fn wait_until_voter(raft: &Raft<Reply>) {
+pub(crate) async fn wait_until_voter(raft: &RaftInternals<Reply>) {
     if raft.awaits_vote() {
         tracing::info!("waiting to become a voter, which happens once this member has caught up");
         raft.vote_given().await;

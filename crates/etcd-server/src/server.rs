@@ -17,7 +17,7 @@ use etcd_config::ServerConfig;
 use etcd_gateway::AppState;
 use etcd_migration::DataPaths;
 use etcd_monitors::compactor_thread::CompactorThread;
-use etcd_raft::{Identity, Raft};
+use etcd_raft::{Identity, RaftInternals};
 use etcd_spans::Spans;
 use etcd_transport::Dialer;
 
@@ -37,7 +37,7 @@ pub struct Server {
     identity: Identity,
     paths: DataPaths,
     founders: Arc<Founders>,
-    raft: Raft<Reply>,
+    raft: RaftInternals<Reply>,
     views: Views,
     /// Connects to the other members.
     dialer: Dialer,

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use etcd_api::{
     ApiOptions, Authentication, Defragmenting, Detail, Feature, LeaseOptions, Leases, Limits,
@@ -14,7 +14,7 @@ use etcd_config::{
     Address, AutoCompaction, Clustering, LogLevel, Logging, Member, Monitoring, ServerConfig, Url,
 };
 use etcd_gateway::Profiling;
-use etcd_raft::{Connect, Identity, Membership, Options};
+use etcd_raft::{Connect, Founding, Identity, Membership, Options};
 use etcd_transport::{ClientTls, DialOptions, Dialer, ListenOptions, Proxies, ServerTls};
 
 use crate::{Error, authentication};
@@ -80,20 +80,19 @@ pub(crate) fn raft_options(
     dialer: &Dialer,
 ) -> Options {
     let ServerConfig { member, clustering, tuning, .. } = config;
-    Options {
-        member: identity.member,
-        cluster: identity.cluster,
-        version: ETCD_VERSION,
-        bootstrap: initial_members,
-        log,
-        connect: connect(dialer.clone()),
-        heartbeat_interval: member.heartbeat_interval,
-        election_timeout: member.election_timeout,
-        snapshot_entries: member.snapshot_count,
-        catch_up_entries: tuning.snapshot_catchup_entries,
-        pre_vote: clustering.pre_vote,
-        max_learners: tuning.max_learners,
-    }
+    let mut options = Options::new(identity.member, identity.cluster, log, dialer);
+    options.version = ETCD_VERSION;
+    options.bootstrap = initial_members;
+    // Launchers start a majority first, and wait until it serves.
+    options.founding = Founding::Majority;
+    options.heartbeat_interval = member.heartbeat_interval;
+    options.election_timeout = member.election_timeout;
+    options.snapshot_entries = member.snapshot_count;
+    options.catch_up_entries = tuning.snapshot_catchup_entries;
+    options.pre_vote = clustering.pre_vote;
+    options.max_learners = tuning.max_learners;
+    options.hooks.clock = Some(|| UNIX_EPOCH.elapsed().map_or(0, |it| it.as_micros() as i64));
+    options
 }
 
 /// Gives the state the settings that may differ between members, before the first command is applied.

@@ -128,7 +128,7 @@ impl Batch {
         }
     }
 
-    /// Leaves the space of the deleted rows to [`Storage::reclaim`](crate::Storage::reclaim), so that
+    /// Leaves the space of the deleted rows to [`StorageInternals::reclaim`](crate::StorageInternals::reclaim), so that
     /// a series of deletions rewrites each file only once.
     pub fn defer_reclaim(&mut self) {
         self.defers_reclaim = true;
@@ -160,6 +160,17 @@ impl Batch {
             Change::Delete(row) => Some((TableId::of_row(row), &row[1..], None)),
             Change::DeleteRange(..) => None,
         })
+    }
+
+    /// Adds the puts of `other` whose keys this batch does not put. Leaves out [`Table::Key`](crate::Table::Key).
+    pub(crate) fn add_missing_puts(&mut self, other: &Batch) {
+        for change in &other.other_changes {
+            let Change::Put(row, value) = change else { continue };
+            let is_same = |own: &Change| matches!(own, Change::Put(own, _) if own == row);
+            if !self.other_changes.iter().rev().any(is_same) {
+                self.put(TableId::of_row(row), &row[1..], value);
+            }
+        }
     }
 
     /// Whether the batch changes nothing.

@@ -75,7 +75,7 @@ pub(crate) struct Generation {
     unflushed_appended_bytes: AtomicU64,
     /// An upper bound on the disk space that the running rewrite takes.
     pub(crate) rewriting_bytes: AtomicU64,
-    /// See [`Storage::set_refuses_puts`](crate::Storage::set_refuses_puts).
+    /// See [`StorageInternals::set_refuses_puts`](crate::StorageInternals::set_refuses_puts).
     pub(crate) refuses_puts: AtomicBool,
     /// The most bytes that were in use since the last full compaction.
     peak_bytes: AtomicU64,
@@ -320,7 +320,7 @@ impl Generation {
         self.flush_locked(&mut self.flushing.lock(), ActiveFile::KeepOpen).map(drop)
     }
 
-    /// See [`Storage::flush_before_stop`](crate::Storage::flush_before_stop).
+    /// See [`StorageInternals::flush_before_stop`](crate::StorageInternals::flush_before_stop).
     pub(crate) fn flush_before_stop(&self) -> Result<(), Error> {
         let mut flushing = self.flushing.lock();
         self.flush_locked(&mut flushing, ActiveFile::KeepOpen)?;
@@ -352,7 +352,7 @@ impl Generation {
         free_space::check(&self.path, needed, Reserve::None)
     }
 
-    /// See [`Storage::check_space_to_flush`](crate::Storage::check_space_to_flush).
+    /// See [`StorageInternals::check_space_to_flush`](crate::StorageInternals::check_space_to_flush).
     pub(crate) fn check_space_to_flush(&self) -> Result<(), Error> {
         free_space::check(&self.path, self.unflushed_bytes.load(Ordering::Relaxed), Reserve::Small)
     }
@@ -402,7 +402,7 @@ impl Generation {
         self.damage.get().cloned().or_else(|| self.revisions.contents().first_loss())
     }
 
-    /// See [`Storage::database_sizes`](crate::Storage::database_sizes).
+    /// See [`StorageInternals::database_sizes`](crate::StorageInternals::database_sizes).
     pub(crate) fn database_sizes(&self) -> Sizes {
         let Sizes { total, in_use } = self.sizes();
         Sizes { total: self.peak_bytes.load(Ordering::Relaxed).clamp(in_use, total), in_use }

@@ -31,27 +31,35 @@ mod maintainer;
 mod log;
 mod salvage;
 
-pub use batch::{Batch, BatchPosition};
-pub use conversion_pause::ConversionPause;
-pub use crc_summand::crc_summand;
+pub use batch::Batch;
 pub use error::Error;
-pub use log::{Log, LogOperation, LogOptions, OnWritten, SimulatedLogWriter};
+pub use log::{Log, LogOperation, LogOptions, OnWritten};
 pub use maintainer::Maintainer;
 pub use metrics::{LogMetrics, StateMetrics};
 pub use options::StorageOptions;
-pub use revisions::{LostRow, RowSummary, Summarizer};
-pub use salvage::salvage;
-pub use salvage_findings::Salvaged;
 pub use sizes::Sizes;
-pub use space::disk::Disk;
-pub use space::reserve_file::RESERVE_FILE;
-pub use space::spare_inodes::Inodes;
-pub use space::spill::{Spill, SpilledChunk};
-pub use state::{Storage, StorageInternals};
-pub use state::frozen_revisions::FrozenRevisions;
+pub use state::Storage;
 pub use state::kept_copy::{KeepReason, KeptCopy};
-pub use state::summaries::Summaries;
 pub use state::view::{FrozenView, View};
-pub use tables::engine_stats::EngineStats;
-pub use tables::scan::Seek;
 pub use tables::table::{Table, TableId};
+
+// What only etcd's server, its tools and etcd-raft need. It can change in any release.
+#[doc(hidden)]
+pub use {
+    batch::BatchPosition,
+    conversion_pause::ConversionPause,
+    crc_summand::crc_summand,
+    log::SimulatedLogWriter,
+    revisions::{LostRow, RowSummary, Summarizer},
+    salvage::salvage,
+    salvage_findings::Salvaged,
+    space::disk::Disk,
+    space::reserve_file::RESERVE_FILE,
+    space::spare_inodes::Inodes,
+    space::spill::{Spill, SpilledChunk},
+    state::StorageInternals,
+    state::frozen_revisions::FrozenRevisions,
+    state::summaries::Summaries,
+    tables::engine_stats::EngineStats,
+    tables::scan::Seek,
+};

@@ -4,14 +4,15 @@ pub(crate) mod directories;
 pub(crate) mod view;
 pub(crate) mod summaries;
 pub(crate) mod frozen_revisions;
+mod attached;
 mod damage;
 mod space;
 pub(crate) mod kept_copy;
 
-use std::ops::{ControlFlow, Range};
+use std::ops::{ControlFlow, Deref, Range};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::JoinHandle;
 
 use arc_swap::{ArcSwap, Guard};
@@ -20,7 +21,7 @@ use parking_lot::Mutex;
 use rocksdb::ReadOptions;
 
 use crate::generation::{Generation, Maintenance};
-use crate::revisions::{self, Replacement, Revisions, Summarizer};
+use crate::revisions::{Revisions, Summarizer};
 use crate::space::free_space::{self, FREE_BYTES_MIN, Reserve};
 use crate::state::directories::Generations;
 use crate::state::frozen_revisions::FrozenRevisions;
@@ -44,6 +45,19 @@ pub struct Storage {
     shared: Arc<Shared>,
 }
 
+/// A [`Storage`] with the methods that only etcd's server and etcd-raft need. They can change in any release.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy)]
+pub struct StorageInternals<'s>(&'s Storage);
+
+impl Deref for StorageInternals<'_> {
+    type Target = Storage;
+
+    fn deref(&self) -> &Storage {
+        self.0
+    }
+}
+
 struct Shared {
     generations: Generations,
     options: StorageOptions,
@@ -52,7 +66,6 @@ struct Shared {
     metrics: Arc<StateMetrics>,
     /// The thread that last synced or flushed in the background.
     background: Mutex<Option<JoinHandle<()>>>,
-    commits: AtomicU64,
     flushes_at_drop: AtomicBool,
 }
 
@@ -88,12 +101,18 @@ impl Storage {
             Some(storage) => storage,
             None => Storage::create(directory, options)?,
         };
-        storage.begin_to_write()?;
+        storage.internals().begin_to_write()?;
         Ok(storage)
     }
 
+    /// The handle with the methods that only etcd's server and etcd-raft need.
+    #[doc(hidden)]
+    pub fn internals(&self) -> StorageInternals<'_> {
+        StorageInternals(self)
+    }
+
     /// Opens the state in `directory`; `None` if there is none. Nothing is changed on disk before
-    /// the first write, or [`Storage::begin_to_write`].
+    /// the first write, or [`StorageInternals::begin_to_write`].
     ///
     /// # Errors
     /// As [`Storage::open`].
@@ -133,12 +152,184 @@ impl Storage {
             metrics: generation.metrics.clone(),
             current: ArcSwap::new(generation),
             background: Mutex::default(),
-            commits: AtomicU64::new(0),
             flushes_at_drop: AtomicBool::new(true),
         };
         Storage { shared: Arc::new(shared) }
     }
 
+    /// The current generation, made writable if it is not.
+    fn writable(&self) -> Result<Guard<Arc<Generation>>, Error> {
+        let current = self.shared.current.load();
+        if current.is_writable {
+            return Ok(current);
+        }
+        self.internals().begin_to_write()?;
+        Ok(self.shared.current.load())
+    }
+
+    pub(crate) fn generation(&self) -> Arc<Generation> {
+        self.shared.current.load_full()
+    }
+
+    /// The value of `key` in `table`.
+    pub fn get(&self, table: impl Into<TableId>, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        let generation = self.shared.current.load();
+        let table = table.into();
+        if table.has_revisions() {
+            return generation.record_damage(generation.revisions.get(key));
+        }
+        let (family, row) = (generation.others(), table.row(key));
+        let value = generation.db.get_pinned_cf_opt(family, row, &generation.read_options);
+        let value = generation.record_damage(value.map_err(|error| generation.error(&error)))?;
+        Ok(value.map(|value| Bytes::copy_from_slice(&value)))
+    }
+
+    /// Passes every row of `range` to `visit` in key order, as of one moment, until it breaks.
+    ///
+    /// An empty end means the end of the table. The scan does not fill the block cache.
+    pub fn scan(
+        &self,
+        table: impl Into<TableId>,
+        range: Range<&[u8]>,
+        mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
+    ) -> Result<(), Error> {
+        self.internals().scan_with_seeks(table, range, |key, value| visit(key, value).into())
+    }
+
+    /// The row with the greatest key of `table`.
+    pub fn last(&self, table: impl Into<TableId>) -> Result<Option<(Bytes, Bytes)>, Error> {
+        let generation = self.shared.current.load_full();
+        let table = table.into();
+        if table.has_revisions() {
+            return generation.record_damage(generation.revisions.last());
+        }
+        let mut options = ReadOptions::default();
+        options.set_iterate_lower_bound(table.row(&[]));
+        options.set_iterate_upper_bound(table.end());
+        let mut rows = generation.db.raw_iterator_cf_opt(generation.others(), options);
+        rows.seek_to_last();
+        let last = rows
+            .item()
+            .map(|(row, value)| (Bytes::copy_from_slice(&row[1..]), Bytes::copy_from_slice(value)));
+        generation.record_damage(rows.status().map_err(|error| generation.error(&error)))?;
+        Ok(last)
+    }
+
+    /// Calls `read` with a view of all tables as they are now. Commits are not blocked. Rows that
+    /// they replace stay on disk until `read` returns.
+    pub fn with_view<T>(&self, read: impl FnOnce(&View<'_>) -> T) -> T {
+        let generation = self.shared.current.load_full();
+        read(&View::new(&generation))
+    }
+
+    /// As [`Storage::with_view`], for reads in several steps.
+    pub fn freeze(&self) -> FrozenView {
+        FrozenView::new(self.shared.current.load_full())
+    }
+
+    /// Applies all changes of `batch` atomically. They are durable after the next [`flush`].
+    ///
+    /// A batch that deletes rows of [`Table::Key`](crate::Table::Key) may take tens of
+    /// milliseconds, as it also rewrites files with many deleted rows. Other batches can be
+    /// committed meanwhile.
+    ///
+    /// # Errors
+    /// `NoSpace` or `Io`: all later writes fail too, and the caller must stop the process. `Io`,
+    /// too, if the batch has a key that is too long: then nothing was written.
+    ///
+    /// [`flush`]: Storage::flush
+    pub fn commit(&self, mut batch: Batch) -> Result<(), Error> {
+        let generation = self.writable()?;
+        if let Some(len) = batch.invalid_key_len {
+            let path = generation.path.display().to_string();
+            let reason = format!("a revision's key is too long: {len} bytes");
+            return Err(Error::Io { path, reason });
+        }
+        if let Some(attached) = self.take_attached() {
+            batch.add_missing_puts(&attached);
+        }
+        match generation.commit(batch)? {
+            Maintenance::None => {}
+            Maintenance::Sync => self.run_in_background(Generation::sync),
+            Maintenance::Flush => self.run_in_background(Generation::flush),
+            Maintenance::FlushNow => generation.flush()?,
+        }
+        Ok(())
+    }
+
+    /// Makes everything durable that was committed before the call.
+    pub fn flush(&self) -> Result<(), Error> {
+        Guard::into_inner(self.writable()?).flush()
+    }
+
+    /// Makes dropping the last clone lose the commits since the last flush, as a crash does. For a
+    /// state whose changes are in a log too: its drop then waits for no disk.
+    pub fn skip_flush_at_drop(&self) {
+        self.shared.flushes_at_drop.store(false, Relaxed);
+    }
+
+    /// Runs `work` on a new thread, unless the previous background thread is still running. If
+    /// `work` fails, the next commit returns the error.
+    fn run_in_background(&self, work: fn(&Generation) -> Result<(), Error>) {
+        let mut thread = self.shared.background.lock();
+        if thread.as_ref().is_none_or(JoinHandle::is_finished) {
+            let generation = self.shared.current.load_full();
+            let builder = std::thread::Builder::new().name("state-sync".to_owned());
+            // Without a thread the work stays due, until a commit flushes by itself.
+            *thread = builder.spawn(move || drop(work(&generation))).ok();
+        }
+    }
+
+    /// Flushes, and rewrites all files with deleted or replaced rows, to give their space back to
+    /// the file system (etcd's defragmentation). It may take minutes, and blocks neither reads nor
+    /// commits.
+    pub fn compact(&self) -> Result<(), Error> {
+        Guard::into_inner(self.writable()?).compact()
+    }
+
+    /// Creates a durable copy of the state in `directory`, by hard links where the file system has
+    /// them. `directory` must not exist, and must be on the same file system. The copy holds at
+    /// least everything committed before the call.
+    pub fn checkpoint(&self, directory: &Path) -> Result<(), Error> {
+        Guard::into_inner(self.writable()?).checkpoint(directory)
+    }
+
+    /// Replaces the whole state by a checkpoint, atomically on disk and for readers. Moves
+    /// `directory`, which must be on the same file system.
+    pub fn install(&self, directory: &Path) -> Result<(), Error> {
+        let old = self.shared.current.load_full();
+        let generations = &self.shared.generations;
+        let number = old.number + 1;
+        let path = generations.path(number);
+        std::fs::rename(directory, &path).map_err(|error| Error::from_io(directory, &error))?;
+        let (options, metrics) = (&self.shared.options, self.shared.metrics.clone());
+        let new = Generation::open_to_read(number, &path, options, metrics)?;
+        let new = new.open_to_write(options)?;
+        generations.point_to(number)?;
+        self.shared.current.store(Arc::new(new));
+        // Reads and flushes may still use the old files.
+        old.remove_when_unused();
+        Ok(())
+    }
+
+    /// The path of a directory beside the state, on the same file system, in which to receive a
+    /// snapshot.
+    pub fn scratch_directory(&self, name: &str) -> PathBuf {
+        self.shared.generations.path(0).with_file_name(name)
+    }
+
+    /// Metrics since the state was opened.
+    pub fn metrics(&self) -> &StateMetrics {
+        &self.shared.metrics
+    }
+
+    /// The size of the state, and how much of it is in use.
+    pub fn sizes(&self) -> Sizes {
+        self.shared.current.load().sizes()
+    }
+}
+
+impl StorageInternals<'_> {
     /// Makes a read-only state writable. Removes from disk what a crash left: an interrupted
     /// install, and whatever was written after the last flush. There must be no concurrent reads.
     ///
@@ -166,33 +357,6 @@ impl Storage {
         generations.remove_others(reading.number);
         current.store(Arc::new(writing));
         Ok(())
-    }
-
-    /// The current generation, made writable if it is not.
-    fn writable(&self) -> Result<Guard<Arc<Generation>>, Error> {
-        let current = self.shared.current.load();
-        if current.is_writable {
-            return Ok(current);
-        }
-        self.begin_to_write()?;
-        Ok(self.shared.current.load())
-    }
-
-    pub(crate) fn generation(&self) -> Arc<Generation> {
-        self.shared.current.load_full()
-    }
-
-    /// The value of `key` in `table`.
-    pub fn get(&self, table: impl Into<TableId>, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        let generation = self.shared.current.load();
-        let table = table.into();
-        if table.has_revisions() {
-            return generation.record_damage(generation.revisions.get(key));
-        }
-        let (family, row) = (generation.others(), table.row(key));
-        let value = generation.db.get_pinned_cf_opt(family, row, &generation.read_options);
-        let value = generation.record_damage(value.map_err(|error| generation.error(&error)))?;
-        Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
 
     /// The values of several keys of `table`, in the order of the keys.
@@ -229,18 +393,6 @@ impl Storage {
     ) -> Result<(), Error> {
         let generation = self.shared.current.load();
         generation.record_damage(generation.revisions.look_up(keys, visit))
-    }
-
-    /// Passes every row of `range` to `visit` in key order, as of one moment, until it breaks.
-    ///
-    /// An empty end means the end of the table. The scan does not fill the block cache.
-    pub fn scan(
-        &self,
-        table: impl Into<TableId>,
-        range: Range<&[u8]>,
-        mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-    ) -> Result<(), Error> {
-        self.scan_with_seeks(table, range, |key, value| visit(key, value).into())
     }
 
     /// Scans like [`Storage::scan`], but `visit` can seek ahead. That costs less than a new scan:
@@ -283,25 +435,6 @@ impl Storage {
         generation.record_damage(files.iter().try_for_each(|file| generation.write_index(file)))
     }
 
-    /// The row with the greatest key of `table`.
-    pub fn last(&self, table: impl Into<TableId>) -> Result<Option<(Bytes, Bytes)>, Error> {
-        let generation = self.shared.current.load_full();
-        let table = table.into();
-        if table.has_revisions() {
-            return generation.record_damage(generation.revisions.last());
-        }
-        let mut options = ReadOptions::default();
-        options.set_iterate_lower_bound(table.row(&[]));
-        options.set_iterate_upper_bound(table.end());
-        let mut rows = generation.db.raw_iterator_cf_opt(generation.others(), options);
-        rows.seek_to_last();
-        let last = rows
-            .item()
-            .map(|(row, value)| (Bytes::copy_from_slice(&row[1..]), Bytes::copy_from_slice(value)));
-        generation.record_damage(rows.status().map_err(|error| generation.error(&error)))?;
-        Ok(last)
-    }
-
     /// A handle to the current state that does not follow [`Storage::install`]: it goes on reading
     /// this state after another has replaced it. Writes through it are lost then.
     #[must_use]
@@ -316,24 +449,12 @@ impl Storage {
     /// remembered as [damage](Storage::damage) of the other.
     ///
     /// # Errors
-    /// See [`Storage::verify_checkpoint`].
+    /// See [`StorageInternals::verify_checkpoint`].
     pub fn verify_own(&self, checkpoint: &Path) -> Result<(), Error> {
-        self.generation().record_checkpoint_damage(Storage::verify_checkpoint(checkpoint))
+        self.generation().record_checkpoint_damage(StorageInternals::verify_checkpoint(checkpoint))
     }
 
-    /// Calls `read` with a view of all tables as they are now. Commits are not blocked. Rows that
-    /// they replace stay on disk until `read` returns.
-    pub fn with_view<T>(&self, read: impl FnOnce(&View<'_>) -> T) -> T {
-        let generation = self.shared.current.load_full();
-        read(&View::new(&generation))
-    }
-
-    /// As [`Storage::with_view`], for reads in several steps.
-    pub fn freeze(&self) -> FrozenView {
-        FrozenView::new(self.shared.current.load_full())
-    }
-
-    /// The bytes of the cached blocks of revisions. [`Storage::engine_stats`] has those of the other tables.
+    /// The bytes of the cached blocks of revisions. [`StorageInternals::engine_stats`] has those of the other tables.
     pub fn cache_bytes(&self) -> usize {
         self.shared.current.load().revisions.cache_bytes()
     }
@@ -346,39 +467,6 @@ impl Storage {
     /// The revisions as they are now, whatever is compacted or installed later.
     pub fn freeze_revisions(&self) -> FrozenRevisions {
         FrozenRevisions::new(self.shared.current.load_full())
-    }
-
-    /// Applies all changes of `batch` atomically. They are durable after the next [`flush`].
-    ///
-    /// A batch that deletes rows of [`Table::Key`](crate::Table::Key) may take tens of
-    /// milliseconds, as it also rewrites files with many deleted rows. Other batches can be
-    /// committed meanwhile.
-    ///
-    /// # Errors
-    /// `NoSpace` or `Io`: all later writes fail too, and the caller must stop the process. `Io`,
-    /// too, if the batch has a key that is too long: then nothing was written.
-    ///
-    /// [`flush`]: Storage::flush
-    pub fn commit(&self, batch: Batch) -> Result<(), Error> {
-        let generation = self.writable()?;
-        if let Some(len) = batch.invalid_key_len {
-            let path = generation.path.display().to_string();
-            let reason = format!("a revision's key is too long: {len} bytes");
-            return Err(Error::Io { path, reason });
-        }
-        self.shared.commits.fetch_add(1, Relaxed);
-        match generation.commit(batch)? {
-            Maintenance::None => {}
-            Maintenance::Sync => self.run_in_background(Generation::sync),
-            Maintenance::Flush => self.run_in_background(Generation::flush),
-            Maintenance::FlushNow => generation.flush()?,
-        }
-        Ok(())
-    }
-
-    /// The number of commits since the state was opened.
-    pub fn commit_count(&self) -> u64 {
-        self.shared.commits.load(Relaxed)
     }
 
     /// Takes one step to give the space of deleted rows of [`Table::Key`](crate::Table::Key) back to
@@ -398,21 +486,10 @@ impl Storage {
         self.generation().check_space_to_flush()
     }
 
-    /// Makes everything durable that was committed before the call.
-    pub fn flush(&self) -> Result<(), Error> {
-        Guard::into_inner(self.writable()?).flush()
-    }
-
     /// Flushes, and indexes the newest rows, which the [`Maintainer`](crate::Maintainer) has had no
     /// time for.
     pub fn flush_before_stop(&self) -> Result<(), Error> {
         Guard::into_inner(self.writable()?).flush_before_stop()
-    }
-
-    /// Makes dropping the last clone lose the commits since the last flush, as a crash does. For a
-    /// state whose changes are in a log too: its drop then waits for no disk.
-    pub fn skip_flush_at_drop(&self) {
-        self.shared.flushes_at_drop.store(false, Relaxed);
     }
 
     /// Whether a flush or a sync is in progress. If so, a commit may have to wait for the disk.
@@ -423,32 +500,6 @@ impl Storage {
     /// Whether anything was committed since the last flush began. Does not block.
     pub fn has_unflushed_changes(&self) -> bool {
         self.shared.current.load().has_unflushed_changes()
-    }
-
-    /// Runs `work` on a new thread, unless the previous background thread is still running. If
-    /// `work` fails, the next commit returns the error.
-    fn run_in_background(&self, work: fn(&Generation) -> Result<(), Error>) {
-        let mut thread = self.shared.background.lock();
-        if thread.as_ref().is_none_or(JoinHandle::is_finished) {
-            let generation = self.shared.current.load_full();
-            let builder = std::thread::Builder::new().name("state-sync".to_owned());
-            // Without a thread the work stays due, until a commit flushes by itself.
-            *thread = builder.spawn(move || drop(work(&generation))).ok();
-        }
-    }
-
-    /// Flushes, and rewrites all files with deleted or replaced rows, to give their space back to
-    /// the file system (etcd's defragmentation). It may take minutes, and blocks neither reads nor
-    /// commits.
-    pub fn compact(&self) -> Result<(), Error> {
-        Guard::into_inner(self.writable()?).compact()
-    }
-
-    /// Creates a durable copy of the state in `directory`, by hard links where the file system has
-    /// them. `directory` must not exist, and must be on the same file system. The copy holds at
-    /// least everything committed before the call.
-    pub fn checkpoint(&self, directory: &Path) -> Result<(), Error> {
-        Guard::into_inner(self.writable()?).checkpoint(directory)
     }
 
     /// Reads one row of a checkpoint. Changes nothing on disk.
@@ -477,35 +528,6 @@ impl Storage {
         Revisions::open(directory, &db, 0)?.scan(&[]..&[], |_, _| Seek::Next)
     }
 
-    /// Replaces the whole state by a checkpoint, atomically on disk and for readers. Moves
-    /// `directory`, which must be on the same file system.
-    pub fn install(&self, directory: &Path) -> Result<(), Error> {
-        let old = self.shared.current.load_full();
-        let generations = &self.shared.generations;
-        let number = old.number + 1;
-        let path = generations.path(number);
-        std::fs::rename(directory, &path).map_err(|error| Error::from_io(directory, &error))?;
-        let (options, metrics) = (&self.shared.options, self.shared.metrics.clone());
-        let new = Generation::open_to_read(number, &path, options, metrics)?;
-        let new = new.open_to_write(options)?;
-        generations.point_to(number)?;
-        self.shared.current.store(Arc::new(new));
-        // Reads and flushes may still use the old files.
-        old.remove_when_unused();
-        Ok(())
-    }
-
-    /// The path of a directory beside the state, on the same file system, in which to receive a
-    /// snapshot.
-    pub fn scratch_directory(&self, name: &str) -> PathBuf {
-        self.shared.generations.path(0).with_file_name(name)
-    }
-
-    /// Metrics since the state was opened.
-    pub fn metrics(&self) -> &StateMetrics {
-        &self.shared.metrics
-    }
-
     /// The current statistics of the storage engine.
     pub fn engine_stats(&self) -> EngineStats {
         let generation = self.shared.current.load_full();
@@ -521,10 +543,5 @@ impl Storage {
     /// only to the most that was in use since the last [defragmentation](Storage::compact).
     pub fn database_sizes(&self) -> Sizes {
         self.shared.current.load().database_sizes()
-    }
-
-    /// The size of the state, and how much of it is in use.
-    pub fn sizes(&self) -> Sizes {
-        self.shared.current.load().sizes()
     }
 }

@@ -12,7 +12,7 @@ use super::image::Image;
 use super::subprocess::run_checked;
 use super::{chart, command_blocks, kubernetes_programs, systemd_hosts, tools};
 use crate::checkout::Checkout;
-use crate::compatibility::RELEASES;
+use crate::compatibility::LAST_RELEASE;
 use crate::dist::oci;
 use crate::left_out;
 use crate::timings::Timings;
@@ -28,7 +28,7 @@ const HOST_SCRIPTS: [&str; 2] = ["scripts/member_hosts.sh", "scripts/systemd_hos
 /// The scenarios of `manual-check` that do.
 const ON_HOSTS: [&str; 5] = ["procedures", "debian_move", "debian_back", "debian_slips", "units"];
 /// The last release with chart 0.1.
-const FIRST_CHART: &str = RELEASES[3];
+const FIRST_CHART: &str = "5bea508254bf120271a5b3ac13bc120fcba94a8c";
 /// The last release with chart 0.2.
 const SECOND_CHART: &str = "2939160010285748513ecabc8bee0a547c40943f";
 /// The last release with chart 0.3.
@@ -36,7 +36,7 @@ const THIRD_CHART: &str = "495c045f8b2b5c14cb99fc17967eafaa1f8e3de6";
 /// The last release whose pods follow an unfinished recovery at any later time. It has chart 0.4.
 const FOURTH_CHART: &str = "60ed97d2c711c1422f67005dca17ba5945900d32";
 /// The last release with chart 0.5.
-const FIFTH_CHART: &str = "32425c7b614b36293d695a29f36f61ad6fb9f545";
+const FIFTH_CHART: &str = LAST_RELEASE;
 /// Ends a scenario in which a documented loop never does.
 const TIMEOUT_MINUTES: u64 = 30;
 /// Added to that for each of `ETCD_TEST_ROUNDS`.

@@ -9,7 +9,6 @@ use super::part::{Part, TARGET};
 use super::record::DIRECTORY;
 use super::session::PACKAGES;
 use super::sources::Sources;
-use crate::compatibility::RELEASES;
 use crate::deploy_check::scenarios;
 use crate::dist::KEPT_PROGRAMS;
 use crate::test_all::checks;
@@ -79,12 +78,8 @@ pub(super) fn parts(sources: &Sources, lacks: Option<&str>) -> Result<Vec<Part>>
         ),
     ]);
     parts.extend(slow_checks.into_iter().map(|name| check(name, all_but_notes)));
-    for commit in RELEASES.into_iter().rev().map(|commit| &commit[..8]) {
-        let line = format!("ETCD_SERVER=$SERVER upgrade --commit={commit}");
-        parts.push(with_faults(&format!("upgrade:{commit}"), &line, harness));
-        let line = format!("compatibility --commit={commit}");
-        parts.push(xtask(&format!("compatibility:{commit}"), &line, &[Tools, CrateTests]));
-    }
+    parts.push(with_faults("upgrade", "ETCD_SERVER=$SERVER upgrade", harness));
+    parts.push(xtask("compatibility", "compatibility", &[Tools, CrateTests]));
     parts.extend(["bookworm", "trixie"].map(|name| {
         xtask(&format!("readme:{name}"), &format!("readme-check --suite={name}"), all_but_notes)
     }));

@@ -8,7 +8,7 @@ use etcd_grpc::deadline::{Deadline, SetBy};
 use etcd_proto::etcdserverpb::{
     AuthenticateRequest, AuthenticateResponse, InternalAuthenticateRequest, InternalRaftRequest,
 };
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use futures_util::TryFutureExt as _;
 use tokio::time::timeout_at;
 use tonic::Status;
@@ -22,7 +22,7 @@ use crate::{Authentication, Error, Limits};
 
 /// Serves Authenticate.
 pub(crate) struct Login {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) limits: Limits,
     pub(super) authentication: Authentication,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use etcd_apply::Reply;
 use etcd_auth::{Auth, Identity, TokenKind, password};
-use etcd_raft::{Raft, ReadError};
+use etcd_raft::{RaftInternals, ReadError};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
@@ -119,7 +119,7 @@ async fn run_limited<T: Send + 'static>(
 
 /// Rejects simple tokens while this member may have missed their expiry: after it had no leader for
 /// longer than an unused token lives, and until it has caught up. Runs until the member stops.
-pub async fn keep_tokens_fresh(auth: Auth, raft: Raft<Reply>) {
+pub async fn keep_tokens_fresh(auth: Auth, raft: RaftInternals<Reply>) {
     loop {
         raft.leader_lost().await;
         let mut caught_up = pin!(caught_up(&raft));
@@ -133,7 +133,7 @@ pub async fn keep_tokens_fresh(auth: Auth, raft: Raft<Reply>) {
 
 /// Waits until this member has applied all committed entries. Never completes once the member
 /// stops.
-async fn caught_up(raft: &Raft<Reply>) {
+async fn caught_up(raft: &RaftInternals<Reply>) {
     while let Err(error) = raft.wait_for_read_index(Instant::now() + READ_INDEX_TIMEOUT).await {
         if error == ReadError::Stopped {
             std::future::pending::<()>().await;

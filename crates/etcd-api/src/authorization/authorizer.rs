@@ -3,7 +3,7 @@
 use etcd_apply::{Refusal, Reply, Views};
 use etcd_auth::{Identity, SimpleTokens, TokenKind};
 use etcd_grpc::deadline::Deadline;
-use etcd_raft::{Raft, ReadError};
+use etcd_raft::{RaftInternals, ReadError};
 
 use crate::authorization::auth_log;
 use crate::call::caller::Caller;
@@ -12,7 +12,7 @@ use crate::{Authentication, Error};
 
 /// Identifies callers, and checks their permissions.
 pub(crate) struct Authorizer {
-    pub(crate) raft: Raft<Reply>,
+    pub(crate) raft: RaftInternals<Reply>,
     pub(crate) views: Views,
     pub(crate) authentication: Authentication,
 }

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use etcd_grpc::call_metrics::CallMetrics;
+use etcd_grpc::call_metrics::Detail;
 use etcd_metrics::families::Families;
 use prometheus::Registry;
 
-use crate::Detail;
 use crate::call::request_metrics::RequestMetrics;
 
 /// The metrics of all calls. Clones share them.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use etcd_apply::Reply;
 use etcd_grpc::deadline::{Deadline, SetBy};
-use etcd_raft::{Raft, ReadError};
+use etcd_raft::{RaftInternals, ReadError};
 use tokio::time::Instant;
 
 use crate::Error;
@@ -14,7 +14,10 @@ pub(crate) const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Waits until this member has applied all entries that were committed before this call. After an
 /// election it asks the new leader.
-pub(crate) async fn make_linearizable(raft: &Raft<Reply>, deadline: Deadline) -> Result<(), Error> {
+pub(crate) async fn make_linearizable(
+    raft: &RaftInternals<Reply>,
+    deadline: Deadline,
+) -> Result<(), Error> {
     loop {
         return match (raft.wait_for_read_index(deadline.at).await, deadline.set_by) {
             (Ok(()), _) => Ok(()),
@@ -27,7 +30,7 @@ pub(crate) async fn make_linearizable(raft: &Raft<Reply>, deadline: Deadline) ->
 }
 
 /// Waits until this member has applied all committed entries.
-pub(crate) async fn wait_until_applied(raft: &Raft<Reply>) -> Result<(), Error> {
+pub(crate) async fn wait_until_applied(raft: &RaftInternals<Reply>) -> Result<(), Error> {
     raft.caught_up(Instant::now() + APPLY_TIMEOUT).await.map_err(not_applied)
 }
 

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use axum::http::HeaderMap;
 use etcd_apply::Reply;
 use etcd_grpc::header_lookup::find_header;
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
@@ -36,7 +36,7 @@ impl Cancellation {
     /// member has had no leader at three consecutive checks, one per election timeout.
     pub(crate) fn new(
         stopping: &Stopping,
-        raft: &Raft<Reply>,
+        raft: &RaftInternals<Reply>,
         headers: &HeaderMap,
     ) -> Cancellation {
         let stopping = stopping.clone();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use etcd_apply::{Reply, Views};
 use etcd_membership::{ClusterId, MemberId};
 use etcd_proto::etcdserverpb::ResponseHeader;
-use etcd_raft::{Identity, Raft};
+use etcd_raft::{Identity, RaftInternals};
 use prost::Message as _;
 use prost::encoding::uint64;
 
@@ -25,7 +25,7 @@ pub(crate) struct Header {
 
 /// Makes the headers of responses.
 pub(crate) struct ResponseHeaders {
-    raft: Raft<Reply>,
+    raft: RaftInternals<Reply>,
     views: Views,
     cluster_id: ClusterId,
     member_id: MemberId,
@@ -36,7 +36,7 @@ pub(crate) struct ResponseHeaders {
 impl ResponseHeaders {
     pub(crate) fn new(
         identity: Identity,
-        raft: &Raft<Reply>,
+        raft: &RaftInternals<Reply>,
         views: &Views,
         is_extended: bool,
     ) -> Arc<ResponseHeaders> {

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use etcd_apply::{Reply, Views};
 use etcd_grpc::deadline::Deadline;
 use etcd_membership::{Change, Member, MemberId, Members, PeerUrls, member_id};
-use etcd_raft::{ChangeError, Raft};
+use etcd_raft::{ChangeError, RaftInternals};
 use tokio::time::Instant;
 
 use crate::{Error, Reconfiguration, Strictness};
@@ -24,7 +24,7 @@ pub(crate) fn new_member(urls: &[String], is_learner: bool) -> Result<Member, Er
 
 /// Checks and makes membership changes.
 pub(crate) struct MemberChanges {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) member_id: MemberId,
     pub(super) reconfiguration: Reconfiguration,

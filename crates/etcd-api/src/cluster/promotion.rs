@@ -6,7 +6,7 @@ use std::time::Duration;
 use etcd_apply::{Reply, Views};
 use etcd_grpc::deadline::Deadline;
 use etcd_membership::{Change, MemberId};
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use tokio::time::Instant;
 
 use crate::authorization::authorizer::Authorizer;
@@ -24,7 +24,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Promotes learners.
 pub(crate) struct Promoter {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) limits: Limits,
     pub(super) reconfiguration: Reconfiguration,

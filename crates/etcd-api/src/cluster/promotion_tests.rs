@@ -47,6 +47,7 @@ async fn promote(
     let until = Instant::now() + Duration::from_secs(20);
     follower
         .cluster
+        .service
         .promoter
         .forwarder
         .request_promotion(leader, &caller, MemberId(id), until)

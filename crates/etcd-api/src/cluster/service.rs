@@ -10,7 +10,7 @@ use etcd_proto::etcdserverpb::{
     MemberPromoteRequest, MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse,
     MemberUpdateRequest, MemberUpdateResponse, ResponseHeader,
 };
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use tonic::{Request, Response, Status};
 
 use crate::authorization::authorizer::Authorizer;
@@ -27,7 +27,7 @@ const NO_REVISION: i64 = 0;
 
 /// Serves Cluster.
 pub(crate) struct ClusterService {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) limits: Limits,
     pub(super) headers: Arc<ResponseHeaders>,

@@ -11,7 +11,7 @@ use etcd_proto::historypb::{
     ArchivedRangeRequest, ArchivedRangeResponse, ChangesRequest, ChangesResponse, Gap,
     RevisionAtRequest, RevisionAtResponse,
 };
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use prost::Message;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
@@ -39,7 +39,7 @@ const UNREADABLE: &str = "the archive cannot be read; the member's log says why"
 
 /// Serves `historypb.History`.
 pub(crate) struct HistoryService {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) limits: Limits,
     pub(super) headers: Arc<ResponseHeaders>,

@@ -1,7 +1,7 @@
 //! Keeps clients from reading two states while members differ, and no majority has decided.
 
 use etcd_apply::Reply;
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 
 use crate::Error;
 use crate::call::caller::Caller;
@@ -11,7 +11,7 @@ pub(crate) const ALLOW_DISPUTED: &str = "allow-disputed";
 
 /// Refuses a read on a follower that differs from its leader. Clients repeat it at another member, because the error
 /// has the code `Unavailable`.
-pub(super) fn check_readable(raft: &Raft<Reply>, caller: &Caller) -> Result<(), Error> {
+pub(super) fn check_readable(raft: &RaftInternals<Reply>, caller: &Caller) -> Result<(), Error> {
     if raft.differs_from_leader() && !caller.metadata().contains_key(ALLOW_DISPUTED) {
         return Err(Error::Unhealthy);
     }

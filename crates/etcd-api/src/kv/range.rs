@@ -7,7 +7,7 @@ use etcd_grpc::deadline::Deadline;
 use etcd_grpc::methods::RANGE;
 use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::RangeRequest;
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -29,7 +29,7 @@ use crate::{Error, Limits, Metrics};
 
 /// Serves Range.
 pub(crate) struct RangeHandler {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) member_id: MemberId,
     pub(super) limits: Limits,

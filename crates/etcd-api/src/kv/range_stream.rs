@@ -9,7 +9,7 @@ use etcd_budget::{Pool, Reservation};
 use etcd_mvcc::{Fields, KeyValues, RangeResult};
 use etcd_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use etcd_proto::etcdserverpb::{RangeRequest, ResponseHeader};
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use etcd_spans::Step;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::OwnedPermit;
@@ -44,7 +44,7 @@ type Part = Result<Box<LongResponse>, Status>;
 
 /// Serves RangeStream.
 pub(crate) struct RangeStreamHandler {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) limits: Limits,
     pub(super) headers: Arc<ResponseHeaders>,

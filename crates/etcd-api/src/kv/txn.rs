@@ -10,7 +10,7 @@ use etcd_grpc::deadline::Deadline;
 use etcd_grpc::methods::TXN;
 use etcd_nesting::Deep;
 use etcd_proto::etcdserverpb::{Compare, TxnRequest, TxnResponse, response_op};
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use prost::Message as _;
 use tokio::time::Instant;
 use tonic::{Response, Status};
@@ -54,7 +54,7 @@ struct ExecutedTxn {
 /// Serves Txn.
 #[derive(Clone)]
 pub(crate) struct TxnHandler {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) limits: Limits,
     pub(super) metrics: Metrics,

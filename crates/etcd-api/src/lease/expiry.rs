@@ -10,7 +10,7 @@ use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::{
     InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest, LeaseExpireRequest,
 };
-use etcd_raft::{ProposeError, Raft};
+use etcd_raft::{ProposeError, RaftInternals};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep_until};
@@ -71,7 +71,7 @@ pub(crate) async fn expire_leases(expiry: Arc<Expiry>) {
 
 /// Revokes expired leases, and makes checkpoints.
 pub(crate) struct Expiry {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) member_id: MemberId,
     pub(super) limits: Limits,

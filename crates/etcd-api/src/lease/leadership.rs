@@ -16,7 +16,7 @@ use std::time::Duration;
 use etcd_apply::{Reply, Views};
 use etcd_lease::Leadership;
 use etcd_membership::MemberId;
-use etcd_raft::{Position, Raft};
+use etcd_raft::{Position, RaftInternals};
 use tokio::time::{Instant, sleep};
 
 use crate::call::read_index::{APPLY_TIMEOUT, not_applied};
@@ -28,7 +28,7 @@ const SAMPLES_PER_TIMEOUT: u32 = 10;
 
 /// Runs the clocks of leases while this member leads.
 pub(crate) struct LeaseLeader {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) member_id: MemberId,
     pub(super) leases: Leases,

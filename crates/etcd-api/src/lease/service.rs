@@ -9,7 +9,7 @@ use etcd_proto::etcdserverpb::{
     LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus,
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::admission::accounting::{Admission, holding};
@@ -33,7 +33,7 @@ const LISTED_LEASE_BYTES: usize = 40;
 
 /// Serves Lease.
 pub(crate) struct LeaseService {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) limits: Limits,
     pub(super) leases: Leases,

@@ -7,7 +7,7 @@ use etcd_grpc::deadline::Deadline;
 use etcd_proto::etcdserverpb::downgrade_request::DowngradeAction;
 use etcd_proto::etcdserverpb::{DowngradeRequest, DowngradeResponse, InternalRaftRequest};
 use etcd_proto::membershippb::DowngradeInfoSetRequest;
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 
 use crate::Error;
 use crate::call::caller::Caller;
@@ -18,7 +18,7 @@ use crate::proposal::command::EncodedCommand;
 
 /// Serves Downgrade.
 pub(crate) struct Downgrader {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) headers: Arc<ResponseHeaders>,
     pub(super) writer: Arc<ClientWrites>,

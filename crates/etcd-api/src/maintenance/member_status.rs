@@ -5,14 +5,14 @@ use std::sync::Arc;
 use etcd_apply::{Reply, Version, Views};
 use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::{AlarmMember, AlarmType, DowngradeInfo, StatusResponse};
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 
 use crate::Error;
 use crate::call::response_header::ResponseHeaders;
 
 /// What the status is read from.
 pub(crate) struct StatusReporter {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) member_id: MemberId,
     pub(super) server_version: &'static str,
@@ -24,7 +24,7 @@ pub(crate) fn status(status_reporter: &StatusReporter) -> StatusResponse {
     let raft = status_reporter.raft.status();
     let applied = status_reporter.views.applied();
     let cluster = status_reporter.views.cluster();
-    let sizes = status_reporter.views.storage.database_sizes();
+    let sizes = status_reporter.views.storage.internals().database_sizes();
     let bytes = |size| i64::try_from(size).unwrap_or(i64::MAX);
     let no_leader = raft.leader.is_none().then(|| Error::NoLeader.to_string());
     let errors = no_leader.into_iter().chain(cluster.alarms.iter().map(|alarm| alarm_text(&alarm)));

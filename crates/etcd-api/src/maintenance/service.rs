@@ -14,7 +14,7 @@ use etcd_proto::etcdserverpb::{
     InternalRaftRequest, MoveLeaderRequest, MoveLeaderResponse, SnapshotRequest, StatusRequest,
     StatusResponse,
 };
-use etcd_raft::{Raft, TransferError};
+use etcd_raft::{RaftInternals, TransferError};
 use tonic::{Request, Response, Status};
 
 use crate::admission::accounting::Admission;
@@ -32,7 +32,7 @@ use crate::{Error, Health, Limits};
 
 /// Serves Maintenance.
 pub(crate) struct MaintenanceService {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) limits: Limits,
     pub(super) health: Health,
@@ -131,14 +131,14 @@ impl MaintenanceService {
             let _turn = turn;
             let _defragmentation = health.begin_defragmentation();
             tracing::info!("starting defragment");
-            let (before, started) = (storage.database_sizes(), Stopwatch::start());
+            let (before, started) = (storage.internals().database_sizes(), Stopwatch::start());
             tracing::info!(
                 current_db_size_bytes = before.total,
                 current_db_size_in_use_bytes = before.in_use,
                 "defragmenting"
             );
             storage.compact().inspect(|_| {
-                let after = storage.database_sizes();
+                let after = storage.internals().database_sizes();
                 tracing::info!(
                     current_db_size_bytes = after.total, current_db_size_in_use_bytes = after.in_use,
                     took = ?started.elapsed(), "finished defragmenting directory"

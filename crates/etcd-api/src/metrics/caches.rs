@@ -5,10 +5,10 @@ use etcd_metrics::families::Families;
 use crate::components::Components;
 
 pub(super) fn collect(member: &Components, families: &mut Families) {
-    let engine = member.views.storage.engine_stats();
+    let engine = member.views.storage.internals().engine_stats();
     let caches = [
         ("raft-log", member.raft.log_stats().map_or(0, |log| log.bytes_in_memory)),
-        ("revisions", member.views.storage.cache_bytes() as u64),
+        ("revisions", member.views.storage.internals().cache_bytes() as u64),
         ("rocksdb", engine.cache_bytes + engine.memory_table_bytes + engine.table_reader_bytes),
         ("watch", member.views.hub.cache_bytes() as u64),
     ];

@@ -54,7 +54,7 @@ fn collect_state(member: &Components, families: &mut Families) {
         "Duration of sending a snapshot to a client.",
         &applied.copies,
     );
-    let files = member.views.storage.revision_files() as u64;
+    let files = member.views.storage.internals().revision_files() as u64;
     families.int_gauge("etcd_state_revision_files", "Files that hold the keys' revisions.", files);
 }
 
@@ -76,7 +76,7 @@ fn collect_snapshots(member: &Components, families: &mut Families) {
 }
 
 fn collect_engine(member: &Components, families: &mut Families) {
-    let engine = member.views.storage.engine_stats();
+    let engine = member.views.storage.internals().engine_stats();
     type Property = fn(&EngineStats) -> u64;
     let gauges: [(&str, &str, Property); 13] = [
         ("file_bytes", "Bytes of SST files.", |engine| engine.file_bytes),

@@ -42,7 +42,7 @@ fn collect_revisions(views: &Views, families: &mut Families) {
     for (name, help, value) in gauges {
         families.gauge(&format!("etcd_debugging_mvcc_{name}"), help, value);
     }
-    let sizes = views.storage.database_sizes();
+    let sizes = views.storage.internals().database_sizes();
     let total = "The most that was in use since the last defragmentation, in bytes.";
     families.int_gauge("etcd_mvcc_db_total_size_in_bytes", total, sizes.total);
     let in_use = "Size of the state without free space, in bytes.";
@@ -57,7 +57,7 @@ fn collect_revisions(views: &Views, families: &mut Families) {
     let help = "Earlier values of keys that this member cannot read.";
     families.int_gauge("etcd_state_lost_superseded_values", help, lost.superseded as u64);
     let help = "Read transactions in progress.";
-    let held = views.storage.engine_stats().views;
+    let held = views.storage.internals().engine_stats().views;
     families.int_gauge("etcd_mvcc_db_open_read_transactions", help, held);
     families.gauge(
         "etcd_server_quota_backend_bytes",

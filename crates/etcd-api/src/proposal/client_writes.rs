@@ -5,7 +5,7 @@ use std::sync::Arc;
 use etcd_apply::{CommandResponse, Kind, Reply};
 use etcd_grpc::deadline::Deadline;
 use etcd_proto::etcdserverpb::RequestHeader;
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use tokio::time::Instant;
 
 use crate::Error;
@@ -18,7 +18,7 @@ use crate::proposal::quota::QuotaAlarm;
 
 /// Adds the caller's user to a command, and reports the quotas that the command exceeds.
 pub(crate) struct ClientWrites {
-    pub(crate) raft: Raft<Reply>,
+    pub(crate) raft: RaftInternals<Reply>,
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) admission: Arc<Admission>,
     pub(crate) proposer: Arc<Proposer>,

@@ -9,7 +9,7 @@ use etcd_auth::ROOT;
 use etcd_grpc::deadline::{Deadline, SetBy};
 use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::{InternalRaftRequest, RequestHeader};
-use etcd_raft::{ProposeError, Raft};
+use etcd_raft::{ProposeError, RaftInternals};
 use etcd_spans::Request;
 use tokio::time::Instant;
 
@@ -26,7 +26,7 @@ const REPLIED: &str = "Receive raft result";
 
 /// Sends commands to Raft, and converts its errors to etcd's.
 pub(crate) struct Proposer {
-    pub(crate) raft: Raft<Reply>,
+    pub(crate) raft: RaftInternals<Reply>,
     pub(crate) views: Views,
     pub(crate) member_id: MemberId,
     pub(crate) limits: Limits,

@@ -16,7 +16,7 @@ use etcd_grpc::method_metrics::{Call, MethodMetrics};
 use etcd_grpc::methods::RpcType;
 use etcd_grpc::response_body::{ResponseBody, count_response, refusal};
 use etcd_grpc::{gzip, response_stream, status_compat};
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use etcd_spans::{Incoming, Spans};
 use etcd_transport::Connection;
 use futures_util::future::BoxFuture;
@@ -94,7 +94,7 @@ where
 }
 
 struct Router {
-    raft: Raft<Reply>,
+    raft: RaftInternals<Reply>,
     metrics: Metrics,
     spans: Option<Spans>,
     interceptor: Interceptor,

@@ -7,7 +7,7 @@ use etcd_grpc::header_lookup::find_header;
 use etcd_grpc::methods::RpcType;
 use etcd_grpc::{header_checks, methods};
 use etcd_membership::MemberId;
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use tonic::Status;
 
 use crate::kv::different_data::ALLOW_DISPUTED;
@@ -24,7 +24,7 @@ const DISPUTED_SERVICES: [&str; 4] = [
 
 /// What decides whether this member serves a call.
 pub(super) struct Interceptor {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) member_id: MemberId,
     pub(super) stopping: Stopping,

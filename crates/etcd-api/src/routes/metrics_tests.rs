@@ -1,5 +1,6 @@
 //! Tests of the metrics of calls.
 
+use etcd_grpc::call_metrics::Detail;
 use etcd_proto::etcdserverpb::{
     LeaseLeasesRequest, RangeRequest, RangeResponse, WatchCreateRequest, WatchRequest,
     watch_request,
@@ -9,7 +10,7 @@ use tokio_stream::{once, pending};
 use tonic::Code;
 
 use crate::harness::{Harness, Start, get};
-use crate::{Detail, Limits, Metrics};
+use crate::{Limits, Metrics};
 
 /// The non-zero counters of a method, like "started 1" or "handled OK 1".
 fn counted(harness: &Harness, method: &str) -> Vec<String> {

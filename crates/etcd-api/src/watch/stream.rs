@@ -18,7 +18,7 @@ use etcd_mvcc::KeyRange;
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use etcd_spans::LongStep;
 use etcd_watch::{Created, Filter, Interest, Notification, WatchStream};
 use futures_util::future::{BoxFuture, OptionFuture};
@@ -57,7 +57,7 @@ const TOO_MANY_WATCHERS: &str = "etcdserver: too many watchers";
 
 /// What all calls of Watch share.
 pub(crate) struct WatchService {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) limits: Limits,
     pub(super) metrics: Metrics,

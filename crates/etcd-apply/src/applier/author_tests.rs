@@ -74,7 +74,7 @@ fn times_and_authors_change_no_reply_hash_or_size() {
         harness.time_micros = time;
         let replies = harness.apply_bytes(&[put_by(author)]);
         let hash = harness.views.buckets(|buckets| buckets.hash()).unwrap();
-        (replies, hash, harness.views.storage.database_sizes())
+        (replies, hash, harness.views.storage.internals().database_sizes())
     });
     assert_eq!(plain, attributed);
 }

@@ -37,7 +37,7 @@ impl<'s> Authors<'s> {
     }
 
     /// The revision up to `current` that was the newest at a time; `None` if all known times are later. It
-    /// reads all times, since earlier releases have left jumps of the clock unrecorded.
+    /// reads all times, since data before format 8 record no jumps of the clock.
     ///
     /// # Errors
     /// The storage fails.

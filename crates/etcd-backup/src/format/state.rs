@@ -10,7 +10,7 @@ use crate::now_micros;
 pub(crate) const HEARTBEAT_MICROS: i64 = 60_000_000;
 pub(crate) const DAY_MICROS: i64 = 24 * 3600 * 1_000_000;
 
-/// These fields follow those of `Header`. All are zero in the objects of release 0.1.2.
+/// These fields follow those of `Header`. Any of them may be absent.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct TimelineState {
     /// The chain has every command that was acknowledged before this time. It is set in a

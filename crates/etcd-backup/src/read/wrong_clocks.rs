@@ -1,4 +1,4 @@
-//! Collects the jumps of the clock in a timeline. Earlier releases record none, but long ones show in the times.
+//! Collects the jumps of the clock in a timeline. Archives before format 8 record none, but long ones show in the times.
 
 use std::ops::Range;
 

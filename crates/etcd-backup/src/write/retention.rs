@@ -16,7 +16,7 @@ pub(crate) fn update(state: &mut TimelineState, schedule: &Schedule, catalog: &C
     let (wanted, newest) = (retention_micros(schedule.retention), catalog.newest_micros());
     let bases = catalog.bases();
     if let Some(second) = bases.get(1).or(bases.first()).filter(|_| !state.is_recorded()) {
-        // An earlier release recorded no retention, so estimate it from the age of the second base:
+        // The archive records no retention, so estimate it from the age of the second base:
         // a shorter retention would have deleted the first base. For a young archive the estimate
         // is too low.
         let age = newest - catalog.objects[second].modified_micros;

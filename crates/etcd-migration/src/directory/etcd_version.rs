@@ -23,7 +23,7 @@ impl EtcdVersion {
     /// The version that a member's data were imported from.
     pub(crate) fn origin(paths: &DataPaths) -> Option<EtcdVersion> {
         let noted = std::fs::read_to_string(paths.member().join(ORIGIN)).ok();
-        // Release 0.1.1 notes none.
+        // An import of format 2 notes none.
         let original =
             || Database::inspect(&paths.original_database()?).ok()?.cluster_version().ok()?;
         noted.or_else(original)?.trim().parse().ok()

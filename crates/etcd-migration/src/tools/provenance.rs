@@ -27,7 +27,7 @@ pub struct Provenance {
     pub current_members: Vec<Member>,
     /// The cluster.
     pub cluster: Option<ClusterId>,
-    /// Tells apart the pasts of clusters with that id: see [`etcd_raft::Raft::history_id`].
+    /// Tells apart the pasts of clusters with that id: see [`etcd_raft::RaftInternals::history_id`].
     pub history: Option<u64>,
     /// The index of the last entry that the data have.
     pub index: Option<u64>,

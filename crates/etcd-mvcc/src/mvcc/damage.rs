@@ -27,14 +27,15 @@ impl Mvcc {
     /// remedy. Current values come first.
     pub fn damage(&self) -> Option<Error> {
         let damage = self.store.storage().damage()?.into();
-        let mut values = Vec::from_iter(self.classify(self.store.storage().lost_rows()));
+        let mut values =
+            Vec::from_iter(self.classify(self.store.storage().internals().lost_rows()));
         values.sort_by_key(|value| value.is_superseded);
         Some(lost::with_remarks(damage, values.iter().take(NAMED_KEYS_MAX).map(LostValue::advice)))
     }
 
     /// Counts the lost values. Damage may also cost rows that nobody can name or count.
     pub fn lost_values(&self) -> LostValues {
-        let rows = self.store.storage().lost_rows();
+        let rows = self.store.storage().internals().lost_rows();
         let all = rows.len();
         let superseded = self.classify(rows).filter(|value| value.is_superseded).count();
         LostValues { current: all - superseded, superseded }

@@ -46,7 +46,9 @@ type Wanted = (Revision, usize);
 /// Loads the record of a put.
 pub(crate) fn record(storage: &Storage, revision: Revision) -> Result<Option<Bytes>, Error> {
     let record = storage.get(Table::Key, &revision.put_key());
-    record.map_err(|error| name_keys(error.into(), storage.lost_rows(), |lost| lost == revision))
+    record.map_err(|error| {
+        name_keys(error.into(), storage.internals().lost_rows(), |lost| lost == revision)
+    })
 }
 
 /// Loads the records of puts, in the order of `revisions`; `None` for a record that does not exist.
@@ -167,41 +169,43 @@ fn scan<'a>(
     let (mut seeks, mut skipped) = (1, 0);
     let mut is_done = false;
     // The scan ends itself after the last wanted row.
-    let scanned = storage.scan_with_seeks(Table::Key, &first.put_key()..&[], |key, value| {
-        skipped += 1;
-        while let [next, rest @ ..] = left
-            && let order = compare_to_put(key, next.0)
-            && order.is_ge()
-        {
-            let is_found = order.is_eq();
-            if take(*next, is_found.then_some(value)).is_break() {
-                (left, is_done) = (&[], true);
+    let scanned =
+        storage.internals().scan_with_seeks(Table::Key, &first.put_key()..&[], |key, value| {
+            skipped += 1;
+            while let [next, rest @ ..] = left
+                && let order = compare_to_put(key, next.0)
+                && order.is_ge()
+            {
+                let is_found = order.is_eq();
+                if take(*next, is_found.then_some(value)).is_break() {
+                    (left, is_done) = (&[], true);
+                    return Seek::End;
+                }
+                left = rest;
+                if is_found {
+                    (last_found, skipped) = (next.0, 0);
+                    break;
+                }
+            }
+            let [(next, _), ..] = left else {
+                is_done = true;
+                return Seek::End;
+            };
+            let are_few =
+                |rows: usize| rows < SKIPPED_MAX && rows * value.len() < SKIPPED_BYTES_MAX;
+            let is_near =
+                are_few(skipped) && (skipped != 1 || are_few(rows_between(last_found, key, *next)));
+            if is_near {
+                return Seek::Next;
+            }
+            let found = sorted.len() - left.len();
+            is_done = found + SEEKS_MIN * FOUND_PER_SEEK < seeks * FOUND_PER_SEEK;
+            if is_done {
                 return Seek::End;
             }
-            left = rest;
-            if is_found {
-                (last_found, skipped) = (next.0, 0);
-                break;
-            }
-        }
-        let [(next, _), ..] = left else {
-            is_done = true;
-            return Seek::End;
-        };
-        let are_few = |rows: usize| rows < SKIPPED_MAX && rows * value.len() < SKIPPED_BYTES_MAX;
-        let is_near =
-            are_few(skipped) && (skipped != 1 || are_few(rows_between(last_found, key, *next)));
-        if is_near {
-            return Seek::Next;
-        }
-        let found = sorted.len() - left.len();
-        is_done = found + SEEKS_MIN * FOUND_PER_SEEK < seeks * FOUND_PER_SEEK;
-        if is_done {
-            return Seek::End;
-        }
-        (seeks, skipped) = (seeks + 1, 0);
-        Seek::To(next.put_key().to_vec())
-    });
+            (seeks, skipped) = (seeks + 1, 0);
+            Seek::To(next.put_key().to_vec())
+        });
     match scanned {
         // The lost row may be none of the wanted ones.
         Err(error) if error.is_damage() => return Ok(left),
@@ -237,8 +241,9 @@ fn look_up(
 ) -> Result<(), Error> {
     let keys = wanted.iter().map(|(revision, _)| revision.put_key());
     let is_wanted = |lost| wanted.iter().any(|(revision, _)| *revision == lost);
-    let found = storage.look_up_revisions(keys, |index, record| take(wanted[index], record));
-    found.map_err(|error| name_keys(error.into(), storage.lost_rows(), is_wanted))
+    let found =
+        storage.internals().look_up_revisions(keys, |index, record| take(wanted[index], record));
+    found.map_err(|error| name_keys(error.into(), storage.internals().lost_rows(), is_wanted))
 }
 
 #[cfg(test)]

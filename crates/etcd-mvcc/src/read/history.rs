@@ -120,19 +120,23 @@ impl Page<'_> {
         if *start >= end {
             return Ok(end);
         }
-        storage.scan_with_seeks(Table::Key, &start.put_key()..&end.put_key(), |key, value| {
-            if let Some(RecordKey { revision, .. }) = RecordKey::decode(key) {
-                *start = self.skip_unchanged(revision);
-                if *start >= end {
-                    return Seek::End;
-                } else if *start > revision {
-                    return Seek::To(start.put_key().to_vec());
+        storage.internals().scan_with_seeks(
+            Table::Key,
+            &start.put_key()..&end.put_key(),
+            |key, value| {
+                if let Some(RecordKey { revision, .. }) = RecordKey::decode(key) {
+                    *start = self.skip_unchanged(revision);
+                    if *start >= end {
+                        return Seek::End;
+                    } else if *start > revision {
+                        return Seek::To(start.put_key().to_vec());
+                    }
+                    *start = after(revision);
                 }
-                *start = after(revision);
-            }
-            outcome = self.add_row(key, value);
-            if matches!(outcome, Ok(None)) { Seek::Next } else { Seek::End }
-        })?;
+                outcome = self.add_row(key, value);
+                if matches!(outcome, Ok(None)) { Seek::Next } else { Seek::End }
+            },
+        )?;
         Ok(outcome?.unwrap_or(end))
     }
 
@@ -154,12 +158,14 @@ impl Page<'_> {
     ) -> Result<Revision, Error> {
         let is_absent = matches!(storage.get(Table::Key, &start.put_key()), Ok(None));
         let next = if is_absent { Revision::first_of(start.main + 1) } else { start };
-        let mut rows = lost::records(storage.lost_rows());
+        let mut rows = lost::records(storage.internals().lost_rows());
         let found = rows.find(|(row, _)| [start, next].contains(&row.revision));
         let Some((RecordKey { revision, kind }, key)) = found else { return Err(error) };
         if (self.wanted)(&key) {
             if losses == Losses::Fail {
-                return Err(lost::name_keys(error, storage.lost_rows(), |it| it == revision));
+                return Err(lost::name_keys(error, storage.internals().lost_rows(), |it| {
+                    it == revision
+                }));
             }
             self.push(Event { kind, revision, key, record: Bytes::new() });
         }

@@ -95,7 +95,8 @@ fn keys_need_no_record_whether_they_are_sorted_filtered_or_read_by_a_write() {
             selection = txn.reader().selection(&query).ok();
         });
         // Each read of a record from the empty store would fail.
-        let mut range = selection.unwrap().measure(empty.storage.freeze_revisions()).unwrap().kvs;
+        let mut range =
+            selection.unwrap().measure(empty.storage.internals().freeze_revisions()).unwrap().kvs;
         range.fill(&mut pages, range.bytes / 2).unwrap();
         append_rest(&mut range, &mut pages);
         assert!(pages == whole(&store, &query), "{query:?}");
@@ -115,7 +116,8 @@ fn the_keys_that_a_txn_has_read_do_not_show_its_later_changes() {
             txn.put(put("00010+", "added")).unwrap();
             txn.put(put("00070", "changed")).unwrap();
         });
-        let mut range = selection.unwrap().measure(store.storage.freeze_revisions()).unwrap().kvs;
+        let mut range =
+            selection.unwrap().measure(store.storage.internals().freeze_revisions()).unwrap().kvs;
         range.fill(&mut pages, range.bytes / 2).unwrap();
         append_rest(&mut range, &mut pages);
         assert!(pages == whole(&unchanged, &query));

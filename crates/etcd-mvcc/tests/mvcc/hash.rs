@@ -164,7 +164,7 @@ fn index_files_give_the_same_keys_and_hashes_as_the_records() {
             etcd_mvcc::write_indexes(&store.storage).unwrap();
         }
         store = store.restarted();
-        let scanned = store.storage.summaries().scan(0, |row| {
+        let scanned = store.storage.internals().summaries().scan(0, |row| {
             assert!(!is_indexed || row.summary.len() < 40);
             std::ops::ControlFlow::Continue(())
         });

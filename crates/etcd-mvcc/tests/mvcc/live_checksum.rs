@@ -50,7 +50,7 @@ fn index_files_and_compactions_do_not_change_it() {
     let expected = checksum(&store);
     etcd_mvcc::write_indexes(&store.storage).unwrap();
     store = store.restarted();
-    let scanned = store.storage.summaries().scan(0, |row| {
+    let scanned = store.storage.internals().summaries().scan(0, |row| {
         assert!(row.summary.len() < 40, "the value was read");
         std::ops::ControlFlow::Continue(())
     });
@@ -81,7 +81,7 @@ fn a_damaged_value_gives_no_checksum() {
     store.put("a", &"v".repeat(20_000));
     store.storage.flush().unwrap();
     // A lone member keeps the rows of a damaged block.
-    store.storage.set_only_copy(true);
+    store.storage.internals().set_only_copy(true);
     let generation = std::fs::read_dir(store.directory.path()).unwrap().flatten();
     let files = generation.flat_map(|it| std::fs::read_dir(it.path())).flatten().flatten();
     let files = files.filter(|it| it.file_name().to_str().unwrap().starts_with("revisions-0"));

@@ -96,7 +96,7 @@ pub fn is_recovering(log: &Log) -> Result<bool, Error> {
     Ok(matches!(status, MemberStatus::Rejoining { .. } | MemberStatus::CatchingUp { .. }))
 }
 
-/// As [`Raft::history_id`](crate::Raft::history_id) for a member that does not run. `None` if it has taken part in no
+/// As [`RaftInternals::history_id`](crate::RaftInternals::history_id) for a member that does not run. `None` if it has taken part in no
 /// history yet.
 ///
 /// # Errors

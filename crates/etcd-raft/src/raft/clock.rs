@@ -2,9 +2,9 @@
 
 use etcd_membership::MemberId;
 
-use super::Raft;
+use super::RaftInternals;
 
-impl<R: Send + 'static> Raft<R> {
+impl<R: Send + 'static> RaftInternals<R> {
     /// The leader's Unix time, as far as this member knows it. Otherwise its own.
     pub fn leader_micros(&self) -> i64 {
         self.shared.clock.now_micros()

@@ -2,11 +2,30 @@
 
 use etcd_membership::MemberId;
 
-use super::Raft;
+use super::{Raft, RaftInternals};
 use crate::Agreement;
 use crate::state_machine::checksum::Checksum;
 
 impl<R: Send + 'static> Raft<R> {
+    /// The result of the last comparison.
+    pub fn agreement(&self) -> Agreement {
+        self.shared.comparisons.latest().agreement
+    }
+
+    /// Whether this member's state is known to differ from its leader's, and no majority has confirmed it. It should then
+    /// serve no reads, so that all clients read one state. Takes no lock while no difference is known.
+    pub fn differs_from_leader(&self) -> bool {
+        let differs = |it: MemberId| self.shared.comparisons.differing.lock().contains(&it.0);
+        self.shared.peers.gate().has_difference() && self.internals().leader().is_some_and(differs)
+    }
+
+    /// Whether this member must not serve its state, since no majority can have it. Takes no lock.
+    pub fn is_disputed(&self) -> bool {
+        self.shared.peers.gate().is_disputed()
+    }
+}
+
+impl<R: Send + 'static> RaftInternals<R> {
     /// Compares the [checksum](crate::StateMachine::checksum) of all that this member has applied with those of the
     /// voters. The member also does that by itself, twice in an election timeout while it applies entries.
     pub async fn compare_checksums(&self) -> Agreement {
@@ -14,24 +33,19 @@ impl<R: Send + 'static> Raft<R> {
         self.shared.comparisons.covering(index).await
     }
 
-    /// The checksum of all that this member has applied, for [`Raft::differs_from`] of another one. `None` while the
+    /// The checksum of all that this member has applied, for [`RaftInternals::differs_from`] of another one. `None` while the
     /// member has not hashed its state.
     pub fn checksum(&self) -> Option<Vec<u8>> {
         Some(self.shared.checksum.as_ref()?.up_to(u64::MAX)?.to_bytes().into())
     }
 
-    /// Whether the result of another member's [`Raft::checksum`] proves that it had another state than this one. It can
+    /// Whether the result of another member's [`RaftInternals::checksum`] proves that it had another state than this one. It can
     /// if the two began to differ before the start of their checksums, or if this member has applied its entry lately.
     pub fn differs_from(&self, checksum: &[u8]) -> bool {
         let both = self.shared.checksum.as_ref().zip(Checksum::from_bytes(checksum));
         both.is_some_and(|(own, other)| {
             own.up_to(other.index).is_some_and(|it| it.differs_from(other))
         })
-    }
-
-    /// The result of the last comparison.
-    pub fn agreement(&self) -> Agreement {
-        self.shared.comparisons.latest().agreement
     }
 
     /// Whether this member's state came with a snapshot, and has not been confirmed since. It then agrees with its
@@ -64,17 +78,5 @@ impl<R: Send + 'static> Raft<R> {
     pub async fn finds_original(&self) -> bool {
         let (peers, member) = (&self.shared.peers, self.shared.member);
         peers.probe(member).await.is_some_and(|found| found != peers.gate().incarnations().own)
-    }
-
-    /// Whether this member's state is known to differ from its leader's, and no majority has confirmed it. It should then
-    /// serve no reads, so that all clients read one state. Takes no lock while no difference is known.
-    pub fn differs_from_leader(&self) -> bool {
-        let differs = |it: MemberId| self.shared.comparisons.differing.lock().contains(&it.0);
-        self.shared.peers.gate().has_difference() && self.leader().is_some_and(differs)
-    }
-
-    /// Whether this member must not serve its state, since no majority can have it. Takes no lock.
-    pub fn is_disputed(&self) -> bool {
-        self.shared.peers.gate().is_disputed()
     }
 }

@@ -1,6 +1,6 @@
 //! The disk space that the log may use.
 
-use super::Raft;
+use super::{Raft, RaftInternals};
 
 impl<R> Raft<R> {
     /// Sets the free bytes on the log's disk. While a member receives a snapshot, the log keeps the entries after it:
@@ -9,7 +9,9 @@ impl<R> Raft<R> {
         self.shared.log.set_free_bytes(bytes);
         self.shared.peers.disk_spaces().set_free_bytes(bytes);
     }
+}
 
+impl<R> RaftInternals<R> {
     /// The last value of [`Raft::set_free_bytes`].
     pub fn free_bytes(&self) -> Option<u64> {
         self.shared.peers.disk_spaces().free_bytes()

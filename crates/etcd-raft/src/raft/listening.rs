@@ -6,7 +6,7 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
-use super::Raft;
+use super::{Raft, RaftInternals};
 
 impl<R: Send + 'static> Raft<R> {
     /// Serves the other members at `listener`, until [`Raft::shutdown`]. A program with further services on that port
@@ -26,7 +26,9 @@ impl<R: Send + 'static> Raft<R> {
     pub fn peer_upgrade_route(&self) -> Router {
         self.shared.service.upgrade_route()
     }
+}
 
+impl<R: Send + 'static> RaftInternals<R> {
     /// The thread of the consensus. The peer listeners should run there: then messages pass no other thread between
     /// the network and the log.
     pub fn thread(&self) -> &Handle {

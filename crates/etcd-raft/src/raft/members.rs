@@ -19,7 +19,7 @@ use crate::openraft_types::TypeConfig;
 use crate::outbound::Purpose;
 use crate::peer_stream::call::CallError;
 use crate::recovery::member_status::MemberStatus;
-use crate::{ChangeError, Position, Raft, ReadError};
+use crate::{ChangeError, Position, Raft, RaftInternals, ReadError};
 
 /// The pause before the leader is asked again, unless a new one is known earlier.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -51,36 +51,6 @@ impl<R: Send + 'static> Raft<R> {
         deadline: Instant,
     ) -> Result<(), ChangeError> {
         self.request_change(ChangeRequest::Change(change.clone()), change, deadline).await
-    }
-
-    /// Adds a member as a learner. Whichever member leads promotes it once it has kept up for five election timeouts.
-    ///
-    /// # Errors
-    /// See [`ChangeError`].
-    pub async fn add_auto_promoted(
-        &self,
-        member: Member,
-        deadline: Instant,
-    ) -> Result<(), ChangeError> {
-        let learner = Member { is_learner: true, ..member };
-        self.request_change(
-            ChangeRequest::AddAutoPromoted(learner.clone()),
-            Change::Add(learner),
-            deadline,
-        )
-        .await
-    }
-
-    /// Whether this member is a learner that the leader is to promote.
-    pub fn awaits_promotion(&self) -> bool {
-        let marked =
-            self.shared.leader.servers.with(|it| auto_promotion::marked(&it.membership_config));
-        marked.contains(&self.shared.member.0)
-    }
-
-    /// Whether this member refuses that one, since its release is too old.
-    pub fn is_too_old(&self, member: MemberId) -> bool {
-        self.shared.peers.gate().is_too_old(member)
     }
 
     /// Sends a request whose effect on the members is `change`.
@@ -132,7 +102,7 @@ impl<R: Send + 'static> Raft<R> {
                 Some(ChangeResult::Rejected(error))
                     if may_be_applied && change.is_refused_once_done(&error) =>
                 {
-                    return self.wait_until_made(change).await;
+                    return self.internals().wait_until_made(change).await;
                 }
                 Some(ChangeResult::Rejected(error)) => return Err(error.into()),
                 Some(ChangeResult::NotLeader) => {}
@@ -180,26 +150,10 @@ impl<R: Send + 'static> Raft<R> {
         }
     }
 
-    /// Waits until this member has applied a change, without a time limit.
-    ///
-    /// # Errors
-    /// `Stopped`.
-    pub async fn wait_until_made(&self, change: &Change) -> Result<(), ChangeError> {
-        let mut members = self.shared.members.clone();
-        let made = members.wait_for(|members| change.is_done(members)).await;
-        made.map(drop).map_err(|_| ChangeError::Stopped)
-    }
-
     /// Completes when this member was removed from the cluster: it has applied the change, or another member reports
     /// it.
     pub async fn removed(&self) {
         self.shared.peers.gate().wait_for(|status| status == MemberStatus::Removed).await;
-    }
-
-    /// Tells apart the pasts of clusters with one id: it changes with a bootstrap, a restore and a forced cluster.
-    /// It is zero for data from etcd, or of the formats 1 and 2.
-    pub fn history_id(&self) -> u64 {
-        self.shared.peers.gate().record().history.digest()
     }
 
     /// The members as applied here, with the removed ones. Their names and client URLs may be older.
@@ -213,6 +167,54 @@ impl<R: Send + 'static> Raft<R> {
         if current.wait_for(|current| **current != *members).await.map(drop).is_err() {
             std::future::pending().await
         }
+    }
+}
+
+impl<R: Send + 'static> RaftInternals<R> {
+    /// Adds a member as a learner. Whichever member leads promotes it once it has kept up for five election timeouts.
+    ///
+    /// # Errors
+    /// See [`ChangeError`].
+    pub async fn add_auto_promoted(
+        &self,
+        member: Member,
+        deadline: Instant,
+    ) -> Result<(), ChangeError> {
+        let learner = Member { is_learner: true, ..member };
+        self.request_change(
+            ChangeRequest::AddAutoPromoted(learner.clone()),
+            Change::Add(learner),
+            deadline,
+        )
+        .await
+    }
+
+    /// Whether this member is a learner that the leader is to promote.
+    pub fn awaits_promotion(&self) -> bool {
+        let marked =
+            self.shared.leader.servers.with(|it| auto_promotion::marked(&it.membership_config));
+        marked.contains(&self.shared.member.0)
+    }
+
+    /// Whether this member refuses that one, since its release is too old.
+    pub fn is_too_old(&self, member: MemberId) -> bool {
+        self.shared.peers.gate().is_too_old(member)
+    }
+
+    /// Waits until this member has applied a change, without a time limit.
+    ///
+    /// # Errors
+    /// `Stopped`.
+    pub async fn wait_until_made(&self, change: &Change) -> Result<(), ChangeError> {
+        let mut members = self.shared.members.clone();
+        let made = members.wait_for(|members| change.is_done(members)).await;
+        made.map(drop).map_err(|_| ChangeError::Stopped)
+    }
+
+    /// Tells apart the pasts of clusters with one id: it changes with a bootstrap, a restore and a forced cluster.
+    /// It is zero for data from etcd, or of the formats 1 and 2.
+    pub fn history_id(&self) -> u64 {
+        self.shared.peers.gate().record().history.digest()
     }
 
     /// The voters in this member's log. A new member is none before it has caught up.

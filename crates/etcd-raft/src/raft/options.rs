@@ -7,10 +7,11 @@ use etcd_membership::{ClusterId, MemberId};
 use etcd_storage::Log;
 use etcd_transport::Dialer;
 
-use crate::Membership;
 use crate::peer_stream::route::Connect;
+use crate::{Hooks, Membership};
 
 /// The options of a member. [`Options::new`] has defaults.
+#[non_exhaustive]
 pub struct Options {
     /// This member. The id 0 is reserved.
     pub member: MemberId,
@@ -21,6 +22,8 @@ pub struct Options {
     /// The members of a new cluster, the same on each of them; `None` for a member that is added later. Ignored if
     /// the log is not empty.
     pub bootstrap: Option<Membership>,
+    /// How many members of `bootstrap` must answer before they elect their first leader.
+    pub founding: Founding,
     /// This member's log.
     pub log: Log,
     /// Connects to other members.
@@ -37,6 +40,18 @@ pub struct Options {
     pub pre_vote: bool,
     /// The most learners.
     pub max_learners: usize,
+    /// A clock for the entries, and an observer of their application.
+    pub hooks: Hooks,
+}
+
+/// How many founders it takes to begin a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Founding {
+    /// All must answer. So a founder that has lost its directory always hears that the cluster exists.
+    AllFounders,
+    /// A majority is enough, as in etcd. A founder that has lost its directory and one that has never run can then begin
+    /// the cluster a second time, and its earlier writes are lost.
+    Majority,
 }
 
 impl Options {
@@ -49,6 +64,7 @@ impl Options {
             cluster,
             version: env!("CARGO_PKG_VERSION"),
             bootstrap: None,
+            founding: Founding::AllFounders,
             log,
             connect: Arc::new(move |urls| dialer.peer_channel(urls).map_err(|it| it.to_string())),
             heartbeat_interval: Duration::from_millis(100),
@@ -57,6 +73,7 @@ impl Options {
             catch_up_entries: 5_000,
             pre_vote: true,
             max_learners: 1,
+            hooks: Hooks::default(),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::Raft;
+use super::{Raft, RaftInternals};
 use crate::{Position, ReadError};
 
 impl<R: Send + 'static> Raft<R> {
@@ -31,7 +31,9 @@ impl<R: Send + 'static> Raft<R> {
             () = shared.tasks.stopping() => Err(ReadError::Stopped),
         }
     }
+}
 
+impl<R: Send + 'static> RaftInternals<R> {
     /// Asks a quorum whether this member still leads. Returns its term and the read index; `None` if this member does
     /// not lead, or the quorum is silent for long.
     ///

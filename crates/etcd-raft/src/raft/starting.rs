@@ -33,11 +33,10 @@ use crate::read_index::ReadIndexLoop;
 use crate::recovery::history::first_term;
 use crate::snapshot::transfer::SnapshotReceiver;
 use crate::state_machine::adapter::OpenRaft;
-use crate::state_machine::unsaved_position;
 use crate::state_machine::waiters::Waiters;
 use crate::tasks::{BlockingExecutor, Tasks, Thread};
 use crate::timing::Timing;
-use crate::{Applied, Error, Identity, Metrics, Options, Position};
+use crate::{Applied, Error, Founding, Identity, Metrics, Options, Position};
 
 /// How long a follower may take to install a snapshot.
 const INSTALL_SNAPSHOT_MS: u64 = 10 * 60 * 1000;
@@ -161,9 +160,7 @@ pub(super) async fn start_on(
 pub(super) fn load_applied(storage: &Storage) -> Result<Applied, Error> {
     // The log has all that the state would lose, and a member that has failed must not write.
     storage.skip_flush_at_drop();
-    let applied = Applied::load(storage)?;
-    unsaved_position::check(storage, &applied)?;
-    Ok(applied)
+    Applied::load(storage)
 }
 
 /// Makes the log fit the options and the state. Returns the identity that the log is to adopt, if it has none.
@@ -198,6 +195,11 @@ async fn bootstrap(options: &Options) -> Result<(), Error> {
     let Some(mut membership) = options.bootstrap.clone().filter(|_| is_new) else { return Ok(()) };
     if !membership.members.contains_key(&options.member) {
         return Err(Error::Stopped(format!("{} is not among the initial members", options.member)));
+    }
+    if options.founding == Founding::AllFounders && membership.members.len() > 1 {
+        tracing::info!(
+            "this member founds a cluster, which begins once all founders have answered"
+        );
     }
     membership.position = Position { term: 0, index: 1 };
     for member in membership.members.values_mut() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use etcd_membership::MemberId;
 use tokio::time::Instant;
 
-use super::Raft;
+use super::{Raft, RaftInternals};
 use crate::TransferError;
 use crate::leader_watch::Leader;
 use crate::leadership::Fallback;
@@ -47,7 +47,7 @@ impl<R: Send + 'static> Raft<R> {
         if self.shared.leader.current() != Leader::This {
             return Err(TransferError::NotLeader);
         }
-        if !self.voters().contains(&target) {
+        if !self.internals().voters().contains(&target) {
             return Err(TransferError::BadTarget);
         }
         if target == self.shared.member {
@@ -61,15 +61,17 @@ impl<R: Send + 'static> Raft<R> {
         }
     }
 
-    /// How long the last responses of a follower took, with its link and its disk. Zero if this member has not led.
-    pub fn response_time(&self, follower: MemberId) -> Duration {
-        self.shared.peers.leadership().response_time(follower.0)
-    }
-
     /// Sets this member's priority, which is 1 at the start. A leader transfers leadership to a voter with a higher
     /// one that has kept up for a while; a leader with 0 does not wait.
     pub fn set_leader_priority(&self, priority: u32) {
         self.shared.peers.priorities().set_own(priority);
+    }
+}
+
+impl<R: Send + 'static> RaftInternals<R> {
+    /// How long the last responses of a follower took, with its link and its disk. Zero if this member has not led.
+    pub fn response_time(&self, follower: MemberId) -> Duration {
+        self.shared.peers.leadership().response_time(follower.0)
     }
 
     /// The other voter with the longest log. `None` if this member does not lead, or there is no other voter.

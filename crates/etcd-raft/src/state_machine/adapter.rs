@@ -19,10 +19,10 @@ use crate::openraft_types::{
     LogId, RaftEntry, RaftPayload, SnapshotMeta, StoredMembership, TypeConfig,
 };
 use crate::snapshot::{ScratchDirectory, Snapshot, SnapshotFiles};
+use crate::state_machine::apply_and_save;
 use crate::state_machine::checksum::restarts_checksum;
 use crate::state_machine::erased::AnyMachine;
 use crate::state_machine::state_hash;
-use crate::state_machine::unsaved_position::SaveCheck;
 use crate::state_machine::waiters::{ReplySender, Waiters};
 use crate::tasks::{TaskGuard, Tasks};
 use crate::{Applied, Entry, Membership, Metrics, OnApplied, Payload, Position, Proposal};
@@ -52,7 +52,6 @@ pub(crate) struct StateMachineAdapter {
 pub(crate) struct MachineRunner {
     pub(crate) machine: AnyMachine,
     pub(crate) applied: Applied,
-    pub(crate) save_check: SaveCheck,
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) published: PublishedState,
     pub(crate) first_error: FirstError,
@@ -112,7 +111,8 @@ impl StateMachineAdapter {
     /// it.
     async fn apply_batch(&mut self, batch: ApplyBatch) -> io::Result<()> {
         let runner = self.runner();
-        let is_brief = batch.is_brief(&runner.machine) && !runner.machine.storage().is_flushing();
+        let is_brief =
+            batch.is_brief(&runner.machine) && !runner.machine.storage().internals().is_flushing();
         if is_brief && batch.is_small() {
             return runner.apply(batch).map_err(|error| runner.first_error.record(error));
         }
@@ -194,18 +194,14 @@ impl MachineRunner {
             self.applied.record_removals(&entries);
         }
         self.applied.advance(&entries);
-        let commits = self.machine.storage().commit_count();
         let callers = self.waiters.take(proposals(&entries).map(|proposal| proposal.id));
         mark_awaited(&mut entries, &callers);
         let observer = self.on_applied.as_ref().map(|observer| (observer, SystemTime::now()));
-        let replies = self.machine.apply_timed(&entries, &times_micros, &self.applied);
+        let replies = apply_and_save(&mut *self.machine, &entries, &times_micros, &self.applied);
         if let Some((observer, started)) = observer {
             observer(&entries, started);
         }
         let replies = replies.map_err(io::Error::other)?;
-        let storage = self.machine.storage();
-        let checked = self.save_check.after_apply(storage, commits, &entries, &self.applied);
-        checked.map_err(io::Error::other)?;
         let expected = callers.len();
         if replies.len() != expected {
             let message = format!("{} replies to {expected} commands", replies.len());

@@ -12,14 +12,13 @@ use parking_lot::Mutex;
 use crate::{Applied, Entry, Error, Payload};
 
 /// The key in [`Table::Raft`] whose value is the checksum and then the id of the state's owner.
-/// Releases up to 0.1.2 neither read nor update it.
 const CHECKSUM: &[u8] = b"checksum";
 /// The length of an encoded checksum.
 const CHECKSUM_BYTES: usize = 33;
 /// The data of an entry without commands, at which all members start their checksums again. It is a batch whose time is
 /// zero, which changes nothing in any release.
 pub(crate) const RESTART_ENTRY: &[u8] = &[0x10, 0];
-/// The owner of a state whose snapshot has named none, as that of an earlier release. No member has this id.
+/// The owner of a state whose snapshot has named none. No member has this id.
 const NOBODY: MemberId = MemberId(0);
 /// The checksums of this many entries are kept for members that are behind.
 const RECENT_ENTRIES: usize = 8192;
@@ -91,7 +90,7 @@ impl Checksum {
 }
 
 /// The checksum of the entries that a [`StateMachine`](crate::StateMachine) has applied, and of their outcomes. Members
-/// compare it: see [`Raft::compare_checksums`](crate::Raft::compare_checksums). Clones share it.
+/// compare it: see [`RaftInternals::compare_checksums`](crate::RaftInternals::compare_checksums). Clones share it.
 #[derive(Debug, Clone)]
 pub struct RunningChecksum(Arc<Mutex<Recent>>);
 
@@ -132,8 +131,7 @@ impl Recent {
         let index = Applied::load(storage)?.position.index;
         let row = storage.get(Table::Raft, CHECKSUM)?.unwrap_or_default();
         let owner = row.get(CHECKSUM_BYTES..).and_then(|mut rest| rest.try_get_u64().ok());
-        // A checksum at another index is stale: an earlier release has applied entries without
-        // updating it.
+        // A checksum at another index is stale: entries were applied without updating it.
         let stored = Checksum::from_bytes(&row).filter(|it| it.index == index);
         let latest = stored.unwrap_or(Checksum::empty(index));
         Ok(Recent { owner: owner.map(MemberId), ..Recent::new(latest) })

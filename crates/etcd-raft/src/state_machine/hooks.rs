@@ -9,7 +9,7 @@ use crate::Entry;
 /// Gets the entries that were just applied, and the time at which that began.
 pub type OnApplied = Arc<dyn Fn(&[Entry], SystemTime) + Send + Sync>;
 
-/// The optional parts of [`Raft::start_with_hooks`](crate::Raft::start_with_hooks).
+/// The value of [`Options::hooks`](crate::Options::hooks).
 #[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct Hooks {

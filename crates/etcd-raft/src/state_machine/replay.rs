@@ -5,7 +5,7 @@ use etcd_storage::Log;
 
 use crate::log::records::{decode_entry, last_of};
 use crate::state_machine::adapter::entry_from_openraft;
-use crate::state_machine::unsaved_position;
+use crate::state_machine::apply_and_save;
 use crate::{Applied, Entry, Error, HardState, Position, StateMachine};
 
 /// The most entries of a batch.
@@ -49,7 +49,6 @@ fn replay_through<M: StateMachine>(
     last: u64,
 ) -> Result<Applied, Error> {
     let mut applied = Applied::load(machine.storage())?;
-    unsaved_position::check(machine.storage(), &applied)?;
     if Position::of(last_of(log)?) <= applied.position {
         return Ok(applied);
     }
@@ -71,7 +70,7 @@ fn replay_through<M: StateMachine>(
             applied.record_removals(&entries);
         }
         applied.advance(&entries);
-        let done = machine.apply_timed(&entries, &times_micros, &applied);
+        let done = apply_and_save(machine, &entries, &times_micros, &applied);
         done.map_err(|error| Error::Damaged(format!("entries {next} to {end}: {error}")))?;
         next = end;
     }

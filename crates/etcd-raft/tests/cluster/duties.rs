@@ -16,7 +16,6 @@ const OWN: Identity = Identity { member: MemberId(1), cluster: ClusterId(7) };
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Habit {
     Saves,
-    SavesAClone,
     NeverSaves,
     /// It commits nothing for a batch that changes nothing.
     SkipsIdleBatches,
@@ -49,10 +48,10 @@ impl StateMachine for Counter {
         match self.1 {
             Habit::SkipsIdleBatches if count == before => return Ok(replies),
             Habit::Saves | Habit::SkipsIdleBatches => applied.save(&mut batch),
-            Habit::SavesAClone => applied.clone().save(&mut batch),
             Habit::NeverSaves => {}
         }
         self.0.commit(batch)?;
+        assert_eq!(Applied::load(&self.0)?.position, applied.position, "one commit has both");
         Ok(replies)
     }
 
@@ -73,7 +72,7 @@ async fn count(directory: &Path, identity: Identity, habit: Habit) -> Result<u8,
     // A member never dials itself.
     options.bootstrap =
         Some(Membership::of_voters([(OWN.member, "http://127.0.0.1:0".to_owned())]));
-    let raft = Raft::start(options, Counter(storage.clone(), habit)).await?;
+    let raft = Raft::start_with_dialer(options, Counter(storage.clone(), habit), dialer).await?;
     raft.propose("count".into(), default_deadline()).await.expect("applied");
     let count = raft.propose("read".into(), default_deadline()).await.expect("applied");
     raft.shutdown().await;
@@ -82,18 +81,8 @@ async fn count(directory: &Path, identity: Identity, habit: Habit) -> Result<u8,
 }
 
 #[tokio::test]
-async fn a_state_whose_position_was_not_saved_is_refused_until_it_is_removed() {
-    let home = tempfile::tempdir().expect("a directory");
-    assert_eq!(count(home.path(), OWN, Habit::NeverSaves).await.expect("a start"), 1);
-    let error = count(home.path(), OWN, Habit::Saves).await.expect_err("it would count twice");
-    assert!(error.to_string().contains("Applied::save"), "{error}");
-    std::fs::remove_dir_all(home.path().join("state")).expect("the state");
-    assert_eq!(count(home.path(), OWN, Habit::Saves).await.expect("a start"), 2);
-}
-
-#[tokio::test]
-async fn a_state_machine_that_saves_with_each_change_restarts() {
-    for habit in [Habit::Saves, Habit::SavesAClone, Habit::SkipsIdleBatches] {
+async fn no_command_is_applied_twice_whoever_saves_the_position() {
+    for habit in [Habit::Saves, Habit::NeverSaves, Habit::SkipsIdleBatches] {
         let home = tempfile::tempdir().expect("a directory");
         for expected in 1..=2 {
             assert_eq!(

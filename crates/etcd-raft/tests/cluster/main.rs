@@ -496,7 +496,7 @@ async fn the_command_of_a_cancelled_call_is_not_proposed_later() {
 
 /// A moment since which the leader is connected to a quorum: heartbeats begin soon after the
 /// election.
-async fn connected(raft: &etcd_raft::Raft<u64>) -> Instant {
+async fn connected(raft: &etcd_raft::RaftInternals<u64>) -> Instant {
     let limit = default_deadline();
     loop {
         let started = Instant::now();

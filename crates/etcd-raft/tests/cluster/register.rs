@@ -9,10 +9,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use etcd_membership::{ClusterId, MemberId, Members};
 use etcd_raft::{
-    Applied, Entry, Membership, Options, Payload, Raft, RaftMember, ReadError, StateMachine,
-    StateMachineError,
+    Applied, Entry, Founding, Membership, Options, Payload, Raft, RaftInternals, RaftMember,
+    ReadError, StateMachine, StateMachineError,
 };
 use etcd_storage::{Batch, Log, LogOptions, Storage, StorageOptions, Table};
+use etcd_transport::{DialOptions, Dialer};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -117,7 +118,7 @@ fn follow(members: &Members, membership: &Membership) -> Members {
 /// One running member.
 pub(crate) struct Member {
     pub(crate) id: MemberId,
-    pub(crate) raft: Raft<u64>,
+    pub(crate) raft: RaftInternals<u64>,
     pub(crate) storage: Storage,
     server: JoinHandle<()>,
 }
@@ -217,25 +218,21 @@ impl Cluster {
             Storage::open(&path.join("state"), StorageOptions::default()).expect("a state");
         let log = Log::open(&path.join("log"), &LogOptions::default()).expect("a log");
         let id = MemberId(number as u64 + 1);
-        let options = Options {
-            member: id,
-            cluster,
-            version: "3.7.1",
-            bootstrap: (number < self.founders).then(|| self.membership()),
-            log,
-            connect: Arc::new(|urls| {
-                let endpoint = Endpoint::from_shared(urls[0].clone()).expect("a URL");
-                Ok(endpoint.connect_timeout(Duration::from_secs(10)).connect_lazy())
-            }),
-            heartbeat_interval: Duration::from_millis(50),
-            election_timeout: self.election_timeout,
-            snapshot_entries: self.snapshot_entries,
-            catch_up_entries: self.catch_up_entries,
-            pre_vote: true,
-            max_learners: 1,
-        };
+        let dialer = Dialer::new(DialOptions::default());
+        let mut options = Options::new(id, cluster, log, &dialer);
+        options.bootstrap = (number < self.founders).then(|| self.membership());
+        options.founding = Founding::Majority;
+        options.connect = Arc::new(|urls| {
+            let endpoint = Endpoint::from_shared(urls[0].clone()).expect("a URL");
+            Ok(endpoint.connect_timeout(Duration::from_secs(10)).connect_lazy())
+        });
+        options.heartbeat_interval = Duration::from_millis(50);
+        options.election_timeout = self.election_timeout;
+        options.snapshot_entries = self.snapshot_entries;
+        options.catch_up_entries = self.catch_up_entries;
         let register = Register::open(storage.clone(), self);
-        let raft = Raft::start(options, register).await.expect("a start");
+        let raft =
+            Raft::start_with_dialer(options, register, dialer).await.expect("a start").internals();
         let address = self.addresses[number];
         let listener = TcpListener::bind(address).await.expect("the member's port");
         let routes = raft.peer_routes();

@@ -7,8 +7,9 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use etcd_membership::{ClusterId, MemberId};
-use etcd_raft::{Membership, Options, Raft, RaftMember, RunningChecksum};
+use etcd_raft::{Founding, Membership, Options, RaftInternals, RaftMember, RunningChecksum};
 use etcd_storage::{Log, Storage, StorageOptions};
+use etcd_transport::Dialer;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use parking_lot::Mutex;
@@ -195,7 +196,9 @@ impl Cluster {
             }
             Flags::DirectoryOf(owner) => member = MemberId(owner),
         }
-        let options = Options { member, bootstrap, ..self.options(id, log) };
+        let mut options = self.options(id, log);
+        options.member = member;
+        options.bootstrap = bootstrap;
         let stray = self.strays.lock().get(&id).cloned();
         let (is_stray, checker) = (stray.is_some(), stray.unwrap_or_else(|| self.checker()));
         let machine = self.state_machine(id, &storage, &checker);
@@ -203,9 +206,11 @@ impl Cluster {
         let framed = self.config.is_framed.then(|| self.network.framed_dialer(id));
         let executor = disk.clone().executor();
         let starting = match self.config.machine {
-            Machine::Full => Raft::start_simulated(options, machine, framed, executor).boxed(),
+            Machine::Full => {
+                RaftInternals::start_simulated(options, machine, framed, executor).boxed()
+            }
             Machine::Plain => {
-                Raft::start_simulated(options, Plain(machine), framed, executor).boxed()
+                RaftInternals::start_simulated(options, Plain(machine), framed, executor).boxed()
             }
         };
         let raft = timeout(RECOVERY, starting).await.expect("a start in time").expect("a start");
@@ -227,20 +232,18 @@ impl Cluster {
     }
 
     fn options(&self, id: u64, log: Log) -> Options {
-        Options {
-            member: MemberId(id),
-            cluster: CLUSTER,
-            version: "simulated",
-            bootstrap: None,
-            log,
-            connect: self.network.dialer(id),
-            heartbeat_interval: Duration::from_millis(100),
-            election_timeout: ELECTION_TIMEOUT,
-            snapshot_entries: self.config.snapshot_entries,
-            catch_up_entries: 2,
-            pre_vote: self.config.pre_vote,
-            max_learners: 10,
+        let mut options =
+            Options::new(MemberId(id), CLUSTER, log, &Dialer::new(Default::default()));
+        if self.config.machine == Machine::Full {
+            options.founding = Founding::Majority;
         }
+        options.connect = self.network.dialer(id);
+        options.election_timeout = ELECTION_TIMEOUT;
+        options.snapshot_entries = self.config.snapshot_entries;
+        options.catch_up_entries = 2;
+        options.pre_vote = self.config.pre_vote;
+        options.max_learners = 10;
+        options
     }
 
     fn state_machine(&self, member: u64, storage: &Storage, checker: &SharedChecker) -> HashChain {

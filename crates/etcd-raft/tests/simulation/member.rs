@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use etcd_storage::Storage;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -25,7 +25,7 @@ pub(crate) fn deadline() -> Instant {
 #[derive(Clone)]
 pub(crate) struct Member {
     pub(crate) id: u64,
-    pub(crate) raft: Raft<u64>,
+    pub(crate) raft: RaftInternals<u64>,
     pub(crate) disk: Arc<Disk>,
     pub(crate) storage: Storage,
     pub(crate) checker: Arc<Mutex<Checker>>,

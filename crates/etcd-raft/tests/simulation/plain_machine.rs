@@ -1,14 +1,12 @@
 //! A state machine that overrides nothing is as safe as the server's.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_membership::{Change, Error, Member, MemberId};
-use etcd_raft::{ChangeError, Entry, HardState, Identity, LogImport, Payload, Position};
-use etcd_storage::{Log, LogOptions};
+use etcd_raft::ChangeError;
 use tokio::time::sleep;
 
-use crate::cluster::{CLUSTER, Cluster, Config, Flags, Machine, directory, eventually, membership};
+use crate::cluster::{Cluster, Config, Flags, Machine, eventually};
 use crate::disk::{Crash, Syncs};
 use crate::member::deadline;
 use crate::nemesis;
@@ -44,6 +42,24 @@ fn a_wiped_member_and_one_that_is_behind_elect_no_leader() {
         assert!(!cluster.member(behind).expect("it runs").write().await);
         assert!(cluster.member(wiped).expect("it runs").raft.is_rejoining());
         cluster.recover().await;
+    });
+}
+
+/// Member 3 is as if it had never run. Only member 1 knows that the cluster exists.
+#[test]
+fn a_wiped_founder_and_one_without_data_do_not_found_the_cluster_again() {
+    check(2, async {
+        let cluster = Cluster::new(TRIO).await;
+        cluster.crash(1..=3, Crash::Kill).await;
+        for id in [2, 3] {
+            cluster.wipe(id);
+            cluster.start_with(id, Flags::Original).await;
+        }
+        let founder = cluster.member(3).expect("it runs");
+        assert!(!founder.clone().write().await);
+        assert_eq!(founder.raft.status().leader, None);
+        cluster.start(1).await;
+        eventually("the news of the cluster", || founder.raft.is_rejoining()).await;
     });
 }
 

@@ -6,7 +6,6 @@
 //! 4. [`serve`] serves peers, waits for a quorum, and then serves clients.
 
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use etcd_api::{Authentication, MemberServices, Metrics};
 use etcd_audit::AuditLog;
@@ -17,7 +16,7 @@ use etcd_gateway::{Access, AppState, Gateway, Profiling};
 use etcd_monitors::compactor_thread::CompactorThread;
 use etcd_monitors::limits_file::TenantLimits;
 use etcd_monitors::{damage, member_metrics, memory};
-use etcd_raft::{Hooks, Raft};
+use etcd_raft::Raft;
 use etcd_transport::{Dialer, PeerListener};
 
 use super::Server;
@@ -156,12 +155,11 @@ async fn start_raft(
     let LoadedData { identity, initial_members, log, applier, views, paths, founders, .. } = data;
     let Parts { mut backup, audit, authentication, certificate_metrics, profiling } = parts;
     let Tracers { spans, recent } = spans::start(&config.tracing, &config.logging);
-    let options = settings::raft_options(&config, identity, initial_members, log, &dialer);
-    let mut hooks = Hooks::default();
-    hooks.clock = Some(|| SystemTime::UNIX_EPOCH.elapsed().map_or(0, |it| it.as_micros() as i64));
-    hooks.on_applied = spans.as_ref().map(spans::record_applies);
+    let mut options = settings::raft_options(&config, identity, initial_members, log, &dialer);
+    options.hooks.on_applied = spans.as_ref().map(spans::record_applies);
     let applier = backup.keep_journal(applier);
-    let started = Raft::start_with_hooks(options, applier, dialer.clone(), hooks).await;
+    let started = Raft::start_with_dialer(options, applier, dialer.clone()).await;
+    let started = started.map(|raft| raft.internals());
     let raft = damage::check_start(started, &views, &paths).await?;
     let compactor = CompactorThread::start(&views, &config.tuning)?;
 

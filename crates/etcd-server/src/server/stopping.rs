@@ -44,7 +44,7 @@ impl Server {
         blocking(move || {
             audit.inspect(|audit| audit.flush());
             compactor.join();
-            if let Err(error) = storage.flush_before_stop() {
+            if let Err(error) = storage.internals().flush_before_stop() {
                 tracing::error!(%error, "could not flush the state");
             }
         })

@@ -9,7 +9,7 @@ use etcd_bootstrap::Founders;
 use etcd_migration::DataPaths;
 use etcd_monitors::compactor_thread::CompactorThread;
 use etcd_monitors::damage;
-use etcd_raft::Raft;
+use etcd_raft::RaftInternals;
 use tokio::sync::SetOnce;
 
 use super::tasks::Tasks;
@@ -20,7 +20,7 @@ pub(super) const REMOVAL_DELAY: Duration = Duration::from_secs(1);
 
 /// The parts of a member that can fail, and those that must stop then.
 pub(super) struct Supervisor {
-    pub(super) raft: Raft<Reply>,
+    pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) paths: DataPaths,
     pub(super) founders: Arc<Founders>,

@@ -17,7 +17,7 @@ const READER_PAUSE: Duration = Duration::from_millis(100);
 const READER_PAUSES_MAX: usize = 300;
 
 impl Generation {
-    /// See [`Storage::reclaim`](crate::Storage::reclaim).
+    /// See [`StorageInternals::reclaim`](crate::StorageInternals::reclaim).
     pub(crate) fn reclaim(&self) -> Result<bool, Error> {
         self.check_failure()?;
         let _deleting = self.revisions.lock_deletions();
@@ -53,7 +53,7 @@ impl Generation {
         }
     }
 
-    /// See [`Storage::borrowed_bytes`](crate::Storage::borrowed_bytes).
+    /// See [`StorageInternals::borrowed_bytes`](crate::StorageInternals::borrowed_bytes).
     pub(crate) fn borrowed_bytes(&self) -> u64 {
         self.rewriting_bytes.load(Ordering::Relaxed) + self.revisions.appender().replaced_bytes()
     }

@@ -198,7 +198,7 @@ impl Directory {
 }
 
 /// Removes the permissions of everybody but the owner from the files of the log. The directory may
-/// be readable by all, and earlier versions created files that were too.
+/// be readable by all, and old directories have files that are too.
 fn restrict_permissions(directory: &Path, names: &[String]) {
     for path in names.iter().filter(|name| is_log_file(name)).map(|name| directory.join(name)) {
         let mode = std::fs::metadata(&path).map(|metadata| metadata.mode());

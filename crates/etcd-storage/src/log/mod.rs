@@ -98,7 +98,7 @@ impl Log {
         })
     }
 
-    /// Lets new segments take their space from the [reserve](Storage::adjust_reserve) of a state on the
+    /// Lets new segments take their space from the [reserve](StorageInternals::adjust_reserve) of a state on the
     /// same disk.
     pub fn use_reserve_of(&self, storage: &Storage) {
         self.reserve.get_or_init(|| storage.reserve());

@@ -26,7 +26,7 @@ pub(super) struct FileDamage {
     pub(super) blocks: BTreeMap<usize, BlockDamage>,
     /// Compressed blocks in which the search for a flipped bit has failed. It takes up to a second.
     pub(super) uncorrectable: BTreeSet<usize>,
-    /// See [`Storage::set_only_copy`](crate::Storage::set_only_copy).
+    /// See [`StorageInternals::set_only_copy`](crate::StorageInternals::set_only_copy).
     pub(super) is_only_copy: bool,
 }
 

@@ -1,8 +1,6 @@
 //! The names of revision files, and of the files that belong to them.
 //!
-//! All are a prefix and 16 hexadecimal digits, of which the first tells the kind. Release 0.1.0
-//! takes the other kinds for revision files that its manifest does not list, and removes them at
-//! its start. So it leaves no index file behind that has become stale.
+//! All are a prefix and 16 hexadecimal digits, of which the first tells the kind.
 
 use std::fs;
 use std::io::ErrorKind;

@@ -5,8 +5,8 @@
 //! that of another file, the revision file is read instead.
 //!
 //! It grows with the revision file, by one part for each run of blocks. A part is a section for the
-//! blocks, one for the rows, and a [`Footer`]. Release 0.1.1 writes one part without a footer, and reads
-//! only the first. A section is a CRC-32C, a length, and chunks. A chunk is its length before and after
+//! blocks, one for the rows, and a [`Footer`]. A file of format 2 has one part without a footer.
+//! A section is a CRC-32C, a length, and chunks. A chunk is its length before and after
 //! compression, and a zstd frame of entries, which are encoded like rows:
 //!
 //! | section | key | value |

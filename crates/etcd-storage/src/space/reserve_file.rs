@@ -12,7 +12,7 @@ use rustix::fs::{FallocateFlags, fallocate};
 use crate::Error;
 use crate::space::disk::Disk;
 
-/// The name of the [reserve](crate::Storage::adjust_reserve) in the directory of a state. It holds no data.
+/// The name of the [reserve](crate::StorageInternals::adjust_reserve) in the directory of a state. It holds no data.
 pub const RESERVE_FILE: &str = "etcd-reserve";
 
 /// The maximum size of the reserve file. Even with one segment of the raft log, this is less than

@@ -1,6 +1,6 @@
 //! The damage that reads of a state have found. It costs only the reads that need the lost rows.
 
-use crate::{Error, LostRow, Storage};
+use crate::{Error, LostRow, Storage, StorageInternals};
 
 impl Storage {
     /// The first known damage that makes a row of the current state unreadable. It is no longer
@@ -8,7 +8,9 @@ impl Storage {
     pub fn damage(&self) -> Option<Error> {
         self.generation().damage()
     }
+}
 
+impl StorageInternals<'_> {
     /// The live rows that are known to be lost, in key order, as far as their keys are known.
     pub fn lost_rows(&self) -> Vec<LostRow> {
         self.generation().revisions.contents().lost_rows()
@@ -24,7 +26,7 @@ impl Storage {
     /// another member:
     ///
     /// * If it is small, its checksum corrects a single flipped bit.
-    /// * Without an index file, [summaries](Storage::summaries) come from its unverified bytes.
+    /// * Without an index file, [summaries](StorageInternals::summaries) come from its unverified bytes.
     pub fn set_only_copy(&self, is_only_copy: bool) {
         self.generation().revisions.contents().set_only_copy(is_only_copy);
     }

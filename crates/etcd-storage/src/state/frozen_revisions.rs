@@ -30,7 +30,7 @@ impl FrozenRevisions {
         self.contents.retain(first, last);
     }
 
-    /// See [`Storage::lost_rows`](crate::Storage::lost_rows).
+    /// See [`StorageInternals::lost_rows`](crate::StorageInternals::lost_rows).
     pub fn lost_rows(&self) -> Vec<crate::LostRow> {
         self.contents.lost_rows()
     }

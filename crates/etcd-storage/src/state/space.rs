@@ -4,10 +4,16 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use crate::space::reserve_file::ReserveFile;
-use crate::{Disk, Error, Storage};
+use crate::{Disk, Error, Storage, StorageInternals};
 
 impl Storage {
-    /// The disk of `directory`. What the [reserve](Storage::adjust_reserve) holds of it counts as free.
+    pub(crate) fn reserve(&self) -> ReserveFile {
+        ReserveFile::beside(&self.generation().path)
+    }
+}
+
+impl StorageInternals<'_> {
+    /// The disk of `directory`. What the [reserve](StorageInternals::adjust_reserve) holds of it counts as free.
     /// May block.
     ///
     /// # Errors
@@ -39,9 +45,5 @@ impl Storage {
     /// files that are still read. May block.
     pub fn borrowed_bytes(&self) -> u64 {
         self.generation().borrowed_bytes()
-    }
-
-    pub(crate) fn reserve(&self) -> ReserveFile {
-        ReserveFile::beside(&self.generation().path)
     }
 }

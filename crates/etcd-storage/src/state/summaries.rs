@@ -8,7 +8,7 @@ use crate::generation::Generation;
 use crate::revisions::{Contents, RowSummary};
 
 /// The rows that [`Table::Key`](crate::Table::Key) had at one moment, in parts that several threads
-/// can read. See [`Storage::summaries`](crate::Storage::summaries).
+/// can read. See [`StorageInternals::summaries`](crate::StorageInternals::summaries).
 pub struct Summaries {
     pub(crate) contents: Contents,
     pub(crate) generation: Arc<Generation>,

@@ -29,9 +29,9 @@ fn the_blocks_of_a_rewritten_or_removed_file_leave_the_cache() {
     let storage = Storage::open(root.path(), StorageOptions::default()).expect("a state");
     for (rows, deleted) in [(0..1000, 0..900), (1000..2000, 900..2000)] {
         put_and_get(&storage, rows);
-        let cached = storage.cache_bytes();
+        let cached = storage.internals().cache_bytes();
         assert!((1000 * VALUE_BYTES..1300 * VALUE_BYTES).contains(&cached), "{cached}");
         delete_and_reclaim(&storage, deleted);
-        assert_eq!(storage.cache_bytes(), 0);
+        assert_eq!(storage.internals().cache_bytes(), 0);
     }
 }

@@ -24,8 +24,8 @@ fn value(row: u32) -> Vec<u8> {
 
 fn open(root: &Path) -> Storage {
     let storage = Storage::open(root, StorageOptions::default()).expect("a state");
-    storage.set_summarizer(|value, summary| summary.extend_from_slice(&value[..10]));
-    storage.set_only_copy(true);
+    storage.internals().set_summarizer(|value, summary| summary.extend_from_slice(&value[..10]));
+    storage.internals().set_only_copy(true);
     storage.skip_flush_at_drop();
     storage
 }
@@ -59,7 +59,7 @@ fn zero_in_value(root: &Path, row: u32) {
 /// The rows that cannot be read. All must have their summaries.
 fn lost(storage: &Storage, rows: u32) -> Vec<u32> {
     let mut expected = 0..rows;
-    let scanned = storage.summaries().scan(0, |found| {
+    let scanned = storage.internals().summaries().scan(0, |found| {
         assert_eq!(found.summary[..10], value(expected.next().expect("no extra row"))[..10]);
         ControlFlow::Continue(())
     });
@@ -117,7 +117,8 @@ fn the_parts_before_a_torn_one_of_an_index_file_are_used_and_the_rest_is_written
 
 #[test]
 fn rows_that_are_too_many_for_a_flush_are_indexed_in_the_background_or_at_a_stop() {
-    let indexers: [fn(&Storage); 2] = [maintain, |it| it.flush_before_stop().expect("flushed")];
+    let indexers: [fn(&Storage); 2] =
+        [maintain, |it| it.internals().flush_before_stop().expect("flushed")];
     for index in indexers {
         let root = tempfile::tempdir().unwrap();
         let storage = open(root.path());
@@ -136,7 +137,7 @@ fn an_index_file_of_format_2_is_used() {
     let root = tempfile::tempdir().unwrap();
     let storage = open(root.path());
     put(&storage, 0..8000);
-    storage.flush_before_stop().unwrap();
+    storage.internals().flush_before_stop().unwrap();
     drop(storage);
     // It has one part, and no footer.
     change(root.path().join(FIRST_INDEX), |bytes| bytes.truncate(bytes.len() - 24));

@@ -106,7 +106,7 @@ fn only_the_owner_can_read_the_log_in_a_directory_that_was_open_to_all() {
     let written = modes();
     assert!(written.len() >= 3, "a segment, the newest frame and a lock: {written:?}");
     assert!(written.iter().all(|(_, mode)| *mode == 0o600), "{written:?}");
-    // Earlier versions created the files with this mode.
+    // Old directories have files with this mode.
     written.iter().for_each(|(path, _)| set_mode(path, 0o644));
     let log = open(&directory).expect("a log");
     let is_exposed = |(path, mode): &(PathBuf, u32)| *mode != 0o600 && !path.ends_with("LOCK");

@@ -25,7 +25,7 @@ fn summarize(value: &[u8], summary: &mut Vec<u8>) {
 
 fn open(root: &Path) -> Result<Storage, Error> {
     Storage::open(root, StorageOptions::default())
-        .inspect(|storage| storage.set_summarizer(summarize))
+        .inspect(|storage| storage.internals().set_summarizer(summarize))
         .inspect(Storage::skip_flush_at_drop)
 }
 
@@ -83,7 +83,7 @@ fn compressed() -> tempfile::TempDir {
 
 /// Checks the rows by summaries and by a scan. Returns how many values the summaries have read.
 fn check(storage: &Storage, rows: impl Iterator<Item = u32> + Clone) -> Result<usize, Error> {
-    let (summaries, mut expected, mut read) = (storage.summaries(), rows.clone(), 0);
+    let (summaries, mut expected, mut read) = (storage.internals().summaries(), rows.clone(), 0);
     for part in 0..summaries.parts() {
         summaries.scan(part, |found| {
             let row = expected.next().expect("no extra row");
@@ -178,7 +178,7 @@ fn the_index_file_of_another_state_with_the_same_lengths_is_ignored() {
         let storage = open(root.path()).unwrap();
         put(&storage, first..first + 100);
         storage.checkpoint(&storage.scratch_directory("closes-the-file")).unwrap();
-        storage.write_indexes().unwrap();
+        storage.internals().write_indexes().unwrap();
         root
     });
     fs::copy(path(other.path(), FIRST_INDEX), path(one.path(), FIRST_INDEX)).unwrap();
@@ -194,7 +194,7 @@ fn damaged_values_are_found_without_a_read_and_do_not_fail_the_next_start() {
         fs::write(&file, bytes).unwrap();
         let start = || {
             let storage = open(root.path())?;
-            storage.summaries().scan(0, |_| ControlFlow::Continue(())).map(|()| storage)
+            storage.internals().summaries().scan(0, |_| ControlFlow::Continue(())).map(|()| storage)
         };
         let storage = match start() {
             Err(Error::Damaged { path, .. }) if Path::new(&path) == file => continue,
@@ -223,7 +223,7 @@ fn a_rewrite_waits_until_it_pays_and_keeps_index_and_compression() {
         deleted.clone().for_each(|row: u32| batch.delete(Table::Key, &row.to_be_bytes()));
         storage.commit(batch).unwrap();
         assert_eq!(names(root.path()), before);
-        while storage.reclaim().unwrap() {}
+        while storage.internals().reclaim().unwrap() {}
         assert_eq!(check(&storage, deleted.end..OLD_ROWS).unwrap(), 0);
     }
     let after = names(root.path());
@@ -292,7 +292,7 @@ fn a_conversion_that_cannot_write_loses_nothing_and_is_tried_again() {
     fs::create_dir(&obstacle).unwrap();
     let (mut maintainer, begin) = (Maintainer::new(storage.clone()), Instant::now());
     work(&mut maintainer, begin);
-    assert!(maintainer.wants_compression());
+    assert!(len(root.path(), FIRST) > 100_000);
     fs::remove_dir(obstacle).unwrap();
     work(&mut maintainer, begin + Duration::from_secs(60));
     assert!(len(root.path(), FIRST) < 100_000);
@@ -304,7 +304,7 @@ fn a_conversion_that_cannot_write_loses_nothing_and_is_tried_again() {
 fn a_pause_delays_compression_but_not_for_ever() {
     let root = tempfile::tempdir().unwrap();
     let storage = filled(root.path());
-    let _pause = storage.pause_conversions();
+    let _pause = storage.internals().pause_conversions();
     let (mut maintainer, begin) = (Maintainer::new(storage), Instant::now());
     let is_plain_at = |minutes: u64| {
         work(&mut maintainer, begin + Duration::from_secs(60 * minutes));
@@ -327,7 +327,7 @@ fn an_install_does_not_truncate_a_file_of_the_replaced_state() {
     sender.checkpoint(&snapshot).unwrap();
     fs::remove_file(snapshot.join(FIRST)).unwrap();
     fs::hard_link(path(roots[1].path(), FIRST), snapshot.join(FIRST)).unwrap();
-    let replaced = receiver.pinned();
+    let replaced = receiver.internals().pinned();
     receiver.install(&snapshot).unwrap();
     check(&replaced, 0..20).unwrap();
     check(&receiver, 0..10).unwrap();
@@ -344,7 +344,7 @@ fn slow_readers_keep_one_old_copy_at_most_and_only_of_the_files_that_they_need()
     };
     let mut readers = Vec::new();
     for kept in [1200_u32, 600, 300] {
-        let mut reader = storage.freeze_revisions();
+        let mut reader = storage.internals().freeze_revisions();
         reader.retain(&0_u32.to_be_bytes(), &9_u32.to_be_bytes());
         readers.push(reader);
         let mut batch = Batch::new();
@@ -358,7 +358,7 @@ fn slow_readers_keep_one_old_copy_at_most_and_only_of_the_files_that_they_need()
         1
     );
     readers.clear();
-    while storage.reclaim().unwrap() {}
+    while storage.internals().reclaim().unwrap() {}
     assert!(storage.sizes().total < 4 << 20);
     check(&storage, 0..300).unwrap();
 }

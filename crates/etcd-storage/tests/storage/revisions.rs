@@ -138,7 +138,7 @@ impl TestStore {
             next.map_or(2, |next| u64::from_be_bytes(next[..].try_into().expect("a number")));
         assert_eq!(next, self.next);
         let wanted: Vec<_> = (0..50).map(|_| key(random.below(self.next + 2))).collect();
-        let found = storage.get_many(Table::Key, wanted.iter().map(|key| &key[..]));
+        let found = storage.internals().get_many(Table::Key, wanted.iter().map(|key| &key[..]));
         for (key, found) in wanted.iter().zip(found.expect("readable")) {
             assert!(found.as_ref() == self.rows.get(key), "row {key:?}");
             let found = storage.get(Table::Key, key).expect("readable");
@@ -156,18 +156,19 @@ impl TestStore {
         let mut expected =
             self.rows.range((Bound::Included(start.clone()), Bound::Excluded(end.clone())));
         let mut rows = Vec::new();
-        let scanned = self.storage().scan_with_seeks(Table::Key, &start..&end, |key, value| {
-            rows.push((key.to_vec(), value.to_vec()));
-            let number = u64::from_be_bytes(*key.first_chunk().expect("a number"));
-            match random.below(20) {
-                0 => Seek::End,
-                1 => {
-                    let to = self::key(number + 1 + random.below(300));
-                    Seek::To(to)
+        let scanned =
+            self.storage().internals().scan_with_seeks(Table::Key, &start..&end, |key, value| {
+                rows.push((key.to_vec(), value.to_vec()));
+                let number = u64::from_be_bytes(*key.first_chunk().expect("a number"));
+                match random.below(20) {
+                    0 => Seek::End,
+                    1 => {
+                        let to = self::key(number + 1 + random.below(300));
+                        Seek::To(to)
+                    }
+                    _ => Seek::Next,
                 }
-                _ => Seek::Next,
-            }
-        });
+            });
         scanned.expect("readable");
         // Which rows were skipped depends on the seeks. But none may be repeated, wrong, or outside
         // the range.
@@ -236,7 +237,9 @@ fn almost_full(value: impl Fn(u64) -> Bytes + Copy) -> TestStore {
         let room = FILE - store.storage().sizes().total;
         store.put_values((room / len * 9 / 10).max(1), value);
     }
-    assert!(store.storage().sizes().total < FILE && store.storage().revision_files() == 1);
+    assert!(
+        store.storage().sizes().total < FILE && store.storage().internals().revision_files() == 1
+    );
     store
 }
 
@@ -245,7 +248,7 @@ fn every_row_is_found_at_once_when_a_file_is_closed() {
     for len in [BLOCK - OVERHEAD - 5, BLOCK - OVERHEAD - 1, 300, 5000] {
         let value = |number| value_of(number, len);
         let mut store = almost_full(value);
-        while store.storage().revision_files() < 2 {
+        while store.storage().internals().revision_files() < 2 {
             store.put_values(1, value);
             let last = store.storage().last(Table::Key).expect("readable");
             assert_eq!(last.map(|(key, _)| key).as_deref(), Some(&key(store.next - 1)[..]));
@@ -268,7 +271,7 @@ fn buffered_rows_stay_deleted_when_a_flush_closes_the_file() {
     }
     store.put_values(1, |number| value_of(number, 2500));
     store.flush();
-    assert!(on_disk(&store) >= FILE && store.storage().revision_files() == 1);
+    assert!(on_disk(&store) >= FILE && store.storage().internals().revision_files() == 1);
     let first = key(store.next);
     store.put_values(5, small);
     store.delete(|key| *key >= first[..]);
@@ -360,13 +363,13 @@ fn space_is_reclaimed_when_half_of_a_file_is_deleted_and_small_files_are_joined(
         store.put(500);
     }
     store.flush();
-    assert!(store.storage().revision_files() >= 3);
+    assert!(store.storage().internals().revision_files() >= 3);
     store.delete(|key| key[7] % 10 != 0);
     store.flush();
     let sizes = store.storage().sizes();
     // The active file is not rewritten.
     assert!(sizes.total < FILE + FILE / 2, "{sizes:?}");
-    assert!(store.storage().revision_files() <= 2);
+    assert!(store.storage().internals().revision_files() <= 2);
     let disk: u64 = revision_files(&store.state()).values().sum();
     assert!(disk < FILE + FILE / 2, "{disk} bytes are on disk");
     store.storage().compact().expect("compacted");
@@ -378,10 +381,10 @@ fn space_is_reclaimed_when_half_of_a_file_is_deleted_and_small_files_are_joined(
         store.flush();
     }
     store.delete(|key| key[7] == 10);
-    assert!(store.storage().revision_files() <= 2, "small neighbours are joined");
+    assert!(store.storage().internals().revision_files() <= 2, "small neighbours are joined");
     store.check(&mut Random(3));
     store.delete(|_| true);
-    assert_eq!(store.storage().revision_files(), 0);
+    assert_eq!(store.storage().internals().revision_files(), 0);
     // Without rows there is no greatest key that the next one must exceed.
     store.next = 2;
     store.put(3);

@@ -27,7 +27,7 @@ fn look_up(rows: &FrozenRevisions, wanted: impl IntoIterator<Item = u32>) -> usi
 fn rows_are_found_in_all_files_up_to_the_first_missing_one() {
     let directory = tempfile::tempdir().expect("a directory");
     let storage = Storage::open(directory.path(), StorageOptions::default()).expect("a state");
-    assert_eq!(look_up(&storage.freeze_revisions(), [1]), 0);
+    assert_eq!(look_up(&storage.internals().freeze_revisions(), [1]), 0);
     for row in 1..=ROWS {
         let mut batch = Batch::new();
         batch.put(Table::Key, &row.to_be_bytes(), &value(row));
@@ -37,14 +37,14 @@ fn rows_are_found_in_all_files_up_to_the_first_missing_one() {
             storage.checkpoint(&storage.scratch_directory("copy")).expect("a checkpoint");
         }
     }
-    let (rows, mut batch) = (storage.freeze_revisions(), Batch::new());
+    let (rows, mut batch) = (storage.internals().freeze_revisions(), Batch::new());
     batch.delete(Table::Key, &100_u32.to_be_bytes());
     storage.commit(batch).expect("written");
     for step in [1, 2, 10, 25, 1000] {
         assert_eq!(look_up(&rows, (1..=ROWS).step_by(step)), ROWS as usize / step);
     }
     assert_eq!([[0, 1], [ROWS, ROWS + 1]].map(|wanted| look_up(&rows, wanted)), [0, 1]);
-    assert_eq!(look_up(&storage.freeze_revisions(), 1..=ROWS), 99);
+    assert_eq!(look_up(&storage.internals().freeze_revisions(), 1..=ROWS), 99);
     let stopped = rows.look_up(&[1, 2].map(u32::to_be_bytes), |_, _| ControlFlow::Break(()));
     assert_eq!(stopped.expect("the files are whole"), 1);
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use etcd_storage::{Batch, Error, Storage, StorageOptions, Table, TableId};
+use etcd_storage::{Batch, Error, Storage, StorageInternals, StorageOptions, Table, TableId};
 
 /// Dropping the state is like a crash.
 fn open(path: &Path) -> Result<Storage, Error> {
@@ -35,8 +35,8 @@ fn dropping_the_last_clone_keeps_all_commits() {
     for table in [Table::Key, Table::Meta] {
         put(&storage, table, b"key", b"value");
     }
-    drop((storage.clone(), storage.pinned()));
-    assert!(storage.has_unflushed_changes(), "other handles do not flush");
+    drop((storage.clone(), storage.internals().pinned()));
+    assert!(storage.internals().has_unflushed_changes(), "other handles do not flush");
     drop(storage);
     let storage = open(directory.path()).expect("a state");
     for table in [Table::Key, Table::Meta] {
@@ -126,7 +126,8 @@ fn changes_of_a_batch_apply_in_order_and_the_end_of_a_range_is_exclusive() {
     batch.delete_range(Table::Meta, b"a"..b"c");
     batch.put(Table::Meta, b"a", b"new");
     storage.commit(batch).expect("written");
-    let found = storage.get_many(Table::Meta, [&b"a"[..], b"b", b"c"]).expect("readable");
+    let found =
+        storage.internals().get_many(Table::Meta, [&b"a"[..], b"b", b"c"]).expect("readable");
     let found: Vec<_> = found.iter().map(|value| value.as_deref()).collect();
     assert_eq!(found, [Some(&b"new"[..]), None, Some(b"old")]);
 }
@@ -190,7 +191,7 @@ fn a_state_that_is_opened_to_read_is_unchanged_until_writes_begin() {
         let storage = read(state).expect("readable").expect("the state exists");
         assert_eq!(storage.get(Table::Raft, b"k").expect("readable").as_deref(), Some(&b"v"[..]));
         assert_eq!(contents(state), before);
-        storage.begin_to_write().expect("writable");
+        storage.internals().begin_to_write().expect("writable");
         assert_eq!(storage.get(Table::Raft, b"k").expect("readable").as_deref(), Some(&b"v"[..]));
         put(&storage, Table::Raft, b"k", b"w");
         storage.flush().expect("flushed");
@@ -222,7 +223,7 @@ fn a_checkpoint_with_a_changed_byte_fails_verification() {
     }
     let copy = directory.path().join("copy");
     storage.checkpoint(&copy).expect("copied");
-    Storage::verify_checkpoint(&copy).expect("the state is intact");
+    StorageInternals::verify_checkpoint(&copy).expect("the state is intact");
     let files =
         std::fs::read_dir(&copy).expect("readable").map(|file| file.expect("an entry").path());
     let has_rows = |file: &PathBuf| {
@@ -238,11 +239,11 @@ fn a_checkpoint_with_a_changed_byte_fails_verification() {
         damaged[bytes.len() / 3] ^= 1;
         std::fs::remove_file(&file).expect("removed");
         std::fs::write(&file, damaged).expect("written");
-        let error = Storage::verify_checkpoint(&copy).expect_err("a byte was changed");
+        let error = StorageInternals::verify_checkpoint(&copy).expect_err("a byte was changed");
         assert!(matches!(error, Error::Damaged { .. }), "{}: {error}", file.display());
         std::fs::write(&file, bytes).expect("written");
     }
-    Storage::verify_checkpoint(&copy).expect("the state is intact again");
+    StorageInternals::verify_checkpoint(&copy).expect("the state is intact again");
 }
 
 /// Copies the files as they are when a process is killed.
@@ -289,7 +290,7 @@ fn an_installed_checkpoint_replaces_the_state_for_every_handle_and_after_a_resta
     put(&source, Table::Key, b"1 theirs", b"1");
     let copy = directory.path().join("copy");
     source.checkpoint(&copy).expect("a checkpoint");
-    let row = Storage::read_checkpoint(&copy, Table::Key, b"1 theirs").expect("readable");
+    let row = StorageInternals::read_checkpoint(&copy, Table::Key, b"1 theirs").expect("readable");
     assert_eq!(row.as_deref(), Some(&b"1"[..]));
 
     let target = directory.path().join("target");
@@ -436,7 +437,7 @@ fn the_journal_and_the_authors_are_not_part_of_the_database_size() {
     let directory = tempfile::tempdir().expect("a directory");
     let open = || Storage::open(directory.path(), StorageOptions::default()).expect("a state");
     let check = |storage: &Storage| {
-        let sizes = storage.database_sizes();
+        let sizes = storage.internals().database_sizes();
         assert!(20_000 <= sizes.in_use && sizes.total < 21_000, "{sizes:?}");
     };
     let (storage, mut batch) = (open(), Batch::new());
@@ -459,6 +460,8 @@ fn a_start_keeps_the_spare_inodes() {
     let spares = directory.path().join("spare-inodes");
     std::fs::create_dir(&spares).expect("a directory");
     std::fs::write(spares.join("0"), "").expect("a file");
-    open(directory.path()).and_then(|storage| storage.begin_to_write()).expect("a state");
+    open(directory.path())
+        .and_then(|storage| storage.internals().begin_to_write())
+        .expect("a state");
     assert!(spares.join("0").exists());
 }

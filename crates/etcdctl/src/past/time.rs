@@ -57,7 +57,7 @@ impl GivenTime {
         let sent = now_micros();
         let response =
             reader.call(RevisionAtRequest { time_micros: self.time_micros, age_micros }).await?;
-        // Earlier releases do not tell the leader's time, and ignore the age.
+        // Release 0.1.7 does not tell the leader's time, and ignores the age.
         let leader = Some(response.now_micros).filter(|time| *time != 0);
         let by_age = leader.filter(|_| age_micros != 0).map(|now| now.saturating_sub(age_micros));
         let found = Found {

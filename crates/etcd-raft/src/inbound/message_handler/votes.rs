@@ -63,7 +63,10 @@ impl MessageHandler {
     }
 
     fn may_vote_for(&self, last: Position) -> bool {
-        self.peers.gate().status().may_vote_for(last)
+        let gate = self.peers.gate();
+        let voters =
+            || self.leader.servers.with(|it| Vec::from_iter(it.membership_config.voter_ids()));
+        gate.status().may_vote_for(last) && (last.term > 0 || !gate.awaits_founders(voters()))
     }
 
     fn refuses(&self, candidate: u64, candidacy: Candidacy) -> bool {

@@ -181,8 +181,10 @@ fn own_checkpoint(storage: &Storage) -> Option<ScratchDirectory> {
         return None;
     }
     let checkpoint = ScratchDirectory(scratch_directory(storage, "comparing"));
-    let created =
-        storage.check_space_to_flush().and_then(|()| storage.checkpoint(checkpoint.path()));
+    let created = storage
+        .internals()
+        .check_space_to_flush()
+        .and_then(|()| storage.checkpoint(checkpoint.path()));
     if let Err(error) = created {
         tracing::warn!(%error, "cannot reuse this member's files for a snapshot");
         return None;

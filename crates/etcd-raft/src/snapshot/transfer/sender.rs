@@ -54,14 +54,15 @@ impl Sender {
     async fn run(self) -> Result<Message, SendError> {
         let Sender { storage, route, tasks, .. } = &self;
         let duplex = self.open().await.inspect_err(|status| route.gate.record_refusal(status))?;
-        let pause = storage.pause_conversions();
+        let pause = storage.internals().pause_conversions();
         let (checkpoint, offer) = self.checkpoint().await?;
         let sent = self.transfer(duplex, checkpoint.path(), offer).await;
         if matches!(&sent, Err(SendError::Peer(status)) if status.code() == Code::DataLoss) {
             // The snapshot arrived as it was sent, so this member's own files may be damaged.
             let storage = storage.clone();
-            let verified =
-                tasks.run_blocking(move || storage.verify_own(checkpoint.path())).await?;
+            let verified = tasks
+                .run_blocking(move || storage.internals().verify_own(checkpoint.path()))
+                .await?;
             verified.map_err(crate::Error::from)?;
         }
         sent.inspect(|_| pause.end())

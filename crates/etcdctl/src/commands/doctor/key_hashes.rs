@@ -1,4 +1,4 @@
-//! Compares the keys of the members. Members of etcd and of earlier releases do not compare them by themselves.
+//! Compares the keys of the members. Members of etcd, or of different releases, do not compare them by themselves.
 
 use etcd_proto::etcdserverpb::{HashKvRequest, Member, StatusResponse};
 use futures_util::future::join_all;

@@ -189,7 +189,6 @@ fn history(survey: &Survey, limit: u64) -> Option<Finding> {
 /// A damaged member gets the others' data by itself, once those have a quorum without it.
 fn damage(survey: &Survey, member: &Member) -> Option<Finding> {
     let is_damaged = |it: &Member| it.last.is_set("etcd_state_damaged");
-    // An earlier release has neither metric.
     let is_history_only = member.last.is_set("etcd_state_lost_superseded_values")
         && !member.last.is_set("etcd_state_lost_current_values");
     let predicate = match is_history_only {
