@@ -17,6 +17,7 @@ use tonic::transport::Endpoint;
 
 /// Enough revisions to exercise the watch that follows the snapshot.
 const REVISIONS: i64 = 300;
+const TRIGGER_FILE: &str = "cut-over";
 
 #[test]
 fn a_client_resumes_its_watch_on_the_new_cluster() {
@@ -33,7 +34,7 @@ fn a_client_resumes_its_watch_on_the_new_cluster() {
 
     let seen = events(&source.client_url, listed + 1, listed + REVISIONS);
     let last_seen = revision(seen.last().expect("at least one event"));
-    follow.signal(Signal::TERM);
+    cut_over(fixture.home());
     follow.wait_for_line("cutting over once nothing writes");
     await_revision(&old, last_seen + REVISIONS);
     churn.finish();
@@ -90,7 +91,7 @@ fn three_members_are_followed_while_their_leader_is_killed() {
     await_revision(&survivor, seen + REVISIONS);
     cluster.start_all();
     churn.finish();
-    follow.signal(Signal::TERM);
+    cut_over(cluster.home.path());
     assert!(follow.wait_for_exit().success(), "it has cut over");
 
     for target in &mut targets {
@@ -130,7 +131,7 @@ fn a_restored_source_is_copied_again() {
     let client = source.client();
     assert_eq!(client.put("other", "3").expect("a put"), lost, "the revision is reused");
     follow.wait_for_line("restarting the copy");
-    follow.signal(Signal::TERM);
+    cut_over(fixture.home());
     assert!(follow.wait_for_exit().success(), "it has cut over");
     target.start();
     target.wait_until_ready();
@@ -175,8 +176,16 @@ fn follow(fixture: &Fixture, source: &Member, flags: &[&str]) -> (Member, Proces
 fn start_follow(home: &Path, from: &str, data_dir: &Path, flags: &[String]) -> Process {
     let mut command = command_without_etcd_env(built_program("etcdutl"));
     command.args(["follow", "--from", from, "--data-dir"]).arg(data_dir).args(flags);
+    command.arg("--copy-only");
+    if !flags.iter().any(|flag| flag == "--cut-over") {
+        command.arg("--trigger-file").arg(home.join(TRIGGER_FILE));
+    }
     let log = File::create(home.join("follow.log")).expect("a log file");
     Process::start("follow", &command, log)
+}
+
+fn cut_over(home: &Path) {
+    File::create(home.join(TRIGGER_FILE)).expect("a trigger file");
 }
 
 /// Waits until the member reaches at least `revision`, and returns its current revision.

@@ -16,10 +16,10 @@ use crate::fence::Fence;
 use crate::local_copy::{LocalCopy, verify_checkpoint};
 use crate::output_dir::OutputDir;
 use crate::progress::Progress;
+use crate::signals::Signals;
 use crate::source::Source;
-use crate::trigger::Trigger;
 use crate::watch::Watch;
-use crate::{Error, NewCluster, SourceOptions, alarm_record};
+use crate::{Error, NewCluster, SourceOptions, alarm_record, trigger_file};
 
 /// The delay before the copy restarts.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
@@ -46,7 +46,7 @@ pub struct Options {
     pub data_dir: PathBuf,
     /// The members of the new cluster.
     pub cluster: NewCluster,
-    /// Cuts over as soon as the copy has caught up, without a signal.
+    /// Cuts over as soon as the copy has caught up. Otherwise [`CutOverOptions::trigger_file`] must be set.
     pub cut_over: bool,
     /// Compares hashes with the source when the copy has caught up, and at the cut-over.
     pub verify: bool,
@@ -59,13 +59,14 @@ pub struct Options {
 #[non_exhaustive]
 pub struct CutOverOptions {
     /// Makes the source refuse writes from the cut-over on. All processes that follow it with a fence
-    /// for the same new cluster cut over together.
+    /// for the same new cluster cut over together. Without a fence the result is only a copy, which lacks
+    /// all later writes to the source.
     pub fence: bool,
     /// The directory for the log of the only local member. It must be empty or missing.
     pub wal_dir: Option<PathBuf>,
     /// Makes the data directories for this etcd instead of this server.
     pub etcd_version: Option<EtcdVersion>,
-    /// Cuts over when this file is created. Every signal then aborts.
+    /// Cuts over when this file is created.
     pub trigger_file: Option<PathBuf>,
 }
 
@@ -80,8 +81,8 @@ pub struct CutOver {
     pub data_dirs: Vec<PathBuf>,
 }
 
-/// Follows a source until SIGINT, SIGTERM or [`Options::cut_over`], and bootstraps a cluster from
-/// its data as soon as writes to the source have stopped. A second signal aborts.
+/// Makes only a copy of a source, as the data of a new cluster, once its writes pause. The source keeps taking
+/// writes, so a move needs [`follow_with`] and a fence. SIGINT and SIGTERM abort.
 ///
 /// # Errors
 /// An option is invalid, the source is unreachable at the start, has keys of the v2 API or rejects a request,
@@ -90,7 +91,7 @@ pub fn follow(options: &Options) -> Result<CutOver, Error> {
     follow_with(options, &CutOverOptions::default())
 }
 
-/// Like [`follow`], with further options. With a fence, SIGINT aborts.
+/// Like [`follow`], with further options.
 ///
 /// # Errors
 /// As [`follow`]. A fence is lifted, unless a data directory was made. That of a killed process is
@@ -98,7 +99,14 @@ pub fn follow(options: &Options) -> Result<CutOver, Error> {
 pub fn follow_with(options: &Options, cut_over: &CutOverOptions) -> Result<CutOver, Error> {
     let plan = options.cluster.plan(&options.data_dir)?;
     plan.check_wal_dir(cut_over.wal_dir.as_deref())?;
-    cut_over.trigger_file.as_deref().map_or(Ok(()), Trigger::check_file)?;
+    match &cut_over.trigger_file {
+        Some(file) => trigger_file::check(file)?,
+        None if options.cut_over => {}
+        None => {
+            let reason = "nothing would start the cut-over: give --trigger-file or --cut-over";
+            return Err(Error::Options(reason.to_owned()));
+        }
+    }
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime =
@@ -111,8 +119,8 @@ pub fn follow_with(options: &Options, cut_over: &CutOverOptions) -> Result<CutOv
         source.ensure_no_v2_keys(&progress).await?;
         let output_dir = OutputDir::lock(&options.data_dir, cut_over.wal_dir.as_deref())?;
         plan.local_members.iter().try_for_each(|member| Bootstrap::reserve(&member.data_dir))?;
-        let trigger = Trigger::listen(cut_over.trigger_file.clone(), cut_over.fence);
-        let (trigger, requested) = (trigger.map_err(Error::io(&options.data_dir))?, SetOnce::new());
+        let signals = Signals::listen().map_err(Error::io(&options.data_dir))?;
+        let requested = SetOnce::new();
         let follower = Follower {
             options,
             cut_over,
@@ -124,7 +132,7 @@ pub fn follow_with(options: &Options, cut_over: &CutOverOptions) -> Result<CutOv
             progress: &progress,
         };
         let request = async {
-            trigger.requested().await;
+            trigger_file::created(cut_over.trigger_file.as_deref()).await;
             let when = match cut_over.fence {
                 true => "the copy has caught up",
                 false => "nothing writes to the source, which only --fence can ensure",
@@ -135,7 +143,7 @@ pub fn follow_with(options: &Options, cut_over: &CutOverOptions) -> Result<CutOv
         };
         let outcome = tokio::select! {
             biased;
-            () = trigger.aborted() => Err(Error::Aborted),
+            () = signals.any() => Err(Error::Aborted),
             outcome = request => outcome,
             outcome = follower.run() => outcome,
         };

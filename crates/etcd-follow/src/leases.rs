@@ -1,6 +1,7 @@
 //! Fetches the leases of the source.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use etcd_proto::etcdserverpb::lease_client::LeaseClient;
@@ -8,7 +9,10 @@ use etcd_proto::etcdserverpb::{
     LeaseLeasesRequest, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, WatchResponse,
 };
 use etcd_proto::leasepb::Lease;
+use etcd_proto::mvccpb::KeyValue;
+use etcd_storage::{Storage, Table};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use prost::Message as _;
 
 use crate::Error;
 use crate::source::{RESPONSE_BYTES_MAX, Source};
@@ -17,13 +21,29 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_IN_FLIGHT: usize = 64;
 
 /// The leases of the source. A list of them has only their ids, and each TTL takes a request. So they
-/// are fetched while the source still serves, and the cut-over asks only for the newest.
-#[derive(Debug, Default)]
+/// are fetched while the source still serves.
+///
+/// A client may revoke a lease between two lists, and grant its id again with another TTL. The watch shows that only
+/// by the lease's keys. So the cut-over asks again for the leases with new keys, and for those without any.
+#[derive(Debug)]
 pub(crate) struct Leases {
     known: HashMap<i64, Lease>,
+    /// The lease of each current key of the copy that has one.
+    of_keys: HashMap<Box<[u8]>, i64>,
 }
 
 impl Leases {
+    /// Reads all records of a copy, to find the keys with leases.
+    pub(crate) fn load(storage: &Storage) -> Result<Leases, Error> {
+        let mut leases = Leases { known: HashMap::new(), of_keys: HashMap::new() };
+        storage.scan(Table::Key, &[]..&[], |_, record| {
+            // If a record is skipped, its lease is only fetched again.
+            KeyValue::decode(record).iter().for_each(|kv| leases.note(kv));
+            ControlFlow::Continue(())
+        })?;
+        Ok(leases)
+    }
+
     /// Drops the leases that are gone, and fetches up to `limit` new ones. Returns how many are left.
     pub(crate) async fn refresh(&mut self, source: &Source, limit: usize) -> Result<usize, Error> {
         let (ids, mut missing) = (lease_ids(source).await?, Vec::new());
@@ -39,16 +59,25 @@ impl Leases {
         Ok(left)
     }
 
-    /// Forgets the leases that keys are put with. A client may have revoked one since the last list, and
-    /// granted its id again with another TTL.
+    /// Notes the changes of a watch response.
     pub(crate) fn observe(&mut self, response: &WatchResponse) {
-        for kv in response.events.iter().filter_map(|event| event.kv.as_ref()) {
-            self.known.remove(&kv.lease);
+        response.events.iter().filter_map(|event| event.kv.as_ref()).for_each(|kv| self.note(kv));
+    }
+
+    /// Notes a change of a key. That of a deletion has no lease.
+    fn note(&mut self, change: &KeyValue) {
+        if change.lease == 0 {
+            self.of_keys.remove(&change.key[..]);
+        } else {
+            self.of_keys.insert(change.key[..].into(), change.lease);
+            self.known.remove(&change.lease);
         }
     }
 
-    /// Returns all current leases, as the records that a state stores.
+    /// Returns all current leases, as the records that a state stores. The copy must have all changes of the source.
     pub(crate) async fn all(&mut self, source: &Source) -> Result<Vec<Lease>, Error> {
+        let with_keys: HashSet<i64> = self.of_keys.values().copied().collect();
+        self.known.retain(|id, _| with_keys.contains(id));
         self.refresh(source, usize::MAX).await?;
         Ok(self.known.values().copied().collect())
     }

@@ -13,7 +13,7 @@
 mod error;
 mod progress;
 mod signals;
-mod trigger;
+mod trigger_file;
 mod cluster;
 mod output_dir;
 mod alarm_record;

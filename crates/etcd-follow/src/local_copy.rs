@@ -44,12 +44,12 @@ impl LocalCopy {
         bootstrap.prepare()?;
         let converter = EventConverter::new(Replica::load(bootstrap.storage())?);
         let auth = AuthState::load(bootstrap.storage())?;
-        let (last_change, leases) = (Instant::now(), Leases::default());
+        let leases = Leases::load(bootstrap.storage())?;
         Ok(LocalCopy {
             bootstrap,
             converter,
             changes: 0,
-            last_change,
+            last_change: Instant::now(),
             auth,
             leases,
             prepared_changes: 0,

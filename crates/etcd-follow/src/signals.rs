@@ -1,22 +1,15 @@
 //! Receives SIGINT and SIGTERM.
 
 use std::io;
+use std::sync::Arc;
 
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::watch;
+use tokio::sync::SetOnce;
 
-/// The signals that have arrived.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Received {
-    pub(crate) count: u32,
-    /// Whether one was SIGINT.
-    pub(crate) has_interrupt: bool,
-}
-
-/// Counts the signals since it was made.
-#[derive(Debug, Clone)]
+/// Remembers whether a signal has arrived since it was made.
+#[derive(Debug)]
 pub(crate) struct Signals {
-    received: watch::Receiver<Received>,
+    received: Arc<SetOnce<()>>,
 }
 
 impl Signals {
@@ -24,32 +17,20 @@ impl Signals {
     pub(crate) fn listen() -> io::Result<Signals> {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
-        let (sender, received) = watch::channel(Received::default());
+        let received = Arc::new(SetOnce::new());
+        let shared = Arc::clone(&received);
         tokio::spawn(async move {
-            loop {
-                let is_interrupt = tokio::select! {
-                    _ = interrupt.recv() => true,
-                    _ = terminate.recv() => false,
-                };
-                sender.send_modify(|received| {
-                    received.count += 1;
-                    received.has_interrupt |= is_interrupt;
-                });
+            tokio::select! {
+                _ = interrupt.recv() => {}
+                _ = terminate.recv() => {}
             }
+            shared.set(()).expect("only this sets it");
         });
         Ok(Signals { received })
     }
 
     /// Completes once a signal has arrived.
     pub(crate) async fn any(&self) {
-        self.until(|received| received.count > 0).await;
-    }
-
-    /// Completes once the signals so far meet the condition.
-    pub(crate) async fn until(&self, condition: impl Fn(&Received) -> bool) {
-        if self.received.clone().wait_for(condition).await.is_err() {
-            // The runtime is shutting down.
-            std::future::pending::<()>().await;
-        }
+        self.received.wait().await;
     }
 }

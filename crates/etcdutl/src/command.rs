@@ -343,7 +343,7 @@ const ROOT: Command<Task> = Command {
         },
         Command {
             name: "follow",
-            synopsis: "follow --from {client URLs} --data-dir {output dir} [flags]",
+            synopsis: "follow --from {client URLs} --data-dir {output dir} (--fence | --copy-only) (--trigger-file {file} | --cut-over) [flags]",
             about: "Copies a running etcd and follows it, until a new cluster takes its place",
             action: Action::Run(Task::Follow),
             is_hidden: true,
@@ -469,6 +469,12 @@ const NEW_WAL_DIR: Flag =
 const FOLLOW_FLAGS: &[Flag] = &[
     CACERT,
     CERT,
+    Flag::new(
+        "copy-only",
+        Kind::Bool,
+        "false",
+        "Make only a copy: the source keeps taking writes, which the copy lacks",
+    ),
     Flag::new("cut-over", Kind::Bool, "false", "Cut over as soon as the copy has caught up"),
     Flag::new("data-dir", Kind::Text, "", "Path to the output data directory")
         .required()
@@ -490,13 +496,8 @@ const FOLLOW_FLAGS: &[Flag] = &[
     PASSWORD,
     PASSWORD_FILE,
     Flag::new("target-version", Kind::Text, "", "Write for this etcd, 3.4 to 3.7, not this server"),
-    Flag::new(
-        "trigger-file",
-        Kind::Text,
-        "",
-        "Cut over when this file is created, and never at a signal",
-    )
-    .candidates(Candidates::Files),
+    Flag::new("trigger-file", Kind::Text, "", "Cut over when this file is created")
+        .candidates(Candidates::Files),
     USER,
     Flag::new("verify", Kind::Bool, "false", "Compare the hash of all keys with the source's"),
     NEW_WAL_DIR,

@@ -26,6 +26,12 @@ pub(crate) fn follow(parsed: &ParsedArgs) -> Result<String, Failure> {
     cut_over.wal_dir = arguments::path(parsed, "wal-dir");
     cut_over.etcd_version = arguments::target_version(parsed)?;
     cut_over.trigger_file = arguments::path(parsed, "trigger-file");
+    if cut_over.fence == parsed.is_true("copy-only") {
+        return Err(Failure::bad_arguments(
+            "give either --fence, which stops the source's writes at the cut-over, or --copy-only, \
+             which leaves the source as it is, and its later writes out of the copy",
+        ));
+    }
     if options.cut_over && cut_over.trigger_file.is_some() {
         return Err(Failure::bad_arguments("give only one of --cut-over and --trigger-file"));
     }

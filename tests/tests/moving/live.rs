@@ -14,12 +14,23 @@ use etcd_tests::{
 use std::fs::{self, File};
 use tonic::Code;
 
+/// Starts `follow`. Without `--cut-over` or a trigger file in `flags`, it waits for [`cut_over`].
 fn follow(source: &Member, target: &Member, flags: &[&str]) -> Process {
     let mut command = bootstrap("follow", target);
+    if !flags.contains(&"--cut-over") && !flags.contains(&"--trigger-file") {
+        let file = target.data_dir.with_extension("trigger");
+        // An earlier run may have left it.
+        let _ = fs::remove_file(&file);
+        command.arg("--trigger-file").arg(file);
+    }
     command.args(["--from", &source.client_url]).args(flags);
     command.envs(target.environment.iter().cloned());
     let log = File::create(target.data_dir.with_extension("follow")).expect("a log file");
     Process::start("follow", &command, log)
+}
+
+fn cut_over(target: &Member) {
+    fs::write(target.data_dir.with_extension("trigger"), "").expect("a trigger file");
 }
 
 fn source_and_target(fixture: &Fixture, release: Release) -> (Member, Member) {
@@ -55,7 +66,7 @@ fn three_hosts_move_and_return_without_a_failed_write_behind_the_proxy() {
         let mut hosts: Vec<_> =
             cluster.members.iter().map(|it| follow(it, it, &["--fence", flag])).collect();
         hosts.iter().for_each(|host| drop(host.wait_for_line("caught up")));
-        hosts[0].signal(Signal::TERM);
+        cut_over(&cluster.members[0]);
         hosts.iter_mut().for_each(|host| assert!(host.wait_for_exit().success()));
         let old = cluster.members[0].client();
         assert_eq!(old.delete_prefix("k/").expect_err("the fence").code, Code::DataLoss);
@@ -105,6 +116,7 @@ fn one_run_writes_the_databases_of_all_members_of_an_etcd() {
     let new = cluster.home.path().join("new");
     let mut command = command("follow --fence --target-version 3.7 --data-dir");
     command.arg(&new).args(["--from", &source.client_url]);
+    command.arg("--trigger-file").arg(new.with_extension("trigger"));
     command.args(
         cluster.members[0].arguments.iter().filter(|it| it.starts_with("--initial-cluster=")),
     );
@@ -112,7 +124,7 @@ fn one_run_writes_the_databases_of_all_members_of_an_etcd() {
     let mut host = Process::start("follow", &command, log);
     host.wait_for_line("caught up");
     let revision = put_eight();
-    host.signal(Signal::TERM);
+    fs::write(new.with_extension("trigger"), "").expect("a trigger file");
     assert!(host.wait_for_exit().success());
     for member in &mut cluster.members {
         member.set_data_dir(new.join(&member.name));
@@ -131,7 +143,7 @@ fn a_failed_cut_over_lifts_the_fence_and_no_server_starts_on_its_directory() {
     let mut host = follow(&source, &target, &["--fence"]);
     host.wait_for_line("caught up");
     fs::write(target.flag("--wal-dir"), "in the way").expect("a file");
-    host.signal(Signal::TERM);
+    cut_over(&target);
     assert!(!host.wait_for_exit().success());
     host.wait_for_line("the fence is lifted");
     source.client().put("k2", "v").expect("a put");
@@ -141,6 +153,22 @@ fn a_failed_cut_over_lifts_the_fence_and_no_server_starts_on_its_directory() {
     let mut host = follow(&source, &target, &["--fence", "--cut-over", "--target-version=3.4"]);
     assert!(host.wait_for_exit().success());
     assert_eq!(serve(&mut target, Some(V3_4)).get_prefix("k").expect("a range").len(), 2);
+}
+
+#[test]
+fn a_cut_over_needs_a_choice_about_the_fence_and_a_trigger() {
+    let fixture = Fixture::new();
+    let (source, target) = source_and_target(&fixture, V3_7);
+    for (flags, reason) in [
+        ("--cut-over", "give either --fence"),
+        ("--cut-over --fence --copy-only", "give either --fence"),
+        ("--fence", "give --trigger-file or --cut-over"),
+        ("--copy-only", "give --trigger-file or --cut-over"),
+    ] {
+        let words = format!("follow {flags} --from {}", source.client_url);
+        assert_fails(&mut bootstrap(&words, &target), reason);
+    }
+    assert!(!target.data_dir.exists());
 }
 
 #[test]
@@ -190,26 +218,34 @@ fn calls(member: &Member, method: &str) -> f64 {
 }
 
 #[test]
-fn the_cut_over_asks_only_for_the_leases_that_have_changed() {
+fn the_cut_over_asks_only_for_the_leases_that_may_have_changed() {
     let fixture = Fixture::new();
     let (source, mut target) = source_and_target(&fixture, V3_7);
     let client = source.client();
     (1..=200).for_each(|id| _ = client.grant(id, 1000 + id).expect("a lease"));
+    // The leases 4 and 5 never have a key.
+    for id in (1..=3).chain(6..=200) {
+        client.put_leased(&format!("leased/{id}"), "v", id).expect("a put");
+    }
     let mut host = follow(&source, &target, &["--fence"]);
     host.wait_for_line("caught up");
     host.pause();
     let before = calls(&source, "LeaseTimeToLive");
-    [1, 2].into_iter().for_each(|id| client.revoke(id).expect("a revocation"));
+    (1..=4).for_each(|id| client.revoke(id).expect("a revocation"));
     client.put_leased("again", "v", client.grant(2, 2222).expect("a lease")).expect("a put");
-    client.grant(201, 3333).expect("a lease");
-    host.signal(Signal::TERM);
+    for (id, ttl) in [(3, 3333), (4, 4444), (201, 5555)] {
+        client.grant(id, ttl).expect("a lease");
+    }
+    cut_over(&target);
     host.signal(Signal::CONT);
     assert!(host.wait_for_exit().success());
-    assert_eq!(calls(&source, "LeaseTimeToLive") - before, 2.0);
+    // It asks for 2 to 5 and 201, and a poll before the fence may do so too.
+    let asked = calls(&source, "LeaseTimeToLive") - before;
+    assert!((5.0..=10.0).contains(&asked), "{asked}");
     let client = serve(&mut target, None);
     assert_eq!(client.leases().expect("the leases").len(), 200);
-    let ttls = [2, 200, 201].map(|id| client.time_to_live(id).expect("a lease").granted_ttl);
-    assert_eq!(ttls, [2222, 1200, 3333]);
+    let ttls = [2, 3, 4, 200, 201].map(|id| client.time_to_live(id).expect("a lease").granted_ttl);
+    assert_eq!(ttls, [2222, 3333, 4444, 1200, 5555]);
 }
 
 #[test]
@@ -251,7 +287,7 @@ fn the_same_command_lifts_the_fence_of_a_killed_one_and_takes_over_its_wal_dir()
             host.wait_for_line("caught up");
             keys += 1;
             source.client().put(&format!("k{keys}"), "v").expect("no fence is left");
-            host.signal(Signal::TERM);
+            cut_over(&target);
             let status = host.wait_for_exit();
             assert!(matches!(status.code(), None | Some(0)), "{status}");
             assert_eq!(
@@ -275,7 +311,10 @@ fn a_log_that_has_come_into_the_wal_dir_of_a_killed_run_is_kept() {
     let fixture = Fixture::new();
     let (source, mut target) = source_and_target(&fixture, V3_7);
     target.environment = Kills::build(&fixture).after_rename(2);
-    assert_eq!(follow(&source, &target, &["--cut-over"]).wait_for_exit().code(), None);
+    assert_eq!(
+        follow(&source, &target, &["--copy-only", "--cut-over"]).wait_for_exit().code(),
+        None
+    );
     target.environment.clear();
     fs::remove_dir_all(target.flag("--wal-dir")).expect("a part of a log");
     let mut other = lone_member(&fixture);
@@ -283,7 +322,7 @@ fn a_log_that_has_come_into_the_wal_dir_of_a_killed_run_is_kept() {
     other.set_flag("--wal-dir", target.flag("--wal-dir"));
     serve(&mut other, None).put("other", "v").expect("a put");
     other.kill();
-    let mut host = follow(&source, &target, &["--cut-over"]);
+    let mut host = follow(&source, &target, &["--copy-only", "--cut-over"]);
     assert!(!host.wait_for_exit().success());
     host.wait_for_line("give an empty --wal-dir");
     assert_eq!(serve(&mut other, None).get_prefix("other").expect("a range").len(), 1);
@@ -309,7 +348,7 @@ fn check_change(release: Release, change: fn(&Client), check: fn(&Client)) {
     );
     host.wait_for_line("caught up");
     change(&client);
-    host.signal(Signal::TERM);
+    cut_over(&target);
     assert!(host.wait_for_exit().success());
     check(&serve(&mut target, None));
 }

@@ -98,7 +98,7 @@ fn archive(file: &Path, system: &System<'_>) -> Result<()> {
         environment: &BTreeMap::new(),
     })?;
     system.run(&format!("{PUT} --endpoints=member:2379"))?;
-    system.run("etcdutl follow --cut-over --from=member:2379 --data-dir=/copy")?;
+    system.run("etcdutl follow --copy-only --cut-over --from=member:2379 --data-dir=/copy")?;
     member.stop(TIMEOUT)
 }
 
