@@ -234,7 +234,7 @@ fn check_opens_whole(written: &Written) {
         let members = client.members().expect("readable").members;
         assert_eq!(members.iter().map(|member| member.id).collect::<Vec<_>>(), [written.member]);
         assert_eq!(client.put("new", "value").expect("it serves"), written.revision + 1 + writes);
-        assert!(member.data_dir.join("member/snap/db/NOT-FOR-ETCD").is_file(), "format 4");
+        assert!(member.data_dir.join("member/snap").is_file(), "format 8");
         member.stop(Signal::KILL);
     }
 }

@@ -5,6 +5,8 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, lchown};
 use std::path::{Path, PathBuf};
 
+use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
+
 use crate::Error;
 
 /// The suffix of a file that is being copied.
@@ -54,6 +56,15 @@ pub(crate) fn exists(path: &Path) -> Result<bool, Error> {
         Err(error) if is_missing(&error) => Ok(false),
         exists => exists.map_err(Error::io(path)),
     }
+}
+
+/// Whether the path is a mount point, or a link to a directory.
+pub(crate) fn is_elsewhere(path: &Path) -> bool {
+    let device = |path| fs::metadata(path).map(|it| it.dev()).ok();
+    // A bind mount can have its parent's device. Linux before 5.8 lacks the attribute.
+    let is_mount_root = statx(CWD, path, AtFlags::empty(), StatxFlags::empty())
+        .is_ok_and(|it| it.stx_attributes.contains(StatxAttributes::MOUNT_ROOT));
+    path.is_dir() && (path.is_symlink() || is_mount_root || device(path) != device(parent(path)))
 }
 
 fn is_missing(error: &io::Error) -> bool {

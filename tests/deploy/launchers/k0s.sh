@@ -43,7 +43,7 @@ say "k0s: restart"
 stop 1 2
 controller 1
 # With its token this controller would join again, so the manual says to remove that.
-[ -d $(root 2)$data/member/snap/db ]
+[ -f $(root 2)$data/member/snap ]
 controller 2
 has later 1 2
 

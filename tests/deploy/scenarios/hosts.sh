@@ -85,6 +85,9 @@ mkdir --parents /var/lib/etcd
 mv m2.etcd /var/lib/etcd/default
 documented earlier-releases/back-to-0-1-2-1
 [ ! -e /var/lib/etcd/default/member/snap ]
+install -D /dev/null /var/lib/etcd/default/member/snap/db/NOT-FOR-ETCD
+documented earlier-releases/back-to-0-1-2-1
+[ ! -e /var/lib/etcd/default/member/snap ]
 install -D backup.db /var/lib/etcd/default/member/snap/db
 documented earlier-releases/back-to-0-1-2-1
 [ -f /var/lib/etcd/default/member/snap/db ]

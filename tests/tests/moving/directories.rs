@@ -15,12 +15,15 @@ fn every_etcd_refuses_a_directory_once_this_server_has_started_on_it() {
     let mut member = lone_member(&fixture);
     serve(&mut member, None).put("k", "v").expect("a put");
     member.kill();
-    // The guard of format 3.
-    remove_guard(&member);
-    std::os::unix::fs::symlink("see/NOT-FOR-ETCD", member.data_dir.join("member/snap"))
-        .expect("a link");
-    serve(&mut member, None);
-    member.kill();
+    let snap = member.data_dir.join("member/snap");
+    // The guards of format 3, and of formats 4 to 7.
+    for guard in ["ln -s see/NOT-FOR-ETCD $0", "install -D /dev/null $0/db/NOT-FOR-ETCD"] {
+        remove_guard(&member);
+        succeed(Command::new("sh").args(["-c", guard]).arg(&snap));
+        serve(&mut member, None);
+        member.kill();
+        assert!(snap.is_file(), "after {guard}");
+    }
     for release in Release::available() {
         assert_refuses(&mut member, Some(release), "member/snap");
     }
@@ -39,8 +42,12 @@ fn walks_and_copies_work_and_every_etcd_refuses_each_copy() {
         shell.args(["-eo", "pipefail", "-c", script]).current_dir(&original);
         shell
     };
-    succeed(&mut shell("find . -exec chown $UID {} + && du -L . && test -e member/snap/db"));
-    assert_fails(&mut shell("cp member/snap/db ../backup"), "member/snap/db");
+    succeed(&mut shell("find . -exec chown $UID {} + && du -L ."));
+    for backup in
+        ["cp member/snap/db ..", "cp -a member/snap/db ..", "tar -cf ../tar member/snap/db"]
+    {
+        assert_fails(&mut shell(backup), "member/snap/db");
+    }
     // The last one keeps neither links nor empty directories, like a copy through an object store.
     let copies =
         ["cp -rL . $0", "tar -ch . | tar -xC $0", "find . -type f -exec cp --parents -t $0 {} +"];
@@ -50,7 +57,7 @@ fn walks_and_copies_work_and_every_etcd_refuses_each_copy() {
         succeed(shell(script).arg(&copy));
         member.set_data_dir(copy);
         for release in Release::available() {
-            assert_refuses(&mut member, Some(release), "member/snap/db");
+            assert_refuses(&mut member, Some(release), "member/snap");
         }
         assert_eq!(serve(&mut member, None).get_prefix("k").expect("a range").len(), 1);
         member.kill();

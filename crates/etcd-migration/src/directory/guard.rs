@@ -1,9 +1,11 @@
 //! Keeps a server from bootstrapping an empty cluster in a directory whose data it cannot see.
 //!
-//! A guard has the wrong type for its name. A text file as `member` stops every server. A directory
-//! as `member/snap/db` stops only etcd. It holds a note, so that no copy drops it for being empty.
+//! A guard has the wrong type for its name. A text file as `member` stops every server. A text file as
+//! `member/snap` stops only etcd, and makes every copy of `member/snap/db` fail.
+//!
+//! Where `snap` must stay a directory, as a mount point or during a rollback, `snap/db` is a directory instead.
+//! It holds a note, so that no copy drops it for being empty.
 
-use std::fs;
 use std::path::Path;
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -11,13 +13,14 @@ use rustix::io::Errno;
 
 use crate::database::Database;
 use crate::directory::paths::DATABASE;
+use crate::files::{PARTIAL_SUFFIX, with_suffix};
 use crate::{DataPaths, Error, files};
 
 /// The file that explains the directory `member/snap/db`.
 const NOTE: &str = "NOT-FOR-ETCD";
 const NOT_FOR_ETCD: &str = "\
 This member has the format of etcd-rust: the data are in member/state, and in member/log or --wal-dir.
-etcd would start empty here. The directory member/snap/db prevents that, so do not remove it.
+etcd would start empty here. member/snap prevents that, so do not remove it.
 
 To go back to etcd, stop all members, and run for each:  etcdutl rollback --data-dir DIR [--wal-dir DIR]
 In place of member/snap/db, copy the whole directory:    etcdutl snapshot restore DIR
@@ -56,21 +59,60 @@ pub(crate) fn remove_unused_database(paths: &DataPaths) -> Result<(), Error> {
     Ok(())
 }
 
+/// Makes `snap` a text file, unless it is a mount point or has other files than an earlier guard.
 pub(crate) fn guard_snap(snap: &Path) -> Result<(), Error> {
+    let partial = with_suffix(snap, PARTIAL_SUFFIX);
+    files::remove(&partial)?;
+    // Format 3 has this note beside a dangling link.
+    files::remove(&snap.with_file_name(NOTE))?;
+    if snap.is_file() {
+        return Ok(());
+    }
+    if !snap.is_dir() {
+        return files::write(snap, NOT_FOR_ETCD);
+    }
+    guard_database(snap)?;
+    if files::is_elsewhere(snap)
+        || files::names(snap)? != [DATABASE]
+        || files::names(&snap.join(DATABASE))? != [NOTE]
+    {
+        return Ok(());
+    }
+    files::write(&partial, NOT_FOR_ETCD)?;
+    exchange(&partial, snap)
+}
+
+/// Makes `snap` a directory that can take etcd's files, with a guard in the place of the database.
+pub(crate) fn guard_database(snap: &Path) -> Result<(), Error> {
+    let partial = with_suffix(snap, PARTIAL_SUFFIX);
+    files::remove(&partial)?;
+    if is_file_guard(snap) {
+        guard_database(&partial)?;
+        return exchange(&partial, snap);
+    }
     let database = snap.join(DATABASE);
     if database.is_file() {
         return files::ensure_absent(&database);
     }
-    // Format 3 has a dangling link in one of these places, and the note beside `snap`.
-    for old_guard in [snap, &database, &snap.with_file_name(NOTE)] {
-        if is_file_guard(old_guard) {
-            files::remove(old_guard)?;
-        }
+    // Format 3 has a dangling link here if `snap` is a mount point.
+    if is_file_guard(&database) {
+        files::remove(&database)?;
     }
     files::create_like(files::parent(snap), snap)?;
     files::create_like(snap, &database)?;
     let note = database.join(NOTE);
     if note.exists() { Ok(()) } else { files::write(&note, NOT_FOR_ETCD) }
+}
+
+/// Puts `new` in the place of a guard, atomically if the file system can. A crash may leave the guard under the
+/// name `new`.
+fn exchange(new: &Path, guard: &Path) -> Result<(), Error> {
+    if renameat_with(CWD, new, CWD, guard, RenameFlags::EXCHANGE).is_ok() {
+        files::sync(files::parent(guard))?;
+        return files::remove(new);
+    }
+    files::remove(guard)?;
+    files::rename(new, guard)
 }
 
 /// Moves etcd's database `from` into the place of the guard in `snap`, atomically if the file system
@@ -110,14 +152,7 @@ pub(crate) fn reserve(data_dir: &Path) -> Result<(), Error> {
 
 /// Puts a directory in the place of a guard, atomically if the file system can.
 pub(crate) fn replace(guard: &Path, directory: &Path) -> Result<(), Error> {
-    if is_file_guard(guard) {
-        if renameat_with(CWD, directory, CWD, guard, RenameFlags::EXCHANGE).is_ok() {
-            files::sync(files::parent(guard))?;
-            return fs::remove_file(directory).map_err(Error::io(directory));
-        }
-        fs::remove_file(guard).map_err(Error::io(guard))?;
-    }
-    files::rename(directory, guard)
+    if is_file_guard(guard) { exchange(directory, guard) } else { files::rename(directory, guard) }
 }
 
 /// Fails if a command has begun to write the directory, and has not finished.

@@ -224,7 +224,7 @@ fn finish(paths: &DataPaths, plan: &RollbackPlan) -> Result<(), Error> {
         guard::remove_unused_database(paths)?;
     }
     if !paths.has_etcd_database()? {
-        guard::guard_snap(&snap)?;
+        guard::guard_database(&snap)?;
         // The WAL comes first: release 0.1.1 refuses a directory with a WAL and no database.
         match plan.revision {
             Some(_) if paths.wal_dir.is_some() => files::copy_missing(&staged.join("wal"), &wal)?,

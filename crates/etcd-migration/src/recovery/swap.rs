@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::join::JOIN;
 use super::layout::{self, LOST_AND_FOUND};
 use crate::directory::etcd_version::ORIGIN;
-use crate::directory::guard::RECOVERY;
+use crate::directory::guard::{self, RECOVERY};
 use crate::directory::paths::DATABASE;
 use crate::{DataPaths, Error, files};
 
@@ -41,7 +41,7 @@ struct Plan {
 
 impl Swap {
     pub(super) fn of(paths: &DataPaths) -> Result<Swap, Error> {
-        if layout::is_elsewhere(&paths.state()) {
+        if files::is_elsewhere(&paths.state()) {
             let reason =
                 "it is a mount point or a link: make that the data directory or `member` instead";
             return Err(Error::data(&paths.state(), reason));
@@ -53,7 +53,7 @@ impl Swap {
                 "this link leads nowhere: mount its disk, or remove it",
             ));
         }
-        let home = if layout::is_elsewhere(&member) { member } else { paths.data_dir.clone() };
+        let home = if files::is_elsewhere(&member) { member } else { paths.data_dir.clone() };
         Ok(Swap { paths: paths.clone(), home })
     }
 
@@ -119,6 +119,10 @@ impl Swap {
             files::rename(&first, &second)?;
         }
         self.install(&committed.join("member"))?;
+        if files::exists(&self.paths.state())? {
+            // The new guard is a file, which cannot take the place of a mount point.
+            guard::guard_snap(&self.paths.etcd_snap())?;
+        }
         files::remove(&self.unfinished())?;
         files::rename(&committed, &self.unfinished())?;
         files::remove(&self.unfinished())?;
@@ -173,7 +177,7 @@ impl Swap {
                 || entry.starts_with(KEPT_PREFIX)
             {
                 continue;
-            } else if layout::is_elsewhere(&from) {
+            } else if files::is_elsewhere(&from) {
                 move_files(&from, &to, model)?;
             } else {
                 files::rename(&from, &to)?;
@@ -202,7 +206,7 @@ impl Swap {
 fn move_files(directory: &Path, kept: &Path, model: &Path) -> Result<(), Error> {
     for entry in files::names(directory)? {
         let path = directory.join(&entry);
-        // The guard against etcd is a directory with the name of its database.
+        // In a mount point, the guard against etcd is a directory with the name of its database.
         if path.is_file() || entry == DATABASE {
             files::create_like(model, kept)?;
             move_to(&path, &kept.join(&entry))?;

@@ -40,7 +40,7 @@ fn what_was_applied_comes_from_the_database_and_the_rest_from_the_log() {
     }
     let retired = |name: &str| paths.member().join(name).exists();
     assert!(retired("snap.etcd") && retired("wal.etcd") && !retired("wal"));
-    assert!(paths.etcd_snap().join("db").is_dir(), "the guard");
+    assert!(paths.etcd_snap().is_file(), "the guard");
 }
 
 #[test]

@@ -110,7 +110,8 @@ fn read(paths: &DataPaths) -> Option<Source> {
 }
 
 fn has_had_data(paths: &DataPaths) -> bool {
-    paths.state().exists() || paths.etcd_snap().join("db").exists()
+    let snap = paths.etcd_snap();
+    paths.state().exists() || snap.is_file() || snap.join("db").exists()
 }
 
 /// A member publishes its client URLs before it serves, and that needs a quorum.
