@@ -1,7 +1,6 @@
 //! The state machine, which executes committed commands in batches.
 
 mod slow_log;
-mod refusal_log;
 mod state_machine;
 #[cfg(test)]
 mod lease_tests;
@@ -280,7 +279,10 @@ impl Applier {
         match answer {
             Ok(answer) => Ok((kind, Ok(answer))),
             Err(Error::Refused(refusal)) => {
-                refusal_log::log(&refusal, proposal, self.position.index);
+                if refusal == Refusal::Malformed {
+                    let bytes = proposal.command.len();
+                    tracing::error!(id = proposal.id, bytes, "a malformed command was refused");
+                }
                 Ok((kind, Err(refusal)))
             }
             Err(error) => Err(error),

@@ -12,7 +12,7 @@ const TABLES: [Table; 3] = [Table::Auth, Table::AuthUsers, Table::AuthRoles];
 const ENABLED: &[u8] = b"authEnabled";
 const REVISION: &[u8] = b"authRevision";
 /// The user that authentication needs, and its role.
-const ROOT: &str = "root";
+pub(crate) const ROOT: &str = "root";
 
 /// How far a state restricts access.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -19,11 +19,9 @@ use crate::export::etcd_member::{EtcdMember, adapt_state};
 use crate::export::snapshot_file::save_snapshot;
 use crate::files::{self, PARTIAL_SUFFIX, create, sync};
 use crate::import::cluster::Cluster;
-use crate::import::state;
+use crate::import::state::{self, FIRST_GENERATION};
 use crate::{Error, EtcdVersion};
 
-/// The directory name of the first generation of a storage.
-const FIRST_GENERATION: &str = "00000001";
 /// The subdirectories of `member`.
 const STATE: &str = "state";
 const LOG: &str = "log";

@@ -5,6 +5,7 @@ pub(crate) mod password;
 mod entry;
 pub(crate) mod cluster;
 pub(crate) mod state;
+mod permissions;
 pub(crate) mod quota;
 pub(crate) mod inspection;
 
@@ -24,6 +25,7 @@ use crate::directory::staging;
 use crate::directory::{exported_wal, guard};
 use crate::import::cluster::Cluster;
 use crate::import::entry::{EtcdEntry, V2_UNSUPPORTED};
+use crate::import::permissions::{PartlyCheckedTxn, Trial};
 use crate::import::v2_store::V2Store;
 use crate::{DataPaths, Error, EtcdVersion};
 
@@ -50,7 +52,7 @@ pub struct EtcdDirectory {
     /// The cluster at the applied position.
     cluster: Cluster,
     /// The imported log starts after this position. Invariant: no later entry up to the applied one
-    /// changes the membership.
+    /// changes the membership, or is a txn that this server might refuse though etcd has executed it.
     kept_after: Position,
     /// Prevents two processes from importing the same data.
     _lock: Option<File>,
@@ -120,12 +122,15 @@ impl EtcdDirectory {
         let replayed = start.index + 1..log.indexes().end.min(applied.index + 1);
         let last = replayed.end.max(1) - 1;
         let mut kept_after = start.index.max(last.saturating_sub(CATCH_UP_ENTRIES));
+        let may_check_fewer = permissions::may_check_fewer(&database)?;
         for index in replayed {
             if uses_database_members && index <= kept_after {
                 continue;
             }
             let entry = read(&log, index, paths)?;
-            if matches!(entry, EtcdEntry::Change(_)) {
+            if matches!(entry, EtcdEntry::Change(_))
+                || may_check_fewer && PartlyCheckedTxn::of(&entry).is_some()
+            {
                 kept_after = kept_after.max(index);
             }
             if !uses_database_members {
@@ -192,8 +197,40 @@ impl EtcdDirectory {
         applied.position = self.applied;
         applied.membership = self.cluster.membership(self.kept_after);
         let used_bytes = state::create(state, &self.database, &self.cluster, &applied)?;
+        self.ensure_no_write_is_dropped(state)?;
         self.import_log(&etcd_storage::Log::open(log, &LogOptions::default())?, self.identity())?;
         Ok(used_bytes)
+    }
+
+    /// Fails if etcd may have acknowledged an unapplied txn that this server would refuse on the imported `state`.
+    fn ensure_no_write_is_dropped(&self, state: &Path) -> Result<(), Error> {
+        if !permissions::may_check_fewer(&self.database)? {
+            return Ok(());
+        }
+        let log = self.wal.log_after(&self.start)?;
+        let first = self.applied.index + 1;
+        let mut last = None;
+        for index in first..log.indexes().end {
+            if PartlyCheckedTxn::of(&read(&log, index, &self.paths)?).is_some() {
+                last = Some(index);
+            }
+        }
+        let Some(last) = last else { return Ok(()) };
+        let mut trial = Trial::begin(state)?;
+        for index in first..=last {
+            let term = log.term(index).expect("it is one of the log's indexes");
+            let entry = read(&log, index, &self.paths)?;
+            if let Some(user) = trial.apply(Position { term, index }, &entry)? {
+                let reason = format!(
+                    "etcd may have acknowledged this txn of the user {user:?}, which lacks a permission that \
+                     this server demands, and its database does not have the txn yet. Start etcd once more on \
+                     all members, put any key, and stop it. If the other members have moved already, empty \
+                     this data directory instead, and let the member rejoin"
+                );
+                return Err(unreadable(&self.paths, index, &reason));
+            }
+        }
+        Ok(())
     }
 
     /// Decodes the entries to import, and returns the bytes of their requests.

@@ -32,7 +32,8 @@ impl EtcdDirectory {
     /// Makes a converted copy of the data.
     ///
     /// # Errors
-    /// The data are corrupt, a directory is not writable, or the disk is full. Nothing was changed.
+    /// The data are corrupt, a directory is not writable, the disk is full, or the log ends with a txn that only etcd
+    /// can apply. Nothing was changed.
     pub fn stage(self) -> Result<StagedImport, Error> {
         self.log_start();
         let cluster = self.last_cluster()?;

@@ -154,6 +154,9 @@ impl Sender {
                     && let Operation::Txn(txn) = &mut step.operation
                 {
                     remove_reads(txn);
+                    if matches!(step.caller, Caller::Token(_)) {
+                        remove_unchecked_parts(txn);
+                    }
                 }
                 if self.send(step).await {
                     progress.generated.fetch_add(1, Relaxed);
@@ -304,6 +307,17 @@ fn is_harmful(operation: &Operation) -> bool {
 fn remove_reads(txn: &mut pb::TxnRequest) {
     for branch in [&mut txn.success, &mut txn.failure] {
         branch.retain(|it| !matches!(it.request, Some(Request::RequestRange(_))));
+    }
+}
+
+/// Up to etcd 3.6, a user may need no permission for these parts. The import can refuse a log that ends with them.
+fn remove_unchecked_parts(txn: &mut pb::TxnRequest) {
+    for branch in [&mut txn.success, &mut txn.failure] {
+        branch.retain(|it| match &it.request {
+            Some(Request::RequestTxn(_)) => false,
+            Some(Request::RequestPut(put)) => put.lease == 0 && !put.prev_kv,
+            _ => true,
+        });
     }
 }
 

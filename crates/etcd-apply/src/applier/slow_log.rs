@@ -37,7 +37,7 @@ pub(crate) fn commands(entry: &Entry) -> &[Proposal] {
 }
 
 /// Describes a command: its kind and key, but no values.
-pub(super) fn describe(proposal: &Proposal) -> String {
+fn describe(proposal: &Proposal) -> String {
     let bytes = proposal.command.len();
     // A full decoder could overflow the stack on nested transactions.
     let Ok(CommandParts { put, txn, rest, .. }) = decode_parts(proposal.command.clone()) else {

@@ -52,7 +52,8 @@ pub(crate) fn convert(
     Ok(Some(converted))
 }
 
-/// Other members may have applied such a request before the move, or refused it afterwards.
+/// Other members may have applied such a request before the move, or refused it afterwards. Releases up to 0.1.7
+/// import it even if it writes.
 fn may_have_succeeded_in_etcd(proposal: &Proposal, reply: &Reply) -> bool {
     proposal.id == IMPORTED && matches!(reply, Err(Refusal::Auth(_)))
 }

@@ -14,6 +14,8 @@ use crate::Error;
 use crate::database::{CLUSTER_VERSION, Database};
 use crate::import::cluster::Cluster;
 
+/// The directory name of the first generation of a storage.
+pub(crate) const FIRST_GENERATION: &str = "00000001";
 const BATCH_BYTES: usize = 4 << 20;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// Batches that wait to be written.
