@@ -4,7 +4,7 @@
 #
 # The working directory has bin (Kubernetes' and etcd's programs), cni (its network plugins), image (the image's files),
 # image.tar, deploy, scripts (this directory), definitions (CRDs), blocks (the pages' commands) and covered.
-# For hosts with systemd it also has debian (their root) and the package.
+# For hosts with systemd it also has debian-12 and debian-13 (their roots) and the package.
 set -Eeuo pipefail
 [ $$ = 1 ] || { echo "run this with cargo xtask deploy-check --control-plane" >&2; exit 1; }
 

@@ -1,9 +1,10 @@
-# Boots the hosts m1 to m4 with a real systemd. Each is a Debian that has Debian's etcd, which is not enabled.
+# Boots the hosts m1 to m4 with a real systemd. Each is a Debian 12, or that of DEBIAN_RELEASE, with Debian's etcd, which is not enabled.
 # $HOSTS/HOST is root's home there, and $ROOTS/HOST has all its files. They share /run/archive with this machine.
 source $CHECK/scripts/node/mount_cgroups.sh
 source $CHECK/scripts/host_network.sh
 ROOTS=$PWD/roots
-ETCD_OWNER=$(awk -F : '$1 == "etcd" {print $3 ":" $4}' $CHECK/debian/etc/passwd)
+DEBIAN=$CHECK/debian-${DEBIAN_RELEASE:-12}
+ETCD_OWNER=$(awk -F : '$1 == "etcd" {print $3 ":" $4}' $DEBIAN/etc/passwd)
 mkdir archive /run/archive
 chown $ETCD_OWNER archive
 mount --bind archive /run/archive
@@ -13,7 +14,7 @@ declare -A INIT=()
 make_root() {
   local root=$ROOTS/$1
   mkdir --parents $root{,.upper,.work}
-  mount --types overlay overlay $root --options lowerdir=$CHECK/debian,upperdir=$root.upper,workdir=$root.work
+  mount --types overlay overlay $root --options lowerdir=$DEBIAN,upperdir=$root.upper,workdir=$root.work
   rm --force $root/etc/systemd/system/multi-user.target.wants/etcd.service
   echo $1 > $root/etc/hostname
   echo "127.0.0.1 localhost $1" > $root/etc/hosts

@@ -20,13 +20,12 @@ pub(crate) struct Debootstrap {
     mirror: Option<String>,
 }
 
-impl Default for Debootstrap {
-    fn default() -> Debootstrap {
-        Debootstrap { suite: SUITE.to_owned(), mirror: None }
-    }
-}
-
 impl Debootstrap {
+    /// This release, from the default mirror.
+    pub(crate) fn of(suite: &str) -> Debootstrap {
+        Debootstrap { suite: suite.to_owned(), mirror: None }
+    }
+
     /// Installs the minimal system and these packages into `root`.
     pub(crate) fn install(&self, root: &Path, packages: &[&str]) -> Result<()> {
         // In a namespace of its own, an interrupted run leaves nothing mounted.

@@ -15,6 +15,10 @@ use crate::settings::unit::Unit;
 const UNIT_FILES: [&str; 2] =
     ["/lib/systemd/system/etcd.service", "/usr/lib/systemd/system/etcd.service"];
 const PACKAGE: &str = "etcd-rust";
+const DEBIANS_PACKAGE: &str = "etcd-server";
+/// Has the data directory that a preflight has found under Debian's package. Without it, the package's postinst holds
+/// the first start.
+const CONFIRMATION: &str = "/run/etcd-preflight";
 /// Only this package's unit reads these.
 const OWN_FILES: [&str; 2] = ["/etc/etcd/etcd.conf", "/etc/etcd/backup.env"];
 /// Both units read this one, and it overrides the others.
@@ -54,6 +58,15 @@ pub(crate) fn check_installation(unit: &Unit) -> Option<Result<String, String>> 
     Some(Err(format!(
         "{reason}. To keep your unit, run:\n  cp {file} /etc/systemd/system && systemctl daemon-reload"
     )))
+}
+
+/// Tells the package's postinst the data directory of a member that has passed all checks, or with `None` that it has
+/// not. Does nothing once Debian's package is gone, since the edits of its unit have gone with it.
+pub(crate) fn confirm(unit: &Unit, data_dir: Option<&Path>) -> io::Result<()> {
+    if !unit.file.ends_with("etcd.service") || unit_package().as_deref() != Some(DEBIANS_PACKAGE) {
+        return Ok(());
+    }
+    fs::write(CONFIRMATION, data_dir.map(|it| it.display().to_string()).unwrap_or_default())
 }
 
 /// The package leaves such a unit alone, but may bring a file that the unit reads. Returns what to do about that.

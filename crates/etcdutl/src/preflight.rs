@@ -2,7 +2,8 @@
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::Instant;
 
 use chrono::{DateTime, Utc};
@@ -29,19 +30,37 @@ const READ_ONLY: [&str; 4] = ["/usr", "/etc", "/boot", "/efi"];
 struct Checks {
     lines: String,
     has_failed: bool,
+    /// The absolute path, once the settings are accepted.
+    data_dir: Option<PathBuf>,
 }
 
 /// Prints one line for each check, and fails if any does.
 pub(crate) fn preflight(parsed: &ParsedArgs) -> Result<String, Failure> {
-    let mut checks = Checks::default();
     let (invocation, unit) = Invocation::of(parsed, &parsed.arguments)?;
-    if let Some(unit) = &unit {
+    // The thread of the checks becomes the unit's user for good.
+    let checked = thread::scope(|it| it.spawn(|| check(parsed, &invocation, unit.as_ref())).join());
+    let mut checks = checked.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    let confirmed = checks.data_dir.as_deref().filter(|_| !checks.has_failed);
+    if let Some(Err(error)) = unit.map(|unit| debian::confirm(&unit, confirmed)) {
+        checks.note(&format!(
+            "the package cannot learn this result, and may hold the first start: {error}; run this as root"
+        ));
+    }
+    match checks.has_failed {
+        true => Err(Failure::error(format!("a check has failed\n{}", checks.lines.trim_end()))),
+        false => Ok(checks.lines),
+    }
+}
+
+fn check(parsed: &ParsedArgs, invocation: &Invocation, unit: Option<&Unit>) -> Checks {
+    let mut checks = Checks::default();
+    if let Some(unit) = unit {
         if let Some(outcome) = debian::check_installation(unit) {
             checks.add("package", outcome);
         }
         checks.add("user", unit.impersonate());
     }
-    if let Some(config) = checks.flags(&invocation) {
+    if let Some(config) = checks.flags(invocation) {
         let ServerConfig { member, security, .. } = &config;
         checks.client_certificates(&config);
         checks.add(
@@ -49,7 +68,7 @@ pub(crate) fn preflight(parsed: &ParsedArgs) -> Result<String, Failure> {
             certificates(&config, &security.peer, &member.listen_peer_urls),
         );
         checks.add("tokens", tokens(&config));
-        match &unit {
+        match unit {
             Some(unit) => checks.add("sandbox", sandbox(unit, &config)),
             None if !parsed.is_set("manifest") => {
                 checks.note("if systemd starts the member, check its unit too: give --unit");
@@ -58,10 +77,7 @@ pub(crate) fn preflight(parsed: &ParsedArgs) -> Result<String, Failure> {
         }
         checks.data(&config);
     }
-    match checks.has_failed {
-        true => Err(Failure::error(format!("a check has failed\n{}", checks.lines.trim_end()))),
-        false => Ok(checks.lines),
-    }
+    checks
 }
 
 impl Checks {
@@ -116,6 +132,7 @@ impl Checks {
         // The package's postinst reads this line.
         let directory = std::path::absolute(&paths.data_dir).unwrap_or(paths.data_dir.clone());
         self.note(&format!("the data directory is {}", directory.display()));
+        self.data_dir = Some(directory);
         let started = Instant::now();
         let found = match Inspection::of(&paths, tuning.max_learners) {
             Ok(found) => found,
@@ -146,7 +163,7 @@ impl Checks {
                 "stop all {members} members of etcd before one of this server starts"
             ));
         }
-        self.note("the cluster will report version 3.7, and have no file member/snap/db; the manual lists all differences");
+        self.note("the cluster will report version 3.7, and a copy of member/snap/db will fail; the manual lists all differences");
     }
 
     fn peer_urls(&mut self, found: &Inspection, advertised: &[Url]) {

@@ -50,3 +50,13 @@ on m1 systemctl stop etcd
 on m1 documented runbook-damaged-data/a-lone-member-that-does-not-start-3
 eventually prints hello etcdctl get greeting --print-value-only
 [ ! -e $root/var/lib/etcd/default ]
+on m1 systemctl stop etcd
+
+say "dpkg alone leaves a unit too"
+make_root m2
+unpack m2 etcdutl
+boot m2
+on m2 sh -ec 'systemctl start etcd; etcdctl --command-timeout 60s put greeting hello; systemctl stop etcd'
+on m2 sh -ec 'etcdutl preflight --unit etcd; dpkg --install etcd-rust_0.deb; systemctl enable --now etcd'
+prints hello on m2 etcdctl --command-timeout 60s get greeting --print-value-only
+prints "" on m2 sh -c 'dpkg-divert --list etcd-rust; dpkg --verify etcd-rust | grep etcd.service || true'

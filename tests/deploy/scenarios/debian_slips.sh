@@ -1,4 +1,4 @@
-# The package is installed without preflight. Each host has a lone member with its data in /data/etcd, and the
+# The package is installed without a preflight that has passed. Each host has a lone member with its data in /data/etcd, and the
 # abandoned data of Debian's first start in the usual directory.
 source $CHECK/scripts/systemd_hosts.sh
 ctl() { on $host etcdctl --dial-timeout 60s --command-timeout 60s "$@"; }
@@ -22,42 +22,57 @@ serves() {
   on $host systemctl stop etcd
 }
 has_logged() { [[ $(journal $host) = *"$1"* ]]; }
-serves_after_advice() {
-  on $host documented guide/install-the-package-1 <<< y
-  on $host sed --in-place /ETCD_HEARTBEAT_INTERVAL=soon/d /etc/default/etcd
+is_held() {
   refuses "failed" on $host systemctl start etcd
-  eventually has_logged "etcd last ran on /data/etcd"
-  eventually has_logged "/var/lib/etcd/default: written"
+  eventually has_logged "no preflight has confirmed"
+  [ ! -e $ROOTS/$host/var/lib/etcd/default/member/state ]
+}
+serves_after_advice() {
   paste_on $host "$(printed_after 'Then run:')"
   serves
 }
+name_directory() { on $host sh -ec 'echo ETCD_DATA_DIR=/data/etcd >> /etc/default/etcd'; }
 
-say "apt deletes an edited unit, and both directories have copies"
+say "apt deletes an edited unit, and a preflight that comes too late confirms nothing"
 has_run m1 "${edit_unit[@]}"
-on m1 cp --archive /data/etcd /data/later-copy
-on m1 cp --recursive --preserve=ownership /var/lib/etcd/default /data/abandoned-copy
-serves_after_advice
-say "after the import, the member may have any directory"
-on m1 sh -ec 'echo ETCD_DATA_DIR=/data/other >> /etc/default/etcd; systemctl start etcd'
+on m1 documented guide/install-the-package-1 <<< y
+grep --text "data directory /var/lib/etcd/default, which etcd last wrote" $COMMANDS_LOG
+on m1 sh -ec 'etcdutl preflight --unit etcd; dpkg --install etcd-rust_0.deb'
+is_held
+say "a removal ends the hold, and the next installation begins it again"
 on m1 dpkg --remove etcd-rust
 [ ! -e $ROOTS/m1/etc/systemd/system/etcd.service.d ]
+on m1 dpkg --install etcd-rust_0.deb
+is_held
+name_directory
+serves_after_advice
+say "a member that has imported its data is not held"
+on m1 sh -ec 'dpkg --remove etcd-rust; dpkg --install etcd-rust_0.deb; systemctl start etcd'
+serves
 
-say "the directory is in DAEMON_ARGS, and a setting is wrong at first"
-has_run m2 sh -ec 'sed -i /ETCD_DATA_DIR/d /lib/systemd/system/etcd.service
-  echo DAEMON_ARGS=--data-dir=/data/etcd >> /etc/default/etcd'
-on m2 sh -ec 'echo ETCD_HEARTBEAT_INTERVAL=soon >> /etc/default/etcd'
+say "the directory is in DAEMON_ARGS, and preflight fails after it has passed"
+has_run m2 true
+unpack m2 etcdutl
+on m2 etcdutl preflight --unit etcd
+on m2 sh -ec 'sed -i /ETCD_DATA_DIR/d /lib/systemd/system/etcd.service
+  echo DAEMON_ARGS=--data-dir=/data/etcd >> /etc/default/etcd
+  cp --archive /var/lib/etcd/default /data/etcd; systemctl daemon-reload'
+refuses "FAIL  package" on m2 etcdutl preflight --unit etcd
+on m2 documented guide/install-the-package-1 <<< y
+is_held
+name_directory
 serves_after_advice
 
 say "dpkg alone leaves time to keep an edited unit"
 has_run m3 "${edit_unit[@]}"
-on m3 sh -ec 'dpkg --install etcd-rust_0.deb; systemctl enable --now etcd'
-serves
+on m3 dpkg --install etcd-rust_0.deb
+is_held
+serves_after_advice
 
-say "a member that keeps its settings is held up neither by later copies, nor by a journal that names only the first directory"
+say "a member that preflight has confirmed is not held, and no upgrade holds it"
 has_run m4 sh -ec 'printf "%s\n" "data-dir: /data/etcd" "logger: zap" "log-level: warn" > /etc/etcd.yaml
   echo ETCD_CONFIG_FILE=/etc/etcd.yaml >> /etc/default/etcd'
-on m4 cp --archive /data/etcd /data/archived
-on m4 cp --recursive --preserve=ownership /data/etcd /data/copy
-on m4 sh -ec 'dpkg --install etcd-rust_0.deb; systemctl enable --now etcd'
+unpack m4 etcdutl
+on m4 sh -ec 'etcdutl preflight --unit etcd; for _ in 1 2; do dpkg --install etcd-rust_0.deb; done; systemctl enable --now etcd'
 [ ! -e $ROOTS/m4/etc/systemd/system/etcd.service ]
 serves

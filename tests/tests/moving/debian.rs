@@ -4,9 +4,13 @@ use etcd_tests::Fixture;
 use etcd_tests::operator::succeed;
 use std::process::Command;
 
-/// The old package has a configuration file and a purge like those of Debian's.
+/// The old package has a configuration file, a unit and a purge like those of Debian 13's.
 const SCRIPT: &str = r#"
-mkdir -p {old,new}/DEBIAN old/etc/default root/var/lib/{dpkg,etcd} bin
+mkdir -p {old,new}/DEBIAN old/etc/default root/var/lib/{dpkg,etcd} bin {old/usr,new,root/usr}/lib/systemd/system
+ln -s usr/lib root/lib
+echo old unit > old/usr/lib/systemd/system/etcd.service
+echo new unit > new/lib/systemd/system/etcd.service
+(cd old && md5sum usr/lib/systemd/system/etcd.service > DEBIAN/md5sums)
 for program in systemd-sysusers systemctl install; do ln -s /bin/true bin/$program; done
 control() { printf '%s\n' "Package: $1" Version:1 Architecture:all Maintainer:m Description:d "${@:2}"; }
 control etcd-server > old/DEBIAN/control
@@ -20,14 +24,15 @@ run() { PATH=$PWD/bin:$PATH:/sbin dpkg --root "$PWD/root" --log log --force-scri
 echo data > root/var/lib/etcd/db
 for package in old new; do dpkg-deb --build $package >&2; run --install $package.deb; done
 run --purge etcd-server
-cat root/var/lib/etcd/db root/etc/default/etcd
+cat root/var/lib/etcd/db root/etc/default/etcd root/lib/systemd/system/etcd.service
+grep -ho ^ExecStartPre root/etc/systemd/system/etcd.service.d/*.conf
 "#;
 
 #[test]
-fn purging_the_replaced_package_keeps_data_and_settings() {
+fn replacing_and_purging_debians_package_keeps_data_settings_and_unit_and_holds_the_start() {
     let fixture = Fixture::new();
     let scripts = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/debian");
     let mut bash = Command::new("bash");
     bash.args(["-ec", SCRIPT, "bash", scripts]).current_dir(fixture.home());
-    assert_eq!(succeed(&mut bash), "data\nsettings\n");
+    assert_eq!(succeed(&mut bash), "data\nsettings\nnew unit\nExecStartPre\n");
 }

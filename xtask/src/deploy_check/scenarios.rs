@@ -26,7 +26,8 @@ const NODE_SCRIPTS: [&str; 2] = ["scripts/control_plane.sh", "scripts/kubeadm_ho
 /// A scenario that sources one of these scripts boots hosts with systemd.
 const HOST_SCRIPTS: [&str; 2] = ["scripts/member_hosts.sh", "scripts/systemd_hosts.sh"];
 /// The scenarios of `manual-check` that do.
-const ON_HOSTS: [&str; 5] = ["procedures", "debian_move", "debian_back", "debian_slips", "units"];
+const ON_HOSTS: [&str; 6] =
+    ["procedures", "debian_move", "debian_13", "debian_back", "debian_slips", "units"];
 /// The last release with chart 0.1.
 const FIRST_CHART: &str = RELEASES[3];
 /// The last release with chart 0.2.

@@ -1,4 +1,4 @@
-//! Provides what the scenarios need to boot hosts: a Debian with systemd and its own etcd, and this project's package.
+//! Provides what the scenarios need to boot hosts: Debian 12 and 13 with systemd and their own etcd, and this project's package.
 
 use std::path::Path;
 use std::process::Command;
@@ -13,8 +13,10 @@ use crate::dist::debian;
 use crate::left_out;
 
 const PACKAGES: &[&str] = &["systemd", "etcd-server", "etcd-client"];
+/// The names of the roots, and their suites.
+const ROOTS: [(&str, &str); 2] = [("debian-12", "bookworm"), ("debian-13", "trixie")];
 
-/// Puts `debian` and a package of `programs` into the scenarios' `directory`. Returns `false`, and says why, if this
+/// Puts the roots and a package of `programs` into the scenarios' `directory`. Returns `false`, and says why, if this
 /// machine cannot boot a host.
 pub(super) fn provide(checkout: &Checkout, programs: &Path, directory: &Path) -> Result<bool> {
     let probe = directory.join("scripts/host_probe.sh");
@@ -24,10 +26,12 @@ pub(super) fn provide(checkout: &Checkout, programs: &Path, directory: &Path) ->
         ))?;
         return Ok(false);
     }
-    let install = |root: &Path| Debootstrap::default().install(root, PACKAGES);
-    let root = fetch_once(checkout, "debian", PACKAGES, install)?;
-    // The hosts write only to overlays.
-    run_checked(Command::new("cp").args(["--archive", "--link"]).arg(root).arg(directory))?;
+    for (name, suite) in ROOTS {
+        let install = |root: &Path| Debootstrap::of(suite).install(root, PACKAGES);
+        let root = fetch_once(checkout, name, PACKAGES, install)?;
+        // The hosts write only to overlays.
+        run_checked(Command::new("cp").args(["--archive", "--link"]).arg(root).arg(directory))?;
+    }
     debian::test_package(
         &checkout.root.join("deploy"),
         programs,
