@@ -36,7 +36,7 @@ name_directory() { on $host sh -ec 'echo ETCD_DATA_DIR=/data/etcd >> /etc/defaul
 say "apt deletes an edited unit, and a preflight that comes too late confirms nothing"
 has_run m1 "${edit_unit[@]}"
 on m1 documented guide/install-the-package-1 <<< y
-grep --text "data directory /var/lib/etcd/default, which etcd last wrote" $COMMANDS_LOG
+grep --quiet --text "data directory /var/lib/etcd/default, which etcd last wrote" $COMMANDS_LOG
 on m1 sh -ec 'etcdutl preflight --unit etcd; dpkg --install etcd-rust_0.deb'
 is_held
 say "a removal ends the hold, and the next installation begins it again"

@@ -1,9 +1,18 @@
 //! `etcdutl preflight` beside a running etcd.
 
-use etcd_tests::operator::{assert_fails, command, listing, serve, succeed};
+use etcd_tests::operator::{assert_fails, command, listing, lone_member, serve, succeed};
 use etcd_tests::random::usual_or_full;
-use etcd_tests::{Cluster, ClusterConfig, Release};
+use etcd_tests::{Cluster, ClusterConfig, Fixture, Release};
 use std::process::Command;
+
+#[test]
+fn an_etcd_3_4_that_has_had_no_write_passes() {
+    let fixture = Fixture::new();
+    let mut member = lone_member(&fixture);
+    serve(&mut member, Some(Release::V3_4));
+    let report = succeed(command("preflight --").args(&member.arguments));
+    assert!(report.contains("as stored"), "{report}");
+}
 
 #[test]
 fn it_changes_nothing_and_names_each_obstacle() {

@@ -55,11 +55,13 @@ impl Inspection {
             let wal = etcd_wal::Wal::inspect(&paths.etcd_wal())?;
             let etcd = EtcdDirectory::read(paths, max_learners, database, wal)?;
             staging::ensure_names_are_free(paths)?;
-            let own = etcd.members().get(etcd.identity().member);
+            // etcd 3.4 records no entry as applied until the first write.
+            let cluster = etcd.last_cluster()?;
+            let own = cluster.members.get(etcd.identity().member);
             let alarms = etcd.database.alarms()?;
             Ok(Inspection {
-                cluster_version: etcd.cluster_version().map(str::to_owned),
-                members: etcd.members().len(),
+                cluster_version: cluster.version.clone(),
+                members: cluster.members.len(),
                 database_bytes,
                 log_bytes: etcd.check_entries()?,
                 peer_urls: own.map(|member| member.peer_urls.clone()).unwrap_or_default(),
