@@ -46,6 +46,7 @@ pub use listener::options::ListenOptions;
 pub use listener::{ClientListener, PeerListener};
 pub use relay::{Inbound, Outbound, RelayListener};
 pub use tls::expiry::Expiry;
+pub use tls::pem::pem_certificates;
 pub use tls::settings::{ServerVerification, Tls, TlsVersion};
 pub use tls::verify::AnyServer;
 pub use tls::{ClientTls, ServerTls};

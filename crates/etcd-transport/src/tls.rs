@@ -1,7 +1,7 @@
 //! The TLS configurations of listeners and dialers, which reload their files.
 
 pub(crate) mod certificate;
-mod pem;
+pub(crate) mod pem;
 mod file_version;
 pub(crate) mod failure;
 mod trust_store;

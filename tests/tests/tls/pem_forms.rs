@@ -66,6 +66,47 @@ fn each_intact_block_of_a_ca_file_is_trusted() {
     assert_eq!(accepted.collect::<Vec<_>>(), forms.map(|(_, is_trusted)| is_trusted));
 }
 
+/// How editors, YAML and `cat` change a PEM file. The next file is joined to each.
+pub(super) const SAVED_FORMS: [fn(&str) -> String; 4] = [
+    |text| format!("\u{feff}{text}"),
+    |text| text.lines().flat_map(|line| ["    ", line, "\n"]).collect(),
+    |text| text.trim_end().to_owned(),
+    |text| format!("\u{feff}{}", text.replace('\n', "\r\n")),
+];
+
+#[test]
+fn each_of_several_joined_ca_files_is_trusted_however_it_was_saved() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut server = Server::prepare();
+    let mut bundle = String::new();
+    let mut clients = Vec::new();
+    for (number, form) in SAVED_FORMS.iter().enumerate() {
+        let authority = Authority::new(&server.path(""), &format!("ca{number}"));
+        bundle += &form(&fs::read_to_string(authority.file()).expect("read"));
+        clients.push(server.client().with_identity(&authority.issue("client", &[])));
+    }
+    bundle += &fs::read_to_string(server.trusted.file()).expect("read");
+    fs::write(server.path("bundle"), bundle).expect("written");
+    server.set_file("--trusted-ca-file", &server.path("bundle"));
+    server.serve();
+    let accepted = clients.iter().map(|client| client.get(server.port, "/version").is_ok());
+    assert_eq!(Vec::from_iter(accepted), [true; 4]);
+}
+
+#[test]
+fn an_invalid_certificate_that_etcd_does_not_see_stops_no_member() {
+    let mut server = Server::prepare();
+    server.require_client_certificates();
+    let invalid = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+    let own = fs::read_to_string(server.trusted.file()).expect("read");
+    let others = SAVED_FORMS.map(|form| form(invalid)).concat();
+    fs::write(server.trusted.file(), own + &others).expect("written");
+    server.serve();
+    assert!(server.accepts_client(&server.trusted_client("client"), ""));
+}
+
 #[test]
 fn a_half_written_ca_file_locks_nobody_out() {
     let mut server = Server::prepare();

@@ -1,7 +1,11 @@
 //! Certificate revocation lists (CRLs).
 
 use super::client::TlsClient;
+use super::pem_forms::SAVED_FORMS;
 use super::server::Server;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use etcd_tests::process::server_is_ours;
 use std::fs;
 
 const REVOKED: &str = "transport: certificate serial 4d revoked";
@@ -56,4 +60,28 @@ fn an_unreadable_crl_rejects_all_clients_until_it_is_fixed() {
     assert!(server.accepts_peer(&numbered, ""));
     fs::write(&file, "no list").expect("written");
     assert!(!server.accepts_client(&numbered, "not a revocation list"));
+}
+
+#[test]
+fn each_of_two_joined_lists_applies_however_they_were_saved() {
+    if !server_is_ours() {
+        return;
+    }
+    let (server, numbered) = start_with_crl(Some(76));
+    let file = server.path("list.crl");
+    let other = server.trusted_client("other");
+    let ders = [76, 77].map(|serial| server.trusted.revocation_list(serial));
+    let pems = ders.each_ref().map(|der| {
+        format!("-----BEGIN X509 CRL-----\n{}\n-----END X509 CRL-----\n", STANDARD.encode(der))
+    });
+    let mut joined = vec![ders.concat()];
+    for form in SAVED_FORMS {
+        joined.push((form(&pems[0]) + &form(&pems[1])).into());
+        joined.push((form(&pems[1]) + &form(&pems[0])).into());
+    }
+    for lists in joined {
+        fs::write(&file, &lists).expect("written");
+        assert!(other.get(server.port, "/version").is_ok(), "{}", lists.escape_ascii());
+        assert!(!server.accepts_client(&numbered, REVOKED), "{}", lists.escape_ascii());
+    }
 }

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use etcd_transport::pem_certificates;
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
@@ -152,9 +153,13 @@ impl Variables {
         };
         let invalid = |reason: String| Error::Options(format!("{CA_BUNDLE}={path}: {reason}"));
         let pem = std::fs::read(path).map_err(|error| invalid(error.to_string()))?;
-        let certificates = Certificate::from_pem_bundle(&pem).ok().filter(|it| !it.is_empty());
-        let certificates =
-            certificates.ok_or_else(|| invalid("it has no PEM certificate".into()))?;
-        Ok(certificates.into_iter().fold(options, ClientOptions::with_root_certificate))
+        let certificates = pem_certificates(&pem).map_err(|error| invalid(error.to_string()))?;
+        if certificates.is_empty() {
+            return Err(invalid("it has no PEM certificate".into()));
+        }
+        certificates.iter().try_fold(options, |options, der| {
+            let certificate = Certificate::from_der(der).map_err(|it| invalid(it.to_string()))?;
+            Ok(options.with_root_certificate(certificate))
+        })
     }
 }

@@ -21,10 +21,19 @@ pub(crate) fn serial_number(der: &[u8]) -> Result<Vec<u8>, String> {
     Ok(trimmed(parse(der)?.serial_number()))
 }
 
-/// The serial numbers in a revocation list, in the format of [`serial_number`].
-pub(crate) fn revoked_serials(der: &[u8]) -> Result<Vec<Vec<u8>>, String> {
-    let (_, list) = CertificateRevocationList::from_der(der).map_err(|error| error.to_string())?;
-    Ok(list.iter_revoked_certificates().map(|entry| trimmed(entry.raw_serial())).collect())
+/// The serial numbers in one revocation list, or in several joined ones, in the format of [`serial_number`].
+pub(crate) fn revoked_serials(mut der: &[u8]) -> Result<Vec<Vec<u8>>, String> {
+    /// The first byte of a list. Like Go, this ignores other bytes after a list.
+    const SEQUENCE: u8 = 0x30;
+    let mut serials = Vec::new();
+    loop {
+        let (rest, list) = CertificateRevocationList::from_der(der).map_err(|it| it.to_string())?;
+        serials.extend(list.iter_revoked_certificates().map(|entry| trimmed(entry.raw_serial())));
+        if rest.first() != Some(&SEQUENCE) {
+            return Ok(serials);
+        }
+        der = rest;
+    }
 }
 
 /// Strips leading zeros, so that equal numbers compare equal.

@@ -142,7 +142,8 @@ fn certificates(
     if text.is_empty() {
         return Err(wrong("is empty".to_owned()));
     }
-    let (mut ders, mut parsed, mut skipped) = (Vec::new(), Vec::new(), None);
+    let (mut ders, mut parsed) = (Vec::new(), Vec::new());
+    let mut skipped = pem::has_commented_block(text).then(|| pem::COMMENTED.to_owned());
     for pem::Block { label, der } in pem::blocks(text) {
         // etcd trusts every certificate of a CA file, whatever its label.
         if label != pem::CERTIFICATE && what != AUTHORITIES {
@@ -153,7 +154,8 @@ fn certificates(
                 ders.push(der);
                 parsed.push(certificate);
             }
-            Ok((Err(error), _)) if label == pem::CERTIFICATE => {
+            // In an irregular file, etcd may not see this block, and then accepts the file.
+            Ok((Err(error), _)) if label == pem::CERTIFICATE && pem::is_regular(text) => {
                 return Err(unreadable_certificate(what, file, ders.len() + 1, &error));
             }
             Ok(_) => skipped = Some(format!("holds no plain certificate under {label:?}")),

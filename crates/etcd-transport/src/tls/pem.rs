@@ -2,38 +2,63 @@
 
 use std::io;
 
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 pub(crate) const CERTIFICATE: &str = "CERTIFICATE";
+/// Why a block for which [`has_commented_block`] holds is ignored.
+pub(crate) const COMMENTED: &str = "has other text before \"-----BEGIN\" on the same line";
+const REVOCATION_LIST: &str = "X509 CRL";
+const BEGIN: &str = "-----BEGIN ";
+const DASHES: &str = "-----";
 
-/// The text from a `BEGIN` line to its `END` line.
+/// The text from a `BEGIN` marker to its `END` marker.
 pub(crate) struct Block {
     pub(crate) label: String,
     /// An error if the block is cut off or is not Base64.
     pub(crate) der: io::Result<CertificateDer<'static>>,
 }
 
-/// Splits a file into blocks. As in Go, a block may have any label and header lines, and a
-/// damaged one does not hide the others.
+/// Splits a file into blocks. As in Go, a block may have any label and header lines, and a damaged one does not
+/// hide the others. Unlike in Go, it may also be indented, or follow another block on the same line. After any
+/// other text, such as `#`, it is a comment.
 pub(crate) fn blocks(text: &[u8]) -> Vec<Block> {
-    let text = String::from_utf8_lossy(text);
-    let mut lines = text.split(['\n', '\r']).map(str::trim_end).peekable();
-    let mut blocks = Vec::new();
-    while let Some(line) = lines.next() {
-        let Some(label) = line.strip_prefix("-----BEGIN ") else { continue };
-        let label = label.trim_end_matches('-').to_owned();
-        let body = std::iter::from_fn(|| lines.next_if(|line| !line.starts_with("-----")));
-        let base64: String = body
-            .skip_while(|line| line.is_empty() || line.contains(':'))
-            .flat_map(str::split_whitespace)
-            .collect();
-        let der = match lines.next_if(|line| line.starts_with(&format!("-----END {label}-----"))) {
-            Some(_) => decode(&base64),
-            None => Err(io::Error::other("a block has no END line")),
-        };
-        blocks.push(Block { label, der });
-    }
-    blocks
+    // PEM is ASCII, so this drops only byte order marks, other invisible characters, and the zeros of UTF-16.
+    let is_kept = |byte: &u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
+    let text: String = text.iter().copied().filter(is_kept).map(char::from).collect();
+    let pieces = text.split(BEGIN);
+    let pairs = pieces.clone().zip(pieces.skip(1));
+    pairs.filter(|(before, _)| may_precede_block(before)).map(|(_, piece)| block(piece)).collect()
+}
+
+fn may_precede_block(text: &str) -> bool {
+    let line = text.rsplit(['\n', '\r']).next().unwrap_or_default().trim();
+    line.is_empty() || line.ends_with(DASHES)
+}
+
+/// Parses what follows `BEGIN`, up to the next block.
+fn block(text: &str) -> Block {
+    let (label, rest) = text.split_once("--").unwrap_or_default();
+    let der = match rest.split_once(&format!("-----END {label}-----")) {
+        Some((body, _)) => {
+            let lines = body.trim_start_matches('-').split(['\n', '\r']).map(str::trim);
+            let lines = lines.skip_while(|line| line.is_empty() || line.contains(':'));
+            decode(&lines.flat_map(str::split_whitespace).collect::<String>())
+        }
+        None => Err(io::Error::other("a block has no END line")),
+    };
+    Block { label: label.to_owned(), der }
+}
+
+/// Whether [`blocks`] takes a `BEGIN` marker for a part of a comment.
+pub(crate) fn has_commented_block(text: &[u8]) -> bool {
+    String::from_utf8_lossy(text).matches(BEGIN).count() > blocks(text).len()
+}
+
+/// Whether the text is ASCII, and each marker has a line to itself. Otherwise Go may not see all blocks.
+pub(crate) fn is_regular(text: &[u8]) -> bool {
+    let is_alone = |line: &str| line.starts_with(DASHES) && line.matches(DASHES).count() == 2;
+    text.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace())
+        && String::from_utf8_lossy(text).lines().filter(|it| it.contains(DASHES)).all(is_alone)
 }
 
 /// The library skips labels that it does not know, so it gets every block as a certificate.
@@ -64,9 +89,68 @@ pub(crate) fn private_key(text: &[u8]) -> io::Result<Option<[PrivateKeyDer<'stat
     }))
 }
 
-/// All revocation lists of a file. A damaged one is an error: skipping it would admit its clients.
-pub(crate) fn revocation_lists(
-    mut text: &[u8],
-) -> io::Result<Vec<CertificateRevocationListDer<'static>>> {
-    rustls_pemfile::crls(&mut text).collect()
+/// All certificates of a PEM file, as DER. Byte order marks, indentation, and a missing line break between two
+/// blocks do not matter.
+///
+/// # Errors
+/// A block is cut off or is not Base64.
+pub fn pem_certificates(text: &[u8]) -> io::Result<Vec<Vec<u8>>> {
+    all_with_label(text, CERTIFICATE)
+}
+
+/// All revocation lists of a file. A damaged block is an error: skipping it would admit its clients.
+pub(crate) fn revocation_lists(text: &[u8]) -> io::Result<Vec<Vec<u8>>> {
+    all_with_label(text, REVOCATION_LIST)
+}
+
+fn all_with_label(text: &[u8], label: &str) -> io::Result<Vec<Vec<u8>>> {
+    let blocks = blocks(text).into_iter().filter(|it| it.label == label || it.der.is_err());
+    blocks.map(|block| Ok(block.der?.to_vec())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FIRST: &str = "-----BEGIN CERTIFICATE-----\nAQID\nBAUG\n-----END CERTIFICATE-----\n";
+    const SECOND: &str = "-----BEGIN CERTIFICATE-----\nBwgJ\n-----END CERTIFICATE-----\n";
+
+    #[test]
+    fn two_joined_files_give_both_blocks_however_each_was_saved() {
+        let forms: [fn(&str) -> Vec<u8>; 9] = [
+            |text| text.into(),
+            |text| text.trim_end().into(),
+            |text| format!("\u{feff}{text}").into(),
+            |text| text.replace('\n', "\r\n").into(),
+            |text| text.replace('\n', "\r").into(),
+            |text| text.replace('\n', " ").into(),
+            |text| text.lines().flat_map(|it| [" \t\u{a0}", it, "\n"]).collect::<String>().into(),
+            |text| format!("\nsubject=CN=Zürich\n{text}\x1a").into(),
+            |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        ];
+        for text in
+            forms.iter().flat_map(|one| forms.map(|next| [one(FIRST), next(SECOND)].concat()))
+        {
+            let found = pem_certificates(&text).expect("intact blocks");
+            assert_eq!(found, [vec![1, 2, 3, 4, 5, 6], vec![7, 8, 9]], "{}", text.escape_ascii());
+            assert!(!has_commented_block(&text));
+        }
+    }
+
+    #[test]
+    fn a_block_after_other_text_is_a_comment() {
+        for mark in ["#", " # ", "// ", "old"] {
+            let text = format!("{mark}{FIRST}{SECOND}{mark}{FIRST}");
+            assert_eq!(pem_certificates(text.as_bytes()).expect("a block"), [[7, 8, 9]]);
+            assert!(has_commented_block(text.as_bytes()));
+        }
+    }
+
+    #[test]
+    fn a_file_that_is_cut_off_in_a_block_is_an_error() {
+        for length in BEGIN.len()..SECOND.trim_end().len() {
+            let text = format!("{FIRST}{}", &SECOND[..length]);
+            assert!(pem_certificates(text.as_bytes()).is_err(), "{text}");
+        }
+    }
 }

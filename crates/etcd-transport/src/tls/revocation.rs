@@ -85,7 +85,13 @@ impl LoadedList {
     fn read(file: &Path) -> LoadedList {
         let version = FileVersion::of(file);
         let serials = match std::fs::read(file) {
-            Ok(content) => serials(&content),
+            Ok(content) => {
+                if pem::has_commented_block(&content) {
+                    let error = pem::COMMENTED;
+                    tracing::warn!(file = %file.display(), error, "ignored a block of a revocation list");
+                }
+                serials(&content)
+            }
             Err(error) => Err(format!("cannot be read ({})", error::reason(&error))),
         };
         let serials = serials.map_err(|problem| {
@@ -102,7 +108,7 @@ impl LoadedList {
 /// The serial numbers on the lists in a file.
 fn serials(content: &[u8]) -> Result<HashSet<Vec<u8>>, String> {
     let wrong = |error: String| format!("not a revocation list ({error})");
-    if !content.starts_with(b"-----BEGIN ") {
+    if pem::blocks(content).is_empty() {
         return Ok(certificate::revoked_serials(content).map_err(wrong)?.into_iter().collect());
     }
     let lists =
