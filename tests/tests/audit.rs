@@ -1,8 +1,9 @@
-//! The audit log has the requests that its policy selects, survives what happens to its file, and delays nothing.
+//! The audit log has the requests that its policy selects, survives what happens to its file, and stops no request.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use etcd_proto::etcdserverpb::{self as pb, request_op::Request};
 use etcd_tests::process::{server_is_ours, server_program};
@@ -74,6 +75,25 @@ fn grpc_and_json_are_logged_alike_and_reads_only_by_prefix() {
         {"operation": "Defragment", "result": "OK"},
     ]);
     assert_eq!(Value::from(found), expected);
+}
+
+#[test]
+fn a_line_is_in_the_file_before_its_response() {
+    /// After this time a member takes the file for stalled, and responds without the line.
+    const STALL_TIMEOUT: Duration = Duration::from_millis(250);
+    let Some((_home, mut member, path)) = prepare() else { return };
+    member.set_flag("--unsafe-no-fsync", "true");
+    let client = member.start_serving();
+    let mut last_written = Instant::now();
+    for _ in 0..200 {
+        let revision = client.put("k", "v").expect("a put");
+        let now = Instant::now();
+        if lines(&path).iter().any(|line| line["revision"] == revision) {
+            last_written = now;
+        } else {
+            assert!(last_written.elapsed() >= STALL_TIMEOUT, "revision {revision} has no line");
+        }
+    }
 }
 
 #[test]

@@ -53,6 +53,12 @@ impl AuditLog {
         }
     }
 
+    /// Completes when the queued lines are written, so that they survive a kill of the process. It gives up once a
+    /// write has taken 250 ms, and does not wait at all while that write lasts. It needs tokio's timers.
+    pub async fn written(&self) {
+        self.queue.written().await;
+    }
+
     /// Makes a record that cannot keep all its ranges prefer those with an audited prefix.
     pub fn prefer_audited_ranges(&self, record: &mut Record) {
         record.prefixes = self.policy.has_prefixes().then(|| Arc::clone(&self.policy.prefixes));

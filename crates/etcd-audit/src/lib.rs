@@ -1,6 +1,6 @@
 //! The audit log: a line of JSON for each [`Record`] that the policy of an [`AuditLog`] selects.
 //!
-//! Never in this crate: a value, a password or token, anything that delays a request.
+//! Never in this crate: a value, a password or token, a request that waits for a stalled output.
 //!
 #![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 

@@ -2,14 +2,11 @@
 
 use std::io;
 use std::sync::Weak;
-use std::time::Duration;
 
 use crate::line;
 use crate::output::Output;
 use crate::queue::Queue;
 
-/// The pause between two batches, so that few requests have to wake the thread.
-const PAUSE: Duration = Duration::from_millis(50);
 /// A write ends with the first line beyond this. The file is rotated only between writes.
 const WRITE_BYTES: usize = 64 << 10;
 
@@ -45,7 +42,6 @@ impl AuditWriter {
             if dropped > self.reported && self.write(&line::of_dropped(dropped - self.reported)) {
                 self.reported = dropped;
             }
-            std::thread::sleep(PAUSE);
         }
     }
 

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use etcd_apply::CommandResponse;
 use etcd_audit::{AuditLog, Record};
 use etcd_proto::etcdserverpb::TxnRequest;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tonic::{Code, Status};
 
@@ -21,6 +22,9 @@ const DENIALS: [Error; 5] = [
     Error::AuthFailed,
     Error::AuthOldRevision,
 ];
+
+/// Completes when a line is written, or the log is stalled. The response must wait for it.
+pub(crate) type Written = BoxFuture<'static, ()>;
 
 /// An extension of each request while there is an audit log.
 pub(crate) struct AuditedCall {
@@ -77,33 +81,52 @@ impl AuditedCall {
 
     /// Logs a watcher of a stream as a request of its own. An election's observer is logged here
     /// only if it is refused, because the line of its call does not show that.
-    pub(crate) fn log_watcher(&self, key: &[u8], range_end: &[u8], refusal: Option<&Error>) {
+    pub(crate) fn log_watcher(
+        &self,
+        key: &[u8],
+        range_end: &[u8],
+        refusal: Option<&Error>,
+    ) -> Option<Written> {
         let mut record = self.record.lock().clone();
-        if record.operation == "Watch" || refusal.is_some() {
-            let [key, range_end] = [key, range_end].map(Bytes::copy_from_slice);
-            record.add_range("watch", &key, &range_end);
-            self.log(record, refusal.cloned().map(Status::from), String::new);
+        if record.operation != "Watch" && refusal.is_none() {
+            return None;
         }
+        let [key, range_end] = [key, range_end].map(Bytes::copy_from_slice);
+        record.add_range("watch", &key, &range_end);
+        self.log(record, refusal.cloned().map(Status::from), String::new)
     }
 
     /// Logs the call, which has succeeded if there is no status. `user` is asked if no step has identified the caller.
-    pub(crate) fn end(&self, status: Option<Status>, user: impl FnOnce() -> String) {
+    pub(crate) fn end(
+        &self,
+        status: Option<Status>,
+        user: impl FnOnce() -> String,
+    ) -> Option<Written> {
         let record = std::mem::take(&mut *self.record.lock());
-        self.log(record, status, user);
+        self.log(record, status, user)
     }
 
-    fn log(&self, mut record: Record, status: Option<Status>, user: impl FnOnce() -> String) {
+    /// Returns `None` if the policy wants no line.
+    fn log(
+        &self,
+        mut record: Record,
+        status: Option<Status>,
+        user: impl FnOnce() -> String,
+    ) -> Option<Written> {
         record.result = "OK".into();
         if let Some(status) = status.filter(|status| status.code() != Code::Ok) {
             record.result = format!("{:?}", status.code()).into();
             status.message().clone_into(&mut record.error);
             record.is_denied = DENIALS.iter().any(|it| record.error.ends_with(&it.to_string()));
         }
-        if self.log.selects(&record) {
-            if record.user.is_empty() {
-                record.user = user();
-            }
-            self.log.write(&record);
+        if !self.log.selects(&record) {
+            return None;
         }
+        if record.user.is_empty() {
+            record.user = user();
+        }
+        self.log.write(&record);
+        let log = self.log.clone();
+        Some(Box::pin(async move { log.written().await }))
     }
 }

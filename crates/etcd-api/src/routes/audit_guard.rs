@@ -8,12 +8,14 @@ use etcd_grpc::header_lookup::find_header;
 use etcd_grpc::method_metrics::MethodMetrics;
 use etcd_grpc::methods::RpcType;
 use etcd_grpc::response_body::ResponseBody;
-use http_body_util::BodyExt as _;
+use futures_util::future::OptionFuture;
+use futures_util::{FutureExt as _, StreamExt as _};
+use http_body_util::{BodyStream, StreamBody};
 use tonic::Status;
 use tonic::body::Body;
 
 use crate::admission::accounting::Admission;
-use crate::audit::audited_call::AuditedCall;
+use crate::audit::audited_call::{AuditedCall, Written};
 use crate::audit::classes::class_of;
 use crate::call::caller::Caller;
 
@@ -47,39 +49,43 @@ impl AuditGuard {
         AuditGuard { call: Some(call), is_unary: method.rpc_type == RpcType::Unary, credentials }
     }
 
-    /// Logs the status of this response, which a stream has in its trailers.
-    pub(crate) fn end_with(mut self, response: Response<ResponseBody>) -> Response<ResponseBody> {
+    /// Logs the status of this response, which a stream has in its trailers. Those wait for the line. Any other
+    /// response is returned with what it must wait for.
+    pub(crate) fn end_with(
+        mut self,
+        response: Response<ResponseBody>,
+    ) -> (Response<ResponseBody>, Option<Written>) {
         let headers = response.headers();
         let status =
             find_header(headers, "grpc-status").and_then(|_| Status::from_header_map(headers));
         if self.is_unary || status.is_some() {
-            self.end(status);
-            return response;
+            return (response, self.end(status));
         }
         let until_trailers = |body: Body| {
-            Body::new(body.map_frame(move |frame| {
-                frame
-                    .trailers_ref()
-                    .inspect(|trailers| self.end(Status::from_header_map(trailers)));
-                frame
-            }))
+            let frames = BodyStream::new(body).then(move |frame| {
+                let trailers = frame.as_ref().ok().and_then(|frame| frame.trailers_ref());
+                let written = trailers.and_then(|it| self.end(Status::from_header_map(it)));
+                OptionFuture::from(written).map(|_| frame)
+            });
+            Body::new(StreamBody::new(frames))
         };
-        response.map(|body| body.wrap(until_trailers))
+        (response.map(|body| body.wrap(until_trailers)), None)
     }
 
-    fn end(&mut self, status: Option<Status>) {
-        let Some(call) = self.call.take() else { return };
+    fn end(&mut self, status: Option<Status>) -> Option<Written> {
+        let call = self.call.take()?;
         call.end(status, || match self.credentials.as_deref() {
             Some((admission, caller)) => admission.client(caller).user,
             None => String::new(),
-        });
+        })
     }
 }
 
 impl Drop for AuditGuard {
     fn drop(&mut self) {
         if self.call.is_some() {
-            self.end(Some(Status::cancelled("context canceled")));
+            // No response waits for this line.
+            drop(self.end(Some(Status::cancelled("context canceled"))));
         }
     }
 }

@@ -87,7 +87,7 @@ where
         };
         let Some(client) = gzip_client else { return response };
         let budget = self.0.handlers.admission.budget().clone();
-        ResponseFuture(State::Compressed(Box::pin(async move {
+        ResponseFuture(State::Finishing(Box::pin(async move {
             Ok(gzip::compress(response.await?, budget, client))
         })))
     }
@@ -207,8 +207,8 @@ enum State {
     Traced(Box<ResponseFuture>, Option<TraceGuard>),
     /// Any of the others, which is logged when it ends.
     Audited(Box<ResponseFuture>, Option<AuditGuard>),
-    /// Any of the others, whose messages are compressed.
-    Compressed(BoxFuture<'static, Result<Response<ResponseBody>, Infallible>>),
+    /// Any of the others, with a last step: its messages are compressed, or it waits for its audit line.
+    Finishing(BoxFuture<'static, Result<Response<ResponseBody>, Infallible>>),
 }
 
 impl Future for ResponseFuture {
@@ -220,7 +220,7 @@ impl Future for ResponseFuture {
                 self.0 = ready!(next.as_mut().poll(cx));
                 return self.poll(cx);
             }
-            State::Compressed(response) => return response.as_mut().poll(cx),
+            State::Finishing(response) => return response.as_mut().poll(cx),
             State::Refused(status) => refusal(status.clone()),
             State::Counted(response, call) => {
                 let (Ok(response) | Err(response)) = ready!(response.as_mut().poll(cx));
@@ -231,7 +231,11 @@ impl Future for ResponseFuture {
             }
             State::Audited(response, guard) => {
                 let response = ready!(Pin::new(response).poll(cx))?;
-                guard.take().expect("a future that is ready is not polled again").end_with(response)
+                let guard = guard.take().expect("a future that is ready is not polled again");
+                let (response, written) = guard.end_with(response);
+                let Some(written) = written else { return Poll::Ready(Ok(response)) };
+                self.0 = State::Finishing(Box::pin(written.map(|()| Ok(response))));
+                return self.poll(cx);
             }
             State::Traced(response, guard) => {
                 let response = ready!(Pin::new(response).poll(cx))?;

@@ -74,7 +74,11 @@ impl WatchPermit {
     ) -> Result<(), String> {
         let deadline = Deadline::of(caller.metadata(), self.request_timeout);
         let permitted = authorizer.permit_read(caller, deadline, key, range_end).await;
-        caller.audit(|call| call.log_watcher(key, range_end, permitted.as_ref().err()));
+        let mut written = None;
+        caller.audit(|call| written = call.log_watcher(key, range_end, permitted.as_ref().err()));
+        if let Some(written) = written {
+            written.await;
+        }
         self.identity = permitted.map_err(reason)?;
         Ok(())
     }
