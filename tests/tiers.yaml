@@ -52,7 +52,7 @@
     - "backup::careful_buckets::through_several_retentions"
     - "backup::damage::damage_that_a_merge_meets"
     - "backup::reports::a_lag_outlasts_the_leader_and_followers_check_the_bucket"
-    - "copies::rehearsal::"
+    - "copies::rehearsal::a_rehearsal"
     - "disk::full::a_rocksdb_compaction_waits_for_free_space"
     - "doctor::availability::a_healthy_cluster_under_load_has_no_finding"
     - "doctor::sources::"
