@@ -1,6 +1,7 @@
 //! History older than the configured retention is compacted automatically.
 
 use etcd_proto::etcdserverpb::RangeRequest;
+use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Cluster, ClusterConfig, Signal};
 use tonic::Code;
@@ -48,4 +49,24 @@ fn each_leader_compacts_old_revisions() {
             is_compacted(&member.client(), second).then_some(())
         });
     }
+}
+
+#[test]
+fn a_member_that_is_killed_after_each_sample_compacts() {
+    if !server_is_ours() {
+        return;
+    }
+    let config = ClusterConfig::loopback(1).flag("--auto-compaction-retention=2s");
+    let mut cluster = Cluster::start(&config);
+    let member = &mut cluster.members[0];
+    let file = member.data_dir.join("member/compaction");
+    let first = member.client().put("key", "value").expect("a put");
+    eventually("a compaction", || {
+        member.kill();
+        let client = member.start_serving();
+        client.put("key", "value").expect("a put");
+        let samples = std::fs::read(&file).ok();
+        eventually("a sample", || (std::fs::read(&file).ok() != samples).then_some(()));
+        is_compacted(&client, first).then_some(())
+    });
 }

@@ -1,4 +1,4 @@
-//! `/debug/requests` and `/debug/events`, which are served with `--log-level=debug`, and who sees names in `/debug/memory`.
+//! `/debug/requests` and `/debug/events`, which are served with `--log-level=debug`.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;
@@ -93,39 +93,4 @@ fn server_events_are_shown() {
         assert!(events.contains("ready to serve client requests"), "{events}");
     }
     page(url, "/debug/events?fam=grpc.Server&b=100");
-}
-
-#[test]
-fn only_root_sees_names_in_the_memory_page_whatever_the_debug_flags() {
-    if !server_is_ours() {
-        return;
-    }
-    let fixture = Fixture::new();
-    let member = fixture.start(&["--log-level=debug", "--enable-pprof", "--bcrypt-cost=4"]);
-    let url = member.client_url.as_str();
-    let client = member.client();
-    let shows_key = |headers: &[(&str, &str)]| {
-        let response = http_client::request("GET", &format!("{url}/debug/memory"), headers);
-        let body = response.expect("the member serves").body;
-        assert!(body.contains("capacity"), "everybody sees the pools: {body}");
-        body.contains("secret-key")
-    };
-    let log_in = |user: &str| {
-        let login = format!(r#"{{"name": "{user}", "password": "secret"}}"#);
-        let path = format!("{url}/v3/auth/authenticate");
-        let response = http_client::send("POST", &path, &[], login.as_bytes()).expect("a response");
-        let body: serde_json::Value = serde_json::from_str(&response.body).expect("JSON");
-        body["token"].as_str().expect("a token").to_owned()
-    };
-    client.put("secret-key", &"v".repeat(100_000)).expect("a put");
-    assert!(shows_key(&[]));
-    for user in ["root", "tenant"] {
-        client.add_user(user, "secret").expect("a user");
-    }
-    client.grant_role("root", "root").expect("a role");
-    client.enable_auth().expect("authentication");
-    assert!(!shows_key(&[]));
-    assert!(!shows_key(&[("authorization", "guessed.1")]));
-    assert!(!shows_key(&[("authorization", &log_in("tenant"))]));
-    assert!(shows_key(&[("authorization", &log_in("root"))]));
 }

@@ -39,6 +39,7 @@ mod lock_safety;
 mod locks;
 mod metrics;
 mod moving;
+mod names;
 mod operations;
 mod overload;
 mod parity;

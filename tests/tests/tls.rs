@@ -16,4 +16,5 @@ mod refusals;
 mod dialing;
 mod rates;
 mod expiry;
+mod names;
 mod pem_forms;

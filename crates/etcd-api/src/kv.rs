@@ -13,6 +13,7 @@ pub(crate) mod response_layout;
 pub(crate) mod reader;
 pub(crate) mod write_paging;
 pub(crate) mod range_stream;
+mod revision_samples;
 pub(crate) mod auto_compaction;
 pub(crate) mod compact;
 pub(crate) mod put;

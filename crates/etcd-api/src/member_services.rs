@@ -1,5 +1,6 @@
 //! Builds all services of a member, each part once.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use axum::extract::Request;
@@ -41,6 +42,7 @@ pub struct MemberServices {
     clients: Services,
     server_version: &'static str,
     audit: Option<Arc<AuditLog>>,
+    compaction_samples: Option<PathBuf>,
 }
 
 impl MemberServices {
@@ -83,7 +85,16 @@ impl MemberServices {
         };
         let (server_version, audit) = (options.server_version, options.audit);
         let clients = Services::new(member, handlers, options.spans, audit.clone());
-        MemberServices { components, lease, cluster, concurrency, clients, server_version, audit }
+        MemberServices {
+            components,
+            lease,
+            cluster,
+            concurrency,
+            clients,
+            server_version,
+            audit,
+            compaction_samples: options.compaction_samples,
+        }
     }
 
     /// The gRPC services for clients. A call of any other method is answered with `Unimplemented`.
@@ -104,14 +115,18 @@ impl MemberServices {
         promotion::http_handler(self.cluster.promoter.clone())
     }
 
-    /// Tells whether an HTTP request may do what only root may, by its token or its certificate.
+    /// Tells whether an HTTP request may see other users' names, keys and prefixes. Root may, by its token or its
+    /// certificate. For the rule without authentication, see [`ApiOptions::clients_need_certificates`].
     pub fn admin_check(&self) -> impl Fn(&Request) -> BoxFuture<'static, bool> + use<> {
         let components = self.components.clone();
         move |request| {
             let caller = Caller::peek(request);
             let deadline = caller.deadline(&components.limits);
             let authorizer = components.authorizer.clone();
-            Box::pin(async move { authorizer.permit_admin(&caller, deadline).await.is_ok() })
+            Box::pin(async move {
+                let identity = authorizer.identify(&caller, deadline).await;
+                identity.is_ok_and(|identity| authorizer.may_see_names(&caller, &identity))
+            })
         }
     }
 
@@ -127,7 +142,8 @@ impl MemberServices {
 
     /// Compacts the history while this member leads. Runs until it is dropped.
     pub fn auto_compact(&self, retention: Retention) -> BoxFuture<'static, ()> {
-        Box::pin(auto_compaction::auto_compact(self.components.clone(), retention))
+        let file = self.compaction_samples.clone();
+        Box::pin(auto_compaction::auto_compact(self.components.clone(), retention, file))
     }
 
     /// Registers all metrics of the member.
@@ -155,6 +171,7 @@ fn components(
         raft: raft.clone(),
         views: views.clone(),
         authentication: options.authentication.clone(),
+        clients_need_certificates: options.clients_need_certificates,
     });
     let admission = Arc::new(Admission {
         views: views.clone(),

@@ -1,5 +1,6 @@
 //! What a member tells its services.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use etcd_audit::AuditLog;
@@ -39,8 +40,13 @@ pub struct ApiOptions {
     pub audit: Option<Arc<AuditLog>>,
     /// Has the history that was compacted.
     pub archive: Option<Arc<dyn Archive>>,
-    /// Whether only root may read that history; by default every user may who can read the keys.
+    /// Whether only root may read that history; by default that is so. Otherwise every user may who can read the keys.
     pub root_only_archive: bool,
+    /// Whether a TLS listener demands certificates of clients. While authentication is off, only a caller with a
+    /// certificate then sees the names and addresses of others.
+    pub clients_need_certificates: bool,
+    /// The file in which automatic compaction keeps its samples. Without one, the retention begins anew at each start.
+    pub compaction_samples: Option<PathBuf>,
     /// It is an option only because the released functions build the services several times.
     pub(crate) alarm_lock: Arc<Mutex<()>>,
 }
@@ -67,7 +73,9 @@ impl ApiOptions {
             spans: None,
             audit: None,
             archive: None,
-            root_only_archive: false,
+            root_only_archive: true,
+            clients_need_certificates: false,
+            compaction_samples: None,
             alarm_lock: Arc::default(),
         }
     }

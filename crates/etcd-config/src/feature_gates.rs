@@ -74,7 +74,7 @@ const GATES: &[Gate] = &[
     ("LeaseCheckpoint", Stage::Alpha, false, |gates| &mut gates.lease_checkpoint),
     ("LeaseCheckpointPersist", Stage::Alpha, false, |gates| &mut gates.lease_checkpoint_persist),
     ("PriorityRequest", Stage::Alpha, false, |gates| &mut gates.priority_request),
-    ("RootOnlyArchive", Stage::Stable, false, |gates| &mut gates.root_only_archive),
+    ("RootOnlyArchive", Stage::Stable, true, |gates| &mut gates.root_only_archive),
     ("SetMemberLocalAddr", Stage::Alpha, false, |gates| &mut gates.set_member_local_addr),
     ("StopGRPCServiceOnDefrag", Stage::Alpha, false, |gates| {
         &mut gates.stop_grpc_service_on_defrag

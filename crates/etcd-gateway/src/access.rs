@@ -26,10 +26,14 @@ const COMMON_NAME_IGNORED: &str = concat!(
     r#"a request against gateway will be ignored and not used as expected"}"#
 );
 
+/// What a page says in the place of the names that a caller may not see.
+pub(crate) const NAMES_HIDDEN: &str = "Only root sees users, addresses and keys: use its certificate, or send its \
+    token in the header Authorization. While authentication is off, use a client's certificate.\n";
+
 const METHODS: HeaderValue = HeaderValue::from_static("POST, GET, OPTIONS, PUT, DELETE");
 const HEADERS: HeaderValue = HeaderValue::from_static("accept, content-type, authorization");
 
-/// Tells whether a request comes from a user with the role root.
+/// Tells whether a request may see other users' names, keys and prefixes.
 type AdminCheck = Arc<dyn Fn(&Request) -> BoxFuture<'static, bool> + Send + Sync>;
 
 /// The access rules for HTTP requests on the client listeners. Cheap to clone.
@@ -56,8 +60,8 @@ impl Access {
         Access { views: Some(views), ..self }
     }
 
-    /// Sets what tells whether a request comes from a user with the role root. While authentication is enabled,
-    /// `/debug/memory` shows names only to such users, and without this check to nobody.
+    /// Sets what tells whether a request may see the names, addresses, keys and prefixes on the debug pages and in
+    /// `/metrics`. Without this check, everybody may while authentication is off, and otherwise nobody.
     #[must_use]
     pub fn with_admin_check(
         self,
@@ -66,10 +70,14 @@ impl Access {
         Access { admin_check: Some(Arc::new(check)), ..self }
     }
 
-    pub(crate) fn is_admin(&self, request: &Request) -> BoxFuture<'static, bool> {
+    pub(crate) fn may_see_names(
+        &self,
+        views: &Views,
+        request: &Request,
+    ) -> BoxFuture<'static, bool> {
         match &self.admin_check {
             Some(check) => check(request),
-            None => Box::pin(std::future::ready(false)),
+            None => Box::pin(std::future::ready(!views.auth.is_enabled())),
         }
     }
 

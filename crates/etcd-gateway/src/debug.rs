@@ -8,16 +8,18 @@ mod requests;
 mod events;
 mod memory;
 
-use axum::extract::{RawQuery, State};
+use axum::extract::{RawQuery, Request, State};
+use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use axum::{Json, Router};
+use etcd_apply::Views;
 use etcd_config::without_passwords;
-use etcd_spans::Recent;
 use http::{StatusCode, header};
 use rustix::process::{Resource, getrlimit};
 use serde_json::json;
 
+use crate::access::NAMES_HIDDEN;
 use crate::http_methods::{get, text};
 use crate::redirects;
 use crate::{Access, AppState, Profiling};
@@ -52,12 +54,27 @@ pub(crate) fn routes(profiling: Profiling, access: Access) -> Router<AppState> {
     })
 }
 
-/// The routes of the pages that show recent requests and events.
-pub(crate) fn trace_routes(recent: Recent) -> Router<AppState> {
+/// The routes of the pages that show recent requests and events, if they are recorded.
+pub(crate) fn trace_routes(state: &AppState, access: Access) -> Router<AppState> {
+    let Some(recent) = state.recent.clone() else { return Router::new() };
     Router::new()
         .route("/debug/requests", any(requests::requests))
         .route("/debug/events", any(events::events))
+        .route_layer(middleware::from_fn_with_state((access, state.views.clone()), protect_names))
         .with_state(recent)
+}
+
+/// Middleware that refuses callers who may not see the keys and addresses on a page.
+async fn protect_names(
+    State((access, views)): State<(Access, Views)>,
+    request: Request,
+    next: Next,
+) -> Response {
+    if access.may_see_names(&views, &request).await {
+        next.run(request).await
+    } else {
+        text(StatusCode::FORBIDDEN, NAMES_HIDDEN)
+    }
 }
 
 /// Serves those of etcd's expvar variables that apply to this server.
@@ -88,7 +105,7 @@ async fn index() -> Response {
     )
 }
 
-/// Serves the command line arguments, separated by NUL bytes. Unlike etcd, it redacts passwords.
+/// Serves the command line arguments, separated by NUL bytes. Unlike etcd, it redacts passwords and prefixes.
 async fn command_line() -> Response {
     text(StatusCode::OK, arguments().join("\0"))
 }

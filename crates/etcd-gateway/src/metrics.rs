@@ -3,14 +3,14 @@
 use std::borrow::Cow;
 use std::io::{self, Write as _};
 
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::{HeaderMap, StatusCode, header};
 use prometheus::{Registry, TextEncoder};
 
-use crate::AppState;
+use crate::{Access, AppState};
 
 /// The content type that etcd's Prometheus library sends.
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
@@ -18,11 +18,38 @@ const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscor
 const BOUND: &str = "le=\"";
 /// The smallest of the large numbers that Go formats with an exponent.
 const EXPONENT_FROM: f64 = 1e6;
+/// The start of the names of the metrics that have a tenant's prefix as a label.
+const PREFIX_METRICS: &str = "etcd_budget_prefix_";
 
-pub(crate) async fn metrics(State(state): State<AppState>, headers: HeaderMap) -> Response {
+/// Whether a response has the metrics of prefixes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Prefixes {
+    Shown,
+    Hidden,
+}
+
+/// Serves a metrics listener.
+pub(crate) async fn all(State(state): State<AppState>, headers: HeaderMap) -> Response {
+    respond(state, headers, Prefixes::Shown).await
+}
+
+/// Serves a client listener. No caller is refused, but only some see prefixes.
+pub(crate) async fn for_client(
+    access: Access,
+    State(state): State<AppState>,
+    request: Request,
+) -> Response {
+    // A scraper may send a token that is meant for a proxy, and each check of it would log a warning.
+    let has_prefixes = !state.views.prefix_quotas().is_empty();
+    let shows = has_prefixes && access.may_see_names(&state.views, &request).await;
+    let prefixes = if shows { Prefixes::Shown } else { Prefixes::Hidden };
+    respond(state, request.into_parts().0.headers, prefixes).await
+}
+
+async fn respond(state: AppState, headers: HeaderMap, prefixes: Prefixes) -> Response {
     let (registry, scrape) = (state.registry.clone(), state.probe_metrics().begin_scrape());
     // Gathering blocks: it reads the storage and briefly holds locks.
-    let response = tokio::task::spawn_blocking(move || gather(&registry, &headers)).await;
+    let response = tokio::task::spawn_blocking(move || gather(&registry, &headers, prefixes)).await;
     let (code, response) = match response.unwrap_or_else(|error| Err(error.into())) {
         Ok(response) => ("200", response),
         Err(error) => {
@@ -34,9 +61,11 @@ pub(crate) async fn metrics(State(state): State<AppState>, headers: HeaderMap) -
     response
 }
 
-/// The response with all metrics, compressed if the request accepts that.
-fn gather(registry: &Registry, request: &HeaderMap) -> io::Result<Response> {
-    let text = TextEncoder::new().encode_to_string(&registry.gather()).map_err(io::Error::other)?;
+/// The response with the metrics, compressed if the request accepts that.
+fn gather(registry: &Registry, request: &HeaderMap, prefixes: Prefixes) -> io::Result<Response> {
+    let mut families = registry.gather();
+    families.retain(|it| prefixes == Prefixes::Shown || !it.name().starts_with(PREFIX_METRICS));
+    let text = TextEncoder::new().encode_to_string(&families).map_err(io::Error::other)?;
     let text = with_go_bounds(&text);
     let headers = [(header::CONTENT_TYPE, TEXT), (header::VARY, "accept-encoding")];
     let accepted = request.get_all(header::ACCEPT_ENCODING);

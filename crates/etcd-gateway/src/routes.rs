@@ -14,7 +14,6 @@ use crate::gateway::routes::v3_routes;
 use crate::health::health;
 use crate::health::probes::{livez, livez_check, readyz, readyz_check};
 use crate::http_methods::{get, not_found, post};
-use crate::metrics::metrics;
 use crate::peer::downgrade::downgrade_enabled;
 use crate::peer::hash_kv::hash_kv;
 use crate::peer::members::members;
@@ -22,14 +21,17 @@ use crate::peer::promote::{self, Promote};
 use crate::peer::rejoin::rejoin;
 use crate::version::{peer_version, version};
 use crate::{Access, AppState, Gateway};
-use crate::{access, debug, redirects, request_body};
+use crate::{access, debug, metrics, redirects, request_body};
 
 /// The router of the client listeners. Without a `gateway`, `/v3/` is not served.
 pub fn client_routes(state: AppState, access: Access, gateway: Option<Gateway>) -> Router {
-    monitoring_routes()
+    let metrics_access = access.clone();
+    let metrics = move |state, request| metrics::for_client(metrics_access.clone(), state, request);
+    health_routes()
+        .route("/metrics", any(metrics))
         .route("/version", get(version))
         .merge(debug::routes(state.profiling, access.clone()))
-        .merge(state.recent.clone().map(debug::trace_routes).unwrap_or_default())
+        .merge(debug::trace_routes(&state, access.clone()))
         .merge(gateway.map(v3_routes).unwrap_or_default())
         .fallback(not_found)
         .layer(middleware::from_fn(redirects::redirect_to_clean))
@@ -39,20 +41,21 @@ pub fn client_routes(state: AppState, access: Access, gateway: Option<Gateway>) 
 }
 
 /// The router of the metrics listeners (`--listen-metrics-urls`): only metrics and health checks.
+/// Everybody sees the metrics of prefixes here.
 pub fn metrics_routes(state: AppState) -> Router {
-    monitoring_routes()
+    health_routes()
+        .route("/metrics", any(metrics::all))
         .fallback(not_found)
         .layer(middleware::from_fn(redirects::redirect_to_clean))
         .layer(middleware::from_fn(request_body::read_to_end))
         .with_state(state)
 }
 
-fn monitoring_routes() -> Router<AppState> {
+fn health_routes() -> Router<AppState> {
     Router::new()
         .route("/health", get(health))
         .route("/livez", get(livez))
         .route("/livez/{check}", get(livez_check))
-        .route("/metrics", any(metrics))
         .route("/readyz", get(readyz))
         .route("/readyz/{check}", get(readyz_check))
 }

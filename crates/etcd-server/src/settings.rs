@@ -17,7 +17,7 @@ use etcd_gateway::Profiling;
 use etcd_raft::{Connect, Identity, Membership, Options};
 use etcd_transport::{ClientTls, DialOptions, Dialer, ListenOptions, Proxies, ServerTls};
 
-use crate::{Error, authentication};
+use crate::{Error, authentication, tls};
 
 /// The request timeout is this plus two election timeouts (etcd: 5 s).
 pub(crate) const BASE_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -122,6 +122,7 @@ pub(crate) fn api_options(
     options.health = etcd_api::Health::new(defragmenting(&config.member));
     options.extended_headers = config.member.feature_gates.extended_response_headers;
     options.root_only_archive = config.member.feature_gates.root_only_archive;
+    options.clients_need_certificates = tls::clients_need_certificates(config);
     options
 }
 

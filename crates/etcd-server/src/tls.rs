@@ -58,6 +58,15 @@ pub(crate) fn is_used_for_clients(config: &ServerConfig) -> bool {
     urls.chain(&monitoring.listen_metrics_urls).any(|url| url.scheme().is_tls())
 }
 
+/// Whether a client listener demands certificates. One with a generated certificate never does.
+pub(crate) fn clients_need_certificates(config: &ServerConfig) -> bool {
+    let ServerConfig { member, security: Security { client, .. }, .. } = config;
+    let mut urls = member.listen_client_urls.iter().chain(&member.listen_client_http_urls);
+    client.cert_file.is_some()
+        && (client.client_cert_auth || client.trusted_ca_file.is_some())
+        && urls.any(|url| url.scheme().is_tls())
+}
+
 /// The dialer of a member that starts without data. SRV records are not authenticated, and anyone gets a
 /// certificate for a host of their own from a public CA. So without a CA file, the peers' certificates must
 /// name the domain of the records, as in etcd.

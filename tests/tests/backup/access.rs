@@ -25,7 +25,7 @@ fn enable_auth(setup: &Setup) -> Etcdctl {
 }
 
 #[test]
-fn a_feature_gate_keeps_compacted_values_for_root() {
+fn only_root_reads_compacted_values_unless_a_feature_gate_is_off() {
     let mut setup = Setup::start(1);
     setup.upload(1);
     let time = now();
@@ -35,11 +35,6 @@ fn a_feature_gate_keeps_compacted_values_for_root() {
     let etcdctl = enable_auth(&setup);
     setup.archive.wait_for(revision + 1);
     let history = |user| etcdctl.succeed(&["history", "key0", "--diff", user]);
-    assert!(history("--user=ann:password").contains("secret value"));
-
-    setup.member().kill();
-    setup.member().set_flag("--feature-gates", "RootOnlyArchive=true");
-    setup.cluster.start_all();
     assert!(history("--user=root:password").contains("secret value"));
     let listed = history("--user=ann:password");
     assert!(listed.contains("only root") && !listed.contains("secret value"), "{listed}");
@@ -48,6 +43,11 @@ fn a_feature_gate_keeps_compacted_values_for_root() {
         etcdctl.succeed(&undo("--user=root:password"));
         assert!(etcdctl.fail(&undo("--user=ann:password")).contains("compacted"));
     }
+
+    setup.member().kill();
+    setup.member().set_flag("--feature-gates", "RootOnlyArchive=false");
+    setup.cluster.start_all();
+    assert!(history("--user=ann:password").contains("secret value"));
 }
 
 /// Who can read `key0` after a restore with these flags.

@@ -15,6 +15,7 @@ pub(crate) struct Authorizer {
     pub(crate) raft: Raft<Reply>,
     pub(crate) views: Views,
     pub(crate) authentication: Authentication,
+    pub(crate) clients_need_certificates: bool,
 }
 
 impl Authorizer {
@@ -112,6 +113,15 @@ impl Authorizer {
         deadline: Deadline,
     ) -> Result<Identity, Error> {
         self.permit(caller, deadline, Views::check_authenticated).await
+    }
+
+    /// Whether a caller may see the names and addresses of other users, and the keys and prefixes on debug and
+    /// metrics pages. Root may. Without authentication, a caller needs the certificate that clients need.
+    pub(crate) fn may_see_names(&self, caller: &Caller, identity: &Identity) -> bool {
+        if self.views.auth.is_enabled() {
+            return self.views.check_admin(identity).is_ok();
+        }
+        !self.clients_need_certificates || caller.has_certificate()
     }
 
     /// Refuses a write without a user while authentication is enabled, so that it costs no member a log entry.

@@ -125,11 +125,19 @@ impl Caller {
 
     /// The common name that a request counts against, also over JSON. It must not grant a right.
     pub(crate) fn accounted_name(&self) -> Option<&str> {
-        let tls = match self.connection() {
+        self.tls()?.common_name.as_deref()
+    }
+
+    /// Whether the client has presented a trusted certificate, also over JSON.
+    pub(crate) fn has_certificate(&self) -> bool {
+        self.tls().is_some_and(|tls| tls.has_certificate)
+    }
+
+    fn tls(&self) -> Option<&Arc<TlsInfo>> {
+        match self.connection() {
             Some(connection) => connection.tls.as_ref(),
-            None => self.extensions.get::<Arc<TlsInfo>>(),
-        };
-        tls?.common_name.as_deref()
+            None => self.extensions.get(),
+        }
     }
 
     /// The common name of the client's certificate, or an empty string if the certificate has none.

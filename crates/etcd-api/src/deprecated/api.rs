@@ -94,7 +94,9 @@ impl Api {
             spans: self.spans,
             audit: more.audit,
             archive: more.archive,
-            root_only_archive: false,
+            root_only_archive: true,
+            clients_need_certificates: false,
+            compaction_samples: None,
             alarm_lock: self.alarming.mutex,
         };
         let identity = Identity { cluster: self.cluster_id, member: self.member_id };

@@ -8,8 +8,8 @@ use etcd_auth::Identity;
 use etcd_grpc::response_body::Held;
 use etcd_mvcc::UnclearTime;
 use etcd_proto::historypb::{
-    ArchivedRangeRequest, ArchivedRangeResponse, ChangesRequest, ChangesResponse, Gap,
-    RevisionAtRequest, RevisionAtResponse,
+    ArchivedRangeRequest, ArchivedRangeResponse, Author, Change, ChangesRequest, ChangesResponse,
+    Gap, RevisionAtRequest, RevisionAtResponse,
 };
 use etcd_raft::Raft;
 use prost::Message;
@@ -67,6 +67,9 @@ impl HistoryService {
         request.first_revision = request.first_revision.max(EMPTY_REVISION + 1);
         let (mut page, memory) = self.page(&caller, &identity, &request).await?;
         self.authorizer.check_unchanged(&identity)?;
+        if !self.authorizer.may_see_names(&caller, &identity) {
+            page.changes.iter_mut().for_each(|change| hide_other_author(change, &identity.user));
+        }
         if page.next_revision > request.last_revision {
             (page.next_revision, page.next_sub_revision) = (0, 0);
         }
@@ -248,5 +251,14 @@ impl HistoryService {
             response.extensions_mut().insert(memory);
         }
         response
+    }
+}
+
+/// Removes the user, the certificate and the address of a change that `user` has not made.
+fn hide_other_author(change: &mut Change, user: &str) {
+    if let Some(author) = change.author.take_if(|it| user.is_empty() || it.user != user) {
+        let Author { revoked_lease, expired_lease, .. } = author;
+        let rest = Author { revoked_lease, expired_lease, ..Author::default() };
+        change.author = (rest != Author::default()).then_some(rest);
     }
 }

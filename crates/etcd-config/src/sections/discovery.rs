@@ -90,10 +90,12 @@ impl Secret {
     }
 }
 
-/// Returns a flag's value with any password redacted.
+/// Returns a flag's value with any password or prefix of keys redacted.
 pub(crate) fn redact(flag: &str, value: &str) -> String {
     match (flag, value.split_once(':')) {
-        ("discovery-password", _) => Secret(value.to_owned()).redact().to_owned(),
+        ("discovery-password" | "audit-prefixes", _) => {
+            Secret(value.to_owned()).redact().to_owned()
+        }
         ("discovery-user", Some((name, _))) => format!("{name}:{REDACTED}"),
         _ => value.to_owned(),
     }

@@ -64,7 +64,7 @@ impl CommandLine {
     }
 }
 
-/// Returns a command line, including the program name, with passwords replaced by `***`.
+/// Returns a command line, including the program name, with passwords and prefixes of keys replaced by `***`.
 pub fn without_passwords(arguments: impl IntoIterator<Item = OsString>) -> Vec<String> {
     let mut flag: Option<&Flag> = None;
     let mut redact_argument = |argument: OsString| {

@@ -7,6 +7,7 @@ use axum::response::Response;
 use etcd_budget::{Budget, Cost, Pool};
 use http::StatusCode;
 
+use crate::access::NAMES_HIDDEN;
 use crate::http_methods::text;
 use crate::{Access, AppState};
 
@@ -18,14 +19,13 @@ pub(crate) async fn page(
     State(state): State<AppState>,
     request: Request,
 ) -> Response {
-    let shows_names = !state.views.auth.is_enabled() || access.is_admin(&request).await;
+    let shows_names = access.may_see_names(&state.views, &request).await;
     let (mut page, budget) = (String::new(), state.views.budget());
     write_pools(&mut page, budget).expect("a string takes all text");
     if shows_names {
         write_clients(&mut page, budget).expect("a string takes all text");
     } else {
-        page += "\nOnly root sees users, addresses and keys: use its certificate, or send its token \
-                 in the header Authorization.\n";
+        page.extend(["\n", NAMES_HIDDEN]);
     }
     text(StatusCode::OK, page)
 }

@@ -283,7 +283,7 @@ fn restore_names(directory: &Path) -> Result<(), Error> {
 
 /// Renames all that would be in the way of a later import.
 fn set_aside(paths: &DataPaths, plan: &RollbackPlan) -> Result<(), Error> {
-    let names = ["state", "log", "peers", "damaged", ORIGIN];
+    let names = ["state", "log", "peers", "compaction", "damaged", ORIGIN];
     let mut unused = Vec::from(names.map(|name| paths.member().join(name)));
     if let Some(wal_dir) = &paths.wal_dir {
         unused.extend(paths.log_files()?.iter().map(|name| wal_dir.join(name)));

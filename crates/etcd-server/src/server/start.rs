@@ -175,6 +175,7 @@ async fn start_raft(
         settings::api_options(&config, identity, &dialer, authentication.clone(), metrics);
     (options.spans, options.audit, options.archive) =
         (spans.clone(), audit.clone(), backup.history());
+    options.compaction_samples = Some(paths.member().join("compaction"));
     let stopping = options.stopping.clone();
     let services = MemberServices::new(identity, raft.clone(), views.clone(), options);
 
