@@ -43,12 +43,9 @@ pub(crate) fn member_paths() -> Option<DataPaths> {
 
 /// Writes the plan, if a file is named for it.
 pub(crate) fn write(recovered: &Recovered) -> Result<(), Failure> {
-    let Some((file, revision)) = env::var_os(PLAN_FILE).zip(recovered.revision) else {
-        return Ok(());
-    };
+    let Some(file) = env::var_os(PLAN_FILE) else { return Ok(()) };
     let Recovered { bump, state_flags, .. } = recovered;
-    let revision = revision.saturating_add_unsigned(*bump);
-    let plan = format!("revision {revision}\nbump {bump}\nstate {}\n", state_flags.join(" "));
+    let plan = format!("bump {bump}\nstate {}\n", state_flags.join(" "));
     fs::write(&file, plan).map_err(|error| Failure::io("write", Path::new(&file), &error))
 }
 

@@ -276,7 +276,7 @@ fn a_snapshot_is_refused_only_if_the_member_has_closed_access_since() {
     }
     paste(&member, "RESTORE_PLAN_FILE=plan etcdutl member restore new.db").expect("a restore");
     let plan = fs::read_to_string(directory.join("plan")).expect("a plan");
-    assert!(plan.starts_with("revision 1000000002\nbump 1000000000\n"), "{plan}");
+    assert!(plan.starts_with("bump 1000000000\nstate "), "{plan}");
 
     // An empty, open cluster does not stand in for the data that the restore has replaced.
     fs::remove_dir_all(member.data_dir.join("member")).expect("a directory");
