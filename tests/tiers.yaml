@@ -202,6 +202,7 @@
     - "backup::bucket::a_locked_and_shared_bucket_is_written_merged_without_bases_and_read_through_an_outage"
     - "backup::bucket::a_private_ca_is_trusted_and_slips_in_the_variables_are_named"
     - "backup::bucket::the_backup_outlasts_the_faults_of_its_bucket"
+    - "backup::bucket::the_secret_key_can_be_in_a_file"
     - "torture::restores_"
 
 - tier: extended

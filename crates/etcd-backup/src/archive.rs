@@ -28,6 +28,8 @@ const MAX_DAMAGED_HEADS: usize = 16;
 pub struct Archive {
     pub(crate) bucket: Bucket,
     pub(crate) keys: Arc<Keys>,
+    /// With a file, the lack of a key is the operator's choice.
+    pub(crate) has_key_file: bool,
 }
 
 /// How much of an object is fetched.
@@ -44,7 +46,8 @@ impl Archive {
     /// # Errors
     /// `Options` if one of them or the URL is invalid.
     pub fn open(url: &str, key_file: Option<&Path>) -> Result<Archive, Error> {
-        Ok(Archive { keys: Keys::load(key_file)?.into(), bucket: Bucket::open(url)? })
+        let keys = Keys::load(key_file)?.into();
+        Ok(Archive { keys, has_key_file: key_file.is_some(), bucket: Bucket::open(url)? })
     }
 
     /// Makes each read outlast up to ten minutes of a bucket's trouble. `report` gets a line for each

@@ -19,6 +19,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::backoff::Backoff;
 use crate::catalog::Catalog;
+use crate::format::keys::NO_KEY;
 use crate::format::state::{retention_micros, retention_text};
 use crate::read::damage::Damage;
 use crate::read::time_search::{plans_for_time, state_at};
@@ -105,9 +106,13 @@ impl Backup {
     /// Adds the metrics of the backup.
     pub fn register(&self, registry: &Registry) {
         let Context { archive, schedule, status, .. } = &*self.context;
+        let key = match archive.keys.current_id() {
+            0 if archive.has_key_file => NO_KEY.to_owned(),
+            id => format!("{id:016x}"),
+        };
         let settings = [
             ("url_hash", format!("{:08x}", archive.bucket.id)),
-            ("key", format!("{:016x}", archive.keys.current_id())),
+            ("key", key),
             ("retention", retention_text(retention_micros(schedule.retention))),
         ];
         status.register(registry, settings);

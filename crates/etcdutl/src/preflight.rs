@@ -49,6 +49,7 @@ pub(crate) fn preflight(parsed: &ParsedArgs) -> Result<String, Failure> {
             certificates(&config, &security.peer, &member.listen_peer_urls),
         );
         checks.add("tokens", tokens(&config));
+        checks.backup_key(&config.backup);
         match &unit {
             Some(unit) => checks.add("sandbox", sandbox(unit, &config)),
             None if !parsed.is_set("manifest") => {
@@ -107,6 +108,16 @@ impl Checks {
                 ));
             }
             outcome => self.add("client certificates", outcome),
+        }
+    }
+
+    /// A member starts without one, so this fails no check.
+    fn backup_key(&mut self, backup: &etcd_config::Backup) {
+        if !backup.backup_url.is_empty() && backup.backup_key_file.is_none() {
+            self.note(
+                "whoever reads the backup can read all data: give --backup-key-file a file with a \
+                 key, or with the word none to accept that",
+            );
         }
     }
 

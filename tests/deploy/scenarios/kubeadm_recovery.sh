@@ -35,12 +35,27 @@ secret() { kubectl_at $1 get secret password --namespace prod --output jsonpath=
 
 documented guide/turn-the-continuous-backup-on-1
 cp deploy/kubeadm/etcd+strategic.yaml .
+archive() { etcdutl backup "$1" file:///mnt/backup/etcd "${@:2}"; }
+if [ -e $CHECK/bin/weed ]; then
+  say "the archive is on an S3 server"
+  source $CHECK/scripts/s3.sh
+  (mkdir s3-server && cd s3-server && start_s3 10.0.0.254)
+  sed --quiet 's/^AWS_SECRET_ACCESS_KEY=//p' s3-server/s3.env > bucket.key
+  for n in 1 2; do on $n cp s3-server/ca.crt /etc/kubernetes/pki/etcd/s3-ca.crt; done
+  sed --in-place 's|file:///.*|s3://bucket/prod|; s/# - /- /; s/YOUR_KEY_ID/deploy-check/; /^ *volumeMounts:/,$d' etcd+strategic.yaml
+  printf '        - {name: %s, value: "%s"}\n' AWS_ENDPOINT_URL https://10.0.0.254:8443 \
+    AWS_CA_BUNDLE /etc/kubernetes/pki/etcd/s3-ca.crt >> etcd+strategic.yaml
+  archive() { env $(< s3-server/s3.env) AWS_CA_BUNDLE=s3-server/ca.crt etcdutl backup "$1" s3://bucket/prod "${@:2}"; }
+fi
 for n in 1 2; do
   step $n kubeadm/turn-the-backup-on-1
   eventually backs_up $n
   eventually ctl $n endpoint health
 done
-eventually etcdutl backup verify file:///mnt/backup/etcd --backup-key-file backup.key
+eventually archive verify --backup-key-file backup.key
+shows_backup() { pod=$(kubectl get pod etcd-m1 --namespace kube-system --output yaml) && [[ $pod = *ETCD_BACKUP_URL* ]]; }
+eventually shows_backup
+[[ ! -e bucket.key || $pod != *"$(< bucket.key)"* ]]
 
 eventually kubectl create namespace prod
 eventually kubectl create secret generic password --namespace prod --from-literal password=kept

@@ -118,3 +118,10 @@ impl Archive {
         self.with_restored(arguments, |client| State::read(client, 0).expect("its state"))
     }
 }
+
+/// Gives a member the key file with which an operator chooses an unencrypted archive.
+pub fn choose_no_key(member: &mut Member) {
+    let file = member.data_dir.with_extension("backup-key");
+    std::fs::write(&file, "none").expect("a writable directory");
+    member.set_flag("--backup-key-file", &file.to_string_lossy());
+}

@@ -26,6 +26,9 @@ pub struct S3Server {
 }
 
 impl S3Server {
+    /// The secret with which clients sign.
+    pub const SECRET_KEY: &str = CREDENTIAL;
+
     /// Installs conda-forge's build into the target directory. `None` without micromamba.
     pub fn install() -> Option<PathBuf> {
         Tier::Extended.require("SeaweedFS");

@@ -116,6 +116,20 @@ fn a_private_ca_is_trusted_and_slips_in_the_variables_are_named() {
 }
 
 #[test]
+fn the_secret_key_can_be_in_a_file() {
+    let mut setup = Setup::prepare(1);
+    let server = S3Server::start(setup.cluster.home.path());
+    let file = setup.cluster.home.path().join("bucket.key");
+    std::fs::write(&file, format!("{}\r\n", S3Server::SECRET_KEY)).expect("a file");
+    let wrong = Archive::in_bucket(server.address).with("AWS_SECRET_ACCESS_KEY", "wrong");
+    assert_fails(wrong.run(&["describe"]), &["403"]);
+    setup.archive = wrong.with("AWS_SECRET_ACCESS_KEY_FILE", &file.to_string_lossy());
+    setup.archive.configure(&mut setup.cluster.members[0], "10ms");
+    setup.cluster.start_all();
+    setup.archive.wait_for(1);
+}
+
+#[test]
 fn an_archive_in_azure_is_written_merged_and_restored() {
     let mut setup = Setup::prepare(1);
     let server = Azurite::start(setup.cluster.home.path());

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb::CompactionRequest;
-use etcd_tests::backup::{Archive, State};
+use etcd_tests::backup::{Archive, State, choose_no_key};
 use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Cluster, ClusterConfig, Member, Scrape};
 
@@ -25,9 +25,10 @@ impl Setup {
         Setup { cluster, archive, directory }
     }
 
-    /// Returns once the empty store is restorable.
+    /// Returns once the empty store is restorable. The archive is unencrypted by choice.
     pub(super) fn start(members: usize) -> Setup {
         let mut setup = Setup::prepare(members);
+        setup.cluster.members.iter_mut().for_each(choose_no_key);
         setup.cluster.start_all();
         setup.archive.wait_for(1);
         // The uploader lists its new base, and records it in the next upload. If that came after a

@@ -3,7 +3,7 @@
 use std::fs;
 
 use etcd_test_certificates::{Authority, Flaw};
-use etcd_tests::backup::{firing_alerts_if, firing_alerts_named};
+use etcd_tests::backup::{Archive, choose_no_key, firing_alerts_if, firing_alerts_named};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Fixture, Scrape, SmallDisk, ports};
@@ -103,11 +103,37 @@ fn a_backup_that_has_never_worked_is_found_at_once() {
     let mut cluster = Cluster::prepare(&ClusterConfig::loopback(1));
     let mistyped = cluster.home.path().join("mistyped");
     cluster.members[0].set_flag("--backup-url", &format!("file://{}", mistyped.display()));
+    choose_no_key(&mut cluster.members[0]);
     cluster.start_all();
     let doctor = Doctor::of(&cluster);
     assert!(advice(&doctor.finds(&["backup-fails m1"])).contains("--backup-url"));
     fs::create_dir(mistyped).expect("a directory");
     doctor.finds(&[]);
+}
+
+#[test]
+fn a_backup_without_a_key_is_found_until_the_operator_chooses() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(1));
+    let archive = Archive::in_directory(&cluster.home.path().join("archive"));
+    archive.configure(&mut cluster.members[0], "10ms");
+    cluster.start_all();
+    let doctor = Doctor::of(&cluster);
+    doctor.finds(&["backup-unencrypted"]);
+    archive.wait_for(1);
+
+    choose_no_key(&mut cluster.members[0]);
+    let file = cluster.members[0].flag("--backup-key-file").to_owned();
+    for keys in ["none".to_owned(), format!("{}=\nnone", "A".repeat(43))] {
+        cluster.members[0].kill();
+        fs::write(&file, keys).expect("a file");
+        cluster.start_all();
+        doctor.finds(&[]);
+    }
+    // The objects from before the key stay readable.
+    eventually("a whole archive", || archive.run(&["verify", "--backup-key-file", &file]).ok());
 }
 
 #[test]

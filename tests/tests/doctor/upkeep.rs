@@ -3,6 +3,7 @@
 use super::visit::{Doctor, advice};
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, CompactionRequest};
+use etcd_tests::backup::choose_no_key;
 use etcd_tests::client::Consistency;
 use etcd_tests::operator::{command, succeed};
 use etcd_tests::process::{command_without_etcd_env, server_is_ours};
@@ -285,6 +286,7 @@ fn a_backup_gets_old_while_its_directory_is_gone() {
     let [archive, moved] = ["archive", "moved"].map(|name| cluster.home.path().join(name));
     fs::create_dir(&archive).expect("a directory");
     cluster.members[0].set_flag("--backup-url", &format!("file://{}", archive.display()));
+    choose_no_key(&mut cluster.members[0]);
     cluster.start_all();
     // Without its first base, the member would also be found to fail at making one.
     eventually("the first base", || {

@@ -54,8 +54,11 @@ impl UpOptions {
         let security = if self.tls { Security::Tls } else { Security::Plain };
         let mut cluster = local(directory, self.members, self.base_port, security)?;
         if let Some(archive) = self.archive(directory) {
-            let flag = format!("--backup-url={}", archive_url(&archive));
-            cluster.members.iter_mut().for_each(|member| member.arguments.push(flag.clone()));
+            let flags = [
+                format!("--backup-url={}", archive_url(&archive)),
+                format!("--backup-key-file={}", key_file(&archive).display()),
+            ];
+            cluster.members.iter_mut().for_each(|member| member.arguments.extend(flags.clone()));
         }
         Ok(cluster)
     }
@@ -69,6 +72,11 @@ impl UpOptions {
 /// The `file:` URL of an archive, whose path must be absolute.
 pub(crate) fn archive_url(archive: &Path) -> url::Url {
     url::Url::from_file_path(archive).expect("cargo's target directory is absolute")
+}
+
+/// The file that chooses to leave an archive unencrypted: it lies beside the members' own data.
+pub(crate) fn key_file(archive: &Path) -> PathBuf {
+    archive.with_extension("key")
 }
 
 /// Where the certificates of a cluster with TLS are.
@@ -240,6 +248,7 @@ mod tests {
             --initial-cluster-token=etcd-cluster
             --initial-cluster-state=new
             --backup-url=file:///c/backup
+            --backup-key-file=/c/backup.key
         "#]],
         );
     }
@@ -269,6 +278,7 @@ mod tests {
                 --peer-trusted-ca-file=/c/tls/ca.pem
                 --peer-client-cert-auth=true
                 --backup-url=file:///c/backup
+                --backup-key-file=/c/backup.key
             "#]],
         );
     }

@@ -51,6 +51,7 @@ pub(crate) fn up(checkout: &Checkout, options: &UpOptions) -> Result<()> {
     }
     if let Some(archive) = options.archive(&directory) {
         std::fs::create_dir_all(&archive).context("creating the directory of the backup")?;
+        std::fs::write(plan::key_file(&archive), "none\n").context("writing its key file")?;
         say!("The members back up to {}", plan::archive_url(&archive));
     }
     if earlier.is_some() {

@@ -1,5 +1,7 @@
 //! Makes the library's client from a URL and the environment.
 
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -16,6 +18,12 @@ use crate::Error;
 const MAX_RETRIES: usize = 5;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 const CA_BUNDLE: &str = "AWS_CA_BUNDLE";
+/// Each can also be in a file, which the variable with the suffix `_FILE` names. A static pod needs that, since the
+/// Kubernetes API shows its variables.
+const SECRETS: [&str; 3] =
+    ["AWS_SECRET_ACCESS_KEY", "GOOGLE_SERVICE_ACCOUNT_KEY", "AZURE_STORAGE_ACCOUNT_KEY"];
+/// Google's key, the longest, has under 3 KiB.
+const MAX_SECRET_BYTES: u64 = 1 << 20;
 /// The first that is set counts.
 const ENDPOINTS: [&str; 5] = [
     "AWS_ENDPOINT_URL_S3",
@@ -46,7 +54,7 @@ impl Store {
             "az" => "AZURE_",
             _ => return Ok(None),
         };
-        let variables = Variables::read(prefix);
+        let variables = Variables::read(prefix).with_secret_files()?;
         variables.check_endpoint()?;
         let (max_retries, retry_timeout) = (MAX_RETRIES, RETRY_TIMEOUT);
         let retry = RetryConfig { max_retries, retry_timeout, ..RetryConfig::default() };
@@ -115,6 +123,20 @@ impl Variables {
         Variables { prefix, values }
     }
 
+    /// A file replaces the variable of its secret.
+    fn with_secret_files(mut self) -> Result<Variables, Error> {
+        for secret in SECRETS {
+            let variable = format!("{secret}_FILE");
+            let Some(path) = self.get(&variable).filter(|it| !it.is_empty()) else { continue };
+            // The path is not repeated, since a slip may have put the secret there.
+            let value = read_secret(path)
+                .map_err(|error| Error::Options(format!("the file of {variable}: {error}")))?;
+            self.values.retain(|(name, _)| name != secret);
+            self.values.push((secret.to_owned(), value));
+        }
+        Ok(self)
+    }
+
     fn get(&self, wanted: &str) -> Option<&str> {
         self.values.iter().find(|(name, _)| name == wanted).map(|(_, value)| &**value)
     }
@@ -156,5 +178,46 @@ impl Variables {
         let certificates =
             certificates.ok_or_else(|| invalid("it has no PEM certificate".into()))?;
         Ok(certificates.into_iter().fold(options, ClientOptions::with_root_certificate))
+    }
+}
+
+fn read_secret(path: &str) -> io::Result<String> {
+    let text = io::read_to_string(File::open(path)?.take(MAX_SECRET_BYTES))?;
+    match text.trim_start_matches('\u{feff}').trim() {
+        "" => Err(io::Error::other("it is empty")),
+        secret if secret.contains('\0') => Err(io::Error::other("it is not UTF-8 text")),
+        secret => Ok(secret.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_is_read_from_its_file_as_editors_save_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("secret");
+        for secret in SECRETS {
+            let read = || {
+                let values = vec![
+                    (secret.to_owned(), "replaced".to_owned()),
+                    (format!("{secret}_FILE"), file.display().to_string()),
+                ];
+                let variables = Variables { prefix: "", values }.with_secret_files();
+                variables.map(|it| it.get(secret).unwrap().to_owned()).map_err(|it| it.to_string())
+            };
+            assert!(read().unwrap_err().contains(&format!("{secret}_FILE: No such file")));
+            for text in ["key", "key\n", "\u{feff}key\r\n"] {
+                std::fs::write(&file, text).unwrap();
+                assert_eq!(read().unwrap(), "key");
+            }
+            for (bytes, cause) in [(&b"\n"[..], "empty"), (b"k\0", "UTF-8"), (b"\xff\xfe", "UTF-8")]
+            {
+                std::fs::write(&file, bytes).unwrap();
+                assert!(read().unwrap_err().contains(cause));
+            }
+            std::fs::remove_file(&file).unwrap();
+        }
     }
 }

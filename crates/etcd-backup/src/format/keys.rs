@@ -13,7 +13,7 @@ use crate::Error;
 const KEY_BYTES: usize = 32;
 const MAX_FILE_BYTES: u64 = 1 << 20;
 /// In a key file, this stands for objects without encryption.
-const NO_KEY: &str = "none";
+pub(crate) const NO_KEY: &str = "none";
 const ADVICE: &str = "write one key a line, as `openssl rand -base64 32` prints it";
 
 /// The keys with their ids; zero is the id of no key. Invariant: not empty. The first one encrypts.

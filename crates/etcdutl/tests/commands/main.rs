@@ -5,6 +5,7 @@ mod fixtures;
 mod program;
 mod restore;
 mod manifest;
+mod backup_key;
 mod invalid_files;
 mod defrag;
 mod server_data_dir;

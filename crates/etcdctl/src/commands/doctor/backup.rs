@@ -12,6 +12,8 @@ use super::upkeep::DAY_SECONDS;
 
 const DESCRIBE: &str = "etcdutl backup describe BACKUP_URL";
 const UPLOADER: &str = "etcd_backup_is_uploader";
+/// The label `key` of a member without a key file. A file that chooses no key gives `none`.
+const NO_KEY_FILE: &str = "0000000000000000";
 /// The labels of `etcd_backup_info`, each with its flag.
 const SETTINGS: [(&str, &str); 3] = [
     ("url_hash", "--backup-url"),
@@ -31,6 +33,7 @@ pub(super) fn check(survey: &Survey, max_lag: Duration) -> Vec<Finding> {
     findings.extend(shorter_retention(survey));
     findings.extend(longer_timeline(survey));
     findings.extend(last_gap(survey).filter(|found| now() - found < DAY_SECONDS).map(gap));
+    findings.extend(unencrypted(survey));
     findings
 }
 
@@ -104,6 +107,21 @@ fn setting(survey: &Survey, label: &str, flag: &str) -> Option<Finding> {
         let message = format!("the members differ in the {flag}: {}", values.join(", "));
         Finding::new("backup-settings", message)
             .note("Give all members the same, and restart them one at a time.")
+    })
+}
+
+fn unencrypted(survey: &Survey) -> Option<Finding> {
+    let lacks_key = |it: &&Member| it.last.label("etcd_backup_info", "key") == Some(NO_KEY_FILE);
+    let voters = survey.members.iter().filter(|it| !it.is_replica());
+    let names = Vec::from_iter(voters.filter(lacks_key).map(Member::name));
+    (!names.is_empty()).then(|| {
+        let message = format!(
+            "whoever reads the backup can read all data: there is no --backup-key-file on {}",
+            names.join(", ")
+        );
+        Finding::new("backup-unencrypted", message)
+            .note("Give all members a key: see deploy/manual/continuous-backup.md#an-archive-without-a-key")
+            .note("To leave the backup unencrypted, give them a key file with only the word none.")
     })
 }
 
