@@ -51,6 +51,10 @@ persistence:
   # To raise it later, see "Larger volumes" in deploy/manual/kubernetes.md.
   size: 10Gi
 
+# The chart refuses a cluster that anybody who reaches its ports can read and change, unless this is
+# true. A closed one has tls.peers mutual, and either tls.clients mutual or auth.
+insecure: false
+
 tls:
   enabled: false
   # What each port uses then: mutual (both sides have a certificate of the CA), server (only the
@@ -77,7 +81,7 @@ tls:
 auth:
   enabled: false
   # The pods create that user unless it exists, and enable authentication before they serve. So does a
-  # job after each upgrade. To change the password or to disable authentication, use etcdctl.
+  # job after each upgrade or rollback. To change the password or to disable authentication, use etcdctl.
   setupJob: true
   # Give either the password or a secret that holds it.
   rootPassword: ""
@@ -137,6 +141,8 @@ networkPolicy:
   # Pods of this namespace with the label NAME-client: "true" may connect. These are further entries
   # of the rule's `from`.
   extraClients: []
+  # If true, anybody may connect to the client port. The peer port stays closed.
+  allowExternal: false
   prometheusNamespace: monitoring
   # The members may reach these ports at any address. One must be that of the Kubernetes API server,
   # as `kubectl get endpointslice kubernetes --namespace default` shows it.
@@ -165,7 +171,8 @@ backup:
   retention: 14d
   # A secret whose entries become variables, such as AWS_ACCESS_KEY_ID.
   credentialsSecret: ""
-  # A secret whose entry backup.key encrypts the archive.
+  # A secret whose entry backup.key encrypts the archive. A url needs one. To leave the archive
+  # unencrypted, put the word none into that entry.
   keySecret: ""
   # The NetworkPolicy opens these ports, to any address.
   egressPorts: [443]

@@ -102,10 +102,11 @@ intact() {
 }
 
 # render VALUES...: adds to the values, and applies the rendered chart without Helm's view of the cluster, as Argo CD does.
+# It accepts an open cluster, since few scenarios need certificates.
 values=()
 render() {
   values+=("$@")
-  helm template etcd deploy/helm --namespace etcd --skip-tests "${values[@]}" |
+  helm template etcd deploy/helm --namespace etcd --skip-tests --set insecure=true "${values[@]}" |
     kubectl apply --filename - --prune --selector app.kubernetes.io/name=etcd \
       --prune-allowlist apps/v1/StatefulSet --prune-allowlist core/v1/Service
 }

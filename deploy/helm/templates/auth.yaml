@@ -31,7 +31,7 @@ apiVersion: batch/v1
 kind: Job
 {{ include "etcd.metadata" (list . (print "-auth-" (print $spec $applications | sha256sum | trunc 8))) }}
   annotations:
-    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook: post-install,post-upgrade,post-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   # It fails until a member is ready.

@@ -38,22 +38,16 @@ spec:
               env:
                 {{- include "etcd.restoreVariables" . | nindent 16 }}
                 - {name: ETCD_BACKUP_URL, value: {{ quote $backup.url }}}
-                {{- if $backup.keySecret }}
                 - {name: ETCD_BACKUP_KEY_FILE, value: /etc/etcd/backup/backup.key}
-                {{- end }}
                 {{- /* The server's settings may need others, which only the members have. */}}
                 {{- range .Values.extraEnvVars }}
                 {{- if not (regexMatch "^(ETCD_|TMPDIR$)" .name) }}{{ list . | toYaml | nindent 16 }}{{ end }}
                 {{- end }}
               volumeMounts:
-                {{- if $backup.keySecret }}
                 - {name: backup-key, mountPath: /etc/etcd/backup, readOnly: true}
-                {{- end }}
                 - {name: data, mountPath: /var/lib/etcd}
           volumes:
-            {{- with $backup.keySecret }}
-            - {name: backup-key, secret: {secretName: {{ quote . }}, defaultMode: 288}}
-            {{- end }}
+            - {name: backup-key, secret: {secretName: {{ quote $backup.keySecret }}, defaultMode: 288}}
             - name: data
               persistentVolumeClaim:
                 claimName: data-{{ $name }}-0
@@ -88,9 +82,7 @@ spec:
                 - {{ quote $backup.url }}
                 - --timeline=live
                 - --max-age=1h
-                {{- if $backup.keySecret }}
                 - --backup-key-file=/etc/etcd/backup/backup.key
-                {{- end }}
               {{- with $backup.credentialsSecret }}
               envFrom:
                 - secretRef:
@@ -101,10 +93,8 @@ spec:
               {{- with .Values.extraEnvVars }}
               env: {{- toYaml . | nindent 16 }}
               {{- end }}
-              {{- with $backup.keySecret }}
               volumeMounts:
                 - {name: backup-key, mountPath: /etc/etcd/backup, readOnly: true}
           volumes:
-            - {name: backup-key, secret: {secretName: {{ quote . }}, defaultMode: 288}}
-              {{- end }}
+            - {name: backup-key, secret: {secretName: {{ quote $backup.keySecret }}, defaultMode: 288}}
 {{- end }}

@@ -40,3 +40,17 @@ rendered, the API server refuses another volume, and an update to other peer URL
 {{- end -}}
 {{- end -}}
 {{- end -}}
+{{- /* The lookups come first, since their refusals hold whatever `insecure` says. */ -}}
+{{- $open := list -}}
+{{- if not (or .Values.auth.enabled (eq (include "etcd.tlsMode" (list . "server")) "mutual")) -}}
+{{- $open = append $open "clients need neither a certificate (tls.enabled, tls.clients=mutual) nor a password (auth.enabled)" -}}
+{{- end -}}
+{{- if ne (include "etcd.tlsMode" (list . "peer")) "mutual" -}}
+{{- $open = append $open "peers need no certificate (tls.enabled, tls.peers=mutual)" -}}
+{{- end -}}
+{{- if and $open (not .Values.insecure) -}}
+{{- fail (printf "whoever reaches the members could read and change all data: %s. To accept that, or to upgrade such a cluster as it is, set insecure=true: see deploy/manual/kubernetes.md, \"An open cluster\"" (join ", and " $open)) -}}
+{{- end -}}
+{{- if and (.Values.backup).url (not .Values.backup.keySecret) -}}
+{{- fail "whoever reads the bucket could read all data: set backup.keySecret to a secret whose entry backup.key has a key, or the word none to accept that. See deploy/manual/kubernetes.md, \"Continuous backup\"" -}}
+{{- end -}}

@@ -25,6 +25,10 @@ spec:
         - port: peer
         - port: client
         - port: metrics
+    {{- if .Values.networkPolicy.allowExternal }}
+    - ports:
+        - port: client
+    {{- else }}
     - from:
         - podSelector:
             matchLabels:
@@ -32,6 +36,7 @@ spec:
         {{- with .Values.networkPolicy.extraClients }}{{ toYaml . | nindent 8 }}{{ end }}
       ports:
         - port: client
+    {{- end }}
     # The kubelet's probes need no rule: a node always reaches its own pods.
     - from:
         - namespaceSelector:

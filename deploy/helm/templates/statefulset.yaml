@@ -188,8 +188,6 @@ spec:
               value: {{ quote $backup.url }}
             - name: ETCD_BACKUP_RETENTION
               value: {{ quote $backup.retention }}
-            {{- end }}
-            {{- if $backup.keySecret }}
             - name: ETCD_BACKUP_KEY_FILE
               value: /etc/etcd/backup/backup.key
             {{- end }}
@@ -234,7 +232,7 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/etcd}
-            {{- if $backup.keySecret }}
+            {{- if $backup }}
             - {name: backup-key, mountPath: /etc/etcd/backup, readOnly: true}
             {{- end }}
             {{- range $secrets }}
@@ -244,11 +242,11 @@ spec:
             - {name: root-password, mountPath: /etc/etcd/root, readOnly: true}
             {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
-      {{- if or $backup.keySecret $secrets .Values.auth.enabled .Values.extraVolumes (not .Values.persistence.enabled) }}
+      {{- if or $backup $secrets .Values.auth.enabled .Values.extraVolumes (not .Values.persistence.enabled) }}
       volumes:
       {{- end }}
-        {{- with $backup.keySecret }}
-        - {name: backup-key, secret: {secretName: {{ quote . }}, defaultMode: 288}}
+        {{- if $backup }}
+        - {name: backup-key, secret: {secretName: {{ quote $backup.keySecret }}, defaultMode: 288}}
         {{- end }}
         {{- range $secrets }}
         {{- include "etcd.tlsVolume" (list $ .) | nindent 8 }}

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 80af5cab57e63ba3
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set insecure=true`. Checksum: d4b6cd8a3690d109
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

@@ -22,7 +22,7 @@ scale 1
 await_first etcd-0.finished
 
 say "the other pods return only after the upgrade, and still set their data aside"
-helm upgrade etcd deploy/helm --reuse-values --force-conflicts --set logLevel=warn
+helm upgrade etcd deploy/helm --reuse-values --force-conflicts --set insecure=true,logLevel=warn
 settled 3
 prints "" ctl get later
 for n in 0 1 2; do [ -d "$(volume_of data-etcd-$n)/replaced-1/member" ]; done

@@ -4,7 +4,7 @@ source $CHECK/scripts/control_plane.sh
 try_anonymously &
 intruder=$!
 helm install etcd deploy/helm --set replicaCount=1,persistence.enabled=false,auth.enabled=true,auth.rootPassword=secret \
-  --set tls.enabled=true,tls.clients=none,tls.peers=auto
+  --set insecure=true,tls.enabled=true,tls.clients=none,tls.peers=auto
 settled 1
 say "a cluster without volumes is founded anew"
 kubectl delete pod etcd-0
@@ -26,7 +26,7 @@ render --set snapshots.enabled=true
 settled 3
 documented kubernetes/snapshots-1
 # The job comes first, so the pods cannot remove anybody without the password.
-helm template etcd deploy/helm --namespace etcd --set auth.enabled=true,auth.rootPassword=secret --show-only templates/auth.yaml |
+helm template etcd deploy/helm --namespace etcd --set insecure=true,auth.enabled=true,auth.rootPassword=secret --show-only templates/auth.yaml |
   kubectl apply --filename -
 eventually eval '! ctl get key'
 render --set auth.enabled=true,auth.rootPassword=secret,replicaCount=1

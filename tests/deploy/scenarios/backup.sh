@@ -1,5 +1,6 @@
 # The chart backs up to an S3 server with credentials and a private CA, and restore_backup restores from it.
 if [ ! -e $CHECK/bin/weed ]; then
+  skipped kubernetes/continuous-backup-1 "it needs SeaweedFS"
   skipped runbook-lost-quorum/a-restore-with-the-chart-1 "it needs SeaweedFS"
   return
 fi
@@ -17,9 +18,13 @@ kubectl() {
 }
 kubectl create secret generic etcd-bucket --from-env-file <(cat s3.env; echo AWS_CA_BUNDLE=/etc/etcd/backup/ca.crt)
 
+documented kubernetes/continuous-backup-1
+prints none eval "lookup '{.data.backup\.key}' secret etcd-backup-key | base64 --decode"
+kubectl delete secret etcd-backup-key
 documented guide/turn-the-continuous-backup-on-1
 kubectl create secret generic etcd-backup-key --from-file backup.key --from-file ca.crt
 helm install etcd deploy/helm --values - <<END
+insecure: true
 backup: {url: s3://bucket/prod, credentialsSecret: etcd-bucket, keySecret: etcd-backup-key, egressPorts: [8443], verifySchedule: "@weekly"}
 serviceAccount: {annotations: {example.com/role: backup}}
 podLabels: {example.com/identity: "true"}

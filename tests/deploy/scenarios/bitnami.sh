@@ -52,6 +52,15 @@ pods=$(uids pod etcd-{0..2})
 documented bitnami/move-1
 prints "$pods" uids pod etcd-{0..2}
 helm test etcd
+say "the NetworkPolicy admits every client, and only the members to the peer port"
+# sources PORT: this node does not enforce the policy, so this prints whom its rules admit.
+sources() {
+  kubectl get networkpolicy etcd --output json | jq --compact-output --arg port "$1" \
+    '.spec | .podSelector as $members | [.ingress[] | select(any(.ports[]; .port == $port)) | .from // ["anybody"] | .[] |
+      if . == {podSelector: $members} then "members" else . end]'
+}
+prints '["members"]' sources peer
+prints '["members","anybody"]' sources client
 
 say "a new member joins"
 helm upgrade etcd deploy/helm --reuse-values --set replicaCount=4

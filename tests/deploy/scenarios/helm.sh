@@ -9,10 +9,21 @@ for value in persistence.enabled autoCompactionRetention networkPolicy.enabled; 
   refuses "${value#*.}" helm template etcd deploy/helm --set $value=null
 done
 refuses "would never compact" helm template etcd deploy/helm --set autoCompactionMode=revision
-refuses auth.rootPassword helm template etcd deploy/helm --set auth.enabled=true
-refuses "needs tls.enabled" helm template etcd deploy/helm --set tls.certManager.enabled=true
-refuses "applications need" helm template etcd deploy/helm --set 'applications.shop.read={/}'
-refuses "called root" helm template etcd deploy/helm --set 'applications.root.read={/}'
+refuses auth.rootPassword helm template etcd deploy/helm --set insecure=true --set auth.enabled=true
+refuses "needs tls.enabled" helm template etcd deploy/helm --set insecure=true --set tls.certManager.enabled=true
+refuses "applications need" helm template etcd deploy/helm --set insecure=true --set 'applications.shop.read={/}'
+refuses "called root" helm template etcd deploy/helm --set insecure=true --set 'applications.root.read={/}'
+
+say "an open cluster and a backup without a key need a choice"
+password=auth.enabled=true,auth.rootPassword=secret
+refuses "set insecure=true" helm template etcd deploy/helm
+refuses "peers need no certificate" helm template etcd deploy/helm --set $password
+for mode in server auto none; do
+  refuses "peers need no certificate" helm template etcd deploy/helm --set tls.enabled=true,tls.peers=$mode,$password
+  refuses "clients need neither" helm template etcd deploy/helm --set tls.enabled=true,tls.clients=$mode
+  helm template etcd deploy/helm --set tls.enabled=true,tls.clients=$mode,$password > /dev/null
+done
+refuses backup.keySecret helm template etcd deploy/helm --set insecure=true,backup.url=s3://bucket/prod
 
 for role in server peer client app-shop app-reports; do certify etcd-$role; done &> cert-manager.log &
 documented kubernetes/installing-with-helm-1
@@ -38,6 +49,11 @@ refuses "permission denied" as reports put /shop/item two
 refuses "permission denied" as shop get /shop/item
 helm upgrade etcd deploy/helm --reuse-values --set applications.reports=false
 refuses "permission denied" as reports get /shop/item
+say "a rollback takes the rights of the later values away"
+helm upgrade etcd deploy/helm --reuse-values --set-json 'applications.shop={"read": ["/shop/"]}'
+eventually prints one as shop get /shop/item --print-value-only
+helm rollback etcd
+refuses "permission denied" as shop get /shop/item
 
 documented kubernetes/updating-1
 settled 3

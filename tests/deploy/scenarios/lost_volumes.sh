@@ -1,7 +1,8 @@
 # An installation of chart 0.5 is upgraded, and loses all volumes. Neither that nor a new installation costs its snapshot.
-source $CHECK/scripts/control_plane.sh
+# shellcheck shell=bash source=/dev/null
+source "$CHECK/scripts/control_plane.sh"
 mkdir released
-tar --extract --file $CHECK/fifth-chart.tar --directory released
+tar --extract --file "$CHECK/fifth-chart.tar" --directory released
 
 mark() { lookup '{.data.POD_HAS_SERVED}' configmap etcd-served; }
 save_snapshot() { kubectl create job snapshot --from cronjob/etcd-snapshot-hourly --dry-run=client --output yaml | run_job snapshot; }
@@ -20,8 +21,11 @@ eventually describes etcd-0 "cannot mark the ConfigMap etcd-served"
 say "that release's procedures refuse this image before they stop a member"
 refuses "use the procedures.sh of the image's release" eval 'source released/deploy/kubernetes/procedures.sh; empty_member etcd-1'
 
-say "the upgrade"
-helm upgrade etcd deploy/helm --reuse-values
+say "the upgrade needs the choice of an open cluster, and the refusal changes nothing"
+manifest=$(helm get manifest etcd)
+refuses "set insecure=true" helm upgrade etcd deploy/helm --reuse-values
+prints "$manifest" helm get manifest etcd
+documented kubernetes/an-open-cluster-1
 settled 3
 hold_lease
 save_snapshot
@@ -47,7 +51,7 @@ documented kubernetes/uninstalling-1
 eventually prints "" kubectl get statefulset,pod --selector app.kubernetes.io/name=etcd --output name
 documented kubernetes/uninstalling-2
 prints "" kubectl get configmap etcd-served --ignore-not-found
-helm install etcd deploy/helm --set snapshots.enabled=true,replicaCount=1
+helm install etcd deploy/helm --set insecure=true,snapshots.enabled=true,replicaCount=1
 suspend_snapshots true
 kept=("${keys[@]}")
 keys=()

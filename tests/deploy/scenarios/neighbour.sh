@@ -39,7 +39,7 @@ helm install etcd released/deploy/helm --set "image.tag=$IMAGE_TAG"
 settled 3
 prints "pod/apisix-etcd-0 $(echo pod/etcd-{0..2})" selected service/etcd '{matchLabels: .spec.selector}'
 watch_service upgraded
-[[ $(helm upgrade etcd deploy/helm --reuse-values) = *"repeat this upgrade"* ]]
+[[ $(helm upgrade etcd deploy/helm --reuse-values --set insecure=true) = *"repeat this upgrade"* ]]
 settled 3
 helm upgrade etcd deploy/helm --reuse-values
 selects_only_members etcd etcd-peers

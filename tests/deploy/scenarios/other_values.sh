@@ -2,10 +2,10 @@
 STATEFULSET=store-etcd
 source $CHECK/scripts/control_plane.sh
 
-helm install store deploy/helm --set replicaCount=2,readReplicas=1,tls.enabled=true,tls.peers=auto,tls.clients=auto
+helm install store deploy/helm --set insecure=true,replicaCount=2,readReplicas=1,tls.enabled=true,tls.peers=auto,tls.clients=auto
 settled 2 1
 say "a global storage class is that of new installations only"
-[[ $(helm template store deploy/helm --set global.storageClass=fast) = *'storageClassName: "fast"'* ]]
+[[ $(helm template store deploy/helm --set insecure=true,global.storageClass=fast) = *'storageClassName: "fast"'* ]]
 helm upgrade store deploy/helm --reuse-values --set global.storageClass=fast
 say "authentication is enabled later"
 helm upgrade store deploy/helm --reuse-values --set auth.enabled=true,auth.rootPassword=a
@@ -21,7 +21,7 @@ eventually prints "" kubectl get pod --selector app.kubernetes.io/name=store-etc
 
 say "no cluster is founded beside a volume that may have data"
 kubectl delete pvc data-store-etcd-0 data-store-etcd-replica-0
-helm install store deploy/helm --set replicaCount=1
+helm install store deploy/helm --set insecure=true,replicaCount=1
 eventually logs store-etcd-0 "or the claim data-store-etcd-1 is deleted"
 kubectl delete pvc data-store-etcd-1
 keys=()
@@ -32,6 +32,7 @@ STATEFULSET=cache keys=()
 documented kubernetes/running-in-kubernetes-1
 helm install cache deploy/helm --values - <<END
 fullnameOverride: cache
+insecure: true
 persistence: {enabled: false}
 podAntiAffinityPreset: soft
 nodeSelector: {kubernetes.io/hostname: node}

@@ -1,7 +1,7 @@
 # Copies of the volumes run in another namespace beside a cluster under load, which then restarts member by member.
 source $CHECK/scripts/control_plane.sh
 
-helm install etcd deploy/helm --set auth.enabled=true,auth.rootPassword=secret \
+helm install etcd deploy/helm --set insecure=true,auth.enabled=true,auth.rootPassword=secret \
   --set-json 'extraEnvVars=[{"name":"ETCD_BCRYPT_COST","value":"4"}]'
 settled 3
 members=$(ctl member list) service=$(kubectl get service etcd --output jsonpath='{.spec.clusterIP}')
@@ -30,7 +30,9 @@ done
 rm --force "${copies[1]}/data.peer-url"
 
 say "the operator only installs the chart, with the real cluster's archive"
-helm get values etcd --output yaml | helm install etcd deploy/helm --namespace drill --no-hooks --values - --set backup.url=s3://bucket/prod
+kubectl create secret generic etcd-backup-key --namespace drill --from-literal backup.key=none
+helm get values etcd --output yaml | helm install etcd deploy/helm --namespace drill --no-hooks --values - \
+  --set backup.url=s3://bucket/prod,backup.keySecret=etcd-backup-key
 kubectl config set-context --current --namespace drill
 for n in 0 1 2; do eventually logs etcd-$n "the data belong to the cluster of http://etcd-"; done
 WAIT_SECONDS=60 refuses "gave up" force_new_cluster etcd-0 --accept-loss

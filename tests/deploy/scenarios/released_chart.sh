@@ -10,7 +10,7 @@ kubectl wait --for jsonpath={.status.readyReplicas}=3 statefulset/etcd --timeout
 intact 3
 members=$(ctl member list)
 refuses "scale down afterwards" helm upgrade etcd deploy/helm --reuse-values --set replicaCount=1
-helm upgrade etcd deploy/helm --reuse-values --set terminationGracePeriodSeconds=90
+helm upgrade etcd deploy/helm --reuse-values --set insecure=true,terminationGracePeriodSeconds=90
 settled 3
 prints "$members" ctl member list
 helm test etcd

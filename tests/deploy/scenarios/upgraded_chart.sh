@@ -10,6 +10,7 @@ cat > parent/Chart.yaml <<END
 {apiVersion: v2, name: parent, version: 1.0.0, dependencies: [
   {name: etcd, version: "*", alias: one}, {name: etcd, version: "*", alias: two, condition: two.enabled}]}
 END
+echo "{one: {insecure: true}, two: {insecure: true}}" > parent/values.yaml
 services() { helm template shop parent "$@" | sed -n 's/^  serviceName: //p' | xargs; }
 refuses "another fullnameOverride" helm template shop parent
 prints shop-etcd-peers services --set two.enabled=false
@@ -20,7 +21,7 @@ settled 3
 members=$(ctl member list)
 refuses "needs chart 0.4" empty_member etcd-1
 say "the upgrade"
-helm upgrade etcd deploy/helm --reuse-values --wait --timeout 10m
+helm upgrade etcd deploy/helm --reuse-values --set insecure=true --wait --timeout 10m
 # DNS may still have the earlier address of etcd-0, so these checks dial the pod's own.
 without_dns() (
   ctl() { etcdctl --endpoints "$(lookup '{.status.podIP}' pod "$VIA"):2379" "$@"; }

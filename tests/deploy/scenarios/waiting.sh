@@ -12,7 +12,7 @@ follow() {
   eventually test -s "$1.log"
 }
 
-helm install etcd deploy/helm
+helm install etcd deploy/helm --set insecure=true
 settled 3
 prints 300 kubectl get pod etcd-0 --output jsonpath='{.spec.terminationGracePeriodSeconds}'
 say "the other pods cannot ask etcd-0, while its probes succeed"
@@ -35,6 +35,7 @@ mkdir deaf
 gcc -static -x c -o deaf/deaf - <<< $'#include <unistd.h>\nint main(void) { for (;;) pause(); }'
 import_image example.com/deaf:1 deaf /deaf
 helm install etcd deploy/helm --values - <<END
+insecure: true
 replicaCount: 1
 terminationGracePeriodSeconds: 60
 sidecars: [{name: deaf, image: "example.com/deaf:1", securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}}]

@@ -16,7 +16,7 @@ use super::yaml_documents::Documents;
 const RENDER: &str = "`cargo xtask deploy-check --render`";
 /// Each manifest, relative to `deploy/`, with its arguments of `helm template`.
 const MANIFESTS: [(&str, &str); 5] = [
-    ("kubernetes/base/etcd.yaml", ""),
+    ("kubernetes/base/etcd.yaml", "--set insecure=true"),
     ("kubernetes/overlays/tls-secret/etcd.yaml", "--set tls.enabled=true"),
     (
         "kubernetes/overlays/tls-cert-manager/etcd.yaml",
@@ -25,7 +25,7 @@ const MANIFESTS: [(&str, &str); 5] = [
     (
         "kubernetes/overlays/monitoring/etcd.yaml",
         "--set metrics.serviceMonitor.enabled=true,metrics.prometheusRule.enabled=true \
-         --set metrics.dashboard.enabled=true --show-only templates/monitoring.yaml",
+         --set metrics.dashboard.enabled=true,tls.enabled=true --show-only templates/monitoring.yaml",
     ),
     (
         "kubernetes/snapshots/etcd.yaml",
@@ -96,7 +96,8 @@ fn with_header(deploy: &Path, arguments: &str, body: &str) -> Result<String> {
     let mut hash = Sha1::new().chain_update(arguments).chain_update(body);
     hash_directory(&deploy.join("helm"), &mut hash)?;
     let checksum: String = hash.finalize()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
-    Ok(format!("# Generated from deploy/helm by {RENDER}. Checksum: {checksum}\n{body}"))
+    let origin = format!("# Generated from deploy/helm by {RENDER}, with `{arguments}`");
+    Ok(format!("{origin}. Checksum: {checksum}\n{body}"))
 }
 
 fn hash_directory(directory: &Path, hash: &mut Sha1) -> Result<()> {

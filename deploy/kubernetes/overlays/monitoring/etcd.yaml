@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 4fc0decd680e4e81
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set metrics.serviceMonitor.enabled=true,metrics.prometheusRule.enabled=true --set metrics.dashboard.enabled=true,tls.enabled=true --show-only templates/monitoring.yaml`. Checksum: 1446a2c0b9ec762d
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 844981c7fae3095a
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true,tls.certManager.enabled=true --show-only templates/certificates.yaml`. Checksum: c22bff4412213f8a
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 68ced7b0dc555229
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true`. Checksum: fa89b8ac501bb6a5
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
