@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 revision() { etcdctl snapshot status "$1" -w fields | awk '/Revision/ {print $3}'; }
 # earlier BUMP FILE: stands in for a snapshot of a cluster that was restored, and has had no write since.
 earlier() {

@@ -27,8 +27,9 @@ const LINTS: [Check<()>; 4] = [
     }),
 ];
 /// The checks of the sources that run beside the tests. One that this machine lacks has no command.
-const BESIDE_TESTS: [Check<Option<Command>>; 6] = [
+const BESIDE_TESTS: [Check<Option<Command>>; 7] = [
     ("actionlint", |checkout| linter(checkout, "actionlint")),
+    ("shellcheck", shellcheck),
     ("cargo-deny", |checkout| deny(checkout, &["licenses", "bans", "sources"])),
     ("advisories", advisories),
     ("drivers", drivers),
@@ -122,6 +123,16 @@ fn advisories(checkout: &Checkout) -> Result<Option<Command>> {
         return Ok(None);
     }
     deny(checkout, &["advisories"])
+}
+
+/// Lints the shell files that name their shell in a directive.
+fn shellcheck(checkout: &Checkout) -> Result<Option<Command>> {
+    let Some(mut lint) = linter(checkout, "shellcheck")? else { return Ok(None) };
+    let mut search = Command::new("git");
+    search.current_dir(&checkout.root);
+    search.args(["grep", "--untracked", "--files-with-matches", "^# shellcheck shell="]);
+    lint.args(subprocess::output(&mut search)?.lines());
+    Ok(Some(lint))
 }
 
 /// Runs the linters and type checkers of the programs that drive client libraries in other languages.
