@@ -19,12 +19,11 @@ kubectl() {
 kubectl create secret generic etcd-bucket --from-env-file <(cat s3.env; echo AWS_CA_BUNDLE=/etc/etcd/backup/ca.crt)
 
 documented kubernetes/continuous-backup-1
-prints none eval "lookup '{.data.backup\.key}' secret etcd-backup-key | base64 --decode"
-kubectl delete secret etcd-backup-key
-documented guide/turn-the-continuous-backup-on-1
-kubectl create secret generic etcd-backup-key --from-file backup.key --from-file ca.crt
+set_entry() { kubectl patch secret etcd-backup-key --patch "data: {$1: $(base64 --wrap 0)}"; }
+set_entry ca.crt < ca.crt
 helm install etcd deploy/helm --values - <<END
 insecure: true
+replicaCount: 1
 backup: {url: s3://bucket/prod, credentialsSecret: etcd-bucket, keySecret: etcd-backup-key, egressPorts: [8443], verifySchedule: "@weekly"}
 serviceAccount: {annotations: {example.com/role: backup}}
 podLabels: {example.com/identity: "true"}
@@ -35,6 +34,16 @@ prints "true UTC" eval "backup_job | kubectl patch --local --filename - --patch 
   --output jsonpath='{.spec.template.metadata.labels.example\.com/identity} {..env[?(@.name==\"TZ\")].value}'"
 retry all_serve
 backup() { kubectl exec etcd-0 -- etcdutl backup "$1" s3://bucket/prod "${@:2}"; }
+eventually backup verify
+
+say "the unencrypted archive gets a key"
+documented guide/turn-the-continuous-backup-on-1
+cat backup.key - <<< none | set_entry backup.key
+kubectl delete pod etcd-0
+helm upgrade etcd deploy/helm --reuse-values --set replicaCount=3
+settled 3
+needs_key() { [[ $(backup verify 2>&1) = *"needs key"* ]]; }
+eventually needs_key
 eventually backup verify --backup-key-file /etc/etcd/backup/backup.key
 kubectl create job verify --from cronjob/etcd-verify-backup
 kubectl wait job/verify --for condition=Complete --timeout 3m
