@@ -1,9 +1,11 @@
 //! etcd's etcdctl with this server, and this project's etcdctl with both servers.
 
+mod intended;
 mod recorded;
 mod shell;
 mod parity;
 mod scenarios;
 mod outages;
 mod pasted;
+mod users_text;
 mod first_process;

@@ -5,6 +5,7 @@ use unicode_width::UnicodeWidthStr as _;
 use crate::failure::Failure;
 use crate::flag::{Candidates, Flag};
 use crate::flag_value::Kind;
+use crate::quote::printable;
 
 /// A value of `--write-out`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +48,8 @@ impl Format {
 
 /// Draws a table with centred names and right-aligned cells. Each row has a cell for each name.
 pub fn table(names: &[&str], rows: &[Vec<String>]) -> String {
+    let rows = rows.iter().map(|row| Vec::from_iter(row.iter().map(|cell| printable(cell))));
+    let rows = Vec::from_iter(rows);
     let widths = names.iter().enumerate().map(|(column, name)| {
         rows.iter().map(|row| row[column].trim().width()).fold(name.len(), usize::max)
     });

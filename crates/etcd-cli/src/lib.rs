@@ -31,5 +31,5 @@ pub use flag_value::Kind;
 pub use format::{Format, size, table};
 pub use parsed_args::ParsedArgs;
 pub use pasted_flag::{pasted_flag, pasted_flag_message};
-pub use quote::{quote, shell_word};
+pub use quote::{printable, printable_json, quote, shell_word};
 pub use usage::usage;

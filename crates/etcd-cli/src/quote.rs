@@ -14,6 +14,30 @@ pub fn quote(text: impl AsRef<[u8]>) -> String {
     quoted + "\""
 }
 
+/// The text with escapes for unprintable characters, so that it stays on its line and a terminal only shows it.
+pub fn printable(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for char in text.chars() {
+        match char {
+            '"' | '\\' => shown.push(char),
+            _ => escape(char.encode_utf8(&mut [0; 4]), &mut shown),
+        }
+    }
+    shown
+}
+
+/// The same line of JSON with escapes for all but printable ASCII. JSON allows other control characters, and terminals obey them.
+pub fn printable_json(json: &str) -> String {
+    let mut text = String::new();
+    for unit in json.encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(byte @ ..0x7f) => text.push(byte.into()),
+            _ => text += &format!("\\u{unit:04x}"),
+        }
+    }
+    text
+}
+
 /// The bytes as one word for a shell, quoted only if they need it.
 pub fn shell_word(word: &[u8]) -> String {
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-:,=@+".contains(byte);
@@ -79,6 +103,13 @@ mod tests {
         ] {
             assert_eq!(quote(text), quoted);
         }
+    }
+
+    #[test]
+    fn printable_text_is_not_escaped_twice() {
+        let once = printable("\u{e9} \"a\\b\"\n\u{1b}[2J\u{9b}\u{202e}");
+        assert_eq!(once, "\u{e9} \"a\\b\"\\n\\x1b[2J\\u009b\\u202e");
+        assert_eq!(printable(&once), once);
     }
 
     #[test]

@@ -5,7 +5,6 @@ use std::num::{IntErrorKind, ParseIntError};
 use etcd_cli::{Failure, ParsedArgs, quote};
 
 use crate::Result;
-use crate::log::log;
 
 /// Returns exactly `N` arguments as text, or fails with `message`.
 pub(crate) fn exactly<const N: usize>(args: &ParsedArgs, message: &str) -> Result<[String; N]> {
@@ -13,11 +12,13 @@ pub(crate) fn exactly<const N: usize>(args: &ParsedArgs, message: &str) -> Resul
     arguments.collect::<Result<Vec<_>>>()?.try_into().map_err(|_| Failure::bad_arguments(message))
 }
 
-/// Warns of arguments after the first `used`. They may be part of a secret, so only their number is logged.
-pub(crate) fn warn_of_surplus(args: &ParsedArgs, used: usize) {
-    if let surplus @ 1.. = args.arguments.len().saturating_sub(used) {
-        let message = "ignored surplus arguments: put quotes around a key or value with spaces";
-        log("warn", message, &[("key", &args.arguments[0]), ("ignored", &surplus.to_string())]);
+/// Fails if there are more than `most` arguments. They may be part of a secret, so the error only counts them.
+pub(crate) fn at_most(args: &ParsedArgs, most: usize) -> Result {
+    match args.arguments.len() {
+        count if count > most => Err(Failure::bad_arguments(format!(
+            "got {count} arguments, but takes at most {most}: put quotes around a key or value with spaces"
+        ))),
+        _ => Ok(()),
     }
 }
 

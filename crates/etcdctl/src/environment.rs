@@ -11,7 +11,8 @@ pub(crate) const WATCH_RANGE_END: &str = "ETCDCTL_WATCH_RANGE_END";
 const CONFLICT: &str = "conflicting environment variable is shadowed by corresponding command-line \
                         flag (either unset environment variable or disable flag))";
 
-/// Sets the inherited flags from their variables. A flag and its variable exclude each other.
+/// Sets the inherited flags from their variables. A flag and its variable exclude each other. The log names a
+/// variable without its value, which may be a password.
 pub(crate) fn apply(given: &ParsedArgs) -> Result<ParsedArgs> {
     let mut args = given.clone();
     for (name, value) in std::env::vars_os() {
@@ -25,31 +26,34 @@ pub(crate) fn apply(given: &ParsedArgs) -> Result<ParsedArgs> {
                 return Err(Failure::silent(1));
             }
             Some(flag) if !value.is_empty() => {
-                if let Err(error) = args.set(flag, value) {
-                    log(
-                        "warn",
-                        "invalid environment variable",
-                        &[("environment-variable", name), ("error", &error)],
-                    );
+                if args.set(flag, value).is_err() {
+                    log("warn", "invalid environment variable", &[("environment-variable", name)]);
                     // etcd's program continues with zero or false.
                     args.set(flag, "0").map_err(Failure::bad_arguments)?;
                 }
             }
-            _ => log(
-                "warn",
-                "unrecognized environment variable",
-                &[("environment-variable", &format!("{name}={value}"))],
-            ),
+            _ => {
+                log("warn", "unrecognized environment variable", &[("environment-variable", name)])
+            }
         }
     }
     if args.is_true("debug") {
         let mut names: Vec<_> = args.inherited.iter().map(|flag| flag.name).collect();
         names.sort_unstable();
         for name in names {
-            print_error(&format!("{}={}\n", variable(name), args.display(name)));
+            print_error(&format!("{}={}\n", variable(name), without_secret(&args, name)));
         }
     }
     Ok(args)
+}
+
+fn without_secret(args: &ParsedArgs, flag: &str) -> String {
+    let value = args.display(flag);
+    match (flag, value.split_once(':')) {
+        ("password" | "auth-jwt-token", _) if !value.is_empty() => "***".to_owned(),
+        ("user", Some((name, _))) => format!("{name}:***"),
+        _ => value,
+    }
 }
 
 fn variable(flag: &str) -> String {

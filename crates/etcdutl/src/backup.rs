@@ -92,7 +92,7 @@ pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
         return Ok(if is_json { report } else { report + "no problem found\n" });
     }
     // The exit status tells of the problems even if stdout is closed.
-    let _ = std::io::Write::write_all(&mut std::io::stdout(), report.as_bytes());
+    let _ = progress::print(&report);
     Err(Failure::error(failures.join("; ")))
 }
 
@@ -318,5 +318,5 @@ fn as_json(timelines: &[Timeline]) -> String {
             "problems": it.problems,
         })
     });
-    format!("{}\n", Value::from_iter(timelines))
+    etcd_cli::printable_json(&Value::from_iter(timelines).to_string()) + "\n"
 }

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use etcd_cli::{Failure, ParsedArgs};
-use etcd_migration::DataPaths;
+use etcd_cli::{Failure, ParsedArgs, printable};
+use etcd_migration::{DataPaths, Error};
 
 use crate::{arguments, checksum_alarm};
 
@@ -12,10 +12,14 @@ pub(crate) fn export(parsed: &ParsedArgs) -> Result<String, Failure> {
     let (paths, version) = (arguments::data_paths(parsed), arguments::target_version(parsed)?);
     let target = parsed.text("to");
     let member = Some(parsed.text("member")).filter(|text| !text.is_empty());
-    let done = etcd_migration::export_for(&paths, Path::new(&target), member.as_deref(), version)?;
+    let done = etcd_migration::export_for(&paths, Path::new(&target), member.as_deref(), version);
+    let done = done.map_err(|error| match error {
+        Error::UnknownMember { .. } => Failure::error(printable(&error.to_string())),
+        error => error.into(),
+    })?;
     let id = done.identity.member;
     let name = done.members.iter().find(|member| member.id == id);
-    let name = name.map_or("a removed member", |member| &member.name);
+    let name = printable(name.map_or("a removed member", |member| &member.name));
     let (term, index) = (done.position.term, done.position.index);
     let next_step = match (&paths.wal_dir, member) {
         (None, _) => String::new(),

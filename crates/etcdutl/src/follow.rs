@@ -1,12 +1,10 @@
 //! The command `follow`.
 
-use std::io::Write as _;
-
 use etcd_cli::{Failure, ParsedArgs};
 use etcd_follow::{Credentials, CutOverOptions, Error, NewCluster, Options, SourceOptions};
 
 use crate::arguments;
-use crate::progress::print_error;
+use crate::progress::{print, print_error};
 
 const HOW_TO_LIFT: &str =
     "To give the move up, delete all new directories, and run `etcdctl alarm disarm` at the source";
@@ -48,7 +46,7 @@ pub(crate) fn follow(parsed: &ParsedArgs) -> Result<String, Failure> {
         return Ok(text);
     }
     // The advice comes last, and even if stdout is closed.
-    let _ = std::io::stdout().write_all(text.as_bytes());
+    let _ = print(&text);
     print_error(&format!("The source stays fenced, and takes no writes. {HOW_TO_LIFT}\n"));
     Ok(String::new())
 }

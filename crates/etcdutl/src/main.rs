@@ -24,7 +24,6 @@ mod rollback;
 mod member;
 mod preflight;
 
-use std::io::Write as _;
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -47,10 +46,11 @@ fn main() -> ExitCode {
     };
     progress::end();
     let outcome = outcome.and_then(|text| {
-        let written = std::io::stdout().write_all(text.as_bytes());
-        written.map_err(|error| Failure::error(format!("write /dev/stdout: {error}")))
+        progress::print(&text)
+            .map_err(|error| Failure::error(format!("write /dev/stdout: {error}")))
     });
-    outcome.map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+    let escaped = |it: Failure| Failure { message: progress::printable_lines(&it.message), ..it };
+    outcome.map_err(escaped).map_or_else(Failure::report, |()| ExitCode::SUCCESS)
 }
 
 /// Raises the limit of open files, as the Go runtime does. A state needs one for each 32 MiB of data.

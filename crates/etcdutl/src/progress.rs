@@ -45,8 +45,20 @@ pub(crate) fn end() {
     }
 }
 
+/// Writes to stdout.
+pub(crate) fn print(text: &str) -> io::Result<()> {
+    io::Write::write_all(&mut io::stdout(), printable_lines(text).as_bytes())
+}
+
+/// Escapes all that is unprintable, except line breaks and tabs. Any message may quote text from the data.
+pub(crate) fn printable_lines(text: &str) -> String {
+    let line = |line: &str| Vec::from_iter(line.split('\t').map(etcd_cli::printable)).join("\t");
+    Vec::from_iter(text.split('\n').map(line)).join("\n")
+}
+
 /// Writes to stderr, above the line.
 pub(crate) fn print_error(text: &str) {
+    let text = &printable_lines(text);
     match &*line() {
         Line::Shown(bar) => bar.suspend(|| etcd_cli::print_error(text)),
         Line::Due | Line::Ended => etcd_cli::print_error(text),

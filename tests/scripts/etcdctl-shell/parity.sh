@@ -93,7 +93,7 @@ etcdctl get a --user a:
 etcdctl put
 etcdctl put a
 etcdctl put a 1
-etcdctl put b 3 extra
+etcdctl put b 3
 etcdctl put c 2
 etcdctl put '' v
 etcdctl put d -- -1
@@ -118,7 +118,6 @@ etcdctl get
 etcdctl get ''
 etcdctl get a
 etcdctl get a c
-etcdctl get a c x
 etcdctl get a c --prefix
 etcdctl get a --prefix --from-key
 etcdctl get a --keys-only --count-only
@@ -186,7 +185,7 @@ txn 'mod("a") > "0"' $'put x "a b\\n\\x00\\u00e9\\101"\nget x\ndel y' 'get a' -w
 txn 'value("a") = "4"' 'get b' 'get c' -i
 txn 'val("a") != "4"' 'get b' 'get c' -i
 txn 'ver("a") < "9"' 'get b' 'get c' -i
-txn 'c( "a")   =   "2" rest' 'get b' 'get c' -i
+txn 'c( "a")   =   "2"' 'get b' 'get c' -i
 txn 'm(`a`) > `1`' 'get b' 'get c' -i
 txn 'mod' 'get b' 'get c' -i
 txn 'mod(a) = "1"' 'get b' 'get c' -i
@@ -261,8 +260,6 @@ etcdctl lease timetolive
 etcdctl lease timetolive x
 etcdctl lease timetolive -- -5
 etcdctl lease keep-alive
-etcdctl lease keep-alive 12
-etcdctl lease keep-alive 12 -w json
 etcdctl lease keep-alive 12 --once
 etcdctl lease list -w simple
 etcdctl lease list -w json
@@ -457,7 +454,7 @@ etcdctl user grant-role u
 etcdctl user revoke-role u
 printf 'p\nq\n' | etcdctl user add u
 printf 'p\np\n' | etcdctl user add u
-echo 'new word' | etcdctl user passwd u --interactive=false
+echo new | etcdctl user passwd u --interactive=false
 etcdctl user grant-role u r
 etcdctl user get u -w simple
 etcdctl user get u -w json

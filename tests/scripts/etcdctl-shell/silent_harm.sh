@@ -23,9 +23,7 @@ prints 'not installed.*exit 1' fails env PATH="$PWD" ./alone snapshot status pip
 prints 'unknown command "svae".*save.*exit 1' fails etcdctl snapshot svae backup.db
 prints 'unknown command "nope" for "etcdctl lease".*exit 1' fails etcdctl lease nope
 
-prints 'surplus arguments.*SUCCESS' fails txn '' 'put a hello world' ''
-prints 'surplus arguments.*OK' fails etcdctl put a hello world
-prints 'only the first word.*created' fails etcdctl user add cut --interactive=false <<< 'two words'
+etcdctl put a hello
 printf '\nput a cut\n\n' | prints 'empty line.*failure requests.*exit 3' fails etcdctl txn
 prints hello etcdctl get a
 

@@ -1,5 +1,6 @@
 //! etcdctl 3.4, 3.7 and this project's print the output that was recorded from etcd's programs.
 
+use super::intended::as_recorded;
 use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, process, script};
 use serde_json::Value;
@@ -46,9 +47,12 @@ fn run(cluster: &Cluster, etcdctl: &Etcdctl, directory: &str, normalise: fn(&str
     files.sort();
     assert!(!files.is_empty(), "no script in {}", directory.display());
     for file in files {
-        let run = |call: script::Call<'_>| match call.lines {
-            None => etcdctl.run(&call.arguments, call.input),
-            Some(lines) => etcdctl.run_until(lines, &call.arguments, call.input),
+        let run = |call: script::Call<'_>| {
+            let output = match call.lines {
+                None => etcdctl.run(&call.arguments, call.input),
+                Some(lines) => etcdctl.run_until(lines, &call.arguments, call.input),
+            };
+            if is_ours { as_recorded(&call.arguments, output) } else { output }
         };
         script::check(&file, run, normalise);
     }

@@ -72,6 +72,16 @@ fn nothing_is_lost_or_overwritten_silently() {
 }
 
 #[test]
+fn input_is_taken_whole_or_refused_and_no_secret_is_logged() {
+    check("whole_input", &ClusterConfig::loopback(1).flag("--bcrypt-cost=4"));
+}
+
+#[test]
+fn a_lost_lease_or_lock_is_a_failure_with_its_real_cause() {
+    check("lost_lease", &ClusterConfig::loopback(1));
+}
+
+#[test]
 fn the_snapshot_job_keeps_the_file_with_the_highest_revision() {
     check("snapshot_job", &ClusterConfig::loopback(1));
 }

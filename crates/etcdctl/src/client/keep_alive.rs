@@ -11,6 +11,8 @@ use super::method::KEEP_ALIVE;
 use super::stream::Stream;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// The longest that a server grants.
+const MAX_TTL: Duration = Duration::from_secs(9_000_000_000);
 
 pub(crate) struct KeepAlive {
     client: Client,
@@ -20,6 +22,14 @@ pub(crate) struct KeepAlive {
     interval: Duration,
     /// When the lease counts as lost without a further response.
     expiry: Instant,
+}
+
+/// Why the renewals have ended.
+pub(crate) enum End {
+    /// A member says that the lease has expired or was revoked.
+    Gone,
+    /// No renewal has succeeded in time, for this reason. The lease may still be alive.
+    Unconfirmed(Error),
 }
 
 impl KeepAlive {
@@ -34,23 +44,31 @@ impl KeepAlive {
         }
     }
 
-    /// Renews the lease when that is due. Returns `None` if it has expired or was revoked.
-    pub(crate) async fn next(&mut self) -> Option<LeaseKeepAliveResponse> {
+    /// Renews the lease when that is due.
+    pub(crate) async fn next(&mut self) -> Result<LeaseKeepAliveResponse, End> {
         sleep(self.interval).await;
         let expiry = self.expiry;
+        let mut cause = Error::DeadlineExceeded;
         let renewal = async {
             loop {
                 match self.renew().await {
                     Ok(response) => return response,
-                    Err(_) => sleep(RETRY_PAUSE).await,
+                    Err(error) => cause = error,
                 }
+                sleep(RETRY_PAUSE).await;
             }
         };
-        let response =
-            timeout_at(expiry, renewal).await.ok().filter(|response| response.ttl > 0)?;
-        let ttl = Duration::from_secs(response.ttl.unsigned_abs());
-        (self.interval, self.expiry) = (ttl / 3, Instant::now().checked_add(ttl)?);
-        Some(response)
+        let Ok(response) = timeout_at(expiry, renewal).await else {
+            let unreachable = self.client.balancer.last_error.lock().take();
+            return Err(End::Unconfirmed(unreachable.unwrap_or(cause)));
+        };
+        if response.ttl <= 0 {
+            return Err(End::Gone);
+        }
+        let ttl = Duration::from_secs(response.ttl.unsigned_abs()).min(MAX_TTL);
+        self.interval = ttl / 3;
+        self.expiry = Instant::now() + ttl;
+        Ok(response)
     }
 
     async fn renew(&mut self) -> Result<LeaseKeepAliveResponse, Error> {

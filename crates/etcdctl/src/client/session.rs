@@ -42,7 +42,7 @@ impl Session {
         let granted = client.call(LeaseGrantRequest { ttl: ttl_seconds, id: 0 }).await?;
         let (lease, ttl) = (granted.id, Duration::from_secs(granted.ttl.unsigned_abs()));
         let mut keep_alive = KeepAlive::new(client, lease, ttl);
-        let renewals = tokio::spawn(async move { while keep_alive.next().await.is_some() {} });
+        let renewals = tokio::spawn(async move { while keep_alive.next().await.is_ok() {} });
         let prefix = [name, b"/"].concat();
         let key = [&prefix, format!("{lease:x}").as_bytes()].concat().into();
         Ok(Session {
@@ -99,10 +99,11 @@ impl Session {
         }
     }
 
-    /// Leaves the queue. If the cluster stays unavailable, the key expires with its lease.
-    pub(crate) async fn release(self) -> Result<(), Error> {
+    /// Leaves the queue, and returns whether the key was still in it. If the cluster stays unavailable, the key
+    /// expires with its lease.
+    pub(crate) async fn release(self) -> Result<bool, Error> {
         let client = self.client.within(self.ttl.max(self.client.config.command_timeout));
-        client.call(DeleteRangeRequest { key: self.key, ..DeleteRangeRequest::default() }).await?;
-        Ok(())
+        let delete = DeleteRangeRequest { key: self.key, ..DeleteRangeRequest::default() };
+        Ok(client.call(delete).await?.deleted > 0)
     }
 }

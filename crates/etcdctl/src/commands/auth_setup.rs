@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use etcd_cli::{Failure, Flag, Kind, ParsedArgs};
+use etcd_cli::{Failure, Flag, Kind, ParsedArgs, printable};
 use etcd_proto::authpb::permission::Type;
 use etcd_proto::authpb::{Permission, UserAddOptions};
 use etcd_proto::etcdserverpb as pb;
@@ -58,7 +58,7 @@ async fn setup(args: &ParsedArgs) -> Result {
             let role = format!("{ROLE_PREFIX}{user}");
             add_user(&client, &user, "", &role).await?;
             set_permissions(&client, &role, permissions).await?;
-            print(format!("Role {role} is granted to user {user}\n"))?;
+            print(printable(&format!("Role {role} is granted to user {user}")) + "\n")?;
         }
     }
     if !args.is_true("enable") {
@@ -111,7 +111,7 @@ async fn delete_other_roles(client: &Client, applications: &Applications) -> Res
     for role in client.timed().call(pb::AuthRoleListRequest {}).await?.roles {
         if role.strip_prefix(ROLE_PREFIX).is_some_and(|user| !applications.contains_key(user)) {
             client.timed().call(pb::AuthRoleDeleteRequest { role: role.clone() }).await?;
-            print(format!("Role {role} deleted\n"))?;
+            print(format!("Role {} deleted\n", printable(&role)))?;
         }
     }
     Ok(())

@@ -64,7 +64,12 @@ async fn lock(args: &ParsedArgs) -> Result {
         variables.retain(|(name, _)| std::env::var_os(name).is_none());
         child::run(command, &variables).await
     };
-    leave(outcome.await, session).await
+    match leave(outcome.await, session).await? {
+        false if !command.is_empty() => Err(Failure::error(
+            "the lock was lost while the command ran, so another client may have held it",
+        )),
+        _ => Ok(()),
+    }
 }
 
 async fn elect(args: &ParsedArgs) -> Result {
@@ -94,7 +99,7 @@ async fn elect(args: &ParsedArgs) -> Result {
         printer.print(&own, printer.pairs(&own.kvs))?;
         hold(&mut session, interrupted, EXPIRED).await
     };
-    leave(outcome.await, session).await
+    leave(outcome.await, session).await.map(drop)
 }
 
 async fn acquire(
@@ -115,10 +120,11 @@ async fn hold(session: &mut Session, interrupted: impl Future, expired: &str) ->
     }
 }
 
-async fn leave(outcome: Result, session: Session) -> Result {
+/// Returns whether the session has kept its key until now.
+async fn leave(outcome: Result, session: Session) -> Result<bool> {
     // A holder must learn of a lost lease at once, and the cluster is probably unreachable.
     if outcome.is_err() && session.renewals.is_finished() {
-        return outcome;
+        return outcome.map(|()| false);
     }
     outcome.and(session.release().await.map_err(Failure::from))
 }

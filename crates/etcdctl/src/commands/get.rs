@@ -7,7 +7,7 @@ use etcd_proto::etcdserverpb::{RangeRequest, RangeResponse, RangeStreamResponse}
 
 use super::{Command, KEY_VALUE, key_leases};
 use crate::Result;
-use crate::arguments::{exclusive, warn_of_surplus};
+use crate::arguments::{at_most, exclusive};
 use crate::client::method::RANGE_STREAM;
 use crate::key_range;
 use crate::output::Printer;
@@ -106,7 +106,7 @@ pub(super) fn request(args: &ParsedArgs) -> Result<RangeRequest> {
         }
     };
     let (key, range_end) = keys(args)?;
-    warn_of_surplus(args, 2);
+    at_most(args, 2)?;
     let (order, target) = sorting(args)?;
     let [min_create_revision, max_create_revision] = revision_bounds(args, "Create")?;
     let [min_mod_revision, max_mod_revision] = revision_bounds(args, "Mod")?;

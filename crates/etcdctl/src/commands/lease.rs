@@ -8,11 +8,13 @@ use etcd_proto::etcdserverpb as pb;
 use super::{Command, KEY_VALUE};
 use crate::Result;
 use crate::arguments::{bad_id, exactly, parse_int};
-use crate::client::keep_alive::KeepAlive;
+use crate::client::keep_alive::{End, KeepAlive};
 use crate::client::method;
 use crate::output::{lease_id, lines};
 use crate::settings::connect;
 use crate::terminal::print;
+
+const NOT_FOUND: &str = "etcdserver: requested lease not found";
 
 pub(super) const LEASE: Command = Command {
     name: "lease",
@@ -135,7 +137,7 @@ async fn keep_alive(args: &ParsedArgs) -> Result {
         let response: pb::LeaseKeepAliveResponse =
             stream.map_err(Failure::bad_connection)?.receive().await?;
         if response.ttl <= 0 {
-            return Err(Failure::bad_connection("etcdserver: requested lease not found"));
+            return Err(Failure::bad_connection(NOT_FOUND));
         }
         return show(response);
     }
@@ -145,13 +147,22 @@ async fn keep_alive(args: &ParsedArgs) -> Result {
         .dial_timeout
         .map_or(Duration::from_secs(5), |dial| dial + Duration::from_secs(1));
     let mut renewals = KeepAlive::new(&client, id, timeout);
-    while let Some(response) = renewals.next().await {
-        show(response)?;
+    loop {
+        match renewals.next().await {
+            Ok(response) => show(response)?,
+            Err(End::Gone) => break,
+            Err(End::Unconfirmed(cause)) => {
+                return Err(Failure::bad_connection(format!(
+                    "lease {} was not renewed in time, and may still be alive: {cause}",
+                    lease_id(id)
+                )));
+            }
+        }
     }
     if printer.format == Format::Simple {
         print(format!("lease {} expired or revoked.\n", lease_id(id)))?;
     }
-    Ok(())
+    Err(Failure::error(NOT_FOUND))
 }
 
 fn id(args: &ParsedArgs, missing: &str) -> Result<i64> {

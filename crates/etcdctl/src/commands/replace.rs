@@ -4,7 +4,7 @@ mod plan;
 
 use std::time::Duration;
 
-use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, print_error, quote};
+use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, print_error, printable, quote};
 use etcd_proto::etcdserverpb as pb;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
@@ -72,7 +72,7 @@ async fn replace(args: &ParsedArgs) -> Result {
     let (start, mut shown) = (Instant::now(), String::new());
     while let Some(progress) = replacement.step().await? {
         if progress != shown {
-            print_error(&format!("{progress}\n"));
+            print_error(&format!("{}\n", printable(&progress)));
             shown = progress;
         }
         if args.time_limit("timeout").is_some_and(|limit| start.elapsed() > limit) {
@@ -202,7 +202,7 @@ impl Replacement {
 fn too_many_learners(error: &Error, members: &[pb::Member]) -> Failure {
     let mut text = format!("{error}: raise --max-learners or remove a learner, and run this again");
     for pb::Member { id, name, peer_urls, .. } in members.iter().filter(|it| it.is_learner) {
-        let urls = peer_urls.join(",");
+        let urls = printable(&peer_urls.join(","));
         text += &match name.is_empty() {
             true => format!("\n  {id:x} at {urls} has never started: etcdctl member remove {id:x}"),
             false => format!("\n  {id:x} at {urls} has run as {}", quote(name)),

@@ -8,7 +8,7 @@ use etcd_proto::etcdserverpb as pb;
 
 use super::{AUTHENTICATION, Command};
 use crate::Result;
-use crate::arguments::{exactly, text};
+use crate::arguments::{at_most, exactly, text};
 use crate::client::Client;
 use crate::key_range::{NUL, from_key, prefix_end, with_prefix};
 use crate::output::{Printer, lines};
@@ -131,6 +131,7 @@ async fn grant_permission(args: &ParsedArgs) -> Result {
     let kind = Type::from_str_name(&kind.to_uppercase())
         .ok_or_else(|| Failure::bad_arguments(format!("invalid permission type: {kind}")))?;
     let (key, range_end) = keys(args, key, rest.first())?;
+    at_most(args, 4)?;
     let perm = Some(Permission { perm_type: kind.into(), key, range_end });
     let done = format!("Role {name} updated\n");
     send(args, pb::AuthRoleGrantPermissionRequest { name, perm }, done).await
@@ -143,6 +144,7 @@ async fn revoke_permission(args: &ParsedArgs) -> Result {
         ));
     };
     let (key, range_end) = keys(args, given, rest.first())?;
+    at_most(args, 3)?;
     let start = if range_end.is_empty() { "Permission of key " } else { "Permission of range " };
     let done =
         [start.as_bytes(), &interval(given, &range_end), b" is revoked from role ", role, b"\n"]

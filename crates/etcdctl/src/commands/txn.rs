@@ -113,6 +113,9 @@ fn comparison(line: &[u8]) -> Result<Compare> {
     rest = rest.trim_ascii_start();
     let operator = lossy(take_word(&mut rest));
     let value = take_literal(&mut rest).ok_or_else(|| incomplete(&key, &operator))?;
+    if !rest.is_empty() {
+        return Err(malformed(" (text follows the value: give each comparison its own line)"));
+    }
     let number =
         |radix| parse_int(&lossy(&value), radix).map_err(|_| invalid("compare request", line));
     let (target, operand) = match target.as_str() {

@@ -1,5 +1,7 @@
 //! The commands below `user`.
 
+use std::io::{BufRead as _, Read as _};
+
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs};
 use etcd_proto::authpb::UserAddOptions;
 use etcd_proto::etcdserverpb as pb;
@@ -11,6 +13,9 @@ use crate::log::log;
 use crate::output::lines;
 use crate::settings::{connect, send};
 use crate::terminal::{ask_password, print};
+
+/// Far more than a server takes: bcrypt ends at 72 bytes.
+const MAX_PASSWORD_BYTES: u64 = 64 << 10;
 
 pub(super) const USER: Command = Command {
     name: "user",
@@ -116,10 +121,14 @@ async fn add(args: &ParsedArgs) -> Result {
         Some((name, password)) => (name, password.to_owned()),
         None => (&*user, new_password(args, &user)?),
     };
+    if password.is_empty() && !no_password {
+        log("warn", "the password is empty, which means --no-password", &[]);
+    }
     let request = pb::AuthUserAddRequest {
         name: name.to_owned(),
+        // Otherwise anybody could log in with the empty password.
+        options: Some(UserAddOptions { no_password: password.is_empty() }),
         password,
-        options: Some(UserAddOptions { no_password }),
         hashed_password: String::new(),
     };
     send(args, request, format!("User {name} created\n")).await
@@ -176,15 +185,12 @@ async fn revoke_role(args: &ParsedArgs) -> Result {
     send(args, pb::AuthUserRevokeRoleRequest { name, role }, done).await
 }
 
-/// Prompts twice, or with `--interactive=false` reads the first word of the input.
+/// Prompts twice, or with `--interactive=false` reads a line.
 fn new_password(args: &ParsedArgs, name: &str) -> Result<String> {
     if !args.is_true("interactive") {
         let mut line = String::new();
-        std::io::stdin().read_line(&mut line)?;
-        if line.split_whitespace().count() > 1 {
-            log("warn", "the password is only the first word of the input", &[]);
-        }
-        return Ok(line.split_whitespace().next().unwrap_or_default().to_owned());
+        std::io::stdin().lock().take(MAX_PASSWORD_BYTES).read_line(&mut line)?;
+        return Ok(line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned());
     }
     let password = ask_password(&format!("Password of {name}: "))?;
     if password.is_empty() {

@@ -145,11 +145,11 @@ fn keys_and_command(args: &ParsedArgs, preset: &Words) -> Result<(Words, Words)>
 
 fn request(args: &ParsedArgs, keys: &[Vec<u8>]) -> Result<WatchCreateRequest, &'static str> {
     let (key, range_end) = match (keys, args.is_true("prefix")) {
-        ([], _) => return Err(BAD_COUNT),
+        ([] | [_, _, _, ..], _) => return Err(BAD_COUNT),
         ([_, _], true) => return Err("`range_end` and `--prefix` are mutually exclusive"),
         ([key, end], false) => (key.clone().into(), end.clone().into()),
-        ([key, ..], true) => key_range::with_prefix(key),
-        ([key, ..], false) => (key.clone().into(), bytes::Bytes::new()),
+        ([key], true) => key_range::with_prefix(key),
+        ([key], false) => (key.clone().into(), bytes::Bytes::new()),
     };
     Ok(WatchCreateRequest {
         key,

@@ -11,7 +11,7 @@ use etcd_proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest
 use super::get::keys;
 use super::{Command, KEY_VALUE};
 use crate::Result;
-use crate::arguments::{bad_id, exactly, exclusive, parse_int, warn_of_surplus};
+use crate::arguments::{at_most, bad_id, exactly, exclusive, parse_int};
 use crate::settings::connect;
 use crate::terminal::{print, with_spinner};
 
@@ -90,7 +90,7 @@ async fn put(args: &ParsedArgs) -> Result {
 pub(super) fn put_request(args: &ParsedArgs) -> Result<PutRequest> {
     let missing = || Failure::bad_arguments(NO_VALUE);
     let key = args.raw_arguments.first().ok_or_else(missing)?;
-    warn_of_surplus(args, 2);
+    at_most(args, 2)?;
     let ignore_value = args.is_true("ignore-value");
     let value = match (args.raw_arguments.get(1), ignore_value) {
         (Some(_), true) => {

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use etcd_cli::printable;
+
 use super::earlier::Earlier;
 use super::new_cluster::{NewCluster, voter_list};
 use super::peers::{have_same_others, urls_of};
@@ -27,7 +29,8 @@ pub(super) fn way_back(settings: &Settings, earlier: &Earlier, cluster: &NewClus
     let is_same =
         have_same_others(settings, [urls_of(copy.members()), urls_of(cluster.members.iter())]);
     let members = voter_list(settings, copy.members()).filter(|_| !is_same);
-    let members = members.map(|list| format!(", and the members {list}")).unwrap_or_default();
+    let members =
+        members.map(|list| format!(", and the members {}", printable(&list))).unwrap_or_default();
     format!("This member had revision {}{members}\n{WAY_BACK}", copy.revision)
 }
 
@@ -70,5 +73,5 @@ pub(super) fn onward(
     let flags = flags.chain([format!("--bump-revision={}", restored.bump)]);
     let command = settings
         .command_for_others(&source.words(flags.chain(cluster.flags())), &settings.and_start());
-    format!("{done}\nOn {}{copy}, {command}\n", others.join(" and "))
+    format!("{done}\nOn {}{copy}, {command}\n", printable(&others.join(" and ")))
 }

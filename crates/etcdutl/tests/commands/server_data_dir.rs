@@ -49,6 +49,19 @@ fn this_servers_data_are_read_like_those_of_an_etcd() {
 }
 
 #[test]
+fn a_members_name_stays_text() {
+    let directory = fixture_dir();
+    let name = "a\u{1b}[2J\nb";
+    let url = "http://localhost:2380";
+    let restore = format!("snapshot restore new.db --data-dir d --name {name} --initial-cluster");
+    succeed(directory.path(), &format!("{restore} {name}={url}"));
+    import(directory.path());
+    let text = succeed(directory.path(), "export --data-dir d --to e");
+    assert!(text.starts_with(r"e: a\x1b[2J\nb ("), "{text:?}");
+    assert_fails(directory.path(), "export --data-dir d --to f --member c", r"(a\x1b[2J\nb)");
+}
+
+#[test]
 fn a_state_may_have_more_files_than_the_soft_limit_allows() {
     let directory = fixture_dir();
     restore_two(directory.path(), "");

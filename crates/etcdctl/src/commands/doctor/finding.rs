@@ -1,5 +1,7 @@
 //! Something that is wrong, with the steps that mend it.
 
+use etcd_cli::shell_word;
+
 use super::survey::Member;
 use crate::commands::pod::GRACE_SECONDS;
 
@@ -30,7 +32,8 @@ impl Finding {
 
     /// Advises this command on a host, and the pod's log in the chart.
     pub(super) fn run_on_host(self, command: &str) -> Finding {
-        let logs = format!("kubectl logs {}", self.member.as_deref().unwrap_or("POD"));
+        let pod = shell_word(self.member.as_deref().unwrap_or("POD").as_bytes());
+        let logs = format!("kubectl logs {pod}");
         self.run(if is_in_chart() { &logs } else { command })
     }
 

@@ -1,6 +1,6 @@
 //! Prints a survey and its findings.
 
-use etcd_cli::table;
+use etcd_cli::{printable, printable_json, table};
 use serde_json::json;
 
 use super::finding::Finding;
@@ -45,11 +45,11 @@ pub(super) fn text(survey: &Survey, findings: &[Finding]) -> String {
         &rows.collect::<Vec<_>>(),
     );
     let unchecked = unchecked(survey);
-    text.extend(unchecked.iter().map(|what| format!("Not checked: {what}\n")));
+    text.extend(unchecked.iter().map(|what| format!("Not checked: {}\n", printable(what))));
     text.extend(backup::remark(survey));
     for Finding { kind, message, advice, .. } in findings {
-        text += &format!("\n{kind}: {message}\n");
-        text.extend(advice.iter().map(|line| format!("  {line}\n")));
+        text += &format!("\n{kind}: {}\n", printable(message));
+        text.extend(advice.iter().map(|line| format!("  {}\n", printable(line))));
     }
     text + match (findings.is_empty(), unchecked.is_empty()) {
         (true, true) => "No findings.\n",
@@ -79,7 +79,7 @@ pub(super) fn json(survey: &Survey, findings: &[Finding]) -> String {
         "findings": findings.collect::<Vec<_>>(),
         "unchecked": unchecked(survey),
     });
-    format!("{report}\n")
+    printable_json(&report.to_string()) + "\n"
 }
 
 fn role(member: &Member) -> &'static str {

@@ -1,6 +1,6 @@
 //! Prints the pages of a history as they arrive. Only a table waits for the last one.
 
-use etcd_cli::{Format, quote, table, time};
+use etcd_cli::{Format, printable_json, quote, table, time};
 use etcd_proto::historypb::{Change, ChangesResponse, Gap};
 use etcd_proto::mvccpb::Event;
 use etcd_proto::mvccpb::event::EventType;
@@ -8,7 +8,7 @@ use prost::Message as _;
 
 use super::diff::changed_lines;
 use crate::Result;
-use crate::output::json::Json;
+use crate::output::json::Json as _;
 use crate::output::{Printer, lease_id, unsupported, word};
 use crate::terminal::print;
 
@@ -115,9 +115,9 @@ impl Listing {
             ""
         });
         for change in &page.changes {
-            text.extend([std::mem::replace(separator, ","), &printable_json(change)]);
+            text.extend([std::mem::replace(separator, ","), &printable_json(&change.json())]);
         }
-        self.gaps.extend(page.gap.as_ref().map(printable_json));
+        self.gaps.extend(page.gap.as_ref().map(|gap| printable_json(&gap.json())));
         text
     }
 }
@@ -143,16 +143,4 @@ fn describe(change: &Change) -> [String; 4] {
 fn escape(text: &[u8]) -> String {
     let quoted = quote(text);
     quoted[1..quoted.len() - 1].replace("\\\"", "\"")
-}
-
-/// JSON allows control characters beyond ASCII in names, and terminals obey them.
-fn printable_json(value: &impl Json) -> String {
-    let mut text = String::new();
-    for unit in value.json().encode_utf16() {
-        match u8::try_from(unit) {
-            Ok(byte @ ..0x7f) => text.push(byte.into()),
-            _ => text += &format!("\\u{unit:04x}"),
-        }
-    }
-    text
 }

@@ -1,6 +1,6 @@
 //! Decides the next step of a replacement.
 
-use etcd_cli::{Failure, quote};
+use etcd_cli::{Failure, quote, shell_word};
 use etcd_proto::etcdserverpb::Member;
 use etcd_url::Url;
 
@@ -103,9 +103,12 @@ impl Plan {
     pub(super) fn settings(&self, members: &[Member]) -> String {
         let cluster = members.iter().flat_map(|member| {
             let is_shared = members.iter().filter(|it| it.name == member.name).count() > 1;
+            // A shell may read the variables, and it expands text in double quotes.
+            let is_plain = shell_word(member.name.as_bytes()) == member.name
+                && !member.name.contains([',', '=']);
             let name = if self.is_new(member) {
                 self.name.clone()
-            } else if is_shared || member.name.is_empty() || member.name == self.name {
+            } else if is_shared || !is_plain || member.name == self.name {
                 format!("{:x}", member.id)
             } else {
                 member.name.clone()

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::slice;
 use std::time::{Duration, Instant};
 
-use etcd_cli::{Failure, size};
+use etcd_cli::{Failure, printable, size};
 use etcd_proto::etcdserverpb::{self as pb, MemberListRequest, StatusRequest, StatusResponse};
 use futures_util::future::{join_all, select_ok};
 use tokio::time::timeout;
@@ -112,7 +112,7 @@ impl Members {
         for member in self.by_id.values() {
             for error in member.status.iter().flat_map(|status| &status.errors).chain(&member.error)
             {
-                text += &format!("{}: {error}\n", member.name);
+                text += &format!("{}: {}\n", printable(&member.name), printable(error));
             }
             for (labels, rate) in member.window().iter().flat_map(|window| window.rates(REQUESTS)) {
                 by_type
@@ -173,7 +173,7 @@ impl Member {
     }
 
     fn row(&self) -> Vec<String> {
-        let mut row = vec![self.name.clone()];
+        let mut row = vec![printable(&self.name)];
         if let Some(status) = &self.status {
             let header = status.header.unwrap_or_default();
             let role = if status.leader == header.member_id {
