@@ -4,5 +4,6 @@ pub mod golang;
 pub(crate) mod debian;
 pub(crate) mod go_workload;
 pub mod release;
+mod pty;
 pub mod etcdctl;
 pub mod etcdutl;

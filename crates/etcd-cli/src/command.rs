@@ -28,7 +28,8 @@ pub struct Command<T: 'static> {
     pub examples: &'static str,
     /// The title under which it is listed: one of its parent's `groups`.
     pub group: &'static str,
-    /// Whether suggestions leave it out. So do the help and completions, unless it has a `group`.
+    /// Whether other commands win a shared prefix. Unless it has a `group`, the help, completions and suggestions
+    /// also leave it out.
     pub is_hidden: bool,
     /// What it does.
     pub action: Action<T>,
@@ -150,13 +151,13 @@ impl<T> Command<T> {
 
     /// The subcommands that the help shows, in alphabetical order.
     pub(crate) fn listed(&self) -> Vec<&'static Command<T>> {
-        let mut listed: Vec<_> = self
-            .subcommands
-            .iter()
-            .filter(|command| !command.is_hidden || command.group != DEFAULT_GROUP)
-            .collect();
+        let mut listed: Vec<_> = self.subcommands.iter().filter(|it| it.is_listed()).collect();
         listed.sort_by_key(|command| command.name);
         listed
+    }
+
+    pub(crate) fn is_listed(&self) -> bool {
+        !self.is_hidden || self.group != DEFAULT_GROUP
     }
 
     fn names(&self) -> impl Iterator<Item = &'static str> {

@@ -10,12 +10,30 @@ use crate::flag::{Candidates, Flag, HELP};
 use crate::parsed_args::ParsedArgs;
 use crate::usage::{describe, global_flags, local_flags};
 
+/// Finds the words that fit a blank, such as the names of users. `None` leaves it to the command's definition.
+pub type Lookup = fn(&Blank<'_>) -> Option<Vec<String>>;
+
+/// The argument, or the value of a flag, that a shell wants completed.
+#[derive(Debug)]
+pub struct Blank<'b> {
+    /// The names from the program down to the command.
+    pub command: &'b str,
+    /// The name of the flag whose value it is.
+    pub flag: Option<&'static str>,
+    /// The flags and arguments before it.
+    pub args: &'b ParsedArgs,
+    /// The part of it that is already typed.
+    pub typed: &'b str,
+}
+
 /// What the shell does besides offering the candidates. The protocol defines the numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Directive {
     /// Offer files if there are no candidates.
     Default = 0,
     NoFiles = 4,
+    /// Offer no files, and put no space after the candidate.
+    Unfinished = 6,
     /// Offer directories only.
     Directories = 16,
 }
@@ -36,16 +54,17 @@ impl Directive {
         match self {
             Directive::Default => "ShellCompDirectiveDefault",
             Directive::NoFiles => "ShellCompDirectiveNoFileComp",
+            Directive::Unfinished => "ShellCompDirectiveNoSpace, ShellCompDirectiveNoFileComp",
             Directive::Directories => "ShellCompDirectiveFilterDirs",
         }
     }
 }
 
 /// Returns the completions for the last of `args`.
-pub(crate) fn complete<T>(invocation: &Invocation<T>, args: &[String]) -> String {
+pub(crate) fn complete<T>(invocation: &Invocation<T>, args: &[String], lookup: Lookup) -> String {
     let (last, before) = args.split_last().expect("the argument count was checked");
-    let (candidates, directive) =
-        candidates(invocation.program, before, last).unwrap_or_else(|error| {
+    let (candidates, directive) = candidates(invocation.program, before, last, lookup)
+        .unwrap_or_else(|error| {
             print_error(&format!("[Debug] [Error] {error}\n"));
             (Completions::new(), Directive::Default)
         });
@@ -64,6 +83,7 @@ fn candidates<T>(
     program: &'static Program<T>,
     before: &[String],
     last: &str,
+    lookup: Lookup,
 ) -> Result<(Completions, Directive), String> {
     let invocation = Invocation::of(program, before);
     if invocation.unknown_command().is_some() {
@@ -88,7 +108,19 @@ fn candidates<T>(
     if parsed.is_set(HELP.name) {
         return Ok((Completions::new(), Directive::NoFiles));
     }
-    match cursor.flag.filter(|_| takes_flags).map(|flag| flag.candidates) {
+    let flag = cursor.flag.filter(|_| takes_flags);
+    let blank = Blank {
+        command: &invocation.full_name(),
+        flag: flag.map(|flag| flag.name),
+        args: &parsed,
+        typed: cursor.typed,
+    };
+    if !(takes_flags && cursor.typed.starts_with('-'))
+        && let Some(words) = lookup(&blank)
+    {
+        return Ok(looked_up(&words, cursor.typed));
+    }
+    match flag.map(|flag| flag.candidates) {
         Some(Candidates::Directories) => return Ok((Completions::new(), Directive::Directories)),
         Some(Candidates::Files) => return Ok((Completions::new(), Directive::Default)),
         Some(Candidates::Values(values)) => {
@@ -100,6 +132,19 @@ fn candidates<T>(
         return Ok((flags(&invocation, &parsed, cursor.typed), Directive::NoFiles));
     }
     Ok(arguments(&invocation, &parsed, cursor.typed))
+}
+
+/// Others have chosen these words, and shells insert or even evaluate a candidate as it is. So a word that would need
+/// quotes is left out.
+fn looked_up(words: &[String], typed: &str) -> (Completions, Directive) {
+    let is_plain = |char: char| char.is_alphanumeric() || "/._-:,=@+%".contains(char);
+    let fits = |word: &&String| {
+        word.starts_with(typed) && word.chars().all(is_plain) && !word.starts_with(['-', '='])
+    };
+    let words = words.iter().filter(|word| !word.is_empty()).filter(fits);
+    let completions = Completions::from_iter(words.map(|word| plain(word)));
+    let goes_on = completions.iter().any(|(word, _)| word.ends_with('/'));
+    (completions, if goes_on { Directive::Unfinished } else { Directive::NoFiles })
 }
 
 impl<'w> Cursor<'w> {

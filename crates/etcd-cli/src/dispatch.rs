@@ -2,7 +2,7 @@
 
 use crate::command::{Action, Arguments, Program};
 use crate::command_line::Invocation;
-use crate::complete::complete;
+use crate::complete::{Lookup, complete};
 use crate::failure::{Failure, print_error};
 use crate::flag::HELP;
 use crate::parsed_args::ParsedArgs;
@@ -35,6 +35,15 @@ pub fn dispatch<T: Copy>(
     program: &'static Program<T>,
     args: &[impl AsRef<[u8]>],
 ) -> Result<Dispatch<T>, Failure> {
+    dispatch_with_lookup(program, args, |_| None)
+}
+
+/// Like [`dispatch`], for a program that knows further words for completions.
+pub fn dispatch_with_lookup<T: Copy>(
+    program: &'static Program<T>,
+    args: &[impl AsRef<[u8]>],
+    lookup: Lookup,
+) -> Result<Dispatch<T>, Failure> {
     let name = program.root.name;
     let invocation = Invocation::of(program, args);
     if let Some(unknown) = invocation.unknown_command() {
@@ -56,7 +65,7 @@ pub fn dispatch<T: Copy>(
         Action::Options => options(program.root.flags),
         Action::Version => format!("{name} version: {VERSION}\nAPI version: {API_VERSION}\n"),
         Action::Completion => completion_script(&parsed.arguments[0]).replace("PROGRAM", name),
-        Action::Complete => complete(&invocation, &parsed.arguments),
+        Action::Complete => complete(&invocation, &parsed.arguments, lookup),
     }))
 }
 

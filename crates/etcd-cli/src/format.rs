@@ -1,11 +1,8 @@
 //! The output formats.
 
-use unicode_width::UnicodeWidthStr as _;
-
 use crate::failure::Failure;
 use crate::flag::{Candidates, Flag};
 use crate::flag_value::Kind;
-use crate::quote::printable;
 
 /// A value of `--write-out`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,35 +41,6 @@ impl Format {
             _ => return Err(Failure::unsupported("unsupported output format")),
         })
     }
-}
-
-/// Draws a table with centred names and right-aligned cells. Each row has a cell for each name.
-pub fn table(names: &[&str], rows: &[Vec<String>]) -> String {
-    let rows = rows.iter().map(|row| Vec::from_iter(row.iter().map(|cell| printable(cell))));
-    let rows = Vec::from_iter(rows);
-    let widths = names.iter().enumerate().map(|(column, name)| {
-        rows.iter().map(|row| row[column].trim().width()).fold(name.len(), usize::max)
-    });
-    let widths = widths.collect::<Vec<_>>();
-    let rule = |left: &str, between: &str, right: &str| {
-        let lines = widths.iter().map(|width| "─".repeat(width + 2)).collect::<Vec<_>>();
-        format!("{left}{}{right}\n", lines.join(between))
-    };
-    let mut text = rule("┌", "┬", "┐");
-    for (name, width) in names.iter().zip(&widths) {
-        text += &format!("│ {:^width$} ", name.to_uppercase());
-    }
-    text += "│\n";
-    if !rows.is_empty() {
-        text += &rule("├", "┼", "┤");
-    }
-    for row in rows {
-        for (cell, width) in row.iter().map(|cell| cell.trim()).zip(&widths) {
-            text += &format!("│ {}{cell} ", " ".repeat(width - cell.width()));
-        }
-        text += "│\n";
-    }
-    text + &rule("└", "┴", "┘")
 }
 
 /// Formats a size with a decimal unit: `25 kB`, `1.2 MB`.

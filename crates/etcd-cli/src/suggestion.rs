@@ -9,7 +9,7 @@ const MAX_DISTANCE: usize = 2;
 pub(crate) fn suggest<T>(command: &Command<T>, name: &str) -> String {
     let name = name.to_lowercase();
     let visible =
-        |command: &&Command<T>| !command.is_hidden && !matches!(command.action, Action::Help);
+        |command: &&Command<T>| command.is_listed() && !matches!(command.action, Action::Help);
     let names = command.subcommands.iter().filter(visible).map(|command| command.name);
     let similar =
         names.filter(|known| known.starts_with(&name) || distance(known, &name) <= MAX_DISTANCE);

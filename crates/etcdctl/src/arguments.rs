@@ -3,6 +3,7 @@
 use std::num::{IntErrorKind, ParseIntError};
 
 use etcd_cli::{Failure, ParsedArgs, quote};
+use etcd_proto::etcdserverpb::Member;
 
 use crate::Result;
 
@@ -52,6 +53,15 @@ pub(crate) fn parse_id(text: &str) -> Result<u64, String> {
         .map_err(|error| number_error("ParseUint", text, &error))
 }
 
+/// The member that has `word` as its id, or else those that have it as their name.
+pub(crate) fn named<'m>(word: &str, members: &'m [Member]) -> Vec<&'m Member> {
+    match members.iter().find(|member| parse_id(word) == Ok(member.id)) {
+        Some(member) => vec![member],
+        // A member has no name until it starts.
+        None => members.iter().filter(|member| member.name == word && !word.is_empty()).collect(),
+    }
+}
+
 /// The error for an id that is not hexadecimal.
 pub(crate) fn bad_id(what: &str, reason: &str) -> Failure {
     Failure::bad_arguments(format!("bad {what} ({reason}), expecting ID in Hex"))
@@ -75,4 +85,17 @@ pub(crate) fn peer_urls(args: &ParsedArgs) -> Result<Vec<String>> {
         .split(',')
         .map(|url| etcd_url::Url::parse(url.trim()).map(|_| url.to_owned()))
         .collect::<Result<_, _>>()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_wins_over_a_name() {
+        let members = [(0xa, "b"), (0xb, "c"), (0xd, "twin"), (0xe, "twin"), (0xf, "")]
+            .map(|(id, name)| Member { id, name: name.to_owned(), ..Member::default() });
+        let ids = |word| Vec::from_iter(named(word, &members).iter().map(|member| member.id));
+        assert_eq!(["b", "c", "twin", ""].map(ids), [vec![0xb], vec![0xb], vec![0xd, 0xe], vec![]]);
+    }
 }

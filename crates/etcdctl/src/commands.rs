@@ -32,6 +32,9 @@ mod auth;
 mod check;
 mod top;
 mod pod;
+mod ls;
+mod context;
+pub(crate) mod completion;
 
 use etcd_cli::{Action, ParsedArgs, Program};
 use futures_util::future::LocalBoxFuture;
@@ -85,6 +88,8 @@ const ROOT: Command = Command {
         OPTIONS,
         HELP,
         top::TOP,
+        ls::LS,
+        context::CONTEXT,
         pod::POD,
         Command::COMPLETE,
     ],

@@ -2,8 +2,8 @@
 
 use etcd_cli::{Failure, ParsedArgs, print_error};
 
-use crate::Result;
 use crate::log::log;
+use crate::{Result, context};
 
 pub(crate) const WATCH_KEY: &str = "ETCDCTL_WATCH_KEY";
 pub(crate) const WATCH_RANGE_END: &str = "ETCDCTL_WATCH_RANGE_END";
@@ -11,13 +11,19 @@ pub(crate) const WATCH_RANGE_END: &str = "ETCDCTL_WATCH_RANGE_END";
 const CONFLICT: &str = "conflicting environment variable is shadowed by corresponding command-line \
                         flag (either unset environment variable or disable flag))";
 
-/// Sets the inherited flags from their variables. A flag and its variable exclude each other. The log names a
+/// Sets the inherited flags from the chosen context and from their variables. A flag and its variable exclude each other. The log names a
 /// variable without its value, which may be a password.
 pub(crate) fn apply(given: &ParsedArgs) -> Result<ParsedArgs> {
     let mut args = given.clone();
+    let mut skipped = [WATCH_KEY, WATCH_RANGE_END, context::VARIABLE].map(str::to_owned).to_vec();
+    if let Some(name) = context::chosen(given) {
+        args = context::apply(&name, given)?;
+        args.set(&context::FLAG, &name).map_err(Failure::bad_arguments)?;
+        skipped.extend(context::file::FLAGS.map(variable));
+    }
     for (name, value) in std::env::vars_os() {
         let (name, value) = (&*name.to_string_lossy(), &*value.to_string_lossy());
-        if !name.starts_with("ETCDCTL_") || [WATCH_KEY, WATCH_RANGE_END].contains(&name) {
+        if !name.starts_with("ETCDCTL_") || skipped.iter().any(|it| it == name) {
             continue;
         }
         match given.inherited.iter().find(|flag| variable(flag.name) == name) {

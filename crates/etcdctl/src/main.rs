@@ -10,6 +10,8 @@ mod words;
 mod child;
 mod client;
 mod output;
+mod scan;
+mod context;
 mod environment;
 mod settings;
 mod past;
@@ -19,7 +21,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::process::ExitCode;
 
-use etcd_cli::{Dispatch, Failure, dispatch};
+use etcd_cli::{Dispatch, Failure, dispatch_with_lookup};
 
 type Result<T = (), E = Failure> = std::result::Result<T, E>;
 
@@ -30,7 +32,8 @@ fn main() -> ExitCode {
 fn run() -> Result {
     terminal::exit_at_signals()?;
     let args: Vec<Vec<u8>> = std::env::args_os().skip(1).map(OsString::into_vec).collect();
-    match dispatch(commands::PROGRAM, &args).map_err(|failure| Failure::silent(failure.status))? {
+    let dispatched = dispatch_with_lookup(commands::PROGRAM, &args, commands::completion::lookup);
+    match dispatched.map_err(|failure| Failure::silent(failure.status))? {
         Dispatch::Print(text) => terminal::print(text),
         Dispatch::Run(task, args) => {
             // The command runs on this thread, and may block on the terminal or on a file. The

@@ -8,6 +8,7 @@ mod simple;
 pub(crate) mod range;
 
 use etcd_cli::{Failure, Format, quote, table};
+use etcd_proto::mvccpb::KeyValue;
 
 use self::fields::{FieldWriter, Fields};
 use self::json::Json;
@@ -51,6 +52,20 @@ impl Printer {
         }
     }
 
+    /// A value as printable text without quotes, or with `--hex` in hexadecimal.
+    pub(crate) fn text(self, bytes: &[u8]) -> String {
+        if self.is_hex { self.word(bytes) } else { escape(bytes) }
+    }
+
+    /// The table of `get`.
+    pub(crate) fn pair_table(self, kvs: &[KeyValue]) -> String {
+        let rows = kvs.iter().map(|kv| {
+            let lease = if kv.lease == 0 { String::new() } else { lease_id(kv.lease) };
+            vec![self.word(&kv.key), self.text(&kv.value), kv.mod_revision.to_string(), lease]
+        });
+        table(&["key", "value", "mod revision", "lease"], &Vec::from_iter(rows))
+    }
+
     /// Prints a response that has a table. In the simple format commas separate the cells.
     pub(crate) fn print_rows(
         self,
@@ -70,6 +85,12 @@ pub(crate) fn word(text: impl AsRef<[u8]>) -> String {
     let (text, quoted) = (text.as_ref(), quote(&text));
     let is_plain = quoted.len() == text.len() + 2 && !text.is_empty() && !text.contains(&b' ');
     if is_plain { quoted[1..quoted.len() - 1].to_owned() } else { quoted }
+}
+
+/// Escapes backslashes and what is not printable, in text that ends its line or has a cell of its own.
+pub(crate) fn escape(text: &[u8]) -> String {
+    let quoted = quote(text);
+    quoted[1..quoted.len() - 1].replace("\\\"", "\"")
 }
 
 /// Puts each item on a line.

@@ -10,7 +10,7 @@ use crate::client::config::{Config, Credentials};
 use crate::client::method::Unary;
 use crate::output::{Printer, Report};
 use crate::terminal::ask_password;
-use crate::{Result, environment};
+use crate::{Result, context, environment};
 
 pub(crate) const GLOBAL_FLAGS: &[Flag] = &[
     Flag::new(
@@ -33,6 +33,7 @@ pub(crate) const GLOBAL_FLAGS: &[Flag] = &[
         "5s",
         "timeout for short running command (excluding dial timeout)",
     ),
+    context::FLAG,
     Flag::new("debug", Kind::Bool, "false", "enable client-side debug logging"),
     Flag::new("dial-timeout", Kind::Duration, "2s", "dial timeout for client connections"),
     Flag::new(
@@ -106,7 +107,7 @@ pub(crate) const GLOBAL_FLAGS: &[Flag] = &[
 ];
 
 pub(crate) struct Settings {
-    /// The command line, with the flags that variables set.
+    /// The command line, with the flags that the context and variables set.
     pub(crate) args: ParsedArgs,
     pub(crate) config: Config,
     pub(crate) printer: Printer,
@@ -131,7 +132,21 @@ pub(crate) async fn send(
 impl Settings {
     /// Reads flags and variables. It may query DNS and prompt for a password.
     pub(crate) async fn read(args: &ParsedArgs) -> Result<Settings> {
+        Settings::of(environment::apply(args)?).await
+    }
+
+    /// Like [`Settings::read`], but `None` if that would prompt.
+    pub(crate) async fn read_silently(args: &ParsedArgs) -> Result<Option<Settings>> {
         let args = environment::apply(args)?;
+        let user = args.text("user");
+        let has_secret = ["password", "auth-jwt-token"].iter().any(|it| !args.text(it).is_empty());
+        if !user.is_empty() && !user.contains(':') && !has_secret {
+            return Ok(None);
+        }
+        Settings::of(args).await.map(Some)
+    }
+
+    async fn of(args: ParsedArgs) -> Result<Settings> {
         let bytes = |name| usize::try_from(args.int(name)).ok().filter(|&bytes| bytes > 0);
         let config = Config {
             endpoints: Box::pin(endpoints(&args)).await?,

@@ -2,10 +2,10 @@
 names() {
     : >log
     ETCDCTL_ENDPOINTS=$2 etcdctl put key value "${@:3}" 2>log &
-    await grep 'likely cause' log
+    await grep '^Likely cause: ' log
     kill $! 2>/dev/null || true
     cat log
-    grep -q -- "likely cause.*$1" log
+    grep -q -- "^Likely cause: .*$1" log
 }
 openssl req -x509 -newkey ed25519 -nodes -subj /CN=other -keyout other.key -out other.crt
 

@@ -18,7 +18,7 @@ diff - <(masked --prefix app/ --diff) <<'END'
   - x
 END
 prints '^3, TIME, \(certificate .+\), ADDRESS, PUT, other$' masked other
-prints 'REVISION.*WHO.*PUT │ other' masked other -w table
+prints 'REVISION.*WHO.*PUT +│ other' masked other -w table
 time=$(etcdctl history app/a --rev 3 | cut -d, -f2)
 prints '^4, .*- two' masked app/a --since $time --diff
 prints 'is no time.*exit 128' fails etcdctl history app/a --since 4

@@ -151,12 +151,10 @@ etcdctl get '' --from-key --limit 6 -w simple
 etcdctl get '' --from-key --limit 6 -w json
 etcdctl get '' --from-key --limit 6 -w fields
 etcdctl get '' --from-key --limit 6 -w protobuf
-etcdctl get '' --from-key --limit 6 -w table
 etcdctl get '' --from-key --limit 6 --stream -w simple
 etcdctl get '' --from-key --limit 6 --stream -w json
 etcdctl get '' --from-key --limit 6 --stream -w fields
 etcdctl get '' --from-key --limit 6 --stream -w protobuf
-etcdctl get '' --from-key --limit 6 --stream -w table
 etcdctl get missing -w json
 etcdctl get missing --stream -w json
 etcdctl -wjson --hex ge a
@@ -265,7 +263,6 @@ etcdctl lease list -w simple
 etcdctl lease list -w json
 etcdctl lease list -w fields
 etcdctl lease list -w protobuf
-etcdctl lease list -w table
 etcdctl lease timetolive 12 -w simple
 etcdctl lease timetolive 12 -w json
 etcdctl lease timetolive 12 -w fields
@@ -307,7 +304,7 @@ etcdctl member list -w simple
 etcdctl member list -w json
 etcdctl member list -w fields
 etcdctl member list -w protobuf
-etcdctl member list -w table
+etcdctl member list -w table | cells
 etcdctl member list --hex -w json
 etcdctl member list --hex -w fields
 etcdctl member list --consistency s
@@ -342,12 +339,11 @@ etcdctl endpoint status -w simple | numbers
 etcdctl endpoint status -w json | numbers
 etcdctl endpoint status -w fields | numbers
 etcdctl endpoint status -w protobuf | numbers
-etcdctl endpoint status -w table | numbers
 etcdctl endpoint hashkv --rev 9 -w simple
 etcdctl endpoint hashkv --rev 9 -w json
 etcdctl endpoint hashkv --rev 9 -w fields
 etcdctl endpoint hashkv --rev 9 -w protobuf
-etcdctl endpoint hashkv --rev 9 -w table
+etcdctl endpoint hashkv --rev 9 -w table | cells
 etcdctl endpoint hashkv --rev 999
 etcdctl endpoint hashkv --rev 1 -w table
 etcdctl endpoint hashkv --rev 1 -w json
@@ -488,7 +484,7 @@ etcdctl --user u:new snapshot save t.db
 etcdctl --user u:new lock l true
 etcdctl --user u:new elect -l e
 etcdctl --user u:new endpoint health | numbers
-etcdctl --user u:old endpoint health -w table
+etcdctl --user u:old endpoint health -w table | cells
 etcdctl --user u:old endpoint status --cluster
 etcdctl --user u:old snapshot save t.db
 etcdctl --user root:p role get root

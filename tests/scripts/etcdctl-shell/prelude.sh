@@ -3,6 +3,7 @@ set -o pipefail
 
 # Filters that mask what varies between two runs.
 ids() { sed -E 's/ *[0-9a-f]{12,20}/ ID/g'; }
+cells() { sed -E 's/(─)+/─/g; s/ +/ /g'; }
 numbers() { sed -E 's/[0-9]+(\.[0-9]+)?(ms|µs|s| kB| MB| B)?/N/g; s/(─)+/─/g; s/ +/ /g'; }
 
 # Runs etcdctl with other endpoints. $DEAD is a socket that does not exist.

@@ -30,3 +30,12 @@ grep -q 'FSYNC P99' top
 grep -q 'exit 0' top
 grep -q ' icanon .* echo ' top
 (($(sed '/exit 0/,$d; s/.*\[2J//' top | LC_ALL=C.UTF-8 wc -L) <= 80))
+
+# Doctor and diffs have colours, unless NO_COLOR is set.
+etcdctl put a/1 two
+for command in 'doctor --interval 10ms' 'history a/1 --diff'; do
+    on_terminal coloured "etcdctl $command; true" </dev/null
+    grep -q $'\e\[3[123]m' coloured
+    NO_COLOR=1 on_terminal plain "etcdctl $command; true" </dev/null
+    [[ $(<plain) != *$'\e'* && $(fails etcdctl $command) != *$'\e'* ]]
+done

@@ -11,18 +11,20 @@ diff <(grep '"' screen) - <<END
 │ "/app/pods/" │ 300 │ ~6.0 kB │
 │ "" │ 1 │ 10 B │
 END
-prints '"/app/pods/3/" │ +100 ' etcdctl top -n 1 --interval 10ms --prefix /app/pods/ --depth 1
+prints '"/app/pods/3/" +│ +100 ' etcdctl top -n 1 --interval 10ms --prefix /app/pods/ --depth 1
 
 etcdctl top --interval 100ms --depth 0 >live &
 await grep leader live
 etcdctl put one more
-await grep -E 'Put │.*[<>]' live
+await grep -E 'Put +│.*[<>]' live
 
 txn '' "$(printf 'put /app/mixed/a%s 1\n' {100..209})" '' >/dev/null
 txn '' "$(printf "put /app/mixed/b%s $(printf %09000d 0)\n" {10..49})" '' >/dev/null
-prints '"/app/mixed/" │ +150 │ +~362 kB' etcdctl top -n 1 --interval 10ms
+prints '"/app/mixed/" +│ +150 │ +~362 kB' etcdctl top -n 1 --interval 10ms
 
 for url in "m1=$PEER0" "http://:${PEER0##*:}"; do
     prints "m1: $PEER0/metrics: 404" etcdctl top -n 1 --interval 10ms --metrics-urls "$url"
 done
+prints '^\{"members":\[\{"name":"m1",.*"role":"leader".*"keys":150,"bytes":362[0-9]+,"estimated":true.*\}$' \
+    etcdctl top -w json --interval 10ms
 prints ' top +Shows' etcdctl --help

@@ -22,6 +22,7 @@ pub struct Etcdctl {
     environment: Vec<(&'static str, String)>,
     namespace: Option<String>,
     has_default_timeouts: bool,
+    has_terminal: bool,
 }
 
 impl Etcdctl {
@@ -73,6 +74,7 @@ impl Etcdctl {
             environment: vec![("ETCDCTL_API", "3".to_owned()), itself],
             namespace: None,
             has_default_timeouts: false,
+            has_terminal: false,
         }
     }
 
@@ -89,6 +91,12 @@ impl Etcdctl {
     #[must_use]
     pub fn with_default_timeouts(self) -> Etcdctl {
         Etcdctl { has_default_timeouts: true, ..self }
+    }
+
+    /// Gives etcdctl terminals instead of pipes, as `kubectl exec -it` does.
+    #[must_use]
+    pub fn on_terminal(self) -> Etcdctl {
+        Etcdctl { has_terminal: true, ..self }
     }
 
     /// Trusts the CA of `certificates`.
@@ -185,6 +193,9 @@ impl Etcdctl {
         // A background job of a shell ignores SIGINT, and its children would inherit that.
         command.arg("--default-signal=INT").arg(&self.program).env("NO_PROXY", "*");
         command.args(arguments).envs(self.variables(arguments));
+        if self.has_terminal {
+            return super::pty::spawn(command, input).expect("etcdctl starts on a terminal");
+        }
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
         let mut stdin = child.stdin.take().expect("the stream is piped");

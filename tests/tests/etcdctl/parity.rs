@@ -28,7 +28,7 @@ fn good_and_bad_commands_print_the_same_bytes_as_with_the_go_program() {
     for ((line, expected), actual) in lines.iter().zip(&expected).zip(&actual) {
         assert!(expected.status.code().is_some(), "{line} hangs");
         let (expected, actual) =
-            (show(expected), without_top(&without_member_additions(&show(actual))));
+            (show(expected), without_top(&without_member_additions(&without_aids(&show(actual)))));
         assert!(!expected.contains("stderr: bash:"), "{line}\n{expected}");
         if expected != actual {
             differences += &format!("\n$ {line}\n-- expected\n{expected}-- got\n{actual}");
@@ -50,6 +50,14 @@ fn without_member_additions(text: &str) -> String {
     let lines =
         text.split_inclusive('\n').filter(|line| !ends.iter().any(|end| line.ends_with(end)));
     lines.collect::<String>().replace("\nProcedures:\n", "")
+}
+
+/// Leaves out the lines on `ls`, contexts and members' names, and the cause of a failed connection.
+fn without_aids(text: &str) -> String {
+    let starts = ["  ls ", "ls\t", "stderr: \tls\n", "  context ", "context\t", "      --context "];
+    let others = ["ETCDCTL_CONTEXT=", "A member's name can", "stderr: Likely cause: "];
+    let is_aid = |line: &&str| starts.iter().chain(&others).any(|start| line.starts_with(start));
+    text.split_inclusive('\n').filter(|line| !is_aid(line)).collect()
 }
 
 /// Leaves out log lines, and the complaints of the `stty` that the Go program runs for a prompt.

@@ -190,6 +190,7 @@ macro_rules! scripts_of_3_7 {
 
 scripts_of_3_7!(etcdctl_3_7, Etcdctl::newest());
 scripts_of_3_7!(ours, Etcdctl::ours());
+scripts_of_3_7!(ours_on_a_terminal, Etcdctl::ours().on_terminal());
 
 fn check_members(program: &Etcdctl) {
     let cluster = Cluster::start(&three_members());

@@ -46,6 +46,26 @@ fn top_shows_members_requests_and_prefixes() {
 }
 
 #[test]
+fn ls_lists_one_level_and_tables_fit() {
+    check("ls", &ClusterConfig::loopback(1));
+}
+
+#[test]
+fn a_context_replaces_the_variables_and_flags_override_it() {
+    check("contexts", &ClusterConfig::loopback(1).client_tls().flag("--bcrypt-cost=4"));
+}
+
+#[test]
+fn completion_offers_what_the_cluster_has() {
+    check("completion", &ClusterConfig::loopback(1).flag("--bcrypt-cost=4"));
+}
+
+#[test]
+fn a_members_name_stands_for_its_id() {
+    check("member_names", &ClusterConfig::loopback(3));
+}
+
+#[test]
 fn commands_survive_a_hung_and_a_dead_member() {
     // The leader must not change by itself on a busy machine.
     check("failover", &ClusterConfig::loopback(3).flag("--election-timeout=10000"));

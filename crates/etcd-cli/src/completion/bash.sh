@@ -16,8 +16,11 @@ __start_PROGRAM() {
         fi
     done
 
-    local typed=${COMP_WORDS[COMP_CWORD]} candidates=()
+    local typed=${COMP_WORDS[COMP_CWORD]} whole=${words[last]} candidates=()
     [[ $typed == [=:]* ]] && typed=""
+    [[ $whole == -*=* ]] && whole=${whole#*=}
+    # bash replaces only the last part of a word that it has taken apart.
+    local kept=${whole%"$typed"}
     while IFS= read -r line; do
         candidates+=("$line")
     done < <("${COMP_WORDS[0]/#\~/$HOME}" __completeNoDesc "${words[@]}" 2>/dev/null)
@@ -32,8 +35,9 @@ __start_PROGRAM() {
         return 0
     fi
     ((directive & 4)) && compopt +o default
+    ((directive & 2)) && compopt -o nospace
     for line in "${candidates[@]}"; do
-        [[ $line == "$typed"* ]] && COMPREPLY+=("$line")
+        [[ $line == "$whole"* ]] && COMPREPLY+=("${line#"$kept"}")
     done
     return 0
 }

@@ -17,6 +17,8 @@ _PROGRAM() {
     compset -P '-*='
     if (( directive & 16 )); then
         _files -/
+    elif (( $#candidates && directive & 2 )); then
+        _describe -V 'PROGRAM' candidates -S ''
     elif (( $#candidates )); then
         _describe -V 'PROGRAM' candidates
     elif (( ! (directive & 4) )); then

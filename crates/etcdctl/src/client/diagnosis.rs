@@ -2,11 +2,11 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use etcd_cli::print_error;
 use tonic::Code;
 
 use super::config::Config;
 use super::error::Error;
-use crate::log::log;
 
 const NO_CERTIFICATE: &str = "the server requires a client certificate: give --cert and --key";
 const REFUSED_CERTIFICATE: &str =
@@ -43,12 +43,12 @@ impl Diagnosis {
         Diagnosis { cause_of_close, is_logged: AtomicBool::new(false) }
     }
 
-    /// Logs the cause of an error, if there is a likely one and none has been logged.
+    /// Prints the likely cause of an error as a plain line, once.
     pub(super) fn log(&self, error: &Error) {
         if let Some(cause) = self.cause(error)
             && !self.is_logged.swap(true, Ordering::Relaxed)
         {
-            log("warn", &format!("likely cause: {cause}"), &[]);
+            print_error(&format!("Likely cause: {cause}\n"));
         }
     }
 

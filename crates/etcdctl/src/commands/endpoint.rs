@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, print_error, size};
+use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, print_error, size, table};
 use etcd_config::duration;
 use etcd_proto::etcdserverpb as pb;
 use futures_util::future::join_all;
@@ -102,6 +102,10 @@ const STATUS_COLUMNS: [&str; 16] = [
     "downgrade enabled",
 ];
 
+/// [`STATUS_COLUMNS`] are too wide for one table. Each of these has the indexes of its columns.
+const STATUS_TABLES: [&[usize]; 3] =
+    [&[0, 1, 8, 9, 13], &[0, 2, 3, 4, 5, 6, 7], &[0, 10, 11, 12, 14, 15]];
+
 async fn health(args: &ParsedArgs) -> Result {
     let Settings { config, printer, .. } = targets(args).await?;
     // Invalid TLS files are not the fault of an endpoint.
@@ -167,11 +171,16 @@ async fn status(args: &ParsedArgs) -> Result {
     let Settings { config, printer, .. } = targets(args).await?;
     let ask = async |client: Client| client.timed().call(pb::StatusRequest {}).await;
     let (replies, error) = ask_each(&config, "status", ask).await?;
-    printer.print_rows(
-        &replies,
-        &STATUS_COLUMNS,
-        &replies.iter().map(status_row).collect::<Vec<_>>(),
-    )?;
+    let rows = Vec::from_iter(replies.iter().map(status_row));
+    if printer.format == Format::Table {
+        for columns in STATUS_TABLES {
+            let names = Vec::from_iter(columns.iter().map(|&at| STATUS_COLUMNS[at]));
+            let cells = |row: &Vec<String>| columns.iter().map(|&at| row[at].clone()).collect();
+            print(table(&names, &Vec::from_iter(rows.iter().map(cells))))?;
+        }
+    } else {
+        printer.print_rows(&replies, &STATUS_COLUMNS, &rows)?;
+    }
     error.map_or(Ok(()), |_| Err(Failure::silent(1)))
 }
 

@@ -13,6 +13,7 @@ use crate::key_range;
 use crate::output::Printer;
 use crate::output::range::RangePrinter;
 use crate::settings::connect;
+use crate::terminal::print;
 
 pub(super) const GET: Command = Command {
     name: "get",
@@ -68,7 +69,10 @@ async fn get(args: &ParsedArgs) -> Result {
     if !args.is_true("stream") {
         let response = complete(client.timed().call(request.clone()).await?).await;
         let printer = check_format(args, printer)?;
-        return printer.print(&response, printer.pairs(&response.kvs));
+        return match printer.format {
+            Format::Table => print(printer.pair_table(&response.kvs)),
+            _ => printer.print(&response, printer.pairs(&response.kvs)),
+        };
     }
     let mut stream = client.timed().open(RANGE_STREAM, &request).await?;
     let mut output = RangePrinter::new(check_format(args, printer)?);

@@ -1,6 +1,5 @@
 //! The command `history`.
 
-mod diff;
 mod listing;
 
 use std::collections::BTreeSet;

@@ -2,18 +2,22 @@
 
 use std::time::Duration;
 
-use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs};
+use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, table};
 use etcd_proto::etcdserverpb as pb;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::{Command, KEY_VALUE};
 use crate::Result;
 use crate::arguments::{bad_id, exactly, parse_int};
+use crate::client::Client;
 use crate::client::keep_alive::{End, KeepAlive};
 use crate::client::method;
 use crate::output::{lease_id, lines};
 use crate::settings::connect;
 use crate::terminal::print;
 
+/// How many leases a table asks about at once.
+const CONCURRENT_CALLS: usize = 32;
 const NOT_FOUND: &str = "etcdserver: requested lease not found";
 
 pub(super) const LEASE: Command = Command {
@@ -119,8 +123,25 @@ async fn timetolive(args: &ParsedArgs) -> Result {
 async fn list(args: &ParsedArgs) -> Result {
     let (client, printer) = connect(args).await?;
     let response = client.call(pb::LeaseLeasesRequest {}).await.map_err(Failure::bad_connection)?;
+    if printer.format == Format::Table {
+        return print(list_table(&client, &response.leases).await?);
+    }
     let ids = lines(response.leases.iter().map(|lease| lease_id(lease.id)));
     printer.print(&response, format!("found {} leases\n{ids}", response.leases.len()))
+}
+
+/// Leaves out the leases that have ended since they were listed.
+async fn list_table(client: &Client, leases: &[pb::LeaseStatus]) -> Result<String> {
+    let ask = async |lease: &pb::LeaseStatus| {
+        client.timed().call(pb::LeaseTimeToLiveRequest { id: lease.id, keys: false }).await
+    };
+    let times: Vec<_> =
+        stream::iter(leases).map(ask).buffered(CONCURRENT_CALLS).try_collect().await?;
+    let rows = times
+        .iter()
+        .filter(|it| it.granted_ttl > 0)
+        .map(|it| vec![lease_id(it.id), format!("{}s", it.granted_ttl), format!("{}s", it.ttl)]);
+    Ok(table(&["id", "granted ttl", "remaining"], &Vec::from_iter(rows)))
 }
 
 async fn keep_alive(args: &ParsedArgs) -> Result {

@@ -7,7 +7,7 @@ use tonic::Code;
 use super::replace::REPLACE;
 use super::{Command, MAINTENANCE};
 use crate::Result;
-use crate::arguments::{bad_id, exactly, parse_id, peer_urls};
+use crate::arguments::{bad_id, exactly, named, parse_id, peer_urls};
 use crate::client::Client;
 use crate::client::error::Error;
 use crate::client::method::ADD_AUTO_PROMOTE;
@@ -15,6 +15,8 @@ use crate::output::json::hex_members;
 use crate::output::{Printer, Report};
 use crate::settings::{Settings, connect};
 use crate::terminal::print;
+
+const NO_ID: &str = "member ID is not provided";
 
 pub(super) const MEMBER: Command = Command {
     name: "member",
@@ -60,7 +62,8 @@ const PROMOTE: Command = Command {
     name: "promote",
     synopsis: "promote <memberID> [flags]",
     about: "Promotes a non-voting member in the cluster",
-    description: "Promotes a non-voting learner member to a voting one in the cluster.",
+    description: "Promotes a non-voting learner member to a voting one in the cluster.\n\
+                  A member's name can stand for its ID.",
     action: run!(promote),
     ..Command::EMPTY
 };
@@ -69,6 +72,7 @@ const REMOVE: Command = Command {
     name: "remove",
     synopsis: "remove <memberID> [flags]",
     about: "Removes a member from the cluster",
+    description: "Removes a member from the cluster\nA member's name can stand for its ID.",
     action: run!(remove),
     ..Command::EMPTY
 };
@@ -77,6 +81,7 @@ const UPDATE: Command = Command {
     name: "update",
     synopsis: "update <memberID> [options] [flags]",
     about: "Updates a member in the cluster",
+    description: "Updates a member in the cluster\nA member's name can stand for its ID.",
     action: run!(update),
     flags: &[Flag::new(
         "peer-urls",
@@ -91,6 +96,8 @@ pub(super) const MOVE_LEADER: Command = Command {
     name: "move-leader",
     synopsis: "move-leader <transferee-member-id> [flags]",
     about: "Transfers leadership to another etcd cluster member.",
+    description: "Transfers leadership to another etcd cluster member.\n\
+                  A member's name can stand for its ID.",
     group: MAINTENANCE,
     action: run!(move_leader),
     ..Command::EMPTY
@@ -149,23 +156,24 @@ async fn add_auto_promoted(
 }
 
 async fn remove(args: &ParsedArgs) -> Result {
-    let id = id(args)?;
-    let (client, printer) = connect(args).await?;
-    let response = client.timed().call(pb::MemberRemoveRequest { id }).await?;
+    let [member] = exactly(args, NO_ID)?;
+    let (client, printer, id) = connect_for(args, &member).await?;
+    let response = client.call(pb::MemberRemoveRequest { id }).await?;
     print_change(printer, &response, response.header, &response.members, id, "removed from")
 }
 
 async fn update(args: &ParsedArgs) -> Result {
-    let (id, peer_urls) = (id(args)?, peer_urls(args)?);
-    let (client, printer) = connect(args).await?;
-    let response = client.timed().call(pb::MemberUpdateRequest { id, peer_urls }).await?;
+    let [member] = exactly(args, NO_ID)?;
+    let peer_urls = peer_urls(args)?;
+    let (client, printer, id) = connect_for(args, &member).await?;
+    let response = client.call(pb::MemberUpdateRequest { id, peer_urls }).await?;
     print_change(printer, &response, response.header, &response.members, id, "updated in")
 }
 
 async fn promote(args: &ParsedArgs) -> Result {
-    let id = id(args)?;
-    let (client, printer) = connect(args).await?;
-    let response = client.timed().call(pb::MemberPromoteRequest { id }).await?;
+    let [member] = exactly(args, NO_ID)?;
+    let (client, printer, id) = connect_for(args, &member).await?;
+    let response = client.call(pb::MemberPromoteRequest { id }).await?;
     print_change(printer, &response, response.header, &response.members, id, "promoted in")
 }
 
@@ -199,12 +207,12 @@ async fn list(args: &ParsedArgs) -> Result {
 
 async fn move_leader(args: &ParsedArgs) -> Result {
     let [target] = exactly(args, "move-leader command needs 1 argument")?;
-    let target_id = parse_id(&target).map_err(Failure::bad_arguments)?;
     let Settings { config, printer, .. } = Settings::read(args).await?;
     for endpoint in &config.endpoints {
         let client = Client::connect(config.only(endpoint)).await?.timed();
         let pb::StatusResponse { header, leader, .. } = client.call(pb::StatusRequest {}).await?;
         if leader == header.unwrap_or_default().member_id {
+            let target_id = find_id(&client, &target, Failure::bad_arguments).await?;
             let response = client.call(pb::MoveLeaderRequest { target_id }).await?;
             let text = format!("Leadership transferred from {leader:x} to {target_id:x}\n");
             return printer.print(&response, text);
@@ -235,7 +243,28 @@ fn is_hex_json(printer: Printer) -> bool {
     printer.is_hex && printer.format == Format::Json
 }
 
-fn id(args: &ParsedArgs) -> Result<u64> {
-    let [id] = exactly(args, "member ID is not provided")?;
-    parse_id(&id).map_err(|reason| bad_id("member ID arg", &reason))
+/// Connects for a change of one member, and finds its id. The client has the command's deadline.
+async fn connect_for(args: &ParsedArgs, member: &str) -> Result<(Client, Printer, u64)> {
+    let (client, printer) = connect(args).await?;
+    let client = client.timed();
+    let id = find_id(&client, member, |reason| bad_id("member ID arg", &reason)).await?;
+    Ok((client, printer, id))
+}
+
+/// The id of the member that has `word` as its id, or else as its name. Any other id is left for the server to refuse.
+async fn find_id(client: &Client, word: &str, no_id: fn(String) -> Failure) -> Result<u64> {
+    let id = parse_id(word);
+    let members = match client.call(pb::MemberListRequest { linearizable: false }).await {
+        Ok(list) => list.members,
+        Err(_) if id.is_ok() => Vec::new(),
+        Err(error) => return Err(error.into()),
+    };
+    match named(word, &members)[..] {
+        [] => id.map_err(no_id),
+        [member] => Ok(member.id),
+        _ => Err(Failure::bad_arguments(format!(
+            "several members are called {}: give the ID",
+            quote(word)
+        ))),
+    }
 }

@@ -10,10 +10,11 @@ use std::cell::RefCell;
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
-use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs};
+use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, printable_json};
 use tokio::time::sleep;
 
 use self::members::Members;
+use self::prefixes::Prefixes;
 use super::{Command, UTILITY};
 use crate::Result;
 use crate::arguments::exactly;
@@ -30,6 +31,8 @@ pub(super) const TOP: Command = Command {
     name: "top",
     synopsis: "top [flags]",
     about: "Shows members, request rates, latencies and the biggest prefixes, live",
+    description: "Shows members, request rates, latencies and the biggest prefixes, live. q ends it.\n\
+                  With -w json, it prints one update as a line of JSON, or as many as --iterations says.",
     is_hidden: true,
     group: UTILITY,
     action: run!(top),
@@ -50,14 +53,19 @@ async fn top(args: &ParsedArgs) -> Result {
         .time_limit("interval")
         .ok_or_else(|| Failure::bad_arguments("--interval must be positive"))?;
     let (client, printer) = connect(args).await?;
-    if !matches!(printer.format, Format::Simple | Format::Table) {
-        return Err(Failure::unsupported("top prints only tables"));
-    }
+    let updates = match (printer.format, args.uint("iterations")) {
+        (Format::Fields | Format::Protobuf, _) => {
+            return Err(Failure::unsupported("top prints only tables or JSON"));
+        }
+        (Format::Json, 0) => 1,
+        (_, 0) => u64::MAX,
+        (_, count) => count,
+    };
     let (prefix, depth, rows) =
         (args.text("prefix"), args.uint("depth") as usize, args.uint("rows") as usize);
     let metrics_urls = MetricsUrls(args.list("metrics-urls"));
     let mut members = Members::find(&client).await?;
-    let scan = || prefixes::render(&client, prefix.as_bytes(), depth, rows);
+    let scan = || Prefixes::find(&client, prefix.as_bytes(), depth, rows);
     let prefixes = RefCell::new(scan().await);
     let rescan = async {
         loop {
@@ -69,11 +77,17 @@ async fn top(args: &ParsedArgs) -> Result {
         let clear = if std::io::stdout().is_terminal() { CLEAR_SCREEN } else { "" };
         members.sample(&client, &metrics_urls, interval).await;
         let mut pause = sleep(interval);
-        for _ in 0..Some(args.uint("iterations")).filter(|&count| count > 0).unwrap_or(u64::MAX) {
+        for _ in 0..updates {
             pause.await;
             pause = sleep(interval);
             members.sample(&client, &metrics_urls, interval).await;
-            print(format!("{clear}{}{}", members.render(rows), prefixes.borrow()))?;
+            if printer.format == Format::Json {
+                let mut update = members.json(rows);
+                update["prefixes"] = prefixes.borrow().json();
+                print(printable_json(&update.to_string()) + "\n")?;
+            } else {
+                print(format!("{clear}{}{}", members.render(rows), prefixes.borrow().render()))?;
+            }
         }
         Ok(())
     };

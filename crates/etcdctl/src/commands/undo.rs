@@ -19,6 +19,7 @@ use self::step::{Status, Step};
 use super::{Command, KEY_VALUE};
 use crate::Result;
 use crate::key_range::NUL;
+use crate::output::word;
 use crate::past::keys::Keys;
 use crate::past::reader::PastReader;
 use crate::past::snapshot_file;
@@ -178,7 +179,7 @@ async fn undo(args: &ParsedArgs) -> Result {
     }
     let has_history = reader.has_history().await;
     if !args.is_true("yes") && steps.iter().any(|step| step.status == Status::Planned) {
-        confirm()?;
+        confirm(args)?;
         if has_history {
             let absent_at = |step: &Step| (step.mod_revision == 0).then_some(reader.current);
             check(later::mark_changed(&reader, &mut steps, absent_at, &Revisions(vec![])).await?)?;
@@ -226,8 +227,9 @@ async fn revision_at(reader: &PastReader, time: GivenTime) -> Result<Found> {
     Ok(found)
 }
 
-fn confirm() -> Result {
-    print_error("Write these changes? [y/N] ");
+fn confirm(args: &ParsedArgs) -> Result {
+    let place = crate::context::chosen(args).map(|name| format!(" in the context {}", word(name)));
+    print_error(&format!("Write these changes{}? [y/N] ", place.unwrap_or_default()));
     match read_line().unwrap_or_default().to_ascii_lowercase().trim_ascii() {
         b"y" | b"yes" => Ok(()),
         _ => Err(Failure::error("nothing was written: answer y, or use --yes")),

@@ -1,6 +1,6 @@
 //! Prints a range that arrives in chunks, in constant memory.
 //!
-//! The simple format prints each chunk at once. The others start with the header, which comes with
+//! The simple format and tables print each chunk at once. The others start with the header, which comes with
 //! the last chunk, so their text waits in a temporary file.
 
 use std::fs::File;
@@ -10,9 +10,9 @@ use etcd_cli::{Failure, Format};
 use etcd_proto::etcdserverpb::RangeResponse;
 use prost::Message as _;
 
+use super::Printer;
 use super::fields::FieldWriter;
 use super::json::{Json as _, Object};
-use super::{Printer, unsupported};
 use crate::Result;
 use crate::terminal::print;
 
@@ -60,7 +60,11 @@ impl RangePrinter {
             Format::Protobuf => {
                 RangeResponse { kvs, ..RangeResponse::default() }.encode(&mut self.buffer)?
             }
-            Format::Table => return Err(unsupported("table")),
+            Format::Table if kvs.is_empty() => {}
+            Format::Table => {
+                self.has_keys = true;
+                print(self.printer.pair_table(&kvs))?;
+            }
         }
         if self.buffer.len() > BUFFER_BYTES {
             // A container may have no writable directory. Then the text stays in memory.
@@ -77,6 +81,7 @@ impl RangePrinter {
     pub(crate) fn finish(self) -> Result {
         let RangeResponse { header, more, count, .. } = self.summary;
         let [head, tail] = match self.printer.format {
+            Format::Table if !self.has_keys => return print(self.printer.pair_table(&[])),
             Format::Simple | Format::Table => return Ok(()),
             Format::Fields => {
                 let mut out = FieldWriter::new(self.printer.is_hex);

@@ -6,6 +6,7 @@ use super::finding::Finding;
 use super::key_differences::{KeyDifferences, Versions, content};
 use super::survey::{Health, Member, Survey};
 use crate::client::metrics::label;
+use crate::context;
 
 pub(super) const REJOIN: &str = "While the others serve: stop it, run `etcdutl member empty` there, and start it. For etcd, move its data away and give --initial-cluster-state=existing.";
 
@@ -95,7 +96,12 @@ fn with_choice(finding: Finding, survey: &Survey) -> Finding {
     for member in survey.with_health(Health::Serving) {
         let urls = shell_word(member.record.client_urls.join(",").as_bytes());
         let file = shell_word(format!("{}.db", member.name()).as_bytes());
-        finding = finding.run(format!("ETCDCTL_ENDPOINTS={urls} etcdctl snapshot save {file}"));
+        // A context replaces the variable. Without one, the flag would conflict with it.
+        finding =
+            finding.run(match std::env::var_os(context::VARIABLE).filter(|it| !it.is_empty()) {
+                Some(_) => format!("etcdctl --endpoints={urls} snapshot save {file}"),
+                None => format!("ETCDCTL_ENDPOINTS={urls} etcdctl snapshot save {file}"),
+            });
     }
     finding
         .note("If the chosen member does not lead, make it the leader, since the others will copy the leader:")

@@ -1,5 +1,6 @@
 //! Prints a survey and its findings.
 
+use console::style;
 use etcd_cli::{printable, printable_json, table};
 use serde_json::json;
 
@@ -7,29 +8,40 @@ use super::finding::Finding;
 use super::survey::{Health, Member, Survey};
 use super::{backup, upkeep};
 
-pub(super) fn text(survey: &Survey, findings: &[Finding]) -> String {
+/// The first line, without its line break.
+fn summary(survey: &Survey) -> String {
     let (serving, voters) = survey.voters();
     let unreachable =
         survey.with_health(Health::Unreachable).filter(|it| !it.record.is_learner).count();
-    let mut text = match survey.tolerance() {
+    match survey.tolerance() {
         _ if !survey.strangers.is_empty() => {
-            "The endpoints belong to different clusters. One has these members:\n".to_owned()
+            "The endpoints belong to different clusters. One has these members:".to_owned()
         }
-        _ if !survey.has_quorum => "The cluster has no quorum.\n".to_owned(),
+        _ if !survey.has_quorum => "The cluster has no quorum.".to_owned(),
         _ if survey.is_disputed() => {
-            "The cluster has a quorum, but its members have different data.\n".to_owned()
+            "The cluster has a quorum, but its members have different data.".to_owned()
         }
         _ if let Some(refusal) = upkeep::refusal(survey) => {
-            format!("The cluster has a quorum, but {refusal}.\n")
+            format!("The cluster has a quorum, but {refusal}.")
         }
         _ if unreachable > 0 => format!(
-            "The cluster has a quorum, but {unreachable} of {voters} voters cannot be checked from here.\n"
+            "The cluster has a quorum, but {unreachable} of {voters} voters cannot be checked from here."
         ),
-        1 => format!("The cluster can take 1 failure: {serving} of {voters} voters serve.\n"),
+        1 => format!("The cluster can take 1 failure: {serving} of {voters} voters serve."),
         count => {
-            format!("The cluster can take {count} failures: {serving} of {voters} voters serve.\n")
+            format!("The cluster can take {count} failures: {serving} of {voters} voters serve.")
         }
+    }
+}
+
+/// The report for people, with colours if stdout is a terminal.
+pub(super) fn text(survey: &Survey, findings: &[Finding]) -> String {
+    let summary = match (survey.has_quorum, findings.is_empty()) {
+        (true, true) => style(summary(survey)).green(),
+        (true, false) => style(summary(survey)).yellow(),
+        (false, _) => style(summary(survey)).red(),
     };
+    let mut text = format!("{summary}\n");
     let rows = survey.members.iter().map(|member| {
         vec![
             member.name(),
@@ -48,8 +60,11 @@ pub(super) fn text(survey: &Survey, findings: &[Finding]) -> String {
     text.extend(unchecked.iter().map(|what| format!("Not checked: {}\n", printable(what))));
     text.extend(backup::remark(survey));
     for Finding { kind, message, advice, .. } in findings {
-        text += &format!("\n{kind}: {}\n", printable(message));
-        text.extend(advice.iter().map(|line| format!("  {}\n", printable(line))));
+        text += &format!("\n{}: {}\n", style(kind).red().bold(), printable(message));
+        for line in advice {
+            let shown = style(printable(line));
+            text += &format!("  {}\n", if line.starts_with('#') { shown } else { shown.cyan() });
+        }
     }
     text + match (findings.is_empty(), unchecked.is_empty()) {
         (true, true) => "No findings.\n",

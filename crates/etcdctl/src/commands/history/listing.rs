@@ -1,19 +1,24 @@
 //! Prints the pages of a history as they arrive. Only a table waits for the last one.
 
-use etcd_cli::{Format, printable_json, quote, table, time};
+use std::time::{Duration, Instant};
+
+use console::style;
+use etcd_cli::{Format, printable_json, table, time};
 use etcd_proto::historypb::{Change, ChangesResponse, Gap};
 use etcd_proto::mvccpb::Event;
 use etcd_proto::mvccpb::event::EventType;
 use prost::Message as _;
+use similar::{Algorithm, ChangeTag, capture_diff_slices_deadline};
 
-use super::diff::changed_lines;
 use crate::Result;
 use crate::output::json::Json as _;
-use crate::output::{Printer, lease_id, unsupported, word};
+use crate::output::{Printer, escape, lease_id, unsupported, word};
 use crate::terminal::print;
 
 const COLUMNS: [&str; 6] = ["revision", "time", "who", "from", "change", "key"];
 const UNKNOWN: &str = "-";
+/// After this time, the lines of a value that are not compared yet count as changed.
+const DIFF_TIME: Duration = Duration::from_secs(1);
 
 pub(super) struct Listing {
     printer: Printer,
@@ -79,7 +84,7 @@ impl Listing {
     fn add_row(&mut self, row: [&str; COLUMNS.len()], text: &mut String) {
         match (self.printer.format, row) {
             (Format::Table, _) => self.rows.push(row.map(str::to_owned).into()),
-            (_, ["", .., sign, line]) => *text += &format!("  {sign} {line}\n"),
+            (_, ["", .., sign, line]) => *text += &diff_line(sign, line),
             _ => *text += &(row.join(", ") + "\n"),
         }
     }
@@ -103,7 +108,7 @@ impl Listing {
             return;
         }
         for (sign, line) in changed_lines(old, new) {
-            let line = if self.printer.is_hex { self.printer.word(line) } else { escape(line) };
+            let line = self.printer.text(line);
             self.add_row(["", "", "", "", &sign.to_string(), &line], text);
         }
     }
@@ -139,8 +144,29 @@ fn describe(change: &Change) -> [String; 4] {
         .map(|cell| cell.unwrap_or_else(|| UNKNOWN.to_owned()))
 }
 
-/// Escapes backslashes and what is not printable, in text that ends its line.
-fn escape(text: &[u8]) -> String {
-    let quoted = quote(text);
-    quoted[1..quoted.len() - 1].replace("\\\"", "\"")
+/// The lines that were removed (`-`) and added (`+`), in order.
+fn changed_lines<'v>(old: Option<&'v [u8]>, new: Option<&'v [u8]>) -> Vec<(char, &'v [u8])> {
+    let [old, new] = [old, new].map(|value| {
+        Vec::from_iter(value.into_iter().flat_map(|value| value.split(|byte| *byte == b'\n')))
+    });
+    let deadline = Instant::now() + DIFF_TIME;
+    let edits = capture_diff_slices_deadline(Algorithm::Myers, &old, &new, Some(deadline));
+    let changes = edits.iter().flat_map(|edit| edit.iter_changes(&old, &new));
+    let signed = changes.filter_map(|change| match change.tag() {
+        ChangeTag::Equal => None,
+        ChangeTag::Delete => Some(('-', change.value())),
+        ChangeTag::Insert => Some(('+', change.value())),
+    });
+    signed.collect()
+}
+
+/// A line of a diff, with its colour if stdout is a terminal.
+fn diff_line(sign: &str, line: &str) -> String {
+    let text = style(format!("{sign} {line}"));
+    let coloured = match sign {
+        "-" => text.red(),
+        "+" => text.green(),
+        _ => text,
+    };
+    format!("  {coloured}\n")
 }

@@ -5,7 +5,7 @@ use etcd_proto::etcdserverpb::Member;
 use etcd_url::Url;
 
 use crate::Result;
-use crate::arguments::parse_id;
+use crate::arguments::named;
 
 pub(super) struct Plan {
     /// `None` if it was removed before this run.
@@ -40,9 +40,7 @@ impl Plan {
     /// Two states of an interrupted run look like a mistyped command. It goes on from them only if that makes the
     /// number of voters odd.
     pub(super) fn find_old(&mut self, old: &str, members: &[Member]) -> Result<(), String> {
-        let is_named =
-            |it: &&Member| !old.is_empty() && it.name == old || parse_id(old) == Ok(it.id);
-        let mut named: Vec<_> = members.iter().filter(is_named).collect();
+        let mut named = named(old, members);
         // The new member may have the old one's name.
         let is_ambiguous = named.len() > 1;
         named.retain(|it| !(self.is_new(it) && (it.is_learner || is_ambiguous)));

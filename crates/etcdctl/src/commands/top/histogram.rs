@@ -56,13 +56,19 @@ impl Histogram {
         self.0.iter().find(|&(_, &rate)| rate > 0.0 && rate >= rank).map(|(&bound, _)| bound)
     }
 
+    /// The bound of a quantile. Above all bounds it is the highest one, as in Prometheus.
+    pub(super) fn seconds(&self, quantile: f64) -> Option<f64> {
+        Some(self.bound(quantile)?.min(self.highest_bound()).as_secs_f64())
+    }
+
+    fn highest_bound(&self) -> Duration {
+        self.0.keys().copied().nth_back(1).unwrap_or_default()
+    }
+
     pub(super) fn display(&self, quantile: f64) -> String {
         match self.bound(quantile) {
             None => "-".to_owned(),
-            Some(Duration::MAX) => format!(
-                ">{}",
-                duration::format(self.0.keys().copied().nth_back(1).unwrap_or_default())
-            ),
+            Some(Duration::MAX) => format!(">{}", duration::format(self.highest_bound())),
             Some(bound) => format!("<{}", duration::format(bound)),
         }
     }

@@ -23,7 +23,10 @@ pub(super) fn table(names: &[&str], rows: &[Vec<String>]) -> String {
         for (column, cell) in row.iter().enumerate().skip(1) {
             used += 1 + width(column);
             if used <= columns {
-                line += &format!(" {cell:>0$}", width(column));
+                line += &match names[column] {
+                    "role" => format!(" {cell:<0$}", width(column)),
+                    _ => format!(" {cell:>0$}", width(column)),
+                };
             }
         }
         text += &(line + "\n");

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use etcd_cli::{Failure, printable, size};
 use etcd_proto::etcdserverpb::{self as pb, MemberListRequest, StatusRequest, StatusResponse};
 use futures_util::future::{join_all, select_ok};
+use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::histogram::{Histogram, Window};
@@ -21,6 +22,8 @@ use crate::client::metrics_urls::MetricsUrls;
 
 const REQUESTS: &str = "etcd_server_request_duration_seconds_bucket";
 const FSYNCS: &str = "etcd_disk_wal_fsync_duration_seconds_bucket";
+const MEMORY: &str = "process_resident_memory_bytes";
+const WATCHERS: &str = "etcd_debugging_mvcc_watcher_total";
 const COLUMNS: [&str; 9] =
     ["member", "role", "revision", "db size", "memory", "watchers", "calls/s", "p99", "fsync p99"];
 
@@ -108,23 +111,12 @@ impl Members {
         let mut members: Vec<_> = self.by_id.values().map(Member::row).collect();
         members.sort();
         let mut text = table(&COLUMNS, &members);
-        let mut by_type = BTreeMap::<String, Histogram>::new();
         for member in self.by_id.values() {
-            for error in member.status.iter().flat_map(|status| &status.errors).chain(&member.error)
-            {
+            for error in member.errors() {
                 text += &format!("{}: {}\n", printable(&member.name), printable(error));
             }
-            for (labels, rate) in member.window().iter().flat_map(|window| window.rates(REQUESTS)) {
-                by_type
-                    .entry(label(labels, "type").unwrap_or_default().to_owned())
-                    .or_default()
-                    .add(labels, rate);
-            }
         }
-        let mut types: Vec<_> =
-            by_type.into_iter().filter(|(_, latencies)| latencies.rate() > 0.0).collect();
-        types.sort_by_key(|(_, latencies)| Reverse(latencies.bound(1.0)));
-        let requests = types.into_iter().take(rows).map(|(name, latencies)| {
+        let requests = self.slowest(rows).into_iter().map(|(name, latencies)| {
             let [median, p99, max] = [0.5, 0.99, 1.0].map(|quantile| latencies.display(quantile));
             vec![name, format!("{:.1}", latencies.rate()), median, p99, max]
         });
@@ -132,6 +124,36 @@ impl Members {
             &["slowest requests", "per second", "p50", "p99", "max"],
             &requests.collect::<Vec<_>>(),
         )
+    }
+
+    /// The same as [`Members::render`], with exact numbers.
+    pub(super) fn json(&self, rows: usize) -> Value {
+        let requests = self.slowest(rows).into_iter().map(|(name, latencies)| {
+            json!({
+                "type": name,
+                "perSecond": latencies.rate(),
+                "p50Seconds": latencies.seconds(0.5),
+                "p99Seconds": latencies.seconds(0.99),
+                "maxSeconds": latencies.seconds(1.0),
+            })
+        });
+        let members = self.by_id.iter().map(|(&id, member)| member.json(id));
+        json!({"members": Value::from_iter(members), "slowestRequests": Value::from_iter(requests)})
+    }
+
+    fn slowest(&self, rows: usize) -> Vec<(String, Histogram)> {
+        let mut by_type = BTreeMap::<String, Histogram>::new();
+        for window in self.by_id.values().filter_map(Member::window) {
+            for (labels, rate) in window.rates(REQUESTS) {
+                let name = label(labels, "type").unwrap_or_default().to_owned();
+                by_type.entry(name).or_default().add(labels, rate);
+            }
+        }
+        let mut types: Vec<_> =
+            by_type.into_iter().filter(|(_, latencies)| latencies.rate() > 0.0).collect();
+        types.sort_by_key(|(_, latencies)| Reverse(latencies.bound(1.0)));
+        types.truncate(rows);
+        types
     }
 }
 
@@ -172,30 +194,24 @@ impl Member {
         Some(Window { before, after, seconds: (*end - *start).as_secs_f64() })
     }
 
+    fn errors(&self) -> impl Iterator<Item = &String> {
+        self.status.iter().flat_map(|status| &status.errors).chain(&self.error)
+    }
+
     fn row(&self) -> Vec<String> {
         let mut row = vec![printable(&self.name)];
         if let Some(status) = &self.status {
-            let header = status.header.unwrap_or_default();
-            let role = if status.leader == header.member_id {
-                "leader"
-            } else if status.is_learner {
-                "learner"
-            } else {
-                "follower"
-            };
             row.extend([
-                role.to_owned(),
-                header.revision.to_string(),
+                role(status).to_owned(),
+                status.header.unwrap_or_default().revision.to_string(),
                 size(status.db_size.unsigned_abs()),
             ]);
         }
         if let Some(window) = self.window() {
-            let gauge = |name| window.after.total(name).unwrap_or_default() as u64;
-            let calls: f64 = window.rates("grpc_server_started_total").map(|(_, rate)| rate).sum();
             row.extend([
-                size(gauge("process_resident_memory_bytes")),
-                gauge("etcd_debugging_mvcc_watcher_total").to_string(),
-                format!("{calls:.0}"),
+                size(gauge(&window, MEMORY)),
+                gauge(&window, WATCHERS).to_string(),
+                format!("{:.0}", calls_per_second(&window)),
                 window.histogram(REQUESTS).display(0.99),
                 window.histogram(FSYNCS).display(0.99),
             ]);
@@ -203,4 +219,41 @@ impl Member {
         row.resize(COLUMNS.len(), "-".to_owned());
         row
     }
+
+    fn json(&self, id: u64) -> Value {
+        let status = self.status.as_ref();
+        let window = self.window();
+        let window = window.as_ref();
+        json!({
+            "name": self.name,
+            "id": format!("{id:x}"),
+            "role": status.map(role),
+            "revision": status.and_then(|it| Some(it.header?.revision)),
+            "dbBytes": status.map(|it| it.db_size),
+            "memoryBytes": window.map(|it| gauge(it, MEMORY)),
+            "watchers": window.map(|it| gauge(it, WATCHERS)),
+            "callsPerSecond": window.map(calls_per_second),
+            "p99Seconds": window.and_then(|it| it.histogram(REQUESTS).seconds(0.99)),
+            "fsyncP99Seconds": window.and_then(|it| it.histogram(FSYNCS).seconds(0.99)),
+            "errors": Vec::from_iter(self.errors()),
+        })
+    }
+}
+
+fn role(status: &StatusResponse) -> &'static str {
+    if status.leader == status.header.unwrap_or_default().member_id {
+        "leader"
+    } else if status.is_learner {
+        "learner"
+    } else {
+        "follower"
+    }
+}
+
+fn gauge(window: &Window<'_>, name: &str) -> u64 {
+    window.after.total(name).unwrap_or_default() as u64
+}
+
+fn calls_per_second(window: &Window<'_>) -> f64 {
+    window.rates("grpc_server_started_total").map(|(_, rate)| rate).sum()
 }

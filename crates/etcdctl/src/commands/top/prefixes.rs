@@ -1,18 +1,22 @@
 //! Finds the biggest prefixes without reading all keys.
 //!
-//! If a page ends inside a prefix, the scan counts the rest of that prefix, estimates its size from
-//! evenly spaced keys, and continues after it.
+//! The keys that the scan skips are counted, and their size is estimated from evenly spaced ones.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use etcd_cli::{quote, size};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use etcd_cli::{printable, quote, size};
 use etcd_proto::etcdserverpb::RangeRequest;
+use etcd_proto::mvccpb::KeyValue;
+use serde_json::{Value, json};
 
 use super::layout::table;
 use crate::client::Client;
 use crate::client::error::Error;
-use crate::key_range::{prefix_end, prefix_request, successor};
+use crate::key_range::{prefix_request, successor};
+use crate::output::lines;
+use crate::scan::Scan;
 
 const PAGE_KEYS: i64 = 100;
 const MAX_PAGES: usize = 100;
@@ -32,64 +36,98 @@ struct Usage {
 }
 
 impl Usage {
+    fn keys(&self) -> u64 {
+        self.read_keys + self.skipped_keys
+    }
+
     fn bytes(&self) -> u64 {
         self.read_bytes + self.estimated_bytes
     }
 }
 
-/// The table of the `rows` biggest prefixes below `root`, or why there is none.
-pub(super) async fn render(client: &Client, root: &[u8], depth: usize, rows: usize) -> String {
-    if depth == 0 {
-        return String::new();
+/// The biggest prefixes, the biggest first.
+#[derive(Default)]
+pub(super) struct Prefixes {
+    /// `None` if no keys were read.
+    biggest: Option<Vec<(Vec<u8>, Usage)>>,
+    /// What is missing, and why.
+    note: Option<String>,
+}
+
+impl Prefixes {
+    /// Finds the `rows` biggest prefixes below `root`.
+    pub(super) async fn find(client: &Client, root: &[u8], depth: usize, rows: usize) -> Prefixes {
+        if depth == 0 {
+            return Prefixes::default();
+        }
+        let mut usage = BTreeMap::new();
+        let note = match measure(client, root, depth, &mut usage).await {
+            Ok(0) => None,
+            Ok(left) => {
+                Some(format!("{left} further keys are not included: change --depth or --prefix"))
+            }
+            Err(error) => {
+                return Prefixes {
+                    biggest: None,
+                    note: Some(format!("cannot count keys: {error}")),
+                };
+            }
+        };
+        let mut biggest: Vec<_> = usage.into_iter().collect();
+        biggest.sort_by_key(|(_, usage)| Reverse(usage.bytes()));
+        biggest.truncate(rows);
+        Prefixes { biggest: Some(biggest), note }
     }
-    let mut usage = BTreeMap::new();
-    let note = match scan(client, root, depth, &mut usage).await {
-        Ok(0) => String::new(),
-        Ok(left) => format!("{left} further keys are not included: change --depth or --prefix\n"),
-        Err(error) => return format!("cannot count keys: {error}\n"),
-    };
-    let mut biggest: Vec<_> = usage.into_iter().collect();
-    biggest.sort_by_key(|(_, usage)| Reverse(usage.bytes()));
-    let rows = biggest.iter().take(rows).map(|(prefix, usage)| {
-        let about = if usage.skipped_keys > 0 { "~" } else { "" };
-        vec![
-            quote(prefix),
-            (usage.read_keys + usage.skipped_keys).to_string(),
-            format!("{about}{}", size(usage.bytes())),
-        ]
-    });
-    table(&["biggest prefixes", "keys", "size"], &rows.collect::<Vec<_>>()) + &note
+
+    pub(super) fn render(&self) -> String {
+        let row = |(prefix, usage): &(Vec<u8>, Usage)| {
+            let about = if usage.skipped_keys > 0 { "~" } else { "" };
+            vec![quote(prefix), usage.keys().to_string(), format!("{about}{}", size(usage.bytes()))]
+        };
+        let table = self.biggest.as_ref().map(|biggest| {
+            table(&["biggest prefixes", "keys", "size"], &Vec::from_iter(biggest.iter().map(row)))
+        });
+        table.unwrap_or_default() + &lines(self.note.as_deref().map(printable))
+    }
+
+    pub(super) fn json(&self) -> Value {
+        let biggest = self.biggest.iter().flatten().map(|(prefix, usage)| {
+            json!({
+                "prefix": BASE64_STANDARD.encode(prefix),
+                "keys": usage.keys(),
+                "bytes": usage.bytes(),
+                "estimated": usage.skipped_keys > 0,
+            })
+        });
+        json!({"biggest": Value::from_iter(biggest), "note": self.note})
+    }
 }
 
 /// Fills `usage`, and returns the number of keys that it did not reach.
-async fn scan(
+async fn measure(
     client: &Client,
     root: &[u8],
     depth: usize,
     usage: &mut BTreeMap<Vec<u8>, Usage>,
 ) -> Result<i64, Error> {
-    let mut request = RangeRequest { serializable: true, ..prefix_request(root, PAGE_KEYS) };
-    let (mut left, mut pages_left) = (0, MAX_LISTED_PAGES);
+    let request = RangeRequest { serializable: true, ..prefix_request(root, PAGE_KEYS) };
+    let mut scan = Scan::new(request, root.len(), depth);
+    let mut left = 0;
+    let mut pages_left = MAX_LISTED_PAGES;
     for _ in 0..MAX_PAGES {
-        let page = client.timed().call(request.clone()).await?;
+        let Some(page) = scan.next(client).await? else { return Ok(0) };
+        let prefix = |kv: &KeyValue| scan.prefix(&kv.key).map_or(root.to_vec(), Vec::from);
         for kv in &page.kvs {
-            let end = segment_ends(&kv.key, root).take(depth).last().unwrap_or(root.len());
-            let usage = usage.entry(kv.key[..end].to_vec()).or_default();
+            let usage = usage.entry(prefix(kv)).or_default();
             usage.read_keys += 1;
             usage.read_bytes += (kv.key.len() + kv.value.len()) as u64;
         }
-        let Some(last) = page.kvs.last().filter(|_| page.more) else { return Ok(0) };
-        left = page.count - PAGE_KEYS;
-        request.key = successor(&last.key);
-        // A shorter prefix may contain other prefixes, so it is not skipped.
-        if let Some(end) = segment_ends(&last.key, root).nth(depth - 1) {
-            let prefix = &last.key[..end];
-            let rest = RangeRequest { range_end: prefix_end(prefix), ..request.clone() };
-            let usage = usage.entry(prefix.to_vec()).or_default();
+        left = page.left;
+        if let Some((rest, last)) = page.skipped.zip(page.kvs.last()) {
+            let usage = usage.entry(prefix(last)).or_default();
             (usage.skipped_keys, usage.estimated_bytes) =
                 estimate(client, rest, &mut pages_left).await?;
             left = left.saturating_sub_unsigned(usage.skipped_keys);
-            request.key = prefix_end(prefix);
         }
     }
     Ok(left.max(0))
@@ -119,9 +157,4 @@ async fn estimate(
         bytes += kvs.iter().map(|kv| (kv.key.len() + kv.value.len()) as u64).sum::<u64>();
     }
     Ok((count, bytes * count / samples.max(1) as u64))
-}
-
-/// The position after each slash that ends a segment of `key` below `root`.
-fn segment_ends(key: &[u8], root: &[u8]) -> impl Iterator<Item = usize> {
-    (root.len() + 1..key.len()).filter(|&at| key[at] == b'/').map(|at| at + 1)
 }
