@@ -3,9 +3,9 @@
 use std::num::{IntErrorKind, ParseIntError};
 
 use etcd_cli::{Failure, ParsedArgs, quote};
+use etcd_proto::etcdserverpb::Member;
 
 use crate::Result;
-use crate::log::log;
 
 /// Returns exactly `N` arguments as text, or fails with `message`.
 pub(crate) fn exactly<const N: usize>(args: &ParsedArgs, message: &str) -> Result<[String; N]> {
@@ -13,11 +13,13 @@ pub(crate) fn exactly<const N: usize>(args: &ParsedArgs, message: &str) -> Resul
     arguments.collect::<Result<Vec<_>>>()?.try_into().map_err(|_| Failure::bad_arguments(message))
 }
 
-/// Warns of arguments after the first `used`. They may be part of a secret, so only their number is logged.
-pub(crate) fn warn_of_surplus(args: &ParsedArgs, used: usize) {
-    if let surplus @ 1.. = args.arguments.len().saturating_sub(used) {
-        let message = "ignored surplus arguments: put quotes around a key or value with spaces";
-        log("warn", message, &[("key", &args.arguments[0]), ("ignored", &surplus.to_string())]);
+/// Fails if there are more than `most` arguments. They may be part of a secret, so the error only counts them.
+pub(crate) fn at_most(args: &ParsedArgs, most: usize) -> Result {
+    match args.arguments.len() {
+        count if count > most => Err(Failure::bad_arguments(format!(
+            "got {count} arguments, but takes at most {most}: put quotes around a key or value with spaces"
+        ))),
+        _ => Ok(()),
     }
 }
 
@@ -51,6 +53,15 @@ pub(crate) fn parse_id(text: &str) -> Result<u64, String> {
         .map_err(|error| number_error("ParseUint", text, &error))
 }
 
+/// The member that has `word` as its id, or else those that have it as their name.
+pub(crate) fn named<'m>(word: &str, members: &'m [Member]) -> Vec<&'m Member> {
+    match members.iter().find(|member| parse_id(word) == Ok(member.id)) {
+        Some(member) => vec![member],
+        // A member has no name until it starts.
+        None => members.iter().filter(|member| member.name == word && !word.is_empty()).collect(),
+    }
+}
+
 /// The error for an id that is not hexadecimal.
 pub(crate) fn bad_id(what: &str, reason: &str) -> Failure {
     Failure::bad_arguments(format!("bad {what} ({reason}), expecting ID in Hex"))
@@ -74,4 +85,17 @@ pub(crate) fn peer_urls(args: &ParsedArgs) -> Result<Vec<String>> {
         .split(',')
         .map(|url| etcd_url::Url::parse(url.trim()).map(|_| url.to_owned()))
         .collect::<Result<_, _>>()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_wins_over_a_name() {
+        let members = [(0xa, "b"), (0xb, "c"), (0xd, "twin"), (0xe, "twin"), (0xf, "")]
+            .map(|(id, name)| Member { id, name: name.to_owned(), ..Member::default() });
+        let ids = |word| Vec::from_iter(named(word, &members).iter().map(|member| member.id));
+        assert_eq!(["b", "c", "twin", ""].map(ids), [vec![0xb], vec![0xb], vec![0xd, 0xe], vec![]]);
+    }
 }

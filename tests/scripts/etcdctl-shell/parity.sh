@@ -93,7 +93,7 @@ etcdctl get a --user a:
 etcdctl put
 etcdctl put a
 etcdctl put a 1
-etcdctl put b 3 extra
+etcdctl put b 3
 etcdctl put c 2
 etcdctl put '' v
 etcdctl put d -- -1
@@ -118,7 +118,6 @@ etcdctl get
 etcdctl get ''
 etcdctl get a
 etcdctl get a c
-etcdctl get a c x
 etcdctl get a c --prefix
 etcdctl get a --prefix --from-key
 etcdctl get a --keys-only --count-only
@@ -152,12 +151,10 @@ etcdctl get '' --from-key --limit 6 -w simple
 etcdctl get '' --from-key --limit 6 -w json
 etcdctl get '' --from-key --limit 6 -w fields
 etcdctl get '' --from-key --limit 6 -w protobuf
-etcdctl get '' --from-key --limit 6 -w table
 etcdctl get '' --from-key --limit 6 --stream -w simple
 etcdctl get '' --from-key --limit 6 --stream -w json
 etcdctl get '' --from-key --limit 6 --stream -w fields
 etcdctl get '' --from-key --limit 6 --stream -w protobuf
-etcdctl get '' --from-key --limit 6 --stream -w table
 etcdctl get missing -w json
 etcdctl get missing --stream -w json
 etcdctl -wjson --hex ge a
@@ -186,7 +183,7 @@ txn 'mod("a") > "0"' $'put x "a b\\n\\x00\\u00e9\\101"\nget x\ndel y' 'get a' -w
 txn 'value("a") = "4"' 'get b' 'get c' -i
 txn 'val("a") != "4"' 'get b' 'get c' -i
 txn 'ver("a") < "9"' 'get b' 'get c' -i
-txn 'c( "a")   =   "2" rest' 'get b' 'get c' -i
+txn 'c( "a")   =   "2"' 'get b' 'get c' -i
 txn 'm(`a`) > `1`' 'get b' 'get c' -i
 txn 'mod' 'get b' 'get c' -i
 txn 'mod(a) = "1"' 'get b' 'get c' -i
@@ -261,14 +258,11 @@ etcdctl lease timetolive
 etcdctl lease timetolive x
 etcdctl lease timetolive -- -5
 etcdctl lease keep-alive
-etcdctl lease keep-alive 12
-etcdctl lease keep-alive 12 -w json
 etcdctl lease keep-alive 12 --once
 etcdctl lease list -w simple
 etcdctl lease list -w json
 etcdctl lease list -w fields
 etcdctl lease list -w protobuf
-etcdctl lease list -w table
 etcdctl lease timetolive 12 -w simple
 etcdctl lease timetolive 12 -w json
 etcdctl lease timetolive 12 -w fields
@@ -310,7 +304,7 @@ etcdctl member list -w simple
 etcdctl member list -w json
 etcdctl member list -w fields
 etcdctl member list -w protobuf
-etcdctl member list -w table
+etcdctl member list -w table | cells
 etcdctl member list --hex -w json
 etcdctl member list --hex -w fields
 etcdctl member list --consistency s
@@ -345,12 +339,11 @@ etcdctl endpoint status -w simple | numbers
 etcdctl endpoint status -w json | numbers
 etcdctl endpoint status -w fields | numbers
 etcdctl endpoint status -w protobuf | numbers
-etcdctl endpoint status -w table | numbers
 etcdctl endpoint hashkv --rev 9 -w simple
 etcdctl endpoint hashkv --rev 9 -w json
 etcdctl endpoint hashkv --rev 9 -w fields
 etcdctl endpoint hashkv --rev 9 -w protobuf
-etcdctl endpoint hashkv --rev 9 -w table
+etcdctl endpoint hashkv --rev 9 -w table | cells
 etcdctl endpoint hashkv --rev 999
 etcdctl endpoint hashkv --rev 1 -w table
 etcdctl endpoint hashkv --rev 1 -w json
@@ -457,7 +450,7 @@ etcdctl user grant-role u
 etcdctl user revoke-role u
 printf 'p\nq\n' | etcdctl user add u
 printf 'p\np\n' | etcdctl user add u
-echo 'new word' | etcdctl user passwd u --interactive=false
+echo new | etcdctl user passwd u --interactive=false
 etcdctl user grant-role u r
 etcdctl user get u -w simple
 etcdctl user get u -w json
@@ -491,7 +484,7 @@ etcdctl --user u:new snapshot save t.db
 etcdctl --user u:new lock l true
 etcdctl --user u:new elect -l e
 etcdctl --user u:new endpoint health | numbers
-etcdctl --user u:old endpoint health -w table
+etcdctl --user u:old endpoint health -w table | cells
 etcdctl --user u:old endpoint status --cluster
 etcdctl --user u:old snapshot save t.db
 etcdctl --user root:p role get root

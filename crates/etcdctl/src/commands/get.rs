@@ -7,12 +7,13 @@ use etcd_proto::etcdserverpb::{RangeRequest, RangeResponse, RangeStreamResponse}
 
 use super::{Command, KEY_VALUE, key_leases};
 use crate::Result;
-use crate::arguments::{exclusive, warn_of_surplus};
+use crate::arguments::{at_most, exclusive};
 use crate::client::method::RANGE_STREAM;
 use crate::key_range;
 use crate::output::Printer;
 use crate::output::range::RangePrinter;
 use crate::settings::connect;
+use crate::terminal::print;
 
 pub(super) const GET: Command = Command {
     name: "get",
@@ -68,7 +69,10 @@ async fn get(args: &ParsedArgs) -> Result {
     if !args.is_true("stream") {
         let response = complete(client.timed().call(request.clone()).await?).await;
         let printer = check_format(args, printer)?;
-        return printer.print(&response, printer.pairs(&response.kvs));
+        return match printer.format {
+            Format::Table => print(printer.pair_table(&response.kvs)),
+            _ => printer.print(&response, printer.pairs(&response.kvs)),
+        };
     }
     let mut stream = client.timed().open(RANGE_STREAM, &request).await?;
     let mut output = RangePrinter::new(check_format(args, printer)?);
@@ -106,7 +110,7 @@ pub(super) fn request(args: &ParsedArgs) -> Result<RangeRequest> {
         }
     };
     let (key, range_end) = keys(args)?;
-    warn_of_surplus(args, 2);
+    at_most(args, 2)?;
     let (order, target) = sorting(args)?;
     let [min_create_revision, max_create_revision] = revision_bounds(args, "Create")?;
     let [min_mod_revision, max_mod_revision] = revision_bounds(args, "Mod")?;
