@@ -11,6 +11,7 @@ mod copies;
 mod cors;
 mod data_format;
 mod debug_pages;
+mod dev;
 mod disk;
 mod dns;
 mod doctor;

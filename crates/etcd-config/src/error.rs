@@ -14,6 +14,9 @@ Usage:
   etcd --config-file FILE
     Start a member, configured by FILE alone: YAML, JSON, or lines ETCD_NAME=\"value\".
 
+  etcd --dev [flags]
+    Start a throwaway member for tests, and print its URL once it serves.
+
   etcd gateway start [flags]
     Forward TCP connections to the members of a cluster.
 

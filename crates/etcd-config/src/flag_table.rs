@@ -97,7 +97,8 @@ mod tests {
                     - backup::FLAGS.len(),
                 ignored
             ),
-            (113, 15)
+            (113 + 1, 15),
+            "etcd lacks --dev"
         );
     }
 

@@ -1,6 +1,7 @@
 //! Loads and validates the configuration from arguments, variables and a file.
 
 pub(crate) mod derived_values;
+mod dev;
 mod warning_checks;
 
 use std::collections::BTreeSet;
@@ -12,7 +13,7 @@ use crate::config::ServerConfig;
 use crate::diagnostic::Diagnostic;
 use crate::error::Error;
 use crate::file::config_file::ConfigFile;
-use crate::sections::process::CONFIG_FILE;
+use crate::sections::process::{CONFIG_FILE, DEV};
 use crate::settings::{Assignment, Rules, Settings};
 use crate::sources::command_line::{self, CommandLine};
 use crate::sources::variables::Variables;
@@ -29,6 +30,14 @@ const CONFIG_FILE_VARIABLE: &str = "ETCD_CONFIG_FILE";
 pub enum Action {
     /// Start a member.
     Run {
+        /// The member's configuration.
+        config: Box<ServerConfig>,
+        /// The warnings to log once logging is set up.
+        warnings: Vec<Warning>,
+    },
+    /// Start a throwaway member, for `--dev`. The caller gives it a temporary data directory, and replaces the port 0
+    /// in its advertised URLs.
+    Dev {
         /// The member's configuration.
         config: Box<ServerConfig>,
         /// The warnings to log once logging is set up.
@@ -73,7 +82,12 @@ impl ServerConfig {
         };
         let variables = Variables::from_process(environment);
         let named_by_variable = || variables.value(CONFIG_FILE_VARIABLE).map(str::to_owned);
+        let is_dev = command_line::is_on(&arguments, DEV);
         let read = match command_line::config_file(&arguments).or_else(named_by_variable) {
+            _ if is_dev => dev::settings(arguments).map(|settings| Parsed {
+                settings,
+                warnings: Vec::from_iter(dev::ignored(&variables)),
+            }),
             Some(path) => read_file(PathBuf::from(path), &arguments, &variables),
             None => read_flags(arguments, variables),
         };
@@ -86,19 +100,21 @@ impl ServerConfig {
             .map_err(|diagnostic| Error::Invalid(vec![diagnostic]))?;
         warnings.extend(derived_values::derive(&mut config, default_route));
         warnings.extend(warning_checks::collect(&settings, &config));
-        Ok(Action::Run { config: Box::new(config), warnings })
+        let config = Box::new(config);
+        Ok(if is_dev { Action::Dev { config, warnings } } else { Action::Run { config, warnings } })
     }
 
     /// Reads only these flags, for a program that embeds a member. Warnings are dropped.
     ///
     /// # Errors
     ///
-    /// As [`ServerConfig::load`]; `--help` and `--version` are errors too.
+    /// As [`ServerConfig::load`]; `--dev`, `--help` and `--version` are errors too.
     pub fn from_flags(
         flags: impl IntoIterator<Item = impl Into<OsString>>,
     ) -> Result<ServerConfig, Error> {
         match ServerConfig::load(flags.into_iter().map(Into::into), [], || None)? {
             Action::Run { config, .. } => Ok(*config),
+            Action::Dev { .. } => Err(Error::invalid("--dev is only for the program".to_owned())),
             _ => Err(Error::invalid("--help and --version configure no member".to_owned())),
         }
     }
@@ -217,7 +233,7 @@ mod tests {
 
     /// The flags that set a `ServerConfig` field with more than one possible value.
     fn flags() -> impl Iterator<Item = &'static Flag> {
-        let fixed = ["config-file", "version", "v2-deprecation", "discovery-fallback"];
+        let fixed = ["config-file", "dev", "version", "v2-deprecation", "discovery-fallback"];
         flag_table::flags()
             .filter(move |flag| flag.kind != Kind::Ignored && !fixed.contains(&flag.name))
     }

@@ -1,12 +1,11 @@
 //! Members inside another program, such as a test.
 
 use std::fs::{self, Permissions};
-use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use etcd_config::{Action, ServerConfig, Url};
+use etcd_config::{Action, ServerConfig};
 use etcd_migration::DataPaths;
 use futures_util::future::try_join_all;
 
@@ -123,26 +122,6 @@ async fn bind_embedded(mut config: ServerConfig) -> Result<Embedded, Error> {
         config.limits.memory_limit = MEMORY_LIMIT_BYTES;
     }
     let mut embedded = Embedded::bind(config).await?;
-    let bound = &mut embedded.bound;
-    let ServerConfig { member, clustering, .. } = &mut bound.config;
-    for url in &mut clustering.advertise_client_urls {
-        *url = with_port(url, &bound.listeners.clients.local_addresses());
-    }
-    let mut entries: Vec<_> = clustering.initial_cluster.split(',').map(str::to_owned).collect();
-    for url in &mut clustering.initial_advertise_peer_urls {
-        let given = format!("{}={url}", member.name);
-        *url = with_port(url, &bound.listeners.peers.local_addresses());
-        for entry in entries.iter_mut().filter(|entry| **entry == given) {
-            *entry = format!("{}={url}", member.name);
-        }
-    }
-    clustering.initial_cluster = entries.join(",");
+    embedded.bound.advertise_bound_ports();
     Ok(embedded)
-}
-
-/// Replaces port 0 by that of the first listener.
-fn with_port(url: &Url, listeners: &[SocketAddr]) -> Url {
-    let parts = url.as_str().strip_suffix(":0").zip(listeners.first());
-    let replaced = parts.and_then(|(start, it)| format!("{start}:{}", it.port()).parse().ok());
-    replaced.unwrap_or_else(|| url.clone())
 }

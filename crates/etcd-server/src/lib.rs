@@ -28,6 +28,7 @@ mod backup;
 mod start_files;
 mod server;
 mod embedded;
+mod dev_directory;
 mod process;
 mod proxies;
 mod deprecated;

@@ -14,6 +14,7 @@ use signal_hook::low_level::emulate_default_handler;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::allocator_metrics::AllocatedBytes;
+use crate::dev_directory::DevDirectory;
 use crate::logging::{self, FATAL};
 use crate::server::background::Process;
 use crate::server::runtime;
@@ -50,7 +51,8 @@ fn run_process(allocator: Option<AllocatedBytes>) -> ExitCode {
     ignore_unused_signals();
     let arguments = std::env::args_os().skip(1);
     match ServerConfig::load(arguments, std::env::vars_os(), default_route) {
-        Ok(Action::Run { config, warnings }) => start(*config, warnings, allocator),
+        Ok(Action::Run { config, warnings }) => start(*config, warnings, allocator, None),
+        Ok(Action::Dev { config, warnings }) => start_dev(*config, warnings, allocator),
         Ok(Action::Help(text)) => print(&text),
         Ok(_) => print(&version::text()),
         Err(error @ etcd_config::Error::Usage(_)) => {
@@ -75,10 +77,30 @@ pub(crate) fn ignore_unused_signals() {
     }
 }
 
+fn start_dev(
+    mut config: ServerConfig,
+    warnings: Vec<Warning>,
+    allocator: Option<AllocatedBytes>,
+) -> ExitCode {
+    let parent = std::env::temp_dir();
+    match DevDirectory::create(&parent) {
+        Ok(directory) => {
+            config.member.data_dir = directory.data_dir();
+            start(config, warnings, allocator, Some(directory))
+        }
+        Err(error) => {
+            log_to_stderr();
+            tracing::error!(target: FATAL, %error, "cannot create a temporary directory: set TMPDIR");
+            ExitCode::FAILURE
+        }
+    }
+}
+
 fn start(
     config: ServerConfig,
     warnings: Vec<Warning>,
     allocator: Option<AllocatedBytes>,
+    dev: Option<DevDirectory>,
 ) -> ExitCode {
     let log = match etcd_logging::init_non_blocking(&config.logging) {
         Ok(log) => log,
@@ -107,7 +129,7 @@ fn start(
     limits::raise_open_files();
     let exit = match runtime::start() {
         Ok(runtime) => {
-            let exit = runtime.block_on(serve(config, allocator));
+            let exit = runtime.block_on(serve(config, allocator, dev.as_ref()));
             runtime.shutdown_background();
             exit
         }
@@ -116,6 +138,8 @@ fn start(
     if let Exit::Failure(Some(audit)) = &exit {
         audit.flush();
     }
+    // An exit by a signal runs no destructor.
+    drop(dev);
     drop(log);
     match exit {
         Exit::Failure(_) => ExitCode::FAILURE,
@@ -125,7 +149,11 @@ fn start(
 }
 
 /// Runs the member until a signal, a fatal error, or its removal.
-async fn serve(config: ServerConfig, allocator: Option<AllocatedBytes>) -> Exit {
+async fn serve(
+    config: ServerConfig,
+    allocator: Option<AllocatedBytes>,
+    dev: Option<&DevDirectory>,
+) -> Exit {
     let signals = [SignalKind::terminate(), SignalKind::interrupt(), DRAIN].map(signal);
     let [Ok(mut terminate), Ok(mut interrupt), Ok(mut drain)] = signals else {
         return fail(&Error::Configuration("cannot listen for signals".to_owned()), None);
@@ -141,6 +169,9 @@ async fn serve(config: ServerConfig, allocator: Option<AllocatedBytes>) -> Exit 
     };
     let starting = async {
         let mut bound = bind(config).await?;
+        if dev.is_some() {
+            bound.advertise_bound_ports();
+        }
         bound.allocator = allocator;
         bound.waits_for_lock = true;
         // RocksDB sets no permissions on its files. Unix sockets are bound by now, with the operator's umask.
@@ -155,6 +186,10 @@ async fn serve(config: ServerConfig, allocator: Option<AllocatedBytes>) -> Exit 
         signal = received() => return Exit::Signal(signal),
     };
     systemd::notify_ready();
+    if let Some(url) = dev.and_then(|_| server.client_urls().into_iter().next()) {
+        // Standard output may be closed.
+        let _ = writeln!(std::io::stdout(), "{url}");
+    }
     let stop_signal = async {
         tokio::select! {
             signal = received() => return signal,

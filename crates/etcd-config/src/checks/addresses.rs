@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use crate::diagnostic::Diagnostic;
+use crate::sections::process::DEV;
 use crate::settings::Settings;
 use crate::url::{self, Address, Url};
 
@@ -42,11 +43,11 @@ pub(super) fn reachable(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) 
     }
 }
 
-/// `--listen-client-urls` requires `--advertise-client-urls`, except in a YAML file.
+/// `--listen-client-urls` requires `--advertise-client-urls`, except in a YAML file and with `--dev`.
 pub(super) fn advertised(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let missing =
         settings.is_given("listen-client-urls") && !settings.is_given("advertise-client-urls");
-    if settings.has_flag_rules() && missing {
+    if settings.has_flag_rules() && missing && !settings.is_on(DEV) {
         let message = "--advertise-client-urls is required when --listen-client-urls is set \
                        explicitly";
         let advice = "set it to the URLs at which clients reach this member";

@@ -191,6 +191,7 @@ fn split_action(action: Action) -> (Loaded, ResourceLimits) {
             (Loaded::Run { config: Box::new(config), warnings }, limits)
         }
         Action::Help(text) => (Loaded::Help(text), ResourceLimits::default()),
+        Action::Dev { .. } => (Loaded::Help(crate::help::text()), ResourceLimits::default()),
         Action::Version => (Loaded::Version, ResourceLimits::default()),
     }
 }

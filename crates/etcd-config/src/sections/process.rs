@@ -1,10 +1,12 @@
-//! Section Process: `--config-file`, `--version`, and flags that etcd has dropped.
+//! Section Process: `--config-file`, `--dev`, `--version`, and flags that etcd has dropped.
 
 use crate::flag::Flag;
 use crate::flag::kind::Kind;
 
 /// The flag that names the configuration file.
 pub(crate) const CONFIG_FILE: &str = "config-file";
+/// The flag that asks for a throwaway member.
+pub(crate) const DEV: &str = "dev";
 /// The flag that asks for the version.
 pub(crate) const VERSION: &str = "version";
 
@@ -14,6 +16,13 @@ pub(crate) const FLAGS: &[Flag] = &[
         Kind::Text,
         "",
         "YAML, JSON or ETCD_NAME=\"value\" file; every other flag and variable is then ignored.",
+    )
+    .not_in_yaml(),
+    Flag::new(
+        DEV,
+        Kind::Bool,
+        "false",
+        "Run a throwaway member on a free port, and print its URL; all variables are then ignored.",
     )
     .not_in_yaml(),
     Flag::new(VERSION, Kind::Bool, "false", "Print the version and exit.").not_in_yaml(),

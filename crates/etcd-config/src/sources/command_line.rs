@@ -170,12 +170,17 @@ impl Parser {
             let message = format!("{argument:?} is not a valid flag");
             return Err(Error::Invalid(vec![Diagnostic::new(Location::Default, message, advice)]));
         }
-        let version = self.assignments.iter().rfind(|given| given.flag.name == VERSION);
-        if version.is_some_and(|given| given.value == Some(Value::from(true))) {
+        if is_on(&self.assignments, VERSION) {
             return Ok(CommandLine::Version);
         }
         Ok(CommandLine::Start(self.assignments))
     }
+}
+
+/// Whether a boolean flag was given as true.
+pub(crate) fn is_on(assignments: &[Assignment], name: &str) -> bool {
+    let last = assignments.iter().rfind(|given| given.flag.name == name);
+    last.is_some_and(|given| given.value == Some(Value::from(true)))
 }
 
 /// The value of `--config-file`, unless it is missing or empty.

@@ -10,7 +10,7 @@ use crate::flag::Flag;
 use crate::flag::kind::Kind;
 use crate::flag_table;
 use crate::origin::Origin;
-use crate::sections::process::{CONFIG_FILE, VERSION};
+use crate::sections::process::{CONFIG_FILE, DEV, VERSION};
 use crate::settings::Assignment;
 use crate::warning::Warning;
 
@@ -105,7 +105,7 @@ impl Variables {
             match flag {
                 None if variable.name == UNSUPPORTED_ARCH => {}
                 None => self.warnings.push(self.unknown(&variable)),
-                Some(flag) if flag.name == VERSION || flag.name == CONFIG_FILE => {
+                Some(flag) if [VERSION, CONFIG_FILE, DEV].contains(&flag.name) => {
                     if !variable.value.is_empty() {
                         self.warnings.push(self.misplaced(&variable));
                     }

@@ -5,6 +5,7 @@
 //! 3. [`start_raft`] starts the consensus, and builds the services on it.
 //! 4. [`serve`] serves peers, waits for a quorum, and then serves clients.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -12,7 +13,7 @@ use etcd_api::{Authentication, MemberServices, Metrics};
 use etcd_audit::AuditLog;
 use etcd_bootstrap::{DataLoader, ETCD_VERSION, LoadedData, check_cluster_version};
 use etcd_budget::Budget;
-use etcd_config::ServerConfig;
+use etcd_config::{ServerConfig, Url};
 use etcd_gateway::{Access, AppState, Gateway, Profiling};
 use etcd_housekeeping::CompactorThread;
 use etcd_monitors::limits_file::TenantLimits;
@@ -65,6 +66,24 @@ struct Dialers {
 }
 
 impl Bound {
+    /// Gives each advertised URL that has the port 0 the port of its first listener.
+    pub(crate) fn advertise_bound_ports(&mut self) {
+        let ServerConfig { member, clustering, .. } = &mut self.config;
+        for url in &mut clustering.advertise_client_urls {
+            *url = with_port(url, &self.listeners.clients.local_addresses());
+        }
+        let mut entries: Vec<_> =
+            clustering.initial_cluster.split(',').map(str::to_owned).collect();
+        for url in &mut clustering.initial_advertise_peer_urls {
+            let given = format!("{}={url}", member.name);
+            *url = with_port(url, &self.listeners.peers.local_addresses());
+            for entry in entries.iter_mut().filter(|entry| **entry == given) {
+                *entry = format!("{}={url}", member.name);
+            }
+        }
+        clustering.initial_cluster = entries.join(",");
+    }
+
     /// Runs the other phases. Returns once the member serves clients. An embedded member has a `runtime`, which the
     /// caller has entered.
     pub(crate) async fn start(
@@ -89,6 +108,13 @@ impl Bound {
         server.start_background_tasks(tenant_limits, process)?;
         serve(server, listeners, is_restart).await
     }
+}
+
+/// Replaces port 0 by that of the first listener.
+fn with_port(url: &Url, listeners: &[SocketAddr]) -> Url {
+    let parts = url.as_str().strip_suffix(":0").zip(listeners.first());
+    let replaced = parts.and_then(|(start, it)| format!("{start}:{}", it.port()).parse().ok());
+    replaced.unwrap_or_else(|| url.clone())
 }
 
 pub(crate) async fn bind(config: ServerConfig) -> Result<Bound, Error> {
