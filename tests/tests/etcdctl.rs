@@ -2,6 +2,8 @@
 
 mod recorded;
 mod shell;
+mod export;
+mod mirror;
 mod parity;
 mod scenarios;
 mod outages;

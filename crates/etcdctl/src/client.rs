@@ -37,6 +37,8 @@ use crate::log::log;
 const MAX_ATTEMPTS: usize = 100;
 const RETRY_PAUSE: Duration = Duration::from_millis(25);
 const DEFAULT_MAX_REQUEST_BYTES: usize = 2 << 20;
+/// A txn of this size fits etcd's default limit.
+pub(crate) const TXN_BYTES: usize = 1 << 20;
 /// The errors that a new token may cure.
 const TOKEN_ERRORS: [&str; 3] =
     ["invalid auth token", "revision of auth store is old", "user name is empty"];

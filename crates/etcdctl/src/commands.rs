@@ -14,6 +14,8 @@ mod txn;
 mod watch;
 mod history;
 mod undo;
+mod export;
+mod import;
 mod lease;
 mod replace;
 mod member;
@@ -68,6 +70,8 @@ const ROOT: Command = Command {
         watch::WATCH,
         history::HISTORY,
         undo::UNDO,
+        export::EXPORT,
+        import::IMPORT,
         VERSION,
         lease::LEASE,
         member::MEMBER,

@@ -13,6 +13,7 @@ mod output;
 mod environment;
 mod settings;
 mod past;
+mod export_file;
 mod commands;
 
 use std::ffi::OsString;

@@ -24,6 +24,7 @@ const BROKEN_PIPE: u8 = 141;
 const SPINNER_INTERVAL: Duration = Duration::from_secs(1);
 
 static EXITS_AT_SIGNALS: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(true.into()));
+static PROMPTS_ON_STDERR: AtomicBool = AtomicBool::new(false);
 
 /// Writes to stdout and flushes it.
 pub(crate) fn print(text: impl AsRef<[u8]>) -> Result {
@@ -43,6 +44,11 @@ pub(crate) fn read_line() -> io::Result<Vec<u8>> {
     if line.pop() == Some(b'\n') { Ok(line) } else { Err(io::Error::other("EOF")) }
 }
 
+/// Moves the prompt for a password from stdout, where etcd has it, for a command whose output is a file.
+pub(crate) fn prompt_on_stderr() {
+    PROMPTS_ON_STDERR.store(true, Ordering::Relaxed);
+}
+
 /// Prompts for a password, which a terminal does not echo.
 pub(crate) fn ask_password(prompt: &str) -> Result<String> {
     let stdin = io::stdin();
@@ -59,7 +65,14 @@ pub(crate) fn ask_password(prompt: &str) -> Result<String> {
 }
 
 fn read_password(prompt: &str, interrupt: Option<u8>) -> Result<String> {
-    print(prompt)?;
+    let show = |text: &str| {
+        if !PROMPTS_ON_STDERR.load(Ordering::Relaxed) {
+            return print(text);
+        }
+        etcd_cli::print_error(text);
+        Ok(())
+    };
+    show(prompt)?;
     let mut line = Vec::new();
     for byte in io::stdin().lock().bytes() {
         match byte? {
@@ -68,7 +81,7 @@ fn read_password(prompt: &str, interrupt: Option<u8>) -> Result<String> {
             byte => line.push(byte),
         }
     }
-    print("\n")?;
+    show("\n")?;
     Ok(str::from_utf8(&line)?.trim().to_owned())
 }
 

@@ -41,6 +41,9 @@ fn good_and_bad_commands_print_the_same_bytes_as_with_the_go_program() {
 fn without_top(text: &str) -> String {
     text.split_inclusive('\n')
         .filter(|line| !line.ends_with("and by whom\n") && !line.ends_with("as new revisions\n"))
+        .filter(|line| {
+            !line.ends_with("or to copy\n") && !line.ends_with("them with the cluster\n")
+        })
         .filter(|line| !line.ends_with("the biggest prefixes, live\n"))
         .collect()
 }

@@ -82,6 +82,11 @@ fn auth_setup_gives_an_application_exactly_its_prefixes() {
 }
 
 #[test]
+fn import_writes_only_what_it_has_shown_of_an_export() {
+    check("export", &ClusterConfig::loopback(1).flag("--max-txn-ops=3").flag("--bcrypt-cost=4"));
+}
+
+#[test]
 fn history_shows_who_changed_what_and_where_it_ends() {
     check("history", &ClusterConfig::loopback(1).client_tls().flag("--bcrypt-cost=4"));
 }

@@ -42,6 +42,13 @@ impl Error {
         matches!(self, Error::Status(Code::Unknown, text) if text.contains(" is damaged: "))
     }
 
+    /// Whether the request was refused for its size, or the number of its operations.
+    pub(crate) fn is_too_large(&self) -> bool {
+        self.is("request is too large")
+            || self.is("too many operations in txn request")
+            || matches!(self, Error::Status(_, text) if text.contains("message larger than max"))
+    }
+
     pub(crate) fn is_transport(&self) -> bool {
         matches!(self, Error::Unreachable(_) | Error::Disconnected(_))
     }

@@ -1,7 +1,7 @@
 //! The command `history`.
 
 mod diff;
-mod listing;
+pub(super) mod listing;
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,12 @@ const KEPT_BYTES: usize = 64 << 20;
 pub(super) const HISTORY: Command = Command {
     name: "history",
     synopsis: "history [options] <key> [range_end] [flags]",
-    about: "Shows when keys were put or deleted, and by whom",
+    about: "Shows when keys were changed or locks were taken, and by whom",
+    examples: "  # What has changed since yesterday?
+  etcdctl history --prefix /app/ --since yesterday --diff
+
+  # Who holds the lock 'deploy'? The oldest key below its name does, and the others wait
+  etcdctl history \"$(etcdctl get --prefix deploy/ --sort-by CREATE --limit 1 --keys-only)\"",
     is_hidden: true,
     group: KEY_VALUE,
     action: run!(history),

@@ -3,21 +3,25 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_cli::{Flag, Kind, ParsedArgs};
+use etcd_cli::{Failure, Flag, Kind, ParsedArgs};
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::mvccpb::event::EventType;
 use etcd_proto::mvccpb::{Event, KeyValue};
+use futures_util::FutureExt as _;
 use indicatif::{ProgressBar, ProgressStyle};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::{Command, UTILITY};
 use crate::Result;
 use crate::arguments::{conflict, exactly};
-use crate::client::Client;
 use crate::client::config::Config;
 use crate::client::method::WATCH;
 use crate::client::watcher::Watcher;
+use crate::client::{Client, TXN_BYTES};
 use crate::key_range::{prefix_request, successor, with_prefix};
+use crate::past::memory::{MAX_BYTES, held_bytes};
 use crate::settings::{connect, credentials, tls_files};
 use crate::terminal::{print, progress_bar};
 
@@ -99,6 +103,13 @@ struct Mirror {
     progress: ProgressBar,
 }
 
+/// What was read and is not written yet.
+struct Queue<'m, T> {
+    /// Has a permit for each byte that the queues may still take.
+    memory: &'m Semaphore,
+    sender: UnboundedSender<(T, SemaphorePermit<'m>)>,
+}
+
 async fn make_mirror(args: &ParsedArgs) -> Result {
     let [endpoint] = exactly(args, "make-mirror takes one destination argument")?;
     let credentials = credentials(args, "dest-", "Destination Password: ")?;
@@ -122,16 +133,43 @@ async fn make_mirror(args: &ParsedArgs) -> Result {
     };
     let progress = progress_bar(0, "{wide_bar} {pos}/{len} keys, {eta} left");
     let mirror = Mirror { source, destination, prefix, destination_prefix, max_txn_ops, progress };
-    let replicate = async {
-        let start = if revision > 1 { revision } else { mirror.copy().await? + 1 };
-        mirror.follow(start).await
-    };
-    tokio::try_join!(replicate, mirror.report()).map(drop)
+    tokio::try_join!(mirror.replicate(revision), mirror.report()).map(drop)
 }
 
 impl Mirror {
-    /// Copies all keys at one revision, and returns it.
-    async fn copy(&self) -> Result<i64> {
+    /// Reads ahead of the writes, since a compaction of the source would end a read that waits for them.
+    async fn replicate(&self, revision: i64) -> Result {
+        let memory = Semaphore::new(MAX_BYTES);
+        let (copied, mut pages) = Queue::new(&memory);
+        let (followed, mut changes) = Queue::new(&memory);
+        let read = async {
+            let start = if revision > 1 {
+                drop(copied);
+                revision
+            } else {
+                self.read_keys(copied).await? + 1
+            };
+            self.read_changes(start, followed).await
+        };
+        let write = async {
+            while let Some((kvs, _memory)) = pages.recv().await {
+                self.copy(&kvs).await?;
+            }
+            let style = ProgressStyle::with_template("{spinner} following, {pos} keys mirrored")?;
+            self.progress.set_style(style);
+            self.progress.enable_steady_tick(Duration::from_millis(250));
+            while let Some((events, _memory)) = changes.recv().await {
+                self.apply(&events).await?;
+            }
+            Ok(())
+        };
+        // What was read before the source has failed is still written.
+        let (read, ()) = tokio::try_join!(read.map(Ok::<_, Failure>), write)?;
+        read
+    }
+
+    /// Reads all keys at one revision, and returns it.
+    async fn read_keys(&self, queue: Queue<'_, Vec<KeyValue>>) -> Result<i64> {
         let mut request = prefix_request(self.prefix.as_bytes(), PAGE_KEYS);
         loop {
             let page = self.source.call(request.clone()).await?;
@@ -139,22 +177,14 @@ impl Mirror {
                 request.revision = page.header.unwrap_or_default().revision;
                 self.progress.set_length(page.count.unsigned_abs());
             }
-            for kv in &page.kvs {
-                self.destination.call(self.put(kv)).await?;
-                self.progress.inc(1);
-            }
-            match page.kvs.last() {
-                Some(last) if page.more => request.key = successor(&last.key),
-                _ => return Ok(request.revision),
-            }
+            let next = page.kvs.last().filter(|_| page.more).map(|last| successor(&last.key));
+            queue.push(page.kvs.iter().map(held_bytes).sum(), page.kvs).await?;
+            let Some(next) = next else { return Ok(request.revision) };
+            request.key = next;
         }
     }
 
-    /// Applies each revision as one transaction, unless it has too many changes.
-    async fn follow(&self, start_revision: i64) -> Result {
-        self.progress
-            .set_style(ProgressStyle::with_template("{spinner} following, {pos} keys mirrored")?);
-        self.progress.enable_steady_tick(Duration::from_millis(250));
+    async fn read_changes(&self, start_revision: i64, queue: Queue<'_, Vec<Event>>) -> Result {
         let (key, range_end) = with_prefix(self.prefix.as_bytes());
         let request = pb::WatchCreateRequest {
             key,
@@ -163,18 +193,54 @@ impl Mirror {
             ..pb::WatchCreateRequest::default()
         };
         let mut watcher = Watcher::create(&self.source, WATCH, request).await?;
-        let revision = |event: &Event| event.kv.as_ref().map(|kv| kv.mod_revision);
         loop {
             let events = watcher.changes().await?.events;
-            let revisions = events.chunk_by(|one, next| revision(one) == revision(next));
-            for batch in revisions.flat_map(|events| events.chunks(self.max_txn_ops)) {
-                let success = batch.iter().map(|event| self.operation(event)).collect();
-                self.destination
-                    .call(pb::TxnRequest { success, ..pb::TxnRequest::default() })
-                    .await?;
+            queue.push(events.iter().flat_map(|it| &it.kv).map(held_bytes).sum(), events).await?;
+        }
+    }
+
+    /// Puts keys in txns. One that the destination refuses for its size is halved, down to a plain put.
+    async fn copy(&self, kvs: &[KeyValue]) -> Result {
+        let mut pending: Vec<_> = kvs.chunks(self.max_txn_ops).rev().collect();
+        while let Some(batch) = pending.pop() {
+            if self.put_all(batch).await? {
                 self.progress.inc(batch.len() as u64);
+            } else {
+                let (first, second) = batch.split_at(batch.len() / 2);
+                pending.extend([second, first]);
             }
         }
+        Ok(())
+    }
+
+    /// Returns false if several keys are too large for one txn.
+    async fn put_all(&self, kvs: &[KeyValue]) -> Result<bool> {
+        if let [kv] = kvs {
+            self.destination.call(self.put(kv)).await?;
+            return Ok(true);
+        }
+        let put = |kv| pb::RequestOp { request: Some(Request::RequestPut(self.put(kv))) };
+        let txn = pb::TxnRequest { success: kvs.iter().map(put).collect(), ..Default::default() };
+        if prost::Message::encoded_len(&txn) > TXN_BYTES {
+            return Ok(false);
+        }
+        match self.destination.call(txn).await {
+            Ok(_) => Ok(true),
+            Err(error) if error.is_too_large() => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Applies each revision as one transaction, unless it has too many changes.
+    async fn apply(&self, events: &[Event]) -> Result {
+        let revision = |event: &Event| event.kv.as_ref().map(|kv| kv.mod_revision);
+        let revisions = events.chunk_by(|one, next| revision(one) == revision(next));
+        for batch in revisions.flat_map(|events| events.chunks(self.max_txn_ops)) {
+            let success = batch.iter().map(|event| self.operation(event)).collect();
+            self.destination.call(pb::TxnRequest { success, ..pb::TxnRequest::default() }).await?;
+            self.progress.inc(batch.len() as u64);
+        }
+        Ok(())
     }
 
     async fn report(&self) -> Result {
@@ -207,5 +273,21 @@ impl Mirror {
     fn rename(&self, key: &[u8]) -> Bytes {
         let rest = key.strip_prefix(self.prefix.as_bytes()).unwrap_or(key);
         [self.destination_prefix.as_bytes(), rest].concat().into()
+    }
+}
+
+impl<'m, T> Queue<'m, T> {
+    fn new(memory: &'m Semaphore) -> (Self, UnboundedReceiver<(T, SemaphorePermit<'m>)>) {
+        let (sender, receiver) = unbounded_channel();
+        (Queue { memory, sender }, receiver)
+    }
+
+    /// Waits until there is memory for an item of this size. Even an empty one counts.
+    async fn push(&self, bytes: usize, item: T) -> Result {
+        let bytes = (bytes + size_of::<(T, SemaphorePermit)>()).min(MAX_BYTES);
+        let memory = self.memory.acquire_many(u32::try_from(bytes)?).await?;
+        // The receiver is gone only if the command is ending.
+        let _ = self.sender.send((item, memory));
+        Ok(())
     }
 }

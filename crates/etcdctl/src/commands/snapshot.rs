@@ -18,7 +18,7 @@ use crate::client::Client;
 use crate::client::method;
 use crate::log::log;
 use crate::settings::Settings;
-use crate::terminal::{print, progress_bar};
+use crate::terminal::{print, progress_bar, prompt_on_stderr};
 
 /// A snapshot is a multiple of this size, followed by a digest.
 const SECTOR_BYTES: u64 = 512;
@@ -55,6 +55,7 @@ pub(super) async fn save_to(
     path: &str,
     before_replacing: impl FnOnce(&str) -> Result,
 ) -> Result {
+    let stdout = standard_output(path).inspect(|_| prompt_on_stderr());
     let Settings { args, config, .. } = Settings::read(args).await?;
     // Invalid TLS files have their own exit code.
     config.dialer()?;
@@ -67,7 +68,7 @@ pub(super) async fn save_to(
     let interrupted = |failure: Failure| Failure::interrupted(failure.message);
     let client = Client::connect(config).await.map_err(interrupted)?;
     let client = if args.is_set("command-timeout") { client.timed() } else { client };
-    let version = if let Some(stdout) = standard_output(path) {
+    let version = if let Some(stdout) = stdout {
         // Any message would become part of the snapshot.
         return download(&client, stdout, path).await.map(drop).map_err(interrupted);
     } else if is_stream(path) {

@@ -1,25 +1,26 @@
 //! The command `undo`: writes earlier values back as new revisions.
 
 mod revisions;
-mod step;
+pub(super) mod step;
 mod later;
-mod plan;
+pub(super) mod plan;
 mod slips;
 mod writes;
-mod room;
-mod report;
+pub(super) mod room;
+pub(super) mod report;
 
 use std::path::PathBuf;
 
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error, time};
 
-use self::report::Report;
+use self::report::{Report, Scope};
 use self::revisions::Revisions;
 use self::step::{Status, Step};
 use super::{Command, KEY_VALUE};
 use crate::Result;
 use crate::key_range::NUL;
 use crate::past::keys::Keys;
+use crate::past::memory::Memory;
 use crate::past::reader::PastReader;
 use crate::past::snapshot_file;
 use crate::past::time::{Found, GivenTime};
@@ -94,7 +95,8 @@ impl Source {
         let mut sources = Vec::new();
         let (values, snapshot_revision, is_before_all) = match self {
             Source::Time(time) => {
-                let Found { revision, time_micros, .. } = revision_at(reader, time).await?;
+                let Found { revision, time_micros, .. } =
+                    time.exactly(reader, "--to-revision").await?;
                 print_error(&format!(
                     "Taking {keys} back to {}, which is --to-revision {revision}.\n",
                     time::format(time_micros)
@@ -114,14 +116,14 @@ impl Source {
                 return Ok(Plan { steps: select(args, reader, steps).await?, doubt, sources });
             }
             Source::Snapshot(path) => {
-                let (revision, values) = snapshot_file::read(&path, keys)?;
+                let (revision, values) = snapshot_file::read(&path, keys, Memory::UNBOUNDED)?;
                 print_error(&format!(
                     "Taking {keys} back to the snapshot {path:?} of revision {revision}.\n"
                 ));
                 (values, Some(revision), false)
             }
         };
-        let (steps, shares_keys) = plan::to_values(reader, values).await?;
+        let (steps, shares_keys) = plan::to_values(reader, values, |_| true).await?;
         let steps = select(args, reader, steps).await?;
         let deletes = steps.iter().any(|it| it.status == Status::Planned && it.target.is_none());
         let doubt = match snapshot_revision.map(|revision| slips::other_cluster(&steps, revision)) {
@@ -145,12 +147,7 @@ async fn select(args: &ParsedArgs, reader: &PastReader, mut steps: Vec<Step>) ->
 }
 
 async fn undo(args: &ParsedArgs) -> Result {
-    let check = |doubt: Option<String>| match doubt.filter(|_| !args.is_true("force")) {
-        Some(doubt) => Err(Failure::error(format!(
-            "nothing was written: {doubt}. If it is meant, add --force"
-        ))),
-        None => Ok(()),
-    };
+    let check = |doubt| check(args, doubt);
     let source = Source::of(args)?;
     let has_keys = !args.arguments.is_empty() || args.is_true("prefix") || args.is_set("match");
     let keys = match source {
@@ -159,8 +156,9 @@ async fn undo(args: &ParsedArgs) -> Result {
     };
     check(slips::stray_word(args))?;
     let (reader, printer) = PastReader::connect(args, keys).await?;
-    let Plan { mut steps, doubt, sources } = source.plan(args, &reader).await?;
-    let report = Report::of_plan(printer, &steps)?;
+    let Plan { steps, doubt, sources } = source.plan(args, &reader).await?;
+    let report = Report::new(printer, &steps, "restore")?;
+    report.show_plan(&steps)?;
     check(doubt)?;
     if let Some(shortage) = room::shortage(&reader.client, &steps).await {
         check(Some(format!("{shortage}. {}", room::advice(&reader, &sources).await)))?;
@@ -168,62 +166,73 @@ async fn undo(args: &ParsedArgs) -> Result {
     if steps.is_empty() {
         check(slips::revision_as_key(args))?;
         print_error(&format!("There is nothing to undo.{}\n", slips::hint(args, &reader.keys)));
-    } else if steps.iter().any(|step| step.status == Status::Leased) {
+    }
+    explain_leased(&steps);
+    if args.is_true("dry-run") {
+        return report.result(&steps, None);
+    }
+    let scope = Scope { arguments: &args.raw_arguments, is_prefix: args.is_true("prefix") };
+    let steps =
+        carry_out(args, scope, &reader, &report, steps, room::advice(&reader, &sources)).await?;
+    let is_all_leased = steps.iter().all(|step| step.status == Status::Leased);
+    fail_if_left(&steps, |step| step.status.is_failure() || is_all_leased)
+}
+
+/// Fails for a doubt, unless `--force` is given.
+pub(super) fn check(args: &ParsedArgs, doubt: Option<String>) -> Result {
+    match doubt.filter(|_| !args.is_true("force")) {
+        Some(doubt) => Err(Failure::error(format!(
+            "nothing was written: {doubt}. If it is meant, add --force"
+        ))),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn explain_leased(steps: &[Step]) {
+    if steps.iter().any(|step| step.status == Status::Leased) {
         print_error(
             "Keys with a lease are left, since they may be locks. --with-leases writes them too.\n",
         );
     }
-    if args.is_true("dry-run") {
-        return report.result(&steps, None);
-    }
+}
+
+/// Asks, writes the steps, and prints the result with the way back. That is an undo of `scope`.
+/// `advice` says what to do for a lack of space.
+pub(super) async fn carry_out(
+    args: &ParsedArgs,
+    scope: Scope<'_>,
+    reader: &PastReader,
+    report: &Report,
+    mut steps: Vec<Step>,
+    advice: impl Future<Output = &'static str>,
+) -> Result<Vec<Step>> {
     let has_history = reader.has_history().await;
     if !args.is_true("yes") && steps.iter().any(|step| step.status == Status::Planned) {
         confirm()?;
         if has_history {
             let absent_at = |step: &Step| (step.mod_revision == 0).then_some(reader.current);
-            check(later::mark_changed(&reader, &mut steps, absent_at, &Revisions(vec![])).await?)?;
+            let doubt =
+                later::mark_changed(reader, &mut steps, absent_at, &Revisions(vec![])).await?;
+            check(args, doubt)?;
         }
     }
-    let ended = writes::execute(&reader.client, &mut steps, room::advice(&reader, &sources)).await;
+    let ended = writes::execute(&reader.client, &mut steps, advice).await;
     let written: Revisions = steps.iter().filter_map(Step::written_at).collect();
     let reverse = written.0.first().map(|first| match has_history {
-        true => report::command_line(args, &format!("--revision {written}")),
-        false => report::command_line(args, &format!("--to-revision {}", first.start() - 1)),
+        true => report::command_line(args, scope, &format!("--revision {written}")),
+        false => report::command_line(args, scope, &format!("--to-revision {}", first.start() - 1)),
     });
     report.result(&steps, reverse)?;
-    ended?;
-    let is_all_leased = steps.iter().all(|step| step.status == Status::Leased);
-    match steps.iter().filter(|step| step.status.is_failure() || is_all_leased).count() {
+    ended.map(|()| steps)
+}
+
+pub(super) fn fail_if_left(steps: &[Step], is_left: impl Fn(&Step) -> bool) -> Result {
+    match steps.iter().filter(|step| is_left(step)).count() {
         0 => Ok(()),
         left => {
             Err(Failure::error(format!("{left} of {} keys were left as they are", steps.len())))
         }
     }
-}
-
-async fn revision_at(reader: &PastReader, time: GivenTime) -> Result<Found> {
-    let (found, by_own_clock) = time.find(reader).await?;
-    let name = |it: Found| match it.is_exact {
-        true => format!("revision {}", it.revision),
-        false => "no known revision".to_owned(),
-    };
-    if let Some(own) = by_own_clock.filter(|own| name(*own) != name(found)) {
-        return Err(Failure::error(format!(
-            "this machine's clock and the leader's differ by {}s, so this time is doubtful: it means {} \
-             by this machine's clock, and {} by the leader's. Give a revision or an age instead",
-            own.time_micros.abs_diff(found.time_micros).div_ceil(1_000_000),
-            name(own),
-            name(found)
-        )));
-    }
-    if !found.is_exact {
-        return Err(Failure::error(format!(
-            "the revision at that time is unknown: {} is compacted and in no archive, or has no \
-             time. Find one with `etcdctl history` and use --to-revision, or use --from-snapshot",
-            time::format(found.time_micros)
-        )));
-    }
-    Ok(found)
 }
 
 fn confirm() -> Result {

@@ -27,6 +27,11 @@ impl Keys {
         Keys { key, range_end, patterns: Vec::new() }
     }
 
+    pub(crate) fn with_prefix(prefix: &[u8]) -> Keys {
+        let (key, range_end) = with_prefix(prefix);
+        Keys::range(key, range_end)
+    }
+
     /// Reads `<key> [range_end]`, `--prefix` and `--match`.
     pub(crate) fn of(args: &ParsedArgs) -> Result<Keys> {
         let patterns = args.texts("match");

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_cli::{Failure, ParsedArgs, print_error};
-use etcd_proto::etcdserverpb::{RangeRequest, RangeResponse};
+use etcd_proto::etcdserverpb::{RangeRequest, RangeResponse, RangeStreamResponse};
 use etcd_proto::historypb::{
     ArchivedRangeRequest, ChangesRequest, ChangesResponse, RevisionAtRequest,
 };
@@ -17,10 +17,11 @@ use tonic::Code;
 use crate::Result;
 use crate::client::Client;
 use crate::client::error::{COMPACTED, Error};
-use crate::client::method::Unary;
+use crate::client::method::{RANGE_STREAM, Unary};
 use crate::key_range::successor;
 use crate::output::Printer;
 use crate::past::keys::Keys;
+use crate::past::memory::Memory;
 use crate::settings::Settings;
 
 const PAGE_KEYS: usize = 1000;
@@ -42,6 +43,8 @@ pub(crate) struct PastReader {
     pub(crate) keys: Keys,
     /// The cluster's revision when the command began.
     pub(crate) current: i64,
+    /// The bound of a range from the archive, which is known only after its last page.
+    pub(crate) memory: Memory,
     timeout: Duration,
 }
 
@@ -59,7 +62,7 @@ impl PastReader {
             }
             response => response?.header.unwrap_or_default().revision,
         };
-        Ok((PastReader { client, keys, current, timeout }, printer))
+        Ok((PastReader { client, keys, current, memory: Memory::UNBOUNDED, timeout }, printer))
     }
 
     /// Calls the history service.
@@ -67,7 +70,8 @@ impl PastReader {
         self.call_patiently(request).await.map_err(|error| match error {
             Error::Status(Code::Unimplemented, _) => Failure::error(
                 "this server has no history service, as etcd and earlier releases have none: only \
-                 `undo --to-revision` and `undo --from-snapshot` work with it",
+                 `undo --to-revision` and `undo --from-snapshot` work with it, and `export` without \
+                 --at",
             ),
             error => error.into(),
         })
@@ -108,30 +112,78 @@ impl PastReader {
         self.call_patiently(request).await.is_ok()
     }
 
-    /// Passes all keys at a revision to `visit`. Returns false if neither store nor archive has it.
+    /// Passes all keys at a revision to `visit`, which must [`detach`] those that it keeps. Returns false if neither
+    /// store nor archive has it.
     pub(crate) async fn scan(
         &self,
         revision: i64,
-        mut visit: impl FnMut(KeyValue),
+        mut visit: impl FnMut(KeyValue) -> Result,
     ) -> Result<bool> {
         let mut rest = self.keys.clone();
+        let mut visit_page = |kvs: Vec<KeyValue>, rest: &mut Keys| {
+            if let Some(last) = kvs.last().filter(|_| !rest.is_single()) {
+                rest.key = successor(&last.key);
+            }
+            kvs.into_iter().filter(|kv| self.keys.contains(&kv.key)).try_for_each(&mut visit)
+        };
+        if !rest.is_single() && self.stream(revision, |kvs| visit_page(kvs, &mut rest)).await? {
+            return Ok(true);
+        }
         while let Some((kvs, more)) = self.page(rest.clone(), revision).await? {
-            let next = kvs.last().filter(|_| more).map(|last| successor(&last.key));
-            kvs.into_iter()
-                .filter(|kv| self.keys.contains(&kv.key))
-                .map(detach)
-                .for_each(&mut visit);
-            let Some(next) = next else { return Ok(true) };
-            rest.key = next;
+            let is_last = kvs.is_empty() || !more;
+            visit_page(kvs, &mut rest)?;
+            if is_last {
+                return Ok(true);
+            }
         }
         let rest = self.archived(rest, revision, |key| self.keys.contains(key)).await?;
-        Ok(rest.map(|values| values.into_values().for_each(visit)).is_some())
+        let Some(rest) = rest else { return Ok(false) };
+        rest.into_values().try_for_each(visit)?;
+        Ok(true)
+    }
+
+    /// Reads by RangeStream. Returns false if the server lacks it, or the stream ends early. Pages then read the
+    /// rest, since they get past a lost member, damage and a compaction.
+    async fn stream(
+        &self,
+        revision: i64,
+        mut visit_page: impl FnMut(Vec<KeyValue>) -> Result,
+    ) -> Result<bool> {
+        let failed = |error: Error| match error {
+            Error::DeadlineExceeded => Err(Failure::from(error)),
+            _ => Ok(false),
+        };
+        let Keys { key, range_end, .. } = self.keys.clone();
+        let request = RangeRequest { key, range_end, revision, ..RangeRequest::default() };
+        let mut stream = match self.client.within(self.timeout).open(RANGE_STREAM, &request).await {
+            Ok(stream) => stream,
+            Err(error) => return failed(error),
+        };
+        // Only the last message has a header.
+        let mut is_whole = false;
+        loop {
+            let next = stream.next::<RangeStreamResponse>();
+            match self.client.within(self.timeout).limit(next).await {
+                Ok(Some(message)) => {
+                    let page = message.range_response.unwrap_or_default();
+                    is_whole = page.header.is_some();
+                    visit_page(page.kvs)?;
+                }
+                Ok(None) => return Ok(is_whole),
+                Err(error) => return failed(error),
+            }
+        }
     }
 
     /// All keys at a revision; `None` if neither store nor archive has it.
     pub(crate) async fn all_values(&self, revision: i64) -> Result<Option<Values>> {
         let mut values = Values::new();
-        let is_known = self.scan(revision, |kv| drop(values.insert(kv.key.clone(), kv))).await?;
+        let keep = |kv| {
+            let kv = detach(kv);
+            values.insert(kv.key.clone(), kv);
+            Ok(())
+        };
+        let is_known = self.scan(revision, keep).await?;
         self.recover_lost(&mut values, revision).await;
         Ok(is_known.then_some(values))
     }
@@ -226,6 +278,7 @@ impl PastReader {
     ) -> Result<Option<Values>> {
         let mut request = ArchivedRangeRequest { key, range_end, revision, cursor: None };
         let mut values = Values::new();
+        let mut memory = self.memory;
         loop {
             let page = match self.call_patiently(request.clone()).await {
                 Err(Error::Status(code, text))
@@ -236,10 +289,12 @@ impl PastReader {
                 page => page?,
             };
             for key in &page.deleted_keys {
-                values.remove(key);
+                memory.release(values.remove(key));
             }
-            let found = page.kvs.into_iter().filter(|kv| is_wanted(&kv.key));
-            values.extend(found.map(detach).map(|kv| (kv.key.clone(), kv)));
+            for kv in page.kvs.into_iter().filter(|kv| is_wanted(&kv.key)).map(detach) {
+                memory.hold(&kv)?;
+                memory.release(values.insert(kv.key.clone(), kv));
+            }
             request.cursor = page.next;
             if request.cursor.is_none() {
                 return Ok(Some(values));

@@ -12,6 +12,7 @@ use prost::Message as _;
 
 use crate::Result;
 use crate::past::keys::Keys;
+use crate::past::memory::Memory;
 use crate::past::reader::{Values, detach};
 use crate::terminal::progress_bar;
 
@@ -22,11 +23,11 @@ const SECTOR_BYTES: usize = 512;
 const HASH_BYTES: usize = 32;
 
 /// The snapshot's revision, and those of `keys` that are live at it.
-pub(crate) fn read(path: &Path, keys: &Keys) -> Result<(i64, Values)> {
+pub(crate) fn read(path: &Path, keys: &Keys, memory: Memory) -> Result<(i64, Values)> {
     let file = File::open(path).map_err(|error| Failure::io("open", path, &error))?;
-    check_hash(&file).and_then(|()| live_keys(file, keys)).map_err(|failure| {
+    check_hash(&file).and_then(|()| live_keys(file, keys, memory)).map_err(|failure| {
         Failure::error(format!("{} is no intact snapshot: {}", path.display(), failure.message))
-    })
+    })?
 }
 
 /// A copy of `member/snap/db` has no hash, and passes.
@@ -47,7 +48,8 @@ fn check_hash(file: &File) -> Result {
     if hash == hasher.finish().as_ref() { Ok(()) } else { Err(Failure::error("its hash is wrong")) }
 }
 
-fn live_keys(file: File, keys: &Keys) -> Result<(i64, Values)> {
+/// The outer error is a fault of the file, and the inner one a lack of memory.
+fn live_keys(file: File, keys: &Keys, mut memory: Memory) -> Result<Result<(i64, Values)>> {
     let reader = BoltReader::of(file)?;
     let buckets = reader.entries(&reader.root()).collect::<Result<Vec<_>, _>>()?;
     let found = buckets.into_iter().find(|entry| entry.key == "key");
@@ -63,11 +65,14 @@ fn live_keys(file: File, keys: &Keys) -> Result<(i64, Values)> {
         let kv = KeyValue::decode(record)?;
         revision = entry.key.first_chunk().map_or(revision, |main| i64::from_be_bytes(*main));
         if entry.key.len() > REVISION_BYTES {
-            values.remove(&kv.key);
+            memory.release(values.remove(&kv.key));
         } else if keys.contains(&kv.key) {
             let kv = detach(kv);
-            values.insert(kv.key.clone(), kv);
+            if let Err(failure) = memory.hold(&kv) {
+                return Ok(Err(failure));
+            }
+            memory.release(values.insert(kv.key.clone(), kv));
         }
     }
-    Ok((revision, values))
+    Ok(Ok((revision, values)))
 }

@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use etcd_cli::{ParsedArgs, time};
+use etcd_cli::{Failure, ParsedArgs, time};
 use etcd_proto::historypb::RevisionAtRequest;
 
 use crate::Result;
@@ -38,6 +38,32 @@ impl GivenTime {
     pub(crate) fn just_before(self) -> GivenTime {
         let age_micros = self.age_micros.map(|age| age.saturating_add(1));
         GivenTime { time_micros: self.time_micros - 1, age_micros }
+    }
+
+    /// The revision at this time, unless it is doubtful. `flag` is the one by which the command takes a revision.
+    pub(crate) async fn exactly(self, reader: &PastReader, flag: &str) -> Result<Found> {
+        let (found, by_own_clock) = self.find(reader).await?;
+        let name = |it: Found| match it.is_exact {
+            true => format!("revision {}", it.revision),
+            false => "no known revision".to_owned(),
+        };
+        if let Some(own) = by_own_clock.filter(|own| name(*own) != name(found)) {
+            return Err(Failure::error(format!(
+                "this machine's clock and the leader's differ by {}s, so this time is doubtful: it means {} \
+                 by this machine's clock, and {} by the leader's. Give a revision or an age instead",
+                own.time_micros.abs_diff(found.time_micros).div_ceil(1_000_000),
+                name(own),
+                name(found)
+            )));
+        }
+        if !found.is_exact {
+            return Err(Failure::error(format!(
+                "the revision at that time is unknown: {} is compacted and in no archive, or has no \
+                 time. Find one with `etcdctl history` and use {flag}, or use --from-snapshot",
+                time::format(found.time_micros)
+            )));
+        }
+        Ok(found)
     }
 
     /// What the time means on the leader's clock. If this machine's clock differs, either may be wrong, and the

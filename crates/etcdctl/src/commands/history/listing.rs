@@ -122,6 +122,13 @@ impl Listing {
     }
 }
 
+/// The lines that `--diff` shows below an event.
+pub(crate) fn diff(printer: Printer, event: &Event) -> Result<String> {
+    let mut text = String::new();
+    Listing::new(Printer { format: Format::Simple, ..printer }, true)?.add_diff(event, &mut text);
+    Ok(text)
+}
+
 /// The cells that the events of a revision share.
 fn describe(change: &Change) -> [String; 4] {
     let author = change.author.clone().unwrap_or_default();

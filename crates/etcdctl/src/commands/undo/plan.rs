@@ -34,21 +34,25 @@ pub(super) async fn values_at(reader: &PastReader, revision: i64) -> Result<Valu
     reader.all_values(revision).await?.ok_or_else(|| compacted(revision))
 }
 
-/// The steps that make the keys equal to `values`. Also returns whether a key has lived on since then.
-pub(super) async fn to_values(
+/// The steps that make the keys equal to `values`, as far as they are wanted. Also returns whether a key has lived on
+/// since then.
+pub(crate) async fn to_values(
     reader: &PastReader,
     mut values: Values,
+    mut is_wanted: impl FnMut(&Step) -> bool,
 ) -> Result<(Vec<Step>, bool)> {
     let (mut steps, mut shares_keys) = (Vec::new(), false);
     let compare = |now: KeyValue| {
         let then = values.remove(&now.key);
         shares_keys |= then.as_ref().is_some_and(|it| it.create_revision == now.create_revision);
-        steps.extend(Step::new(Some(&now), then));
+        steps.extend(Step::new(Some(&now), then).filter(&mut is_wanted));
+        Ok(())
     };
     if !reader.scan(reader.current, compare).await? {
         return Err(overtaken());
     }
-    steps.extend(values.into_values().filter_map(|deleted| Step::new(None, Some(deleted))));
+    let absent = values.into_values().filter_map(|deleted| Step::new(None, Some(deleted)));
+    steps.extend(absent.filter(is_wanted));
     steps.sort_by(|one, other| one.key.cmp(&other.key));
     Ok((steps, shares_keys))
 }
@@ -123,7 +127,7 @@ async fn add_revisions(
 
 /// Marks the steps whose lease is gone, since such a key would stay for ever. Unless they are wanted, it
 /// also marks the others that have a lease.
-pub(super) async fn check_leases(client: &Client, steps: &mut [Step], is_wanted: bool) -> Result {
+pub(crate) async fn check_leases(client: &Client, steps: &mut [Step], is_wanted: bool) -> Result {
     for step in steps.iter_mut().filter(|step| step.is_leased && !is_wanted) {
         step.status = Status::Leased;
     }
@@ -146,6 +150,6 @@ fn compacted(revision: i64) -> Failure {
     ))
 }
 
-fn overtaken() -> Failure {
+pub(crate) fn overtaken() -> Failure {
     Failure::error("a compaction has overtaken the plan, and nothing was written: try again")
 }

@@ -1,4 +1,4 @@
-//! Prints the plan of an undo, and its result.
+//! Prints the plan of an undo or an import, and its result.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use etcd_cli::{Format, ParsedArgs, print_error, shell_word, table};
@@ -6,43 +6,76 @@ use serde_json::json;
 
 use super::step::{Status, Step};
 use crate::Result;
+use crate::commands::history::listing;
 use crate::output::{Printer, lines, unsupported};
+use crate::past::reader::Values;
 use crate::terminal::print;
 
-pub(super) struct Report {
+pub(crate) struct Report {
     printer: Printer,
+    /// The word for the action that creates a key.
+    creation: &'static str,
     /// The status of each step in the plan that was shown.
     planned: Vec<Status>,
 }
 
+/// The keys that the way back names.
+#[derive(Clone, Copy)]
+pub(crate) struct Scope<'a> {
+    pub(crate) arguments: &'a [Vec<u8>],
+    pub(crate) is_prefix: bool,
+}
+
 impl Report {
-    /// Shows the plan. With JSON it goes to stderr, so that stdout has one document.
-    pub(super) fn of_plan(printer: Printer, steps: &[Step]) -> Result<Report> {
-        let report = Report { printer, planned: steps.iter().map(|step| step.status).collect() };
-        let [restore, overwrite, delete] = ["restore", "overwrite", "delete"].map(|action| {
-            steps.iter().filter(|it| it.status == Status::Planned && it.action() == action).count()
-        });
-        let leave = steps.len() - restore - overwrite - delete;
-        let text = report.rows(steps.iter())
-            + &format!(
-                "{restore} to restore, {overwrite} to overwrite, {delete} to delete, {leave} to leave\n"
-            );
+    pub(crate) fn new(printer: Printer, steps: &[Step], creation: &'static str) -> Result<Report> {
         match printer.format {
-            Format::Simple | Format::Table => print(text)?,
-            Format::Json => print_error(&text),
-            Format::Fields => return Err(unsupported("fields")),
-            Format::Protobuf => return Err(unsupported("protobuf")),
+            Format::Fields => Err(unsupported("fields")),
+            Format::Protobuf => Err(unsupported("protobuf")),
+            _ => Ok(Report {
+                printer,
+                creation,
+                planned: steps.iter().map(|it| it.status).collect(),
+            }),
         }
-        Ok(report)
+    }
+
+    pub(crate) fn show_plan(&self, steps: &[Step]) -> Result {
+        self.show(&self.rows(steps.iter()))?;
+        self.show_sum(steps)
+    }
+
+    /// Shows a part of the plan, and how each planned step changes the value that its key has in `current`.
+    pub(crate) fn show_diffs(&self, steps: &[Step], current: &Values) -> Result {
+        let mut text = String::new();
+        for step in steps {
+            text += &(self.row(step).join(", ") + "\n");
+            if step.status == Status::Planned {
+                text += &listing::diff(self.printer, &step.event(current.get(&step.key)))?;
+            }
+        }
+        self.show(&text)
+    }
+
+    /// Shows the last line of the plan.
+    pub(crate) fn show_sum(&self, steps: &[Step]) -> Result {
+        let creation = self.creation;
+        let [create, overwrite, delete] = [creation, "overwrite", "delete"].map(|action| {
+            let planned = steps.iter().filter(|step| step.status == Status::Planned);
+            planned.filter(|step| step.action(creation) == action).count()
+        });
+        let leave = steps.len() - create - overwrite - delete;
+        self.show(&format!(
+            "{create} to {creation}, {overwrite} to overwrite, {delete} to delete, {leave} to leave\n"
+        ))
     }
 
     /// Shows what went otherwise than planned, and the command that takes the writes back.
-    pub(super) fn result(&self, steps: &[Step], reverse: Option<String>) -> Result {
+    pub(crate) fn result(&self, steps: &[Step], reverse: Option<String>) -> Result {
         if self.printer.format == Format::Json {
             let keys = steps.iter().map(|step| {
                 json!({
                     "key": BASE64_STANDARD.encode(&step.key),
-                    "action": step.action(),
+                    "action": step.action(self.creation),
                     "status": step.status.name(),
                     "revision": step.written_at(),
                 })
@@ -60,16 +93,26 @@ impl Report {
         print(lines(reverse.map(|command| format!("To undo this: {command}"))))
     }
 
-    fn rows<'s>(&self, steps: impl Iterator<Item = &'s Step>) -> String {
-        let row = |step: &Step| {
-            let action = match step.status {
-                Status::Planned => step.action().to_owned(),
-                Status::Unknown => step.status.name().to_owned(),
-                status => format!("leave ({})", status.name()),
-            };
-            vec![action, self.printer.word(&step.key)]
+    /// With JSON the plan goes to stderr, so that stdout has one document.
+    fn show(&self, text: &str) -> Result {
+        if self.printer.format != Format::Json {
+            return print(text);
+        }
+        print_error(text);
+        Ok(())
+    }
+
+    fn row(&self, step: &Step) -> Vec<String> {
+        let action = match step.status {
+            Status::Planned => step.action(self.creation).to_owned(),
+            Status::Unknown => step.status.name().to_owned(),
+            status => format!("leave ({})", status.name()),
         };
-        let rows: Vec<_> = steps.map(row).collect();
+        vec![action, self.printer.word(&step.key)]
+    }
+
+    fn rows<'s>(&self, steps: impl Iterator<Item = &'s Step>) -> String {
+        let rows: Vec<_> = steps.map(|step| self.row(step)).collect();
         match self.printer.format {
             Format::Table if !rows.is_empty() => table(&["action", "key"], &rows),
             _ => lines(rows.iter().map(|row| row.join(", "))),
@@ -78,9 +121,10 @@ impl Report {
 }
 
 /// An undo of the same keys in the same cluster from another source, for a shell. It has no secret.
-pub(super) fn command_line(args: &ParsedArgs, source: &str) -> String {
+pub(super) fn command_line(args: &ParsedArgs, scope: Scope, source: &str) -> String {
     let mut words = vec![format!("etcdctl undo {source}")];
-    let switches = ["prefix", "with-leases", "force"].into_iter().filter(|name| args.is_true(name));
+    words.extend(scope.is_prefix.then(|| "--prefix".to_owned()));
+    let switches = ["with-leases", "force"].into_iter().filter(|name| args.is_true(name));
     words.extend(switches.map(|name| format!("--{name}")));
     words.extend(
         args.texts("match").iter().map(|it| format!("--match={}", shell_word(it.as_bytes()))),
@@ -94,7 +138,7 @@ pub(super) fn command_line(args: &ParsedArgs, source: &str) -> String {
         };
         words.push(format!("--{name}={}", shell_word(value.as_bytes())));
     }
-    words.extend(args.arguments.iter().any(|it| it.starts_with('-')).then(|| "--".to_owned()));
-    words.extend(args.raw_arguments.iter().map(|argument| shell_word(argument)));
+    words.extend(scope.arguments.iter().any(|it| it.starts_with(b"-")).then(|| "--".to_owned()));
+    words.extend(scope.arguments.iter().map(|argument| shell_word(argument)));
     words.join(" ")
 }

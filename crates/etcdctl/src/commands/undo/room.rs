@@ -14,7 +14,7 @@ const ROW_BYTES: usize = 96;
 const CHECKED_PUT_BYTES: usize = 256;
 
 /// Says why the plan does not fit. `None` if it does, or if the member does not tell its quota.
-pub(super) async fn shortage(client: &Client, steps: &[Step]) -> Option<String> {
+pub(crate) async fn shortage(client: &Client, steps: &[Step]) -> Option<String> {
     let planned = || steps.iter().filter(|step| step.status == Status::Planned);
     // The quota lets deletions pass.
     let puts = planned().filter(|step| step.target.is_some()).count();
@@ -31,7 +31,7 @@ pub(super) async fn shortage(client: &Client, steps: &[Step]) -> Option<String> 
     let free = quota.saturating_sub(status.db_size_in_use.unsigned_abs());
     (needed >= free).then(|| {
         format!(
-            "the undo needs about {}, and the quota has only {} left, so it would raise NOSPACE",
+            "the plan needs about {}, and the quota has only {} left, so it would raise NOSPACE",
             size(needed),
             size(free)
         )

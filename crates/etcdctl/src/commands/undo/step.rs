@@ -1,25 +1,26 @@
-//! What an undo does to one key.
+//! What an undo or an import does to one key.
 
 use bytes::Bytes;
-use etcd_proto::mvccpb::KeyValue;
+use etcd_proto::mvccpb::event::EventType;
+use etcd_proto::mvccpb::{Event, KeyValue};
 
 use crate::past::reader::is_lost;
 
-pub(super) struct Step {
-    pub(super) key: Bytes,
+pub(crate) struct Step {
+    pub(crate) key: Bytes,
     /// What the key becomes; `None` deletes it.
-    pub(super) target: Option<KeyValue>,
+    pub(crate) target: Option<KeyValue>,
     /// The key's revision when the plan was made; zero if it did not exist. The write is guarded by it.
-    pub(super) mod_revision: i64,
+    pub(crate) mod_revision: i64,
     /// The revision that created the key as it is now; zero if it does not exist.
-    pub(super) create_revision: i64,
+    pub(crate) create_revision: i64,
     /// Whether the key has a lease now, or would get one.
-    pub(super) is_leased: bool,
-    pub(super) status: Status,
+    pub(crate) is_leased: bool,
+    pub(crate) status: Status,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Status {
+pub(crate) enum Status {
     Planned,
     Written(i64),
     /// Its txn got no response.
@@ -37,7 +38,7 @@ pub(super) enum Status {
 impl Step {
     /// `None` if the key already has the target value and lease. A lost value never counts as
     /// equal.
-    pub(super) fn new(now: Option<&KeyValue>, target: Option<KeyValue>) -> Option<Step> {
+    pub(crate) fn new(now: Option<&KeyValue>, target: Option<KeyValue>) -> Option<Step> {
         let [have, want] = [now, target.as_ref()].map(|kv| kv.map(|kv| (&kv.value, kv.lease)));
         let is_target_lost = target.as_ref().is_some_and(is_lost);
         let differs = have != want || is_target_lost || now.is_some_and(is_lost);
@@ -55,21 +56,33 @@ impl Step {
         })
     }
 
-    pub(super) fn action(&self) -> &'static str {
+    /// `creation` is the word for a key that does not exist.
+    pub(crate) fn action(&self, creation: &'static str) -> &'static str {
         match (&self.target, self.mod_revision) {
             (None, _) => "delete",
-            (Some(_), 0) => "restore",
+            (Some(_), 0) => creation,
             (Some(_), _) => "overwrite",
         }
     }
 
-    pub(super) fn written_at(&self) -> Option<i64> {
+    /// The event that its write makes of the key's current value.
+    pub(crate) fn event(&self, current: Option<&KeyValue>) -> Event {
+        let kind = if self.target.is_some() { EventType::Put } else { EventType::Delete };
+        let version = if self.mod_revision == 0 { 1 } else { 0 };
+        Event {
+            r#type: kind.into(),
+            kv: self.target.clone().map(|kv| KeyValue { version, ..kv }),
+            prev_kv: current.filter(|kv| !is_lost(kv)).cloned(),
+        }
+    }
+
+    pub(crate) fn written_at(&self) -> Option<i64> {
         if let Status::Written(revision) = self.status { Some(revision) } else { None }
     }
 }
 
 impl Status {
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Status::Planned => "planned",
             Status::Written(_) => "written",
@@ -83,12 +96,12 @@ impl Status {
     }
 
     /// A key whose lease is gone would be gone without the mistake, too.
-    pub(super) fn is_failure(self) -> bool {
+    pub(crate) fn is_failure(self) -> bool {
         !matches!(self, Status::Written(_) | Status::LeaseGone | Status::Leased)
     }
 }
 
 /// The revision that a comparison sees.
-pub(super) fn mod_revision(kv: Option<&KeyValue>) -> i64 {
+pub(crate) fn mod_revision(kv: Option<&KeyValue>) -> i64 {
     kv.map_or(0, |kv| kv.mod_revision)
 }

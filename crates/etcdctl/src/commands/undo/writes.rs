@@ -8,13 +8,12 @@ use futures_util::FutureExt as _;
 
 use super::step::{Status, Step};
 use crate::Result;
-use crate::client::Client;
 use crate::client::error::Error;
+use crate::client::{Client, TXN_BYTES};
 use crate::terminal::{interruption, progress_bar};
 
-/// These fit etcd's default limits. A txn that a member refuses is halved.
+/// This fits etcd's default limit. A txn that a member refuses is halved.
 pub(super) const TXN_KEYS: usize = 128;
-const TXN_BYTES: usize = 1 << 20;
 
 /// Sets the status of each step that it tries. A signal ends it after the txn in flight. `advice` says what to
 /// do for a lack of space.
@@ -70,15 +69,9 @@ async fn write(client: &Client, batch: &[&mut Step]) -> Result<Status, Error> {
         }
         Ok(_) => Ok(Status::Changed),
         Err(error) if error.is("requested lease not found") => Ok(Status::LeaseGone),
-        Err(error) if is_too_large(&error) => Ok(Status::TooLarge),
+        Err(error) if error.is_too_large() => Ok(Status::TooLarge),
         Err(error) => Err(error),
     }
-}
-
-fn is_too_large(error: &Error) -> bool {
-    error.is("request is too large")
-        || error.is("too many operations in txn request")
-        || matches!(error, Error::Status(_, text) if text.contains("message larger than max"))
 }
 
 fn guard(step: &Step) -> Compare {
