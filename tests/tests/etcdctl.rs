@@ -3,6 +3,8 @@
 mod intended;
 mod recorded;
 mod shell;
+mod export;
+mod mirror;
 mod parity;
 mod scenarios;
 mod outages;

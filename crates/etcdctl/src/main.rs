@@ -15,6 +15,7 @@ mod context;
 mod environment;
 mod settings;
 mod past;
+mod export_file;
 mod commands;
 
 use std::ffi::OsString;

@@ -1,6 +1,6 @@
 //! The command `history`.
 
-mod listing;
+pub(super) mod listing;
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,12 @@ const KEPT_BYTES: usize = 64 << 20;
 pub(super) const HISTORY: Command = Command {
     name: "history",
     synopsis: "history [options] <key> [range_end] [flags]",
-    about: "Shows when keys were put or deleted, and by whom",
+    about: "Shows when keys were changed or locks were taken, and by whom",
+    examples: "  # What has changed since yesterday?
+  etcdctl history --prefix /app/ --since yesterday --diff
+
+  # Who holds the lock 'deploy'? The oldest key below its name does, and the others wait
+  etcdctl history \"$(etcdctl get --prefix deploy/ --sort-by CREATE --limit 1 --keys-only)\"",
     is_hidden: true,
     group: KEY_VALUE,
     action: run!(history),
