@@ -5,6 +5,7 @@ pub(crate) mod terminal;
 mod advice;
 mod commands;
 mod kills;
+mod later_states;
 mod promises;
 mod restores;
 mod units;

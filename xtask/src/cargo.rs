@@ -210,4 +210,3 @@ pub(crate) fn build(root: &Path, profile: Profile, names: &[&str]) -> Result<Pat
 pub(crate) fn check_lock(root: &Path) -> Result<()> {
     read_metadata(root, &["--locked"]).map(|_| ())
 }
-

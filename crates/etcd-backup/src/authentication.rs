@@ -8,10 +8,13 @@ use crate::Error;
 /// The row of etcd's bucket `auth`, and its value while authentication is on.
 const KEY: &[u8] = b"authEnabled";
 const ON: &[u8] = &[1];
+const REVISION: &[u8] = b"authRevision";
 
-/// May block.
-pub(crate) fn is_on(storage: &Storage) -> Result<bool, Error> {
-    Ok(storage.get(Table::Auth, KEY)?.as_deref() == Some(ON))
+/// Whether it is on, and the revision of the users and roles. May block.
+pub(crate) fn read(storage: &Storage) -> Result<(bool, u64), Error> {
+    let revision = storage.get(Table::Auth, REVISION)?.and_then(|row| row.first_chunk().copied());
+    let is_on = storage.get(Table::Auth, KEY)?.as_deref() == Some(ON);
+    Ok((is_on, revision.map_or(0, u64::from_be_bytes)))
 }
 
 /// Whether a record turns it on or off; `None` for any other record.

@@ -30,7 +30,7 @@ mod recovery;
 
 pub use auth_tables::{AuthState, AuthTables};
 pub use bootstrap::{Bootstrap, LocalMember};
-pub use bump::{BUMP_STEP, bump_beyond, bump_state};
+pub use bump::{BUMP_STEP, UsedRevisions, bump_state};
 pub use directory::etcd_version::EtcdVersion;
 pub use directory::guard::guard_against_etcd;
 pub use directory::member_lock::is_locked;

@@ -14,9 +14,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::time::UNIX_EPOCH;
 
-use etcd_apply::Applier;
+use etcd_apply::{Applier, Authors};
 use etcd_raft::{Applied, HardState, Identity};
-use etcd_storage::{Log, LogOptions, Storage, StorageOptions};
+use etcd_storage::{Batch, Log, LogOptions, Storage, StorageOptions};
 
 use self::swap::Swap;
 use crate::database::wait_for_lock;
@@ -25,7 +25,7 @@ use crate::directory::member_lock::MemberLock;
 use crate::directory::staging;
 use crate::export::working_copy;
 use crate::{
-    DataPaths, Error, EtcdDirectory, EtcdVersion, Provenance, bump_beyond, bump_state, files,
+    DataPaths, Error, EtcdDirectory, EtcdVersion, Provenance, UsedRevisions, bump_state, files,
 };
 
 /// The data of a member that is forced to be a cluster of one.
@@ -146,9 +146,15 @@ impl Recovery {
         provenance.history = history;
         // The entry that removes the others belongs to the new history.
         provenance.index = provenance.index.map(|index| index - 1);
-        let bump = if has_all_writes && used <= revision { 0 } else { bump_beyond(revision, used) };
+        let known = UsedRevisions { highest: used, may_be_incomplete: false, now_micros: now };
+        let bump = if has_all_writes && used <= revision { 0 } else { known.bump(revision) };
         if bump > 0 {
-            bump_state(&storage, revision.saturating_add_unsigned(bump))?;
+            let bumped = revision.saturating_add_unsigned(bump);
+            bump_state(&storage, bumped)?;
+            // Otherwise no time before the next write would mean a revision.
+            let mut batch = Batch::new();
+            Authors::date(bumped, now, &mut batch);
+            storage.commit(batch)?;
         }
         storage.flush()?;
         if bump > 0 {

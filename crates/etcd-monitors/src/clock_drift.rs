@@ -47,7 +47,6 @@ pub fn monitor(raft: RaftInternals<Reply>, views: Views, dialer: Dialer) -> BoxF
             let Status { member: own, leader, .. } = raft.status();
             let clock = leaders_clock(leader.filter(|id| *id != own), &views).await;
             let is_new_clock = followed != clock;
-            followed = clock;
             let is_due = |id| id != own && (probes_all || is_new_clock && leader == Some(id));
             let cluster = views.cluster();
             logged_at.retain(|id, _| cluster.members.get(*id).is_some());
@@ -55,6 +54,9 @@ pub fn monitor(raft: RaftInternals<Reply>, views: Views, dialer: Dialer) -> BoxF
                 let Some((ahead_micros, rtt)) = probe(&dialer, peer).await else { continue };
                 let id = peer.id;
                 raft.set_clock_of(id, proven(ahead_micros, rtt));
+                if leader == Some(id) {
+                    followed.clone_from(&clock);
+                }
                 let clock_drift = Duration::from_micros(ahead_micros.unsigned_abs());
                 if clock_drift <= TOLERANCE {
                     if logged_at.remove(&id).is_some() {

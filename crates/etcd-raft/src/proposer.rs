@@ -225,9 +225,8 @@ impl ProposalBatcher {
                     self.retry_at = None;
                 }
                 Some(()) = OptionFuture::from(wake_at.map(sleep_until)) => self.retry_at = None,
-                _ = cleanup.tick(), if self.local.len() > 0 || has_clock && leader == Leader::This => {
-                    self.clean_up().await;
-                }
+                // No event signals that a quorum has confirmed this member as the leader.
+                _ = cleanup.tick(), if self.local.len() > 0 || has_clock => self.clean_up().await,
             }
         }
     }

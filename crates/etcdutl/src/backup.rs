@@ -6,6 +6,7 @@ use std::time::Duration;
 use etcd_backup::{Archive, Moment, Schedule, Target, Timeline, TimelineEnd, TimelineId};
 use etcd_cli::{Failure, Format, ParsedArgs, shell_word, size, time};
 use etcd_follow::{RestoreOptions, RestoreOutput, RestoreUsers, Restored};
+use etcd_migration::UsedRevisions;
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 
@@ -128,7 +129,7 @@ async fn live_timelines(
 
 /// Restores a state of an archive.
 pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
-    let (target, done) = run_restore(parsed, 0)?;
+    let (target, done) = run_restore(parsed, UsedRevisions::default())?;
     print_error(&exact_command(parsed, target, &done));
     let mut recovered = summary(parsed, target, &done);
     if parsed.is_true("dry-run") {
@@ -145,12 +146,15 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
 }
 
 /// Like [`restore`], for a directory that the user has not named. A bump that is not given passes `used` too.
-pub(crate) fn restore_beyond(parsed: &ParsedArgs, used: i64) -> Result<Recovered, Failure> {
+pub(crate) fn restore_beyond(
+    parsed: &ParsedArgs,
+    used: UsedRevisions,
+) -> Result<Recovered, Failure> {
     let (target, done) = run_restore(parsed, used)?;
     Ok(summary(parsed, target, &done))
 }
 
-fn run_restore(parsed: &ParsedArgs, used: i64) -> Result<(Target, Restored), Failure> {
+fn run_restore(parsed: &ParsedArgs, used: UsedRevisions) -> Result<(Target, Restored), Failure> {
     let (path, is_dry) = (|flag| arguments::path(parsed, flag), parsed.is_true("dry-run"));
     let mut options = RestoreOptions::default();
     options.output = match (path("data-dir"), path("to-snapshot")) {
@@ -163,7 +167,7 @@ fn run_restore(parsed: &ParsedArgs, used: i64) -> Result<(Target, Restored), Fai
     options.target = target(parsed)?;
     options.bump_revision = parsed.uint("bump-revision");
     options.bumps_beyond_archive = !parsed.is_set("bump-revision");
-    options.used_revision = used;
+    options.used = used;
     options.users = users(parsed);
     options.accepts_doubtful = parsed.is_true("accept-doubtful");
     options.cluster = follow::new_cluster(parsed);
@@ -201,7 +205,7 @@ fn state_flags(parsed: &ParsedArgs, target: Target, done: &Restored) -> Vec<Stri
 }
 
 fn users_flag(parsed: &ParsedArgs, done: &Restored) -> Option<String> {
-    (!parsed.is_true("old-users")).then(|| format!("--users-index={}", done.users_index))
+    (users(parsed) != RestoreUsers::Old).then(|| format!("--users-index={}", done.users_index))
 }
 
 fn exact_command(parsed: &ParsedArgs, target: Target, done: &Restored) -> String {
@@ -262,10 +266,11 @@ fn target(parsed: &ParsedArgs) -> Result<Target, Failure> {
 }
 
 fn users(parsed: &ParsedArgs) -> RestoreUsers {
-    if parsed.is_true("old-users") {
-        RestoreUsers::Old
-    } else if parsed.is_set("users-index") {
+    // All hosts must get the users that the first one has named.
+    if parsed.is_set("users-index") {
         RestoreUsers::AtIndex(parsed.uint("users-index"))
+    } else if parsed.is_true("old-users") {
+        RestoreUsers::Old
     } else {
         RestoreUsers::Newest
     }

@@ -168,7 +168,7 @@ const USERS_INDEX: Flag = Flag::new(
     "users-index",
     Kind::Uint,
     "0",
-    "Take exactly the users and roles of a backup that the first host has named",
+    "Take exactly the users and roles that the first host has named",
 );
 const KEY_FILE: Flag =
     Flag::new("backup-key-file", Kind::Text, "", "File with the keys of the archive");

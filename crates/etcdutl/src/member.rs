@@ -9,7 +9,9 @@ mod source;
 mod next_steps;
 mod restore;
 
-use etcd_cli::{Failure, ParsedArgs};
+use std::os::unix::ffi::OsStrExt as _;
+
+use etcd_cli::{Failure, ParsedArgs, shell_word};
 use etcd_membership::PeerUrls;
 use etcd_migration::{ForcedCluster, known_peers};
 
@@ -17,6 +19,7 @@ use self::earlier::Earlier;
 use self::next_steps::kept;
 use self::peers::{configured_peers, confirm_own_url, last_peers, others, urls_of};
 pub(crate) use self::restore::restore;
+use crate::compare::source::Source;
 use crate::past::Past;
 use crate::report::Recovered;
 use crate::settings::Settings;
@@ -27,11 +30,27 @@ pub(crate) fn force_new_cluster(parsed: &ParsedArgs) -> Result<String, Failure> 
     let (_, settings) = Settings::after_arguments(parsed, 0)?;
     let recovery = settings.begin_recovery(parsed)?;
     confirm_own_url(&settings, || urls_of(Earlier::read(&settings.paths).members(&settings)))?;
-    leader::ensure_none_to_force(&settings, last_peers(&settings, &known_peers(&settings.paths)))?;
+    let peers = last_peers(&settings, &known_peers(&settings.paths));
+    if let Some(url) = leader::ensure_none(parsed, &settings, &[peers], None)? {
+        return Err(Failure::error(format!(
+            "a former peer already leads a cluster at {url}, without this member, so nothing was changed\n\
+             If this member has more writes, see deploy/manual/mistakes.md#forcing-a-new-cluster. To run two \
+             clusters, give --accept-second-cluster\n\
+             Otherwise add it with `etcdctl member add`, and then run here:\n  {}",
+            leader::join_command(&settings, &url)
+        )));
+    }
     let url = Some(&settings.config.backup.backup_url).filter(|url| !url.is_empty());
     let timelines = url.map(|url| compare::timelines(url)).unwrap_or_default();
     let used = timelines.iter().map(|it| it.revision).chain(plan::used_revision()?).max();
     let forced = backup::block_on(recovery.prepare_new_cluster_beyond(used.unwrap_or_default()))?;
+    match &forced {
+        Some(_) if parsed.is_true("old-users") => {}
+        Some(it) => {
+            later_data::check_access_by_backup(it.provenance.auth, it.revision, &timelines)?
+        }
+        None => used.map_or(Ok(()), |used| ensure_reaches(&settings, used))?,
+    }
     let mut text = kept(&recovery.finish()?);
     let outcome =
         if forced.is_some() { "is now a cluster of one" } else { "is a cluster of one already" };
@@ -50,6 +69,22 @@ pub(crate) fn force_new_cluster(parsed: &ParsedArgs) -> Result<String, Failure> 
     }
     let name = &settings.config.member.name;
     Ok(format!("{text}{name} {outcome}. Start it, and add the other members anew\n"))
+}
+
+/// Fails if a lone member lacks the revision `used`, as on an earlier copy of its disk.
+fn ensure_reaches(settings: &Settings, used: i64) -> Result<(), Failure> {
+    let own = Source::data(&settings.paths)?.revision;
+    if own >= used {
+        return Ok(());
+    }
+    let restore =
+        format!("member restore {}", shell_word(settings.paths.data_dir.as_os_str().as_bytes()));
+    Err(Failure::error(format!(
+        "this member is alone already, but ends at revision {own}, and clients may have seen revision {used}. \
+         Nothing was changed\n`etcdutl compare` says which copy has the most writes\n\
+         To keep these data, restore them, so that clients notice the loss:\n  {}",
+        settings.command_and_start(&restore)
+    )))
 }
 
 /// Moves the member's data aside, and makes its next start join the running cluster.

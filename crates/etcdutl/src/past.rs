@@ -56,11 +56,6 @@ impl Past {
         self.members.contains(&member)
     }
 
-    /// Whether its cluster has this id, or may have by its members.
-    pub(crate) fn is_of(&self, cluster: ClusterId) -> bool {
-        self.cluster.map_or_else(|| self.may_have_founded(cluster), |own| own == cluster)
-    }
-
     /// Whether nothing shows that the two are different pasts.
     pub(crate) fn may_be(&self, other: &Past) -> bool {
         fn agree<T: PartialEq>(one: Option<T>, other: Option<T>) -> bool {

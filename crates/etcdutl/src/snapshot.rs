@@ -7,7 +7,7 @@ use etcd_cli::{Failure, Format, ParsedArgs, quote, size};
 use etcd_membership::{InitialCluster, PeerUrls, cluster_id, member_id};
 use etcd_migration::{
     DataPaths, NewMember, PreparedRestore, SnapshotDigest, SnapshotRestore, SnapshotStatus,
-    bump_beyond,
+    UsedRevisions,
 };
 use serde::Serialize;
 use serde_json::json;
@@ -77,7 +77,10 @@ pub(crate) fn status(parsed: &ParsedArgs) -> Result<String, Failure> {
 pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
     let used = plan::used_revision()?;
     restore_with(parsed, |snapshot, bump| match used.filter(|_| bump > 0) {
-        Some(used) => Ok(bump.max(bump_beyond(snapshot.revision()?, used))),
+        Some(highest) => {
+            let used = UsedRevisions { highest, ..UsedRevisions::default() };
+            Ok(bump.max(used.bump(snapshot.revision()?)))
+        }
         None => Ok(bump),
     })
 }
@@ -184,8 +187,10 @@ fn prepare(
     let past = revision.map(|it| Past::of_data(&provenance, it)).unwrap_or_default();
     let prepared = restore.prepare(paths, member)?;
     let state_flags = Vec::from_iter(revision.map(|it| format!("--to-revision={it}")));
-    let auth = provenance.auth;
-    Ok((prepared, Recovered { revision, past, bump, state_flags, auth, ..Recovered::default() }))
+    // Snapshots with one revision can have different users and leases.
+    let users_flag = Some(format!("--users-index={}", provenance.index.unwrap_or_default()));
+    let (auth, output) = (provenance.auth, String::new());
+    Ok((prepared, Recovered { output, revision, past, bump, state_flags, users_flag, auth }))
 }
 
 /// Derives the restored member and its cluster from the flags.

@@ -205,6 +205,21 @@ fn a_leader_with_another_clock_is_a_jump() {
 }
 
 #[test]
+fn an_idle_new_leader_records_a_jump() {
+    let (setup, clocks) = start_three([-3600; 3]);
+    let next = (setup.cluster.leader() + 1) % 3;
+    put(&setup);
+    lead(&setup, next);
+    let client = setup.cluster.members[next].client();
+    let applied = || client.status().expect("a status").raft_applied_index;
+    // The read waits for the leader's first entry.
+    eventually("a read", || client.get_prefix("key").ok());
+    let before = applied();
+    clocks[next].set_offset(0);
+    eventually("the record of the jump", || (applied() >= before + 2).then_some(()));
+}
+
+#[test]
 fn elections_restarts_and_a_second_of_skew_make_no_time_doubtful() {
     let (mut setup, _clocks) = start_three([0, 1, 0]);
     let etcdctl = Etcdctl::ours().with_endpoints(&setup.cluster.client_urls());

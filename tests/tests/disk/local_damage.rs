@@ -190,3 +190,20 @@ fn a_member_with_a_bad_sector_recovers_from_its_peers() {
     assert_eq!(member.take_process().wait_for_exit().code(), Some(1));
     assert_eq!(served(&member.start_serving(), LARGE), (KEYS, 0));
 }
+
+#[test]
+fn a_survivor_whose_oldest_value_is_damaged_is_forced() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let client = cluster.members[0].client();
+    client.put(VICTIM, &format!("value of {VICTIM}{:.<LARGE$}", "")).expect("a put");
+    client.put("padding", &"x".repeat(1 << 20)).expect("a put");
+    cluster.members.iter_mut().for_each(|member| member.stop(Signal::TERM));
+    let survivor = &mut cluster.members[0];
+    overwrite(locate(survivor), ONE_BIT);
+    crate::in_place::terminal::paste(survivor, "etcdutl member force-new-cluster")
+        .expect("a forced cluster");
+    assert!(survivor.start_serving().get("padding", Linearizable).expect("a read").is_some());
+}

@@ -172,7 +172,7 @@ fn only_one_of_two_survivors_is_forced() {
 }
 
 #[test]
-fn a_restore_is_refused_beside_a_forced_peer_but_not_beside_another_cluster() {
+fn a_restore_is_refused_beside_a_forced_or_a_restored_peer() {
     if !server_is_ours() {
         return;
     }
@@ -185,7 +185,7 @@ fn a_restore_is_refused_beside_a_forced_peer_but_not_beside_another_cluster() {
     succeed(&mut on(first, "force-new-cluster"));
     first.start_serving();
     let refusal = paste(second, &line).expect_err("a refusal");
-    let reason = format!("still leads this member's earlier cluster at {}", first.peer_url);
+    let reason = format!("still leads a cluster at {}", first.peer_url);
     assert!(refusal.contains(&reason) && !second.data_dir.join("replaced-1").exists(), "{refusal}");
     let printed = paste(second, &format!("{line} --accept-second-cluster")).expect("a restore");
     assert!(command_after(&printed, ", run:").contains("--accept-second-cluster"), "{printed}");
@@ -193,11 +193,11 @@ fn a_restore_is_refused_beside_a_forced_peer_but_not_beside_another_cluster() {
     first.kill();
     serve_alone(first);
     first.start_serving();
-    paste(second, &line).expect("a restore");
+    assert!(paste(second, &line).expect_err("a refusal").contains("still leads"));
 }
 
 #[test]
-fn another_cluster_at_a_former_peers_address_prevents_no_forcing() {
+fn a_member_is_forced_beside_a_restored_peer_only_if_asked() {
     if !server_is_ours() {
         return;
     }
@@ -207,7 +207,8 @@ fn another_cluster_at_a_former_peers_address_prevents_no_forcing() {
     cluster.members.iter_mut().for_each(Member::kill);
     serve_alone(&mut cluster.members[0]);
     cluster.members[0].start_serving();
-    succeed(&mut on(&cluster.members[1], "force-new-cluster"));
+    assert_fails(&mut on(&cluster.members[1], "force-new-cluster"), "--accept-second-cluster");
+    succeed(&mut on(&cluster.members[1], "force-new-cluster --accept-second-cluster"));
 }
 
 #[test]

@@ -48,3 +48,12 @@ impl AuthorWriter {
         Ok(())
     }
 }
+
+impl Authors<'_> {
+    /// Gives a time to a revision that no entry has made.
+    pub fn date(revision: i64, time_micros: i64, batch: &mut Batch) {
+        let mut row = Row::new(revision);
+        row.push(Authorship { revision, time_micros, ..Authorship::default() });
+        row.save(batch);
+    }
+}

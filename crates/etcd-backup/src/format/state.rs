@@ -57,6 +57,9 @@ pub(crate) struct TimelineState {
     /// Whether authentication is on, at the end of this upload or later.
     #[prost(bool, tag = "20")]
     pub(crate) has_authentication: bool,
+    /// The revision of the users and roles, at the same moment.
+    #[prost(uint64, tag = "22")]
+    pub(crate) auth_revision: u64,
     /// The digest of the uploader's running checksum at the end of this upload; zero if it had none.
     #[prost(fixed64, tag = "21")]
     pub(crate) checksum_digest: u64,

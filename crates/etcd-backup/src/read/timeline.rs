@@ -141,6 +141,12 @@ impl Timeline {
         is_recent(self.complete_micros)
     }
 
+    /// The revision of the users and roles in its latest state, if authentication is on there. Archives before
+    /// format 8 give zero.
+    pub fn auth_revision(&self) -> Option<u64> {
+        self.state.has_authentication.then_some(self.state.auth_revision)
+    }
+
     /// The newest state that it can restore.
     pub fn end(&self) -> Option<Moment> {
         self.ranges.iter().map(|(_, end)| *end).max_by_key(|end| (end.revision, end.index))

@@ -197,7 +197,7 @@ fn next_upload(
     if read != ReadEnd::CaughtUp {
         state.complete_micros = 0;
     }
-    state.has_authentication = authentication::is_on(journal.storage())?;
+    (state.has_authentication, state.auth_revision) = authentication::read(journal.storage())?;
     state.checksum_digest = journal.checksum_digest(cursor.point.index)?;
     builder.state = TimelineState { checksum: context.source.consensus.checksum(), ..state };
     let end = ChainEnd {
@@ -223,11 +223,12 @@ async fn begin_chain(context: &Arc<Context>, last: Name, attempts: usize) -> Res
     let journal = context.source.journal.clone();
     let reading = spawn_blocking(move || {
         Ok::<_, Error>((
-            authentication::is_on(journal.storage())?,
+            authentication::read(journal.storage())?,
             journal.checksum_digest(point.index)?,
         ))
     });
-    (builder.state.has_authentication, builder.state.checksum_digest) = reading.await??;
+    let state = &mut builder.state;
+    ((state.has_authentication, state.auth_revision), state.checksum_digest) = reading.await??;
     builder.state.checksum = context.source.consensus.checksum();
     // Each start of a copy leaves a gap, which is no fault that anybody could mend.
     let is_start_of_copy = context.source.consensus.is_copy() && context.status.revision.get() == 0;

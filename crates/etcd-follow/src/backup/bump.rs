@@ -1,13 +1,18 @@
 //! Chooses how far a restore raises the revision.
 
 use etcd_backup::{Origin, TimelineEnd};
+use etcd_migration::UsedRevisions;
 
-/// Returns the smallest bump, in whole billions, that puts the revision at least half a billion
-/// ahead of `used` and of every timeline of the archive.
+/// Returns the bump that passes `used` and every timeline of the archive.
 ///
 /// Hosts that were restored first may already write a timeline as `cluster`. That timeline is
 /// ignored, so that all hosts get the same revision.
-pub(super) fn beyond(ends: &[TimelineEnd], origin: Origin, cluster: Option<u64>, used: i64) -> u64 {
+pub(super) fn beyond(
+    ends: &[TimelineEnd],
+    origin: Origin,
+    cluster: Option<u64>,
+    used: UsedRevisions,
+) -> u64 {
     let is_same_restore = |it: &TimelineEnd| {
         it.id != origin.timeline
             && Some(it.cluster_id) == cluster
@@ -15,6 +20,6 @@ pub(super) fn beyond(ends: &[TimelineEnd], origin: Origin, cluster: Option<u64>,
             && it.is_live()
     };
     let others = ends.iter().filter(|it| !is_same_restore(it));
-    let highest = others.map(|it| it.moment.revision).fold(used, i64::max);
-    etcd_migration::bump_beyond(origin.revision, highest)
+    let highest = others.map(|it| it.moment.revision).fold(used.highest, i64::max);
+    UsedRevisions { highest, ..used }.bump(origin.revision)
 }

@@ -9,7 +9,7 @@ use etcd_backup::{
     Archive, Moment, Origin, Plan, Sink, Target, Timeline, TimelineEnd, TimelineId, may_share_past,
     replay,
 };
-use etcd_migration::{AuthState, AuthTables, BUMP_STEP, Bootstrap, bump_state};
+use etcd_migration::{AuthState, AuthTables, BUMP_STEP, Bootstrap, UsedRevisions, bump_state};
 use etcd_mvcc::Replica;
 use etcd_proto::backuppb::Record;
 use etcd_proto::leasepb::Lease;
@@ -47,8 +47,8 @@ pub struct RestoreOptions {
     /// Ignores `bump_revision`, and adds enough billions to exceed every revision in the archive,
     /// including those of earlier restores.
     pub bumps_beyond_archive: bool,
-    /// With `bumps_beyond_archive`, a revision from outside the archive that must be exceeded too.
-    pub used_revision: i64,
+    /// With `bumps_beyond_archive`, the revisions from outside the archive that must be exceeded too.
+    pub used: UsedRevisions,
     /// The users and roles to restore.
     pub users: RestoreUsers,
     /// Also restores a state that may come from a member whose data the cluster has outvoted.
@@ -410,12 +410,7 @@ impl Restore<'_> {
 
     fn bumped(&self, moment: Moment) -> Result<i64, Error> {
         let bump = match self.options.bumps_beyond_archive {
-            true => bump::beyond(
-                &self.ends,
-                self.origin(moment),
-                self.cluster,
-                self.options.used_revision,
-            ),
+            true => bump::beyond(&self.ends, self.origin(moment), self.cluster, self.options.used),
             false => self.options.bump_revision,
         };
         let revision = moment.revision.checked_add_unsigned(bump);

@@ -83,10 +83,11 @@ impl Provenance {
         }
         let author = Authors::new(state).get(revision).ok().flatten();
         let mut oldest_change = None;
-        state.scan(Table::Key, &[]..&[], |key, row| {
+        // A damaged value must not stop a recovery.
+        let _ = state.scan(Table::Key, &[]..&[], |key, row| {
             oldest_change = Some(Fingerprint::of(key, row));
             ControlFlow::Break(())
-        })?;
+        });
         Ok(Provenance {
             auth: AuthState::read(|key| state.get(Table::Auth, key).ok()?),
             oldest_change,

@@ -167,7 +167,8 @@ impl SnapshotRestore {
             return Ok(false);
         };
         if oldest.row_key >= encode_revision(own.saturating_add(1)) {
-            return Ok(true);
+            // No change is left to compare. Only a bump shows that the cluster was not founded anew.
+            return Ok(revision.abs_diff(own) > crate::BUMP_STEP / 2);
         }
         for row in self.database.rows(Table::Key) {
             let (key, row) = row?;

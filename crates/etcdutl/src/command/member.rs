@@ -17,6 +17,13 @@ pub(super) const MEMBER: Command<Task> = Command {
     ..Command::EMPTY
 };
 
+const ACCEPT_SECOND_CLUSTER: Flag = Flag::new(
+    "accept-second-cluster",
+    Kind::Bool,
+    "false",
+    "Go on although a former peer leads a cluster without this member",
+);
+
 const EMPTY: Command<Task> = Command {
     name: "empty",
     synopsis: "empty [--unit {name} | --manifest {file}] [flags] [-- {etcd's flags}]",
@@ -37,10 +44,10 @@ const EMPTY: Command<Task> = Command {
 
 const FORCE_NEW_CLUSTER: Command<Task> = Command {
     name: "force-new-cluster",
-    synopsis: "force-new-cluster [--unit {name} | --manifest {file}] [-- {etcd's flags}]",
+    synopsis: "force-new-cluster [--unit {name} | --manifest {file}] [flags] [-- {etcd's flags}]",
     about: "Makes a member a cluster of one, with all its data",
     action: Action::Run(Task::MemberForceNewCluster),
-    flags: &[MANIFEST, UNIT],
+    flags: &[ACCEPT_SECOND_CLUSTER, MANIFEST, OLD_USERS, UNIT],
     ..Command::EMPTY
 };
 
@@ -51,12 +58,7 @@ const RESTORE: Command<Task> = Command {
     action: Action::Run(Task::MemberRestore),
     flags: &[
         ACCEPT_DOUBTFUL,
-        Flag::new(
-            "accept-second-cluster",
-            Kind::Bool,
-            "false",
-            "Restore although a former peer still leads this member's earlier cluster",
-        ),
+        ACCEPT_SECOND_CLUSTER,
         Flag::new(
             "bump-revision",
             Kind::Uint,

@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use etcd_backup::{Moment, Timeline, TimelineId};
 use etcd_cli::{Failure, time};
 use etcd_membership::Member;
-use etcd_migration::{DataPaths, Provenance, SnapshotRestore};
+use etcd_migration::{AuthState, DataPaths, Provenance, SnapshotRestore};
 use etcd_storage::{KeepReason, KeptCopy};
 
 use super::remedy::Remedy;
@@ -42,7 +42,7 @@ pub(crate) struct Source {
     pub(crate) kind: Kind,
     pub(crate) name: String,
     pub(crate) past: Past,
-    /// Empty for a backup.
+    /// Of a backup, only how far it restricts access, and until when it is complete.
     pub(crate) provenance: Provenance,
     /// When it was last written, as a phrase.
     pub(crate) written: String,
@@ -76,12 +76,15 @@ impl Source {
             name += ", which has problems: see `etcdutl backup verify`";
             flags.push(format!("--to-revision={revision}"));
         }
+        let (mut provenance, auth) = (Provenance::default(), timeline.auth_revision());
+        provenance.auth = AuthState { is_enabled: auth.is_some(), revision: auth.unwrap_or(0) };
+        provenance.written_micros = Some(timeline.complete_micros);
         Some(Source {
             revision,
             kind: Kind::Backup,
             name,
             past,
-            provenance: Provenance::default(),
+            provenance,
             written,
             advice: format!("restore the backup {url} with {}", flags.join(" ")),
             remedy: Remedy::Restore([vec![url.to_owned()], flags].concat()),
@@ -192,9 +195,15 @@ impl Source {
         format!("  revision {}, {}: {}\n", self.revision, self.written, self.name)
     }
 
-    /// The best source of a past has the highest.
-    pub(crate) fn rank(&self) -> (i64, Kind) {
-        (self.revision, self.kind)
+    /// The best source of a past has the highest. Users and roles change without a revision.
+    pub(crate) fn rank(&self) -> (i64, u64, Kind) {
+        let users = match self.provenance.auth {
+            AuthState { is_enabled, .. } if !is_enabled || self.kind <= Kind::DamagedData => 0,
+            // An archive before format 8 does not tell, and may have the latest.
+            AuthState { revision: 0, .. } => u64::MAX,
+            AuthState { revision, .. } => revision,
+        };
+        (self.revision, users, self.kind)
     }
 }
 

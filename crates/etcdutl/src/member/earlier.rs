@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use etcd_membership::{ClusterId, Member, Members};
+use etcd_membership::{Member, Members};
 use etcd_migration::{DataPaths, known_peers};
 
 use super::peers::{have_same_others, urls_of};
@@ -81,11 +81,6 @@ impl Earlier {
             || self.peers.is_empty() && !self.is_outdated
             || have_same_others(settings, [self.peers.clone(), urls_of(copy.members())]);
         if is_current { copy.members() } else { &[] }
-    }
-
-    /// Whether the latest data that have served are of this cluster.
-    pub(super) fn is_of(&self, cluster: ClusterId) -> bool {
-        self.copies.first().is_some_and(|(_, copy)| copy.past.is_of(cluster))
     }
 
     pub(super) fn shares_ids_with(&self, members: &Members) -> bool {

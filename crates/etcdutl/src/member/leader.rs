@@ -4,13 +4,12 @@ use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use etcd_cli::{Failure, shell_word};
+use etcd_cli::{Failure, ParsedArgs, shell_word};
 use etcd_membership::{ClusterId, Member};
 use etcd_transport::{DialOptions, Dialer, ServerVerification, Tls};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use super::earlier::Earlier;
 use super::peers::{has_own, others, own_urls, urls_of};
 use crate::backup::block_on;
 use crate::progress::print_error;
@@ -24,46 +23,23 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// A peer whose cluster has a leader.
 struct Serving {
     url: String,
-    cluster: ClusterId,
     /// Whether this member's peer URL is among those of that cluster.
     lists_own: bool,
 }
 
 /// Fails if a cluster other than `restored` has a leader, and lists this member. Each of `clusters` is a list of peer
-/// URLs. Returns the URL of a former peer that leads the earlier cluster without this member.
+/// URLs. Returns the URL of a former peer that leads a cluster without this member, unless the flags accept that.
 pub(super) fn ensure_none(
+    parsed: &ParsedArgs,
     settings: &Settings,
     clusters: &[Vec<String>],
-    earlier: &Earlier,
-    restored: ClusterId,
+    restored: Option<ClusterId>,
 ) -> Result<Option<String>, Failure> {
-    let serving = serving(settings, clusters, move |cluster| cluster != restored)?;
+    let mut serving = serving(settings, clusters, move |cluster| Some(cluster) != restored)?;
     if let Some(peer) = serving.iter().find(|it| it.lists_own) {
         return Err(still_serves(&peer.url));
     }
-    Ok(serving.into_iter().find(|it| earlier.is_of(it.cluster)).map(|it| it.url))
-}
-
-/// Fails if one of these peers has a leader, and either lists this member or has its cluster id. A forced cluster keeps
-/// that id, and lists nobody else.
-pub(super) fn ensure_none_to_force(settings: &Settings, peers: Vec<String>) -> Result<(), Failure> {
-    let serving = serving(settings, &[peers], |_| true)?;
-    if let Some(peer) = serving.iter().find(|it| it.lists_own) {
-        return Err(still_serves(&peer.url));
-    } else if serving.is_empty() {
-        return Ok(());
-    }
-    // This reads all data, so it comes last.
-    let earlier = Earlier::read(&settings.paths);
-    let Some(Serving { url, .. }) = serving.iter().find(|it| earlier.is_of(it.cluster)) else {
-        return Ok(());
-    };
-    Err(Failure::error(format!(
-        "a former peer already leads this cluster at {url}, without this member, so nothing was changed\n\
-         If this member has more writes, see deploy/manual/mistakes.md#forcing-a-new-cluster\n\
-         Otherwise add it with `etcdctl member add`, and then run here:\n  {}",
-        join_command(settings, url)
-    )))
+    Ok(serving.pop().map(|it| it.url).filter(|_| !parsed.is_true("accept-second-cluster")))
 }
 
 /// The peer URL of one of these members, if they serve as the cluster `restored`.
@@ -129,7 +105,7 @@ async fn if_serving(
         404 => majority_answers(&dialer, cluster, members).await,
         _ => status.is_success(),
     };
-    serves.then_some(Serving { url, cluster, lists_own })
+    serves.then_some(Serving { url, lists_own })
 }
 
 /// etcd 3.4 does not tell a peer whether it has a leader, but a majority that runs elects one.

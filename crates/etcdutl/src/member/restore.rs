@@ -33,10 +33,10 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
         )));
     }
     let peers = [earlier.peers.clone(), urls_of(stored), urls_of(cluster.members.iter())];
-    let former_peer = leader::ensure_none(&settings, &peers, &earlier, cluster.id())?;
-    if let Some(url) = former_peer.filter(|_| !parsed.is_true("accept-second-cluster")) {
+    let former_peer = leader::ensure_none(parsed, &settings, &peers, Some(cluster.id()))?;
+    if let Some(url) = former_peer {
         return Err(Failure::error(format!(
-            "a former peer still leads this member's earlier cluster at {url}, so nothing was changed\n\
+            "a former peer still leads a cluster at {url}, so nothing was changed\n\
              To keep its writes, add this member to it: see deploy/manual/operate.md#add-a-member\n\
              To discard them, stop it, and repeat this command. To run two clusters, give --accept-second-cluster"
         )));
@@ -45,10 +45,12 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
         source.share(&cluster)?;
     }
 
-    let url = Some(&settings.config.backup.backup_url);
-    let url = url.filter(|url| !url.is_empty() && **url != source.location);
-    let timelines = url.map(|url| compare::timelines(url)).unwrap_or_default();
-    let later = LaterData::new(parsed, &cluster, &earlier, &timelines)?;
+    let url = &settings.config.backup.backup_url;
+    let is_own_backup = *url == source.location;
+    // Members that were restored first may already write a timeline.
+    let compares = !url.is_empty() && (cluster.is_first_host || !is_own_backup);
+    let mut timelines = if compares { compare::timelines(url) } else { Vec::new() };
+    let later = LaterData::new(parsed, &cluster, &earlier, &timelines, is_own_backup)?;
     let restored = source.restore(&cluster, &recovery.new_data_dir(), &later)?;
     if let Some(reason) = reused_revision(&restored, &earlier) {
         return Err(refuse_revision(&settings, &source, &cluster, &reason)?);
@@ -61,6 +63,7 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
         path.clone_from(now);
     }
     let way_back = next_steps::way_back(&settings, &earlier, &cluster);
+    timelines.retain(|_| !is_own_backup);
     next_steps::report_other_copies(&restored, earlier, timelines);
     let onward = next_steps::onward(&settings, &source, &cluster, &restored);
     Ok(restored.output + &next_steps::kept(&kept) + &way_back + &onward)

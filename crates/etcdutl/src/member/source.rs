@@ -46,8 +46,8 @@ impl<'a> RestoreSource<'a> {
         let is_archive =
             location.contains("://") || path.is_absolute() && is_archive_directory(path);
         if !is_archive {
-            let mut flags = TARGET.iter().chain(&["users-index"]);
-            if let Some(flag) = flags.find(|it| **it != "to-revision" && parsed.is_set(it)) {
+            if let Some(flag) = TARGET.iter().find(|it| **it != "to-revision" && parsed.is_set(it))
+            {
                 return Err(Failure::bad_arguments(format!(
                     "--{flag} is for a backup: a snapshot has one state"
                 )));
@@ -133,7 +133,7 @@ impl<'a> RestoreSource<'a> {
             flags.extend(self.consents(&["accept-doubtful", "old-users"]));
             flags.push(format!("--backup-key-file={key_file}"));
             let arguments = restore_arguments("backup", location, flags)?;
-            let restored = backup::restore_beyond(&arguments, later.used_revision)?;
+            let restored = backup::restore_beyond(&arguments, later.used_for_backup())?;
             return later.check_backup(&restored).map(|()| restored);
         }
         let bump = parsed.uint("bump-revision");
@@ -149,6 +149,12 @@ impl<'a> RestoreSource<'a> {
             return Err(Failure::error(format!(
                 "{location} has revision {found}, not {wanted}, so nothing was changed: copy the file \
                  that the first host has restored. The choice of another revision is for a backup"
+            )));
+        }
+        if self.given(&["users-index"]).any(|wanted| Some(wanted) != restored.users_flag) {
+            return Err(Failure::error(format!(
+                "{location} may have other users or leases than the first host's snapshot, so nothing was \
+                 changed: copy the file that the first host has restored"
             )));
         }
         Ok(restored)

@@ -1,0 +1,202 @@
+//! A recovery takes back no revision and no revocation of which the member's data or its backup know.
+
+use std::fs;
+
+use etcd_proto::etcdserverpb::CompactionRequest;
+use etcd_tests::backup::Archive;
+use etcd_tests::operator::{lone_member, succeed};
+use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Fixture, Member, Signal};
+
+use super::restores::{RESTORE, follow, save};
+use super::steps::put;
+use super::terminal::{command_after, home, paste};
+
+const FORCE: &str = "etcdutl member force-new-cluster";
+
+/// Runs etcdctl as root.
+fn run(member: &Member, line: &str) -> String {
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
+    etcdctl.succeed(&Vec::from_iter(line.split(' ').chain(["--user=root:secret"])))
+}
+
+/// A cluster with a backup, authentication, the user `gone`, and a snapshot of that on the first host.
+fn closed_cluster(members: usize) -> (Cluster, Archive) {
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(members).flag("--bcrypt-cost=4"));
+    let archive = Archive::in_directory(&cluster.home.path().join("archive"));
+    cluster.members.iter_mut().for_each(|member| archive.configure(member, "10ms"));
+    cluster.start_all();
+    let first = &cluster.members[0];
+    let snapshot = format!("snapshot save {}/backup.db", home(first).display());
+    for line in ["user add root:secret", "user add gone:secret", "auth enable", "put k1 1"] {
+        run(first, line);
+    }
+    run(first, &snapshot);
+    archive.wait_for(2);
+    (cluster, archive)
+}
+
+#[track_caller]
+fn assert_reopens(member: &Member, line: &str) {
+    let refusal = paste(member, line).expect_err("a refusal");
+    assert!(refusal.contains("users or roles have changed"), "{refusal}");
+}
+
+#[test]
+fn a_survivor_that_has_missed_a_revocation_is_neither_advised_nor_forced() {
+    if !server_is_ours() {
+        return;
+    }
+    let (mut cluster, archive) = closed_cluster(3);
+    cluster.members[0].stop(Signal::TERM);
+    run(&cluster.members[1], "user delete gone");
+    eventually("the upload of the deletion", || {
+        let line = "etcdutl compare $ETCD_DATA_DIR $ETCD_BACKUP_URL";
+        let advice = paste(&cluster.members[0], line).ok()?;
+        advice.contains("restore the backup").then_some(())
+    });
+    cluster.members[1..].iter_mut().for_each(Member::kill);
+    let survivor = &mut cluster.members[0];
+    assert_reopens(survivor, FORCE);
+    paste(survivor, &format!("{FORCE} --old-users")).expect("a forced cluster");
+    survivor.start_serving();
+    assert!(run(survivor, "user list").contains("gone"));
+    archive.wait_for(1_000_000_002);
+}
+
+#[test]
+fn the_backup_keeps_a_snapshot_and_an_earlier_timeline_from_opening_access() {
+    if !server_is_ours() {
+        return;
+    }
+    let (mut cluster, archive) = closed_cluster(1);
+    let earlier = archive.wait_for(2);
+    let member = &mut cluster.members[0];
+    member.kill();
+    paste(member, RESTORE).expect("a restore of the same users");
+    member.start_serving();
+    run(member, "user delete gone");
+    run(member, "put k2 2");
+    archive.wait_for(1_000_000_003);
+    member.kill();
+    member.delete_data();
+    assert_reopens(member, RESTORE);
+    assert_reopens(member, &format!("etcdutl member restore --timeline={earlier}"));
+    paste(member, &format!("{RESTORE} --old-users")).expect("a restore");
+}
+
+#[test]
+fn a_later_host_takes_the_first_ones_users_even_with_old_users() {
+    if !server_is_ours() {
+        return;
+    }
+    let (mut cluster, archive) = closed_cluster(2);
+    run(&cluster.members[0], "user delete gone");
+    run(&cluster.members[0], "put k2 2");
+    archive.wait_for(3);
+    cluster.members.iter_mut().for_each(Member::kill);
+    let printed = paste(&cluster.members[0], "etcdutl member restore --to-revision=2");
+    let line = format!("{} --old-users", command_after(&printed.expect("a restore"), ", run:"));
+    paste(&cluster.members[1], &line).expect("a restore");
+    cluster.start_all();
+    cluster.members.iter().for_each(|member| assert_eq!(run(member, "user list"), "root\n"));
+}
+
+#[test]
+fn a_later_host_refuses_another_snapshot_with_the_same_revision() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(2));
+    save(&cluster.members[0]);
+    run(&cluster.members[1], "role add later");
+    save(&cluster.members[1]);
+    cluster.members.iter_mut().for_each(Member::kill);
+    let [first, second] = &cluster.members[..] else { unreachable!() };
+    let printed = paste(first, RESTORE).expect("a restore");
+    let refusal = paste(second, command_after(&printed, ", run:")).expect_err("a refusal");
+    assert!(refusal.contains("copy the file"), "{refusal}");
+    follow(&printed, first, second).expect("a restore");
+}
+
+#[test]
+fn no_series_of_restores_and_lost_disks_repeats_a_revision() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = lone_member(&fixture);
+    let archive = Archive::in_directory(&fixture.home().join("archive"));
+    archive.configure(&mut member, "10ms");
+    let mut seen = member.start_serving().put("k", "").expect("a put");
+    archive.wait_for(seen);
+    save(&member);
+    member.kill();
+    // The restored clusters do not write to the archive.
+    let from_archive = format!("etcdutl member restore {}", member.flag("--backup-url"));
+    member.set_flag("--backup-url", "");
+    let steps = [(true, RESTORE), (false, RESTORE), (true, RESTORE), (true, &from_archive)];
+    for (is_lost, line) in steps.into_iter().chain([(false, &*from_archive), (true, &from_archive)])
+    {
+        if is_lost {
+            member.delete_data();
+        }
+        paste(&member, line).expect("a restore");
+        let revision = member.start_serving().put("k", "").expect("a put");
+        assert!(revision > seen, "{revision} after {seen}: {line}");
+        seen = revision;
+        member.kill();
+    }
+
+    // A cluster that was founded anew, and has compacted its first revisions, counts as no data.
+    member.delete_data();
+    let client = member.start_serving();
+    let revision = (0..5).map(|_| client.put("k", "anew").expect("a put")).max().expect("a put");
+    client.compact(CompactionRequest { revision, physical: true }).expect("a compaction");
+    member.stop(Signal::TERM);
+    paste(&member, RESTORE).expect("a restore");
+    assert!(member.start_serving().put("k", "").expect("a put") > seen);
+}
+
+#[test]
+fn a_lone_member_on_an_older_disk_is_not_taken_for_forced() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = lone_member(&fixture);
+    let archive = Archive::in_directory(&fixture.home().join("archive"));
+    archive.configure(&mut member, "10ms");
+    archive.wait_for(member.start_serving().put("k1", "").expect("a put"));
+    member.stop(Signal::TERM);
+    paste(&member, FORCE).expect("nothing to do");
+    let older = fixture.home().join("older");
+    succeed(std::process::Command::new("cp").arg("-a").args([&member.data_dir, &older]));
+    archive.wait_for(member.start_serving().put("k2", "").expect("a put"));
+    member.kill();
+    member.delete_data();
+    fs::rename(older, &member.data_dir).expect("a directory");
+    let refusal = paste(&member, FORCE).expect_err("a refusal");
+    assert!(refusal.contains("revision 3"), "{refusal}");
+    paste(&member, command_after(&refusal, "To keep these data")).expect("a restore");
+    assert!(member.start_serving().put("k3", "").expect("a put") > 3);
+}
+
+#[test]
+fn the_first_mistake_after_a_force_can_be_undone_by_its_time() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    put(&cluster.members[0], "k1");
+    cluster.members.iter_mut().for_each(Member::kill);
+    let survivor = &mut cluster.members[0];
+    paste(survivor, FORCE).expect("a forced cluster");
+    survivor.start_serving();
+    let time = chrono::Utc::now().to_rfc3339();
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&survivor.client_url]);
+    etcdctl.succeed(&["del", "k1"]);
+    etcdctl.succeed(&["undo", "k1", "--to", &time, "--yes"]);
+    assert_eq!(etcdctl.succeed(&["get", "k1"]), "k1\n\n");
+}
