@@ -32,33 +32,12 @@ metadata:
 {{- toJson $names -}}
 {{- end -}}
 
-{{/* Selects the pods of a StatefulSet, also those of earlier charts. Takes the same. Some network plugins ignore this label. */}}
+{{/* Selects the pods of a StatefulSet. Takes the same. A change restarts them. Some network plugins ignore this label. */}}
 {{- define "etcd.podSelector" -}}
 matchExpressions:
   - key: statefulset.kubernetes.io/pod-name
     operator: In
     values: [{{ include "etcd.podNames" . | fromJsonArray | join ", " }}]
-{{- end -}}
-
-{{/*
-Other charts' pods may have the same app.kubernetes.io/name, so Services and the NetworkPolicy select by the label
-etcd-rust/statefulset. The pods of chart 0.2 and earlier lack it. This returns what is known about them:
-  none     Helm sees no such pod.
-  some     Helm sees one, so the label is not used yet.
-  assumed  The chart is only rendered, and has the name that other charts use. The operator has labelled such pods.
-  unknown  The chart is only rendered, and has another name, so the label is not used.
-*/}}
-{{- define "etcd.earlierPods" -}}
-{{- $answer := ternary "assumed" "unknown" (eq (include "etcd.name" .) "etcd") -}}
-{{- if lookup "v1" "ServiceAccount" .Release.Namespace "default" }}{{ $answer = "none" }}{{ end -}}
-{{- range $suffix := include "etcd.sets" . | fromJsonArray -}}
-{{- range include "etcd.podNames" (list $ $suffix) | fromJsonArray -}}
-{{- with lookup "v1" "Pod" $.Release.Namespace . -}}
-{{- if not (dig "metadata" "labels" "etcd-rust/statefulset" "" .) }}{{ $answer = "some" }}{{ end -}}
-{{- end -}}
-{{- end -}}
-{{- end -}}
-{{- $answer -}}
 {{- end -}}
 
 {{/* Takes the root context and server or peer. Returns none, auto, server or mutual. */}}
@@ -147,7 +126,7 @@ etcd-rust/statefulset. The pods of chart 0.2 and earlier lack it. This returns w
 {{- end }}
 {{- end -}}
 
-{{/* Takes the values rbac or serviceAccount, which those of earlier charts lack. Returns true or nothing. */}}
+{{/* Takes the values rbac or serviceAccount, which may be missing with --reuse-values. Returns true or nothing. */}}
 {{- define "etcd.creates" -}}
 {{ if dig "create" true (. | default dict) }}true{{ end }}
 {{- end -}}
@@ -262,7 +241,7 @@ template:
 
 {{/*
 The spec of a claim. Takes the root context, values with a size and a storageClass, and the claim or template that Helm
-sees, if any. Its class cannot change, and earlier charts ignored the global one.
+sees, if any. Its class cannot change, so it wins over the global one.
 */}}
 {{- define "etcd.claim" -}}
 {{- $global := (first .).Values.global | default dict -}}
@@ -298,7 +277,7 @@ resources:
 [""{{ if .Values.readReplicas }}, "-replica"{{ end }}]
 {{- end -}}
 
-{{/* The values of the backup; none if it is off. With --reuse-values of an earlier chart, the defaults are missing. */}}
+{{/* The values of the backup; none if it is off. With --reuse-values, the defaults may be missing. */}}
 {{- define "etcd.backup" -}}
 {{- if (.Values.backup).url }}{{ merge (dict) .Values.backup (dict "retention" "14d" "egressPorts" (list 443)) | toYaml }}{{ end }}
 {{- end }}

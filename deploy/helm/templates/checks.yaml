@@ -30,15 +30,6 @@ rendered, the API server refuses another volume, and an update to other peer URL
 {{- fail (printf "persistence.size is %s, but the StatefulSet has %s: %s, \"Larger volumes\"" $.Values.persistence.size $size $page) -}}
 {{- end -}}
 {{- end -}}
-{{- /* Pods of chart 0.1 end at once when they are deleted. */ -}}
-{{- if not ($text | contains "--statefulset=") -}}
-{{- if gt (int .spec.replicas) (int $.Values.replicaCount) -}}
-{{- fail (printf "update the chart with replicaCount=%v first, and scale down afterwards" .spec.replicas) -}}
-{{- end -}}
-{{- if lt (int .status.readyReplicas) (int .spec.replicas) -}}
-{{- fail (printf "a member is not ready, and this update would restart another one: %s, \"From chart 0.1\"" $page) -}}
-{{- end -}}
-{{- end -}}
 {{- end -}}
 {{- /* The lookups come first, since their refusals hold whatever `insecure` says. */ -}}
 {{- $open := list -}}

@@ -1,18 +1,10 @@
 {{- if .Values.networkPolicy.enabled -}}
 {{- $name := include "etcd.name" . -}}
-{{- $earlier := include "etcd.earlierPods" . -}}
 {{- $sets := list -}}
 {{- range include "etcd.sets" . | fromJsonArray }}{{ $sets = append $sets (print $name .) }}{{ end -}}
-{{- $byName := dict "key" "app.kubernetes.io/name" "operator" "In" "values" $sets -}}
-{{- $byLabel := dict "key" "etcd-rust/statefulset" "operator" "In" "values" $sets -}}
-{{- $members := dict "matchExpressions" (list (ternary $byLabel $byName (has $earlier (list "none" "assumed")))) -}}
+{{- /* Other charts' pods may have the same app.kubernetes.io/name. */ -}}
+{{- $members := dict "matchExpressions" (list (dict "key" "etcd-rust/statefulset" "operator" "In" "values" $sets)) -}}
 {{- $peers := list (dict "podSelector" $members) -}}
-{{- if eq $earlier "assumed" -}}
-{{- /* If the operator has forgotten the label, the members must still reach each other. Other charts set an instance. */ -}}
-{{- $instance := dict "key" "app.kubernetes.io/instance" "operator" "DoesNotExist" -}}
-{{- with get (.Values.podLabels | default dict) $instance.key }}{{ $instance = dict "key" $instance.key "operator" "In" "values" (list .) }}{{ end -}}
-{{- $peers = append $peers (dict "podSelector" (dict "matchExpressions" (list $byName $instance))) -}}
-{{- end -}}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 {{ include "etcd.metadata" (list . "") }}

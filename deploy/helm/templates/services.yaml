@@ -1,5 +1,4 @@
 {{- $name := include "etcd.name" . -}}
-{{- $earlier := include "etcd.earlierPods" . -}}
 {{- range $suffix := include "etcd.sets" . | fromJsonArray }}
 {{- $set := print $name $suffix }}
 {{- with $ }}
@@ -14,10 +13,8 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: {{ $set }}
-    {{- /* If the operator has forgotten the label, no pod could be updated without these names. */}}
-    {{- if eq $earlier "none" }}
+    {{- /* Other charts' pods may have the same app.kubernetes.io/name. */}}
     etcd-rust/statefulset: {{ $set }}
-    {{- end }}
   ports:
     - name: peer
       port: 2380
@@ -42,9 +39,7 @@ spec:
   type: {{ .Values.service.type }}
   selector:
     app.kubernetes.io/name: {{ $set }}
-    {{- if or (eq $earlier "none") (and (eq $earlier "assumed") (not $suffix)) }}
     etcd-rust/statefulset: {{ $set }}
-    {{- end }}
   ports:
     - name: client
       port: 2379

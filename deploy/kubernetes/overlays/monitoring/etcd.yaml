@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set metrics.serviceMonitor.enabled=true,metrics.prometheusRule.enabled=true --set metrics.dashboard.enabled=true,tls.enabled=true --show-only templates/monitoring.yaml`. Checksum: 1446a2c0b9ec762d
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set metrics.serviceMonitor.enabled=true,metrics.prometheusRule.enabled=true --set metrics.dashboard.enabled=true,tls.enabled=true --show-only templates/monitoring.yaml`. Checksum: efb833af681106e9
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1

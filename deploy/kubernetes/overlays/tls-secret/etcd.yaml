@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true`. Checksum: fa89b8ac501bb6a5
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true`. Checksum: 71cec275699e76a1
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -24,14 +24,6 @@ spec:
               operator: In
               values:
               - etcd
-        - podSelector:
-            matchExpressions:
-            - key: app.kubernetes.io/name
-              operator: In
-              values:
-              - etcd
-            - key: app.kubernetes.io/instance
-              operator: DoesNotExist
       ports:
         - port: peer
         - port: client
@@ -60,14 +52,6 @@ spec:
               operator: In
               values:
               - etcd
-        - podSelector:
-            matchExpressions:
-            - key: app.kubernetes.io/name
-              operator: In
-              values:
-              - etcd
-            - key: app.kubernetes.io/instance
-              operator: DoesNotExist
       ports:
         - port: peer
         - port: client
@@ -208,6 +192,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: etcd
+    etcd-rust/statefulset: etcd
   ports:
     - name: peer
       port: 2380
