@@ -18,7 +18,7 @@ unfinished_recovery() {
   local id
   id=$(recorded '{.data.POD_UNFINISHED_RECOVERY}') || return
   if [ -z "$id" ] && is_forcing; then
-    # The procedures of chart 0.4 have begun it.
+    # A forced recovery is unfinished, whichever entry has its id. The pods read it so too.
     id=$(recorded '{.data.POD_RECOVERY}') || return
   fi
   echo "$id"

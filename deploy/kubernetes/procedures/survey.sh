@@ -48,7 +48,6 @@ check_survey() {
   local job=$STATEFULSET-image
   local command=(/usr/local/bin/etcdctl pod --compare --procedures=2 "--statefulset=$STATEFULSET" "${@:2}")
   local line verdict
-  check_chart || return
   while read -r line; do
     [ -z "$line" ] || command+=("$line")
   done <<<"$survey"
@@ -65,11 +64,4 @@ check_survey() {
     # An earlier image would ignore a recovery, and its successor follow it on live data.
     refuse "the image does not start, or is older than the chart: see kubectl logs job/$job, and correct it first"
   fi
-}
-
-check_chart() {
-  local variables
-  variables=$(lookup '{..env}' statefulset "$STATEFULSET") || return
-  [[ $variables = *POD_GRACE_SECONDS* ]] ||
-    refuse "this needs chart 0.4: upgrade with --no-hooks first, or use the procedures of your release"
 }

@@ -45,7 +45,7 @@ eventually runs_with etcd-1 bad
 eventually none_is_ready
 claims=$(uids pvc)
 WAIT_SECONDS=120 refuses "has more writes than etcd-2" force_new_cluster etcd-2
-has_most etcd-0 "$(survey_pods)"
+check_pods --force etcd-0
 advice=$(kubectl exec etcd-2 -- etcdctl doctor --metrics-urls http://:2381 || true)
 [[ $advice = *force_new_cluster* && $advice != *systemctl* && $advice != *"has the most"* ]]
 
