@@ -80,16 +80,3 @@ eventually prints 3.6.0 storage_version
 documented migrate/back-to-etcd-3-6-2
 eventually prints 3.7.0 storage_version
 stop_servers
-
-mkdir --parents /var/lib/etcd
-mv m2.etcd /var/lib/etcd/default
-documented earlier-releases/back-to-0-1-2-1
-[ ! -e /var/lib/etcd/default/member/snap ]
-install -D /dev/null /var/lib/etcd/default/member/snap/db/NOT-FOR-ETCD
-documented earlier-releases/back-to-0-1-2-1
-[ ! -e /var/lib/etcd/default/member/snap ]
-install -D backup.db /var/lib/etcd/default/member/snap/db
-documented earlier-releases/back-to-0-1-2-1
-[ -f /var/lib/etcd/default/member/snap/db ]
-mv m1.etcd DIRECTORY
-documented earlier-releases/back-to-0-1-0-1

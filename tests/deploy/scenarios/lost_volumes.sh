@@ -2,7 +2,7 @@
 # shellcheck shell=bash source=/dev/null
 source "$CHECK/scripts/control_plane.sh"
 mkdir released
-tar --extract --file "$CHECK/fifth-chart.tar" --directory released
+tar --extract --file "$CHECK/released.tar" --directory released
 
 mark() { lookup '{.data.POD_HAS_SERVED}' configmap etcd-served; }
 save_snapshot() { kubectl create job snapshot --from cronjob/etcd-snapshot-hourly --dry-run=client --output yaml | run_job snapshot; }
@@ -14,12 +14,14 @@ lose_all() {
 }
 
 say "pods that may not write the mark serve"
-helm install etcd released/deploy/helm --set snapshots.enabled=true
+helm install etcd released/deploy/helm --set "image.tag=$IMAGE_TAG,snapshots.enabled=true"
 suspend_snapshots true
 settled 3
 eventually describes etcd-0 "cannot mark the ConfigMap etcd-served"
 say "that release's procedures refuse this image before they stop a member"
 refuses "use the procedures.sh of the image's release" eval 'source released/deploy/kubernetes/procedures.sh; empty_member etcd-1'
+say "today's restore refuses that chart"
+refuses "needs chart 0.6" restore_snapshot hourly.db
 
 say "the upgrade needs the choice of an open cluster, and the refusal changes nothing"
 manifest=$(helm get manifest etcd)

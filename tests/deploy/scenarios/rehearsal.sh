@@ -26,7 +26,7 @@ for n in 0 1 2; do
   cp --archive "$(volume_of data-etcd-$n)/." "${copies[n]}"
   kill -CONT $stopped
 done
-# The pods of 0.1.4 did not write this file.
+# Without this file, a pod takes the peer URLs from member/peers.
 rm --force "${copies[1]}/data.peer-url"
 
 say "the operator only installs the chart, with the real cluster's archive"

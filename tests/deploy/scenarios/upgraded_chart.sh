@@ -1,7 +1,7 @@
-# An installation of chart 0.3 is upgraded with its values, grows its volumes, and gets an account of the operator's.
+# An installation of chart 0.5 is upgraded with its values, grows its volumes, and gets an account of the operator's.
 source $CHECK/scripts/control_plane.sh
 mkdir released
-tar --extract --file $CHECK/third-chart.tar --directory released
+tar --extract --file $CHECK/released.tar --directory released
 
 say "two aliases of the chart need two names, and one keeps its name"
 mkdir --parents parent/charts
@@ -16,11 +16,16 @@ refuses "another fullnameOverride" helm template shop parent
 prints shop-etcd-peers services --set two.enabled=false
 prints "shop-etcd-peers second-peers" services --set two.fullnameOverride=second
 
+say "values that --reuse-values may lack have their defaults"
+rendered=$(helm template etcd deploy/helm --set insecure=true)
+prints "$rendered" helm template etcd deploy/helm --set insecure=true,rbac=null,serviceAccount=null,terminationGracePeriodSeconds=null
+
 helm install etcd released/deploy/helm --set "image.tag=$IMAGE_TAG"
 settled 3
 members=$(ctl member list)
-refuses "needs chart 0.4" empty_member etcd-1
-say "the upgrade"
+say "the upgrade needs the choice of an open cluster, and for a backup that of a key"
+refuses "set insecure=true" helm upgrade etcd deploy/helm --reuse-values
+refuses "set backup.keySecret" helm upgrade etcd deploy/helm --reuse-values --set insecure=true,backup.url=s3://bucket/prod
 helm upgrade etcd deploy/helm --reuse-values --set insecure=true --wait --timeout 10m
 # DNS may still have the earlier address of etcd-0, so these checks dial the pod's own.
 without_dns() (

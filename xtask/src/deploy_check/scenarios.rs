@@ -28,16 +28,6 @@ const HOST_SCRIPTS: [&str; 2] = ["scripts/member_hosts.sh", "scripts/systemd_hos
 /// The scenarios of `manual-check` that do.
 const ON_HOSTS: [&str; 6] =
     ["procedures", "debian_move", "debian_13", "debian_back", "debian_slips", "units"];
-/// The last release with chart 0.1.
-const FIRST_CHART: &str = "5bea508254bf120271a5b3ac13bc120fcba94a8c";
-/// The last release with chart 0.2.
-const SECOND_CHART: &str = "2939160010285748513ecabc8bee0a547c40943f";
-/// The last release with chart 0.3.
-const THIRD_CHART: &str = "495c045f8b2b5c14cb99fc17967eafaa1f8e3de6";
-/// The last release whose pods follow an unfinished recovery at any later time. It has chart 0.4.
-const FOURTH_CHART: &str = "60ed97d2c711c1422f67005dca17ba5945900d32";
-/// The last release with chart 0.5.
-const FIFTH_CHART: &str = LAST_RELEASE;
 /// Ends a scenario in which a documented loop never does.
 const TIMEOUT_MINUTES: u64 = 30;
 /// Added to that for each of `ETCD_TEST_ROUNDS`.
@@ -195,18 +185,10 @@ fn lay_out(checkout: &Checkout, image: &Image, names: &[String], directory: &Pat
     if is_selected("endurance") {
         fs::hard_link(kubernetes_programs::prometheus(checkout)?, bin.join("prometheus"))?;
     }
-    for (scenario, file, commit) in [
-        ("released_chart", "released.tar", FIRST_CHART),
-        ("neighbour", "second-chart.tar", SECOND_CHART),
-        ("upgraded_chart", "third-chart.tar", THIRD_CHART),
-        ("armed_restore", "fourth-chart.tar", FOURTH_CHART),
-        ("lost_volumes", "fifth-chart.tar", FIFTH_CHART),
-    ] {
-        if is_selected(scenario) {
-            let mut archive = Command::new("git");
-            archive.current_dir(&checkout.root).args(["archive", "--output"]);
-            run_checked(archive.arg(directory.join(file)).args([commit, "deploy"]))?;
-        }
+    if ["upgraded_chart", "lost_volumes"].into_iter().any(is_selected) {
+        let mut archive = Command::new("git");
+        archive.current_dir(&checkout.root).args(["archive", "--output"]);
+        run_checked(archive.arg(directory.join("released.tar")).args([LAST_RELEASE, "deploy"]))?;
     }
     if is_selected("real_launchers") {
         kubernetes_programs::build_envtest_check(checkout, &bin)?;
