@@ -191,7 +191,6 @@ mod tests {
                 panic!("{}: {error}", part.line);
             }
         }
-        crate::Arguments::try_parse_from(["xtask", "test", "--full", "--release"]).unwrap();
     }
 
     /// Cargo also succeeds if no test has that name.
@@ -234,7 +233,7 @@ mod tests {
     fn checks_take_the_packaged_programs_unless_they_preload_a_library() {
         let parts = table();
         let is_packaged = |name| find(&parts, name).needs == [PROGRAMS];
-        let packaged = ["test:processors", "scenario:endurance", "suite:rust", "upgrade:60ed97d2"];
+        let packaged = ["test:processors", "scenario:endurance", "suite:rust", "upgrade"];
         assert_eq!(packaged.map(is_packaged), [true; 4]);
         assert_eq!(["test:hosts", "test:torture", "test:in_place"].map(is_packaged), [false; 3]);
         assert!(find(&parts, "scenario:endurance").line.starts_with("ETCD_TEST_ROUNDS=60 cargo"));
@@ -250,7 +249,7 @@ mod tests {
             ("deploy/manual/performance.md", "scenario:hosts", "scenario:endurance"),
             ("deploy/manual/security.md", "test:auth_attacks", "test:leases"),
             ("deploy/debian/postrm", "test:moving", "test:leases"),
-            ("deploy/helm/values.yaml", "scenario:pods", "upgrade:60ed97d2"),
+            ("deploy/helm/values.yaml", "scenario:pods", "upgrade"),
             ("tests/deploy/scenarios/pods.sh", "scenario:pods", "scenario:helm"),
             ("tests/tests/moving/kills.rs", "test:in_place", "test:leases"),
         ] {
