@@ -23,7 +23,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The nightly run builds the earlier releases.
+          # The nightly run builds the last release.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
       # etcd-x509 is compared with this version.

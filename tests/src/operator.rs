@@ -16,7 +16,7 @@ pub fn add_wal_dir(member: &mut Member) {
     member.set_flag("--wal-dir", &member.data_dir.with_extension("wal").to_string_lossy());
 }
 
-/// Takes the manual's step before an earlier release starts on the member's directory.
+/// Removes `member/snap`, which keeps etcd from starting on the member's directory.
 pub fn remove_guard(member: &Member) {
     succeed(Command::new("rm").arg("-rf").arg(member.data_dir.join("member/snap")));
 }

@@ -52,7 +52,7 @@ mod tests {
     fn only_server_versions_are_reported() {
         let etcd = "etcd Version: 3.4.23\nGit SHA: Not provided\nGo Version: go1.19.8\n";
         assert_eq!(server_versions(etcd), "etcd 3.4.23");
-        let this = "etcd Version: 3.7.1\netcd-server Version: 0.1.0 (Rust)\n";
-        assert_eq!(server_versions(this), "etcd 3.7.1, etcd-server 0.1.0 (Rust)");
+        let this = "etcd Version: 3.7.1\netcd-server Version: 0.1.7 (Rust)\n";
+        assert_eq!(server_versions(this), "etcd 3.7.1, etcd-server 0.1.7 (Rust)");
     }
 }

@@ -110,14 +110,14 @@ mod tests {
     use expect_test::{Expect, expect};
 
     fn check_file(path: &str, text: &str, expected: Expect) {
-        let page = "# Back to `0.1.0`\n## Again\n## Again\n```sh\n# comment\n```";
+        let page = "# Back to `3.6.0`\n## Again\n## Again\n```sh\n# comment\n```";
         let tree = Tree::of(&[(path, text), (&format!("{MANUAL}README.md"), page)]);
         expected.assert_eq(&check(&tree).join("\n").replace(MANUAL, ""));
     }
 
     #[test]
     fn links_reach_files_directories_and_headings() {
-        let page = "# Top\n[a](#top) [`b`](manual#back-to-010) [c](./manual/README.md#again-1)\n\
+        let page = "# Top\n[a](#top) [`b`](manual#back-to-360) [c](./manual/README.md#again-1)\n\
                     [d](..) [e](https://example.com) `f[0](code)`\n```\n[g](code)\n```";
         check_file("deploy/a.md", page, expect![""]);
     }
