@@ -1,6 +1,7 @@
 //! Data directories and backup archives of every earlier format open whole.
 
 use etcd_tests::backup::Archive;
+use etcd_tests::operator::{assert_fails, assert_refuses, command, etcdutl, listing};
 use etcd_tests::process::Signal;
 use etcd_tests::revision_files::{TEMPORARY, files, has_compressed, has_no_leftovers};
 use etcd_tests::wait::{PATIENCE, eventually};
@@ -83,7 +84,7 @@ const ARCHIVE_FORMAT_1: &str = "fixtures/archive-format-1.tar.gz";
 /// Written by the release of commit 5bea5082: a member, its backup and the key file. The backup is not encrypted up to
 /// revision 21.
 const BACKED_UP_FORMAT_4: Written = Written {
-    fixture: "fixtures/archive-format-1-by-0.1.3.tar.gz",
+    fixture: "fixtures/data-format-4-with-archive.tar.gz",
     revision: 44,
     hash: 1_151_437_238,
     member: 0xb71f_7532_0dc0_6a6c,
@@ -164,6 +165,26 @@ fn data_of_format_6_open_whole() {
 #[test]
 fn data_of_format_7_open_whole() {
     check_opens_whole(&FORMAT_7);
+}
+
+#[test]
+fn a_higher_format_is_refused_and_left_as_it_is() {
+    let home = unpack(FORMAT_7.fixture);
+    let mut member = Member::standalone(home.path());
+    member.start_serving();
+    member.kill();
+    let note = member.data_dir.join("member/format");
+    assert_eq!(std::fs::read_to_string(&note).expect("a note"), "8\n");
+    std::fs::write(note, "9\n").expect("a writable directory");
+    let (before, reason) = (listing(&member), "it has the data format 9");
+    assert_refuses(&mut member, None, reason);
+    for words in ["defrag", "rollback --target-version=3.6"] {
+        assert_fails(&mut etcdutl(words, &member), reason);
+    }
+    for words in ["hashkv", "verify", "compare"] {
+        assert_fails(command(words).arg(&member.data_dir), reason);
+    }
+    assert_eq!(listing(&member), before);
 }
 
 #[test]

@@ -105,6 +105,7 @@ impl<'c> DataLoader<'c> {
     /// which needs a listener: see [`DataLoader::prepare_import`].
     pub fn load(&self) -> BoxFuture<'_, Result<LoadedData, Error>> {
         Box::pin(async move {
+            etcd_migration::check_format(&self.location.paths.member())?;
             if self.force_new_cluster {
                 unmark_damaged(&self.location.paths.member());
             }
@@ -158,6 +159,9 @@ impl<'c> DataLoader<'c> {
             // A full disk must not keep the member from starting.
             if let Err(error) = etcd_migration::guard_against_etcd(&paths) {
                 tracing::warn!(%error, "failed to guard the data directory; never start etcd on it");
+            }
+            if let Err(error) = etcd_migration::note_format(&paths) {
+                tracing::warn!(%error, "failed to note the format of the data directory");
             }
             if is_restored(&opened.1) {
                 log.write(etcd_raft::mark_restored(&log, opened.1.mvcc.revision().unsigned_abs()))?;

@@ -32,6 +32,7 @@ pub use auth_tables::{AuthState, AuthTables};
 pub use bootstrap::{Bootstrap, LocalMember};
 pub use bump::{BUMP_STEP, UsedRevisions, bump_state};
 pub use directory::etcd_version::EtcdVersion;
+pub use directory::format::{check_format, note_format};
 pub use directory::guard::guard_against_etcd;
 pub use directory::member_lock::is_locked;
 pub use directory::paths::DataPaths;

@@ -68,7 +68,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Whether an operator causes it. etcd and earlier releases do not survive all of these.
+    /// Whether an operator causes it. etcd does not survive all of these.
     pub fn is_operator_act(self) -> bool {
         (Fault::Wipe..=Fault::ForceNewCluster).contains(&self)
     }

@@ -190,7 +190,7 @@ fn the_first_mistake_after_a_force_can_be_undone_by_its_time() {
     }
     let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     put(&cluster.members[0], "k1");
-    cluster.members.iter_mut().for_each(Member::kill);
+    cluster.members.iter_mut().for_each(|member| member.stop(Signal::TERM));
     let survivor = &mut cluster.members[0];
     paste(survivor, FORCE).expect("a forced cluster");
     survivor.start_serving();

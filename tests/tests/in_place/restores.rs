@@ -429,6 +429,8 @@ fn a_member_that_has_used_the_revision_can_join_the_restored_ones() {
         return;
     }
     let mut cluster = Cluster::start(&ClusterConfig::loopback(3).default_timeouts());
+    put(&cluster.members[0], "earlier");
+    cluster.wait_for_same_revision();
     cluster.members.iter().for_each(save);
     put(&cluster.members[0], "k0");
     cluster.members.iter_mut().for_each(Member::kill);

@@ -1,4 +1,4 @@
-//! The author in a command. It is the last field, which earlier releases and etcd skip.
+//! The author in a command. It is the last field, which etcd skips.
 
 use bytes::{BufMut, Bytes};
 use etcd_proto::historypb::Author;

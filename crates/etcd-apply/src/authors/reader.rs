@@ -9,8 +9,8 @@ use etcd_storage::{Storage, TableId};
 use crate::Error;
 use crate::authors::row::{self, Authorship};
 
-/// The times and authors of the revisions from the compact revision on. Revisions that etcd or an earlier
-/// release has applied have none. All calls may block on storage.
+/// The times and authors of the revisions from the compact revision on. Revisions that come from etcd or from a
+/// format before 3 have none. All calls may block on storage.
 #[derive(Debug)]
 pub struct Authors<'s> {
     storage: &'s Storage,

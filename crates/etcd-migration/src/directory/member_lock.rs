@@ -7,7 +7,7 @@ use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::io::Errno;
 
 use crate::database::wait_for_lock;
-use crate::{DataPaths, Error, files};
+use crate::{DataPaths, Error, check_format, files};
 
 /// The name of the lock files of the log and of the state.
 pub(crate) const LOCK: &str = "LOCK";
@@ -24,6 +24,7 @@ impl MemberLock {
         if !files::exists(&paths.state())? {
             return Err(Error::data(&paths.state(), "it holds no data of this server"));
         }
+        check_format(&paths.member())?;
         wait_for_lock(&paths.state(), timeout, || MemberLock::try_take(paths))
     }
 

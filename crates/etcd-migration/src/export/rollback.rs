@@ -225,7 +225,7 @@ fn finish(paths: &DataPaths, plan: &RollbackPlan) -> Result<(), Error> {
     }
     if !paths.has_etcd_database()? {
         guard::guard_database(&snap)?;
-        // The WAL comes first: release 0.1.1 refuses a directory with a WAL and no database.
+        // The WAL comes first, so that a database never lacks one.
         match plan.revision {
             Some(_) if paths.wal_dir.is_some() => files::copy_missing(&staged.join("wal"), &wal)?,
             Some(_) => install_wal(&staged.join("wal"), &wal)?,
@@ -283,7 +283,8 @@ fn restore_names(directory: &Path) -> Result<(), Error> {
 
 /// Renames all that would be in the way of a later import.
 fn set_aside(paths: &DataPaths, plan: &RollbackPlan) -> Result<(), Error> {
-    let names = ["state", "log", "peers", "compaction", "damaged", ORIGIN];
+    let names =
+        ["state", "log", "peers", "compaction", "damaged", ORIGIN, crate::directory::format::FILE];
     let mut unused = Vec::from(names.map(|name| paths.member().join(name)));
     if let Some(wal_dir) = &paths.wal_dir {
         unused.extend(paths.log_files()?.iter().map(|name| wal_dir.join(name)));

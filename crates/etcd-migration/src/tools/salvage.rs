@@ -94,7 +94,7 @@ pub fn verify(paths: &DataPaths) -> Result<DamageReport, Error> {
 }
 
 fn read(paths: &DataPaths, mut visit: impl FnMut(Salvaged<'_>)) -> Result<(), Error> {
-    let DataFiles { state, log } = DataFiles::find(paths);
+    let DataFiles { state, log } = DataFiles::find(paths)?;
     if !state.try_exists().map_err(Error::io(&paths.data_dir))? {
         return Err(Error::data(&paths.data_dir, "it holds no data of this server"));
     }
@@ -196,7 +196,7 @@ fn recover(
     report.provenance = Provenance::of_state(&storage, report.revision)?;
     // Damage can leave revisions without their entries.
     report.provenance.index.take_if(|_| !report.findings.is_empty());
-    if let Some(log) = DataFiles::find(paths).log {
+    if let Some(log) = DataFiles::find(paths)?.log {
         report.provenance.add_ids(&log, &scratch.join("marks"));
     }
     Ok((storage, report))
@@ -226,7 +226,7 @@ impl Found {
     /// Copies the rows of the last flush to `storage`.
     fn copy(paths: &DataPaths, storage: &Storage, scratch: &Path) -> Result<Found, Error> {
         let (mut found, mut batch) = (Found::default(), Batch::new());
-        let log = DataFiles::find(paths).log;
+        let log = DataFiles::find(paths)?.log;
         let mut unflushed_bytes = 0;
         read(paths, |salvaged| {
             match (found.report.note(&salvaged), salvaged) {

@@ -77,6 +77,7 @@ impl Source {
 impl State {
     /// Opens this server's state as soon as no running member uses it.
     pub(crate) fn open(paths: &DataPaths, lock_timeout: Option<Duration>) -> Result<State, Error> {
+        crate::check_format(&paths.member())?;
         let path = paths.state();
         let storage = wait_for_lock(&path, lock_timeout, || {
             match Storage::open(&path, StorageOptions::default()) {

@@ -85,7 +85,7 @@ impl fmt::Display for History {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.origin {
             Origin::None => formatter.write_str("no data")?,
-            Origin::Unknown => formatter.write_str("from etcd or an earlier release")?,
+            Origin::Unknown => formatter.write_str("from etcd, or unknown")?,
             Origin::Bootstrap => formatter.write_str("bootstrapped")?,
             Origin::Restore(revision) => write!(formatter, "restored at revision {revision}")?,
         }

@@ -148,7 +148,7 @@ async fn add_auto_promoted(
 ) -> Result<pb::MemberAddResponse> {
     match client.timed().call_method(ADD_AUTO_PROMOTE, request).await {
         Err(Error::Status(Code::Unimplemented, _)) => Err(Failure::error(
-            "the endpoint runs etcd or an earlier release, which does not know --auto-promote: \
+            "the endpoint runs etcd, which does not know --auto-promote: \
              upgrade it, or use member promote",
         )),
         response => Ok(response?),

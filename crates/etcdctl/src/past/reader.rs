@@ -69,7 +69,7 @@ impl PastReader {
     pub(crate) async fn call<R: Unary>(&self, request: R) -> Result<R::Response> {
         self.call_patiently(request).await.map_err(|error| match error {
             Error::Status(Code::Unimplemented, _) => Failure::error(
-                "this server has no history service, as etcd and earlier releases have none: only \
+                "this server has no history service, as etcd has none: only \
                  `undo --to-revision` and `undo --from-snapshot` work with it, and `export` without \
                  --at",
             ),

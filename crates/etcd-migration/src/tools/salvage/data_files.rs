@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use etcd_storage::KeptCopy;
 
-use crate::DataPaths;
+use crate::{DataPaths, Error, check_format, files};
 
 pub(super) struct DataFiles {
     pub(super) state: PathBuf,
@@ -13,7 +13,13 @@ pub(super) struct DataFiles {
 }
 
 impl DataFiles {
-    pub(super) fn find(paths: &DataPaths) -> DataFiles {
+    /// Fails for the data of a later release.
+    pub(super) fn find(paths: &DataPaths) -> Result<DataFiles, Error> {
+        let files = DataFiles::at(paths);
+        check_format(files::parent(&files.state)).map(|()| files)
+    }
+
+    fn at(paths: &DataPaths) -> DataFiles {
         let DataPaths { data_dir: directory, wal_dir } = paths;
         if !paths.member().exists() && directory.join("state").exists() {
             // The path is a `member` directory, and not a data directory. With `--wal-dir`, the log

@@ -134,7 +134,7 @@ fn unchecked(survey: &Survey) -> Vec<String> {
     }
     if !lack_metrics.is_empty() {
         lines.push(format!(
-            "disk space, certificates and backup of {} (etcd, or an earlier release)",
+            "disk space, certificates and backup of {} (etcd)",
             lack_metrics.join(", ")
         ));
     }

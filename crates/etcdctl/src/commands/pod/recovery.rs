@@ -41,7 +41,7 @@ pub(super) async fn follow(context: &Context) -> Result<Option<String>> {
     let mut forced_list = is_forced.then(|| variable(LIST).unwrap_or_default());
     let mut finished = variable(FINISHED);
     let mut unfinished = variable(UNFINISHED);
-    // The procedures of chart 0.4 have only one variable for both.
+    // A ConfigMap outlasts upgrades, and may have only one variable for both.
     if is_forced && unfinished.is_none() {
         unfinished = finished.take();
     }
@@ -63,7 +63,7 @@ pub(super) async fn follow(context: &Context) -> Result<Option<String>> {
     }
     if let Some(id) = finished.filter(|_| forced_list.is_none()) {
         let role = if is_own(context, &id) { Role::Restored } else { Role::BesideRestored };
-        // Only a restore that chart 0.4 has left unfinished still has its data there.
+        // Such a ConfigMap may also name an unfinished restore here. That still has its data on the volume.
         match context.volume.restored(&id).try_exists()? {
             true => follow_unfinished(context, &id, role).await.map(drop)?,
             false => change_volume(context, &id, role)?,
