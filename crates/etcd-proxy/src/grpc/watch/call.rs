@@ -162,14 +162,15 @@ impl WatchCall {
     }
 
     fn finish_creation(&mut self, Creation { header, watcher }: Creation) {
-        let header = Some(header.unwrap_or(self.header));
-        let response = WatchResponse { header, created: true, ..WatchResponse::default() };
+        let header = header.unwrap_or(self.header);
+        let response =
+            WatchResponse { header: Some(header), created: true, ..WatchResponse::default() };
         let cancel_reason = match watcher {
             Ok(watcher) if !self.is_used(watcher.request.watch_id) => {
                 let watch_id = watcher.request.watch_id;
                 self.next_id += i64::from(watch_id == self.next_id);
                 let start = watcher.request.start_revision;
-                let is_past = (1..=header.unwrap_or_default().revision).contains(&start);
+                let is_past = (1..=header.revision).contains(&start);
                 self.watchers.insert(watch_id, watcher);
                 self.ready.add(watch_id);
                 self.send(WatchResponse { watch_id, ..response });
