@@ -8,8 +8,8 @@ use tokio_util::codec::Decoder as _;
 
 use crate::member_change::encoding;
 use crate::member_change::report::ReportResponse;
-use crate::peer_stream::codec;
-use crate::peer_stream::framing::FrameCodec;
+use crate::peers::peer_stream::codec;
+use crate::peers::peer_stream::framing::FrameCodec;
 
 /// Decodes the input as the payload of a frame with right checksums, and then as raw frames. Reads
 /// each message as every kind, and returns their number.

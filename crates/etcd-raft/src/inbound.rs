@@ -1,5 +1,6 @@
 //! What this member receives from the others: the service for their messages.
 
+pub(crate) mod channels;
 pub(crate) mod message_handler;
 pub(crate) mod verification;
 mod incoming_stream;
@@ -28,19 +29,19 @@ use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
 use tonic::{Code, Extensions, Request, Response, Status, Streaming};
 
-use crate::gate::Remote;
+use crate::peers::gate::Remote;
 use crate::inbound::incoming_stream::IncomingStream;
 use crate::inbound::message_handler::MessageHandler;
 use crate::inbound::verification::Verifier;
-use crate::openraft_types::SnapshotMeta;
-use crate::peer_stream::codec;
-use crate::peer_stream::connection_driver::RequestHandler;
-use crate::peer_stream::framing::UPGRADE;
-use crate::peer_stream::message_stream::{MessageStream, calling_member};
-use crate::peer_stream::reverse_calls::ReverseCalls;
-use crate::peer_stream::route::{MAX_MESSAGE_BYTES, cluster_mismatch, header};
-use crate::snapshot::SnapshotFiles;
-use crate::snapshot::transfer::{self, Duplex, SnapshotReceiver};
+use crate::types::openraft_types::SnapshotMeta;
+use crate::peers::peer_stream::codec;
+use crate::peers::peer_stream::connection_driver::RequestHandler;
+use crate::peers::peer_stream::framing::UPGRADE;
+use crate::peers::peer_stream::message_stream::{MessageStream, calling_member};
+use crate::peers::peer_stream::reverse_calls::ReverseCalls;
+use crate::peers::peer_stream::route::{MAX_MESSAGE_BYTES, cluster_mismatch, header};
+use crate::peers::snapshot::SnapshotFiles;
+use crate::peers::snapshot::transfer::{self, Duplex, SnapshotReceiver};
 use crate::{Applied, DiskSpace, Identity, Metrics, Position};
 
 /// The limit of a message of a snapshot transfer. The largest lists the files, with about 100 bytes for each.

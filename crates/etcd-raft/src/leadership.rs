@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::timing::Timing;
+use crate::runtime::timing::Timing;
 
 pub(crate) use interface::{
     Action, Candidacy, Event, Fallback, Peer, Ping, Reason, Response, ResponseKind, View, Vote,

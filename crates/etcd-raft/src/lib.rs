@@ -14,71 +14,54 @@
 //!
 #![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
-mod openraft_types;
-mod position;
 mod recovery;
-mod membership;
-mod error;
-mod metrics;
-mod status;
-mod entry;
-mod applied;
-mod first_error;
-mod tasks;
-mod timing;
+mod types;
+mod runtime;
 mod leadership;
 mod log;
-mod gate;
-mod peer_stream;
-mod snapshot;
+mod peers;
 mod state_machine;
 mod openraft_metrics;
-mod disk_space;
-mod outbound;
-mod leader_clock;
-mod leader_watch;
-mod leadership_task;
-mod proposer;
-mod read_index;
+mod leader;
+mod requests;
 mod member_change;
 mod comparison;
-mod channels;
 mod inbound;
 mod retention;
 mod raft;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 
-pub use applied::Applied;
-pub use disk_space::DiskSpace;
-pub use entry::{Entry, Payload, Proposal};
-pub use error::{ChangeError, Error, ProposeError, ReadError, TransferError};
-pub use gate::comparisons::Agreement;
+pub use types::applied::Applied;
+pub use peers::disk_space::DiskSpace;
+pub use types::entry::{Entry, Payload, Proposal};
+pub use types::error::{ChangeError, Error, ProposeError, ReadError, TransferError};
+pub use peers::gate::comparisons::Agreement;
 pub use log::force_new_cluster::force_new_cluster;
 pub use log::identity::Identity;
 pub use log::status_record::mark_rejoining;
-pub use membership::{Membership, RaftMember};
-pub use metrics::{Metrics, PeerMetrics, Transfers};
-pub use peer_stream::route::Connect;
-pub use position::Position;
+pub use types::membership::{Membership, RaftMember};
+pub use types::metrics::{Metrics, PeerMetrics, Transfers};
+pub use peers::peer_stream::route::Connect;
+pub use types::position::Position;
 pub use raft::{Founding, Options, Raft};
 pub use state_machine::checksum::RunningChecksum;
 pub use state_machine::hooks::{Hooks, OnApplied};
 pub use state_machine::{StateHasher, StateMachine, StateMachineError};
-pub use status::Status;
+pub use types::status::Status;
 
 // What only etcd's server and its tools need. It can change in any release.
 #[doc(hidden)]
 pub use {
-    leader_clock::{LeaderClock, Stamp},
+    leader::clock::{LeaderClock, Stamp},
     log::force_new_cluster::{force_new_cluster_at, purge_applied, was_in_each_quorum},
     log::hard_state::HardState,
     log::import::LogImport,
     log::stats::LogStats,
     log::status_record::{history_id, is_recovering, mark_imported, mark_joining, mark_restored},
-    peer_stream::message_stream::{ConnectFramed, calling_member},
+    peers::peer_stream::message_stream::{ConnectFramed, calling_member},
     raft::{Progress, RaftInternals, check_state},
     recovery::history::first_term,
     state_machine::replay::{read_entries, replay, replay_committed},
-    tasks::BlockingExecutor,
+    runtime::tasks::BlockingExecutor,
 };

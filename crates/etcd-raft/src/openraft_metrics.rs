@@ -7,7 +7,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use crate::leadership;
-use crate::openraft_types::{MetricsReceiver, TypeConfig, Vote};
+use crate::types::openraft_types::{MetricsReceiver, TypeConfig, Vote};
 use crate::state_machine::adapter::OpenRaft;
 
 /// All metrics. They change several times with every entry, so a task that waits for changes is woken as often.

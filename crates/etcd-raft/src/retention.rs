@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::log::store::LogStore;
 use crate::openraft_metrics::OpenRaftMetrics;
-use crate::outbound::Peers;
+use crate::peers::outbound::Peers;
 use crate::retention::absent_followers::AbsentFollowers;
 use crate::retention::lagging_followers::LaggingFollowers;
 use crate::state_machine::adapter::OpenRaft;

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use etcd_proto::raftpb::Message;
 
-use crate::peer_stream::call::ping_request;
+use crate::peers::peer_stream::call::ping_request;
 use crate::state_machine::checksum::Checksum;
 
 /// The context of the request.

@@ -13,13 +13,13 @@ use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
 use crate::PeerMetrics;
-use crate::gate::Remote;
+use crate::peers::gate::Remote;
 use crate::inbound::message_handler::MessageHandler;
-use crate::peer_stream::call::{DEFERRABLE, PeerCall};
-use crate::peer_stream::message_counts::MessageCounts;
-use crate::peer_stream::message_stream::MessageStream;
-use crate::peer_stream::pending_calls::PendingCalls;
-use crate::peer_stream::reverse_calls::{REVERSE, ReverseReceiver, is_reverse};
+use crate::peers::peer_stream::call::{DEFERRABLE, PeerCall};
+use crate::peers::peer_stream::message_counts::MessageCounts;
+use crate::peers::peer_stream::message_stream::MessageStream;
+use crate::peers::peer_stream::pending_calls::PendingCalls;
+use crate::peers::peer_stream::reverse_calls::{REVERSE, ReverseReceiver, is_reverse};
 
 /// Requests of one stream that are handled concurrently.
 const REQUESTS_IN_FLIGHT: usize = 256;

@@ -7,10 +7,10 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use crate::gate::ANOTHER_PROCESS;
-use crate::gate::incarnations::Claim;
-use crate::outbound::Peers;
-use crate::tasks::Tasks;
+use crate::peers::gate::ANOTHER_PROCESS;
+use crate::peers::gate::incarnations::Claim;
+use crate::peers::outbound::Peers;
+use crate::runtime::tasks::Tasks;
 
 /// The most probes in flight.
 const MAX_PROBES: usize = 64;

@@ -3,7 +3,7 @@
 use etcd_storage::{Log, LogOperation};
 
 use crate::log::records::{decode_entry, last_of, purge_operations, purged_of, write};
-use crate::openraft_types::LogId;
+use crate::types::openraft_types::LogId;
 use crate::{Error, Position};
 
 /// Purges the whole log if it lacks the last applied entry. Must be called before the member starts.
@@ -43,7 +43,7 @@ mod tests {
 
     use super::*;
     use crate::log::records::encode_entry;
-    use crate::openraft_types::{RaftEntry, RaftPayload};
+    use crate::types::openraft_types::{RaftEntry, RaftPayload};
 
     fn open(path: &Path) -> Log {
         Log::open(path, &LogOptions::default()).expect("a log")

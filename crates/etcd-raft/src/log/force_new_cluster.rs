@@ -8,7 +8,7 @@ use crate::log::records::{
     LogEnd, committed_operation, membership_operation, purge_operations, vote_operations, write,
 };
 use crate::log::status_record::StatusRecord;
-use crate::openraft_types::Vote;
+use crate::types::openraft_types::Vote;
 use crate::recovery::history::{History, Origin, first_term};
 use crate::recovery::member_status::MemberStatus;
 use crate::{Applied, Error, HardState, Membership, Position, RaftMember};

@@ -6,7 +6,7 @@ use etcd_storage::{Log, LogOperation};
 use prost::Message as _;
 
 use crate::log::records::{committed_operation, encode_entry, purge_operations, vote_operations};
-use crate::openraft_types::{Commands, LogId, RaftEntry, RaftPayload, Vote};
+use crate::types::openraft_types::{Commands, LogId, RaftEntry, RaftPayload, Vote};
 use crate::{Entry, Error, HardState, Identity, Payload, Position};
 
 /// Entries are written and synced in batches of this many bytes.

@@ -8,7 +8,7 @@ use etcd_storage::{Log, LogOperation};
 use prost::Message as _;
 use tokio::sync::oneshot;
 
-use crate::openraft_types::{
+use crate::types::openraft_types::{
     Commands, LogId, Membership as OpenraftMembership, RaftEntry, RaftPayload, Vote,
 };
 use crate::{Error, Membership, Position};

@@ -4,11 +4,11 @@ use etcd_membership::{Change, MemberId};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use crate::leader_watch::LeaderWatch;
+use crate::leader::watch::LeaderWatch;
 use crate::member_change::encoding::{ChangeRequest, ChangeResult};
 use crate::member_change::reconfiguration::{MemberChanges, PendingChange};
-use crate::openraft_types::StoredMembership;
-use crate::outbound::Peers;
+use crate::types::openraft_types::StoredMembership;
+use crate::peers::outbound::Peers;
 
 /// A learner must keep up with one leader for this many election timeouts.
 const STABLE_TIMEOUTS: u32 = 5;

@@ -13,19 +13,19 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use crate::Position;
-use crate::leader_watch::{Leader, LeaderWatch};
+use crate::leader::watch::{Leader, LeaderWatch};
 use crate::leadership::Fallback;
 use crate::member_change::encoding::{
     ChangeRequest, ChangeResult, request_from_wire, result_to_wire,
 };
 use crate::openraft_metrics::ServerMetrics;
-use crate::openraft_types::{LogId, Membership, Node, StoredMembership, TypeConfig, addresses};
-use crate::outbound::Peers;
+use crate::types::openraft_types::{LogId, Membership, Node, StoredMembership, TypeConfig, addresses};
+use crate::peers::outbound::Peers;
 use crate::state_machine::adapter::OpenRaft;
 use crate::state_machine::checksum::RunningChecksum;
 use crate::state_machine::erased::MachineFunctions;
-use crate::tasks::Tasks;
-use crate::timing::Timing;
+use crate::runtime::tasks::Tasks;
+use crate::runtime::timing::Timing;
 
 /// Changes that wait for the ones before them. More callers wait for room in the queue.
 const QUEUE: usize = 64;

@@ -9,7 +9,7 @@ use etcd_proto::raftpb::{Message, MessageType};
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::leadership_task::adapter::abstain;
+use crate::leader::task::adapter::abstain;
 use crate::log::store::LogView;
 use crate::member_change::encoding::{
     ChangeRequest, ChangeResult, request_to_wire, result_from_wire,
@@ -17,7 +17,7 @@ use crate::member_change::encoding::{
 use crate::member_change::reconfiguration::Context;
 use crate::member_change::report::{self, ReportResponse};
 use crate::openraft_metrics::OpenRaftMetrics;
-use crate::peer_stream::connection::PeerConnection;
+use crate::peers::peer_stream::connection::PeerConnection;
 use crate::recovery::history::{History, Origin};
 use crate::recovery::member_status::{Event, MemberStatus};
 use crate::recovery::survey::{self, RejoinPoint, Undecided};

@@ -8,10 +8,10 @@ use openraft::raft::VoteResponse;
 use serde::{Deserialize, Serialize};
 
 use crate::Position;
-use crate::gate::Gate;
+use crate::peers::gate::Gate;
 use crate::log::status_record::{Addresses, StatusRecord, encode};
-use crate::openraft_types::{RaftState, Vote, addresses};
-use crate::peer_stream::codec;
+use crate::types::openraft_types::{RaftState, Vote, addresses};
+use crate::peers::peer_stream::codec;
 use crate::recovery::history::History;
 use crate::recovery::survey::Report;
 use crate::state_machine::adapter::OpenRaft;

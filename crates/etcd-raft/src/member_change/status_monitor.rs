@@ -4,7 +4,7 @@ use openraft::ServerState;
 
 use crate::member_change::reconfiguration::Context;
 use crate::recovery::member_status::MemberStatus;
-use crate::tasks::Tasks;
+use crate::runtime::tasks::Tasks;
 
 pub(crate) fn start(context: &Context, tasks: &Tasks) {
     if context.peers.gate().status() == MemberStatus::Joining {

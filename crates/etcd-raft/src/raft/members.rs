@@ -9,15 +9,15 @@ use openraft::metrics::RaftServerMetrics;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::leader_watch::{Leader, LeaderWatch};
+use crate::leader::watch::{Leader, LeaderWatch};
 use crate::member_change::auto_promotion;
 use crate::member_change::encoding::{
     ChangeRequest, ChangeResult, request_to_wire, result_from_wire,
 };
 use crate::member_change::reconfiguration::PendingChange;
-use crate::openraft_types::TypeConfig;
-use crate::outbound::Purpose;
-use crate::peer_stream::call::CallError;
+use crate::types::openraft_types::TypeConfig;
+use crate::peers::outbound::Purpose;
+use crate::peers::peer_stream::call::CallError;
 use crate::recovery::member_status::MemberStatus;
 use crate::{ChangeError, Position, Raft, RaftInternals, ReadError};
 

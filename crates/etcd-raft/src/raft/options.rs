@@ -7,7 +7,7 @@ use etcd_membership::{ClusterId, MemberId};
 use etcd_storage::Log;
 use etcd_transport::Dialer;
 
-use crate::peer_stream::route::Connect;
+use crate::peers::peer_stream::route::Connect;
 use crate::{Hooks, Membership};
 
 /// The options of a member. [`Options::new`] has defaults.

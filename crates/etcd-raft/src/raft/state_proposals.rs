@@ -6,9 +6,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Raft;
 use crate::ProposeError;
-use crate::proposer::Submission;
-use crate::proposer::forwarding::ForwardResult;
-use crate::proposer::state_proposal::StateProposal;
+use crate::requests::proposer::Submission;
+use crate::requests::proposer::forwarding::ForwardResult;
+use crate::requests::proposer::state_proposal::StateProposal;
 
 impl<R: Send + 'static> Raft<R> {
     /// Builds commands from this member's state if it leads, proposes them, and waits until they are applied. Returns

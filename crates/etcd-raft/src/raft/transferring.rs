@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::{Raft, RaftInternals};
 use crate::TransferError;
-use crate::leader_watch::Leader;
+use crate::leader::watch::Leader;
 use crate::leadership::Fallback;
 
 impl<R: Send + 'static> Raft<R> {

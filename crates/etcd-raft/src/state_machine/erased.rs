@@ -6,7 +6,7 @@ use etcd_budget::Budget;
 use etcd_membership::Members;
 use etcd_storage::Storage;
 
-use crate::entry::proposals;
+use crate::types::entry::proposals;
 use crate::{Applied, Entry, RunningChecksum, StateHasher, StateMachine, StateMachineError};
 
 /// A [`StateMachine::Reply`], or `()` if nobody awaits it.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::tasks::Tasks;
+use crate::runtime::tasks::Tasks;
 use crate::{RunningChecksum, StateHasher, StateMachineError};
 
 /// The pause after a failure, since each attempt makes all members hash their whole state.

@@ -1,0 +1,85 @@
+//! What two members tell each other when one opens a stream to the other.
+
+use serde::{Deserialize, Serialize};
+use tonic::metadata::{MetadataMap, MetadataValue};
+
+use crate::Position;
+use crate::peers::gate::incarnations::Incarnation;
+use crate::log::status_record::{StatusRecord, encode};
+
+pub(crate) const HEADER: &str = "x-raft-handshake-bin";
+/// The protocol between members that this release speaks. A release raises it when it needs to know what others can do.
+pub(crate) const PROTOCOL: u32 = 2;
+/// The oldest protocol that this release works with. It is that of 0.1.7, whose handshake has no number.
+const OLDEST_PROTOCOL: u32 = 1;
+
+/// Sent with the request and with the response.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Handshake {
+    #[serde(default = "unnumbered_protocol")]
+    pub(crate) protocol: u32,
+    pub(crate) record: StatusRecord,
+    pub(crate) is_leader: bool,
+    /// The end of the sender's log.
+    pub(crate) last: Position,
+    /// The sender's peer URLs. A member without data may know no others.
+    pub(crate) urls: Vec<String>,
+    /// Whether the sender knows that the receiver has run before.
+    pub(crate) receiver_ran: bool,
+    /// Always true, as is `knows_roles`. Without them, a member of 0.1.7 would take the sender for an older one.
+    pub(crate) binds_terms: bool,
+    pub(crate) knows_roles: bool,
+    /// The sender's process.
+    pub(crate) incarnation: Incarnation,
+    /// Whether any member has refused the sender as a copy of another process. The sender tells it,
+    /// since the receiver may be a different member, or may have restarted and forgotten.
+    #[serde(default, rename = "is_copy")]
+    pub(crate) is_refused_as_copy: bool,
+}
+
+fn unnumbered_protocol() -> u32 {
+    1
+}
+
+impl Handshake {
+    /// `None` if the sender is too old, or a proxy has dropped the header.
+    pub(crate) fn read(metadata: &MetadataMap) -> Option<Handshake> {
+        let handshake = serde_json::from_slice(&metadata.get_bin(HEADER)?.to_bytes().ok()?).ok();
+        handshake.filter(|it: &Handshake| it.protocol >= OLDEST_PROTOCOL)
+    }
+
+    pub(crate) fn write(&self, metadata: &mut MetadataMap) {
+        metadata.insert_bin(HEADER, MetadataValue::from_bytes(&encode(self)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::recovery::history::{History, Origin};
+    use crate::recovery::member_status::MemberStatus;
+
+    fn read_after(change: impl FnOnce(&mut Value)) -> Option<u32> {
+        let history = History::of(Origin::Bootstrap);
+        let record = StatusRecord { status: MemberStatus::Active, history };
+        let mut handshake = json!({
+            "record": record, "is_leader": false, "last": Position::default(), "urls": [],
+            "receiver_ran": false, "binds_terms": true, "knows_roles": true, "incarnation": 7,
+        });
+        change(&mut handshake);
+        let mut metadata = MetadataMap::new();
+        metadata.insert_bin(HEADER, MetadataValue::from_bytes(&encode(&handshake)));
+        Handshake::read(&metadata).map(|it| it.protocol)
+    }
+
+    #[test]
+    fn a_handshake_counts_from_the_form_of_0_1_7_on() {
+        assert_eq!(read_after(|_| ()), Some(OLDEST_PROTOCOL));
+        assert_eq!(read_after(|it| it["protocol"] = json!(PROTOCOL + 1)), Some(PROTOCOL + 1));
+        assert_eq!(read_after(|it| it["protocol"] = json!(OLDEST_PROTOCOL - 1)), None);
+        assert_eq!(read_after(|it| drop(it.as_object_mut().unwrap().remove("incarnation"))), None);
+        assert!(Handshake::read(&MetadataMap::new()).is_none());
+    }
+}

@@ -1,0 +1,4 @@
+//! What callers wait for: proposals and read indexes.
+
+pub(crate) mod proposer;
+pub(crate) mod read_index;
