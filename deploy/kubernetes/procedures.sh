@@ -1,7 +1,7 @@
 # The steps of the procedures in deploy/manual/kubernetes.md and the runbooks. Source this file in bash. The functions use
 # kubectl's current namespace, and stop at the first command that fails. None deletes a claim.
 #
-# They only call kubectl and curl. What decides about data is in the image: see crates/etcdctl/src/commands/pod/rules.
+# They only call kubectl and curl. What decides about data is in the image: see crates/etcd-pod/src/rules.
 
 STATEFULSET=${STATEFULSET:-etcd}
 # The member in which etcdctl runs.

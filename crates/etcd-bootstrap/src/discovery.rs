@@ -3,19 +3,17 @@
 
 use std::time::Duration;
 
+use etcd_client_core::config::{Config, Credentials};
+use etcd_client_core::failover::{Connection, Failover};
+use etcd_client_core::key_range::prefix_end;
+use etcd_client_core::method::{Unary, WATCH};
 use etcd_config::Discovery;
 use etcd_membership::MemberId;
-use etcd_proto::etcdserverpb::auth_client::AuthClient;
-use etcd_proto::etcdserverpb::kv_client::KvClient;
-use etcd_proto::etcdserverpb::watch_client::WatchClient;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{
-    AuthenticateRequest, PutRequest, RangeRequest, RangeResponse, WatchCreateRequest, WatchRequest,
+    PutRequest, RangeRequest, WatchCreateRequest, WatchRequest, WatchResponse,
 };
-use etcd_transport::{DialOptions, Dialer, Proxies, ServerVerification, Tls};
-use tonic::metadata::AsciiMetadataValue;
-use tonic::transport::Channel;
-use tonic::{Request, Status};
+use etcd_transport::{ServerVerification, Tls};
 
 use crate::Error;
 
@@ -24,11 +22,6 @@ const REGISTRY: &str = "/_etcd/registry";
 /// The bounds of the exponential backoff between attempts.
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(32);
-/// The minimum time between pings, as in Go's gRPC. etcd disconnects clients that ping too often.
-const MIN_KEEPALIVE: Duration = Duration::from_secs(10);
-/// The time between pings if the flag turns them off.
-const NO_KEEPALIVE: Duration = Duration::from_secs(365 * 24 * 3600);
-const AUTH_NOT_ENABLED: &str = "etcdserver: authentication is not enabled";
 
 /// Registers a member and waits for the others. `own` is its part of the initial cluster, in the format
 /// `name=url,name=url`. Returns the whole initial cluster. Tries again while the service is unreachable.
@@ -83,9 +76,8 @@ struct Registered {
 
 /// The discovery service.
 struct Service {
-    channel: Channel,
+    endpoints: Failover,
     request_timeout: Duration,
-    user: Option<AuthenticateRequest>,
     /// The key with the size of the cluster.
     size: String,
     /// The prefix of the members' keys.
@@ -94,25 +86,24 @@ struct Service {
 
 impl Service {
     fn new(discovery: &Discovery) -> Result<Service, Error> {
-        let dialer = Dialer::new(DialOptions {
-            tls: Some(tls(discovery).client()?),
-            connect_timeout: discovery.discovery_dial_timeout,
-            keepalive_interval: keepalive_interval(discovery.discovery_keepalive_time),
-            keepalive_timeout: discovery.discovery_keepalive_timeout,
-            ..DialOptions::default()
-        });
-        let dialer = dialer.with_proxies(Proxies::from_env().for_grpc()).with_socket_names();
-        let has_user =
-            !discovery.discovery_user.is_empty() && !discovery.discovery_password.0.is_empty();
-        let user = has_user.then(|| AuthenticateRequest {
-            name: discovery.discovery_user.clone(),
-            password: discovery.discovery_password.0.clone(),
+        let (name, password) =
+            (discovery.discovery_user.clone(), discovery.discovery_password.0.clone());
+        let endpoints = Failover::new(&Config {
+            endpoints: discovery.discovery_endpoints.clone(),
+            tls: tls(discovery),
+            credentials: match name.is_empty() || password.is_empty() {
+                true => Credentials::None,
+                false => Credentials::Password { name, password },
+            },
+            dial_timeout: Some(discovery.discovery_dial_timeout),
+            keepalive_time: Some(discovery.discovery_keepalive_time).filter(|it| !it.is_zero()),
+            keepalive_timeout: Some(discovery.discovery_keepalive_timeout),
+            ..Config::default()
         });
         let cluster = format!("{REGISTRY}/{}", discovery.discovery_token);
         Ok(Service {
-            channel: dialer.channel(&urls(discovery))?,
+            endpoints: endpoints.map_err(|it| Error::Discovery(it.message))?,
             request_timeout: discovery.discovery_request_timeout,
-            user,
             size: format!("{cluster}/_config/size"),
             members: format!("{cluster}/members"),
         })
@@ -121,7 +112,7 @@ impl Service {
     /// The size of the cluster.
     async fn size(&self) -> Result<usize, Error> {
         let request = RangeRequest { key: self.size.clone().into(), ..Default::default() };
-        let response = self.retry(|| self.range(request.clone())).await;
+        let response = self.call(request).await;
         let Some(kv) = response.kvs.first() else {
             return Err(Error::Discovery(format!(
                 "discovery: size key not found: put the number of members at {}",
@@ -138,10 +129,10 @@ impl Service {
     async fn registered(&self) -> Registered {
         let request = RangeRequest {
             key: self.members.clone().into(),
-            range_end: end_of_prefix(&self.members),
+            range_end: prefix_end(self.members.as_bytes()),
             ..Default::default()
         };
-        let mut response = self.retry(|| self.range(request.clone())).await;
+        let mut response = self.call(request).await;
         response.kvs.sort_by_key(|kv| kv.create_revision);
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
         let members = response.kvs.iter().map(|kv| (text(&kv.key), text(&kv.value)));
@@ -152,107 +143,60 @@ impl Service {
     async fn register(&self, key: &str, value: &str) {
         let (key, value) = (key.to_owned(), value.to_owned());
         let request = PutRequest { key: key.into(), value: value.into(), ..Default::default() };
-        self.retry(|| async {
-            let request = self.with_token(request.clone()).await?;
-            KvClient::new(self.channel.clone()).put(request).await
-        })
-        .await;
+        self.call(request).await;
     }
 
     /// Waits for a registration at or after `revision`.
-    async fn next_registration(&self, revision: i64) -> Result<(), Status> {
+    async fn next_registration(&self, revision: i64) -> Result<(), String> {
         let create = WatchCreateRequest {
             key: self.members.clone().into(),
-            range_end: end_of_prefix(&self.members),
+            range_end: prefix_end(self.members.as_bytes()),
             start_revision: revision,
             ..Default::default()
         };
         let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-        // The sender stays alive, as the watch would end with the request stream.
-        let (requests, stream) = tokio::sync::mpsc::channel(1);
-        let sent = requests.send(create).await;
-        sent.map_err(|_| Status::internal("the watch request stream is closed"))?;
-        let stream = tokio_stream::wrappers::ReceiverStream::new(stream);
-        let request = self.with_token(stream).await?;
-        let mut responses =
-            WatchClient::new(self.channel.clone()).watch(request).await?.into_inner();
-        while let Some(response) = responses.message().await? {
+        let open = |it: Connection| {
+            let create = create.clone();
+            async move { it.client.open(WATCH, &create).await }
+        };
+        let opened = self.endpoints.call(self.request_timeout, open).await;
+        let mut responses = opened.map_err(|error| error.to_string())?;
+        loop {
+            let response: WatchResponse = responses.receive().await.map_err(|it| it.reason())?;
             if response.canceled {
-                return Err(Status::cancelled(response.cancel_reason));
+                return Err(response.cancel_reason);
             }
             if !response.events.is_empty() {
                 return Ok(());
             }
         }
-        Err(Status::unavailable("the watch ended"))
-    }
-
-    async fn range(&self, request: RangeRequest) -> Result<tonic::Response<RangeResponse>, Status> {
-        let request = self.with_token(request).await?;
-        KvClient::new(self.channel.clone()).range(request).await
     }
 
     /// Repeats a request until it succeeds.
-    async fn retry<T, A>(&self, attempt: impl Fn() -> A) -> T
-    where
-        A: Future<Output = Result<tonic::Response<T>, Status>>,
-    {
+    async fn call<R: Unary + Clone>(&self, request: R) -> R::Response {
+        let attempt = |it: Connection| {
+            let request = request.clone();
+            async move { it.client.call(request).await }
+        };
         let mut backoff = MIN_BACKOFF;
         loop {
-            match tokio::time::timeout(self.request_timeout, attempt()).await {
-                Ok(Ok(response)) => return response.into_inner(),
-                Ok(Err(status)) => log_failure(&status),
-                Err(_) => log_failure(&Status::deadline_exceeded("no answer in time")),
+            match self.endpoints.call(self.request_timeout, attempt).await {
+                Ok(response) => return response,
+                Err(error) => log_failure(&error.to_string()),
             }
             tokio::time::sleep(backoff).await;
             backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
-
-    /// Adds the token of the configured user, if there is one and the service has authentication enabled.
-    async fn with_token<T>(&self, message: T) -> Result<Request<T>, Status> {
-        let mut request = Request::new(message);
-        if let Some(user) = &self.user {
-            let mut client = AuthClient::new(self.channel.clone());
-            let token = match client.authenticate(user.clone()).await {
-                Err(status) if status.message() == AUTH_NOT_ENABLED => return Ok(request),
-                response => response?.into_inner().token,
-            };
-            let token = AsciiMetadataValue::try_from(token);
-            let token = token.map_err(|_| Status::internal("the token is not text"))?;
-            request.metadata_mut().insert("token", token);
-        }
-        Ok(request)
-    }
 }
 
-/// The endpoints as URLs. As in etcd, `host:port` and `unix:` use TLS if a TLS option is given or the first
-/// endpoint uses it.
-fn urls(discovery: &Discovery) -> Vec<String> {
-    let endpoints = &discovery.discovery_endpoints;
+/// `None` without any option for it. As in etcd, `host:port` and `unix:` then use no TLS.
+fn tls(discovery: &Discovery) -> Option<Tls> {
     let files = [&discovery.discovery_cert, &discovery.discovery_key, &discovery.discovery_cacert];
-    let uses_tls = files.iter().any(|file| file.is_some())
+    let is_given = files.iter().any(|file| file.is_some())
         || discovery.discovery_insecure_skip_tls_verify
-        || !discovery.discovery_insecure_transport
-        || endpoints
-            .first()
-            .is_some_and(|url| url.starts_with("https:") || url.starts_with("unixs:"));
-    let url = |endpoint: &String| match endpoint.split_once(':') {
-        Some(("unix", path)) if uses_tls => format!("unixs:{path}"),
-        Some(("unix" | "unixs", _)) => endpoint.clone(),
-        _ if endpoint.contains("://") => endpoint.clone(),
-        _ if uses_tls => format!("https://{endpoint}"),
-        _ => format!("http://{endpoint}"),
-    };
-    endpoints.iter().map(url).collect()
-}
-
-fn keepalive_interval(configured: Duration) -> Duration {
-    if configured.is_zero() { NO_KEEPALIVE } else { configured.max(MIN_KEEPALIVE) }
-}
-
-fn tls(discovery: &Discovery) -> Tls {
-    Tls {
+        || !discovery.discovery_insecure_transport;
+    is_given.then(|| Tls {
         cert_file: discovery.discovery_cert.clone(),
         key_file: discovery.discovery_key.clone(),
         trusted_ca_file: discovery.discovery_cacert.clone(),
@@ -261,21 +205,11 @@ fn tls(discovery: &Discovery) -> Tls {
             false => ServerVerification::Required,
         },
         ..Tls::default()
-    }
-}
-
-/// The first key after all keys with `prefix`, which must end in a letter.
-fn end_of_prefix(prefix: &str) -> bytes::Bytes {
-    let mut end = prefix.as_bytes().to_vec();
-    if let Some(last) = end.last_mut() {
-        *last += 1;
-    }
-    end.into()
+    })
 }
 
 /// Logs a failed request, which is tried again.
-fn log_failure(status: &Status) {
-    let error = Dialer::reason(status);
+fn log_failure(error: &str) {
     tracing::warn!(error, "a request to the discovery service failed; retrying");
 }
 
@@ -287,12 +221,6 @@ mod tests {
         let members: Vec<(String, String)> =
             members.iter().map(|key| ((*key).to_owned(), String::new())).collect();
         ensure_not_full(&members, "own", size).is_err()
-    }
-
-    #[test]
-    fn pings_are_at_least_ten_seconds_apart() {
-        let intervals = [2, 30, 0].map(Duration::from_secs).map(keepalive_interval);
-        assert_eq!(intervals, [Duration::from_secs(10), Duration::from_secs(30), NO_KEEPALIVE]);
     }
 
     #[test]

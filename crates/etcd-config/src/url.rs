@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::net::IpAddr;
-use std::path::PathBuf;
 use std::str::FromStr;
 
 use etcd_url::SyntaxError;
@@ -10,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::error::Error;
 
-pub use etcd_url::Scheme;
+pub use etcd_url::{Address, Scheme};
 
 /// One URL: a scheme and an address, with the text it was given as.
 ///
@@ -21,20 +20,6 @@ pub struct Url {
     text: String,
     scheme: Scheme,
     address: Address,
-}
-
-/// Where to listen or dial.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Address {
-    /// A host (an IPv6 address without its brackets) and a port.
-    Tcp {
-        /// A name, an IPv4 or an IPv6 address; empty in a URL such as `http://:2379`.
-        host: String,
-        /// The port; 0 where the URL ends in a bare colon.
-        port: u16,
-    },
-    /// The path of a Unix socket. `unix://host:1` is the file `host:1` in the working directory.
-    Unix(PathBuf),
 }
 
 impl Url {
@@ -112,12 +97,7 @@ pub(crate) fn join(urls: &[Url]) -> String {
 fn parse(text: &str) -> Result<Url, String> {
     let text = text.trim();
     let url = etcd_url::Url::parse(text).map_err(|error| error_text(&error, text))?;
-    let address = match url.host_and_port() {
-        Some((host, port)) if !url.scheme.is_unix() => {
-            Address::Tcp { host: host.to_owned(), port: parse_port(port, text)? }
-        }
-        _ => Address::Unix(url.socket_path()),
-    };
+    let address = url.address().map_err(|error| error_text(&error, text))?;
     Ok(Url { text: url.to_string(), scheme: url.scheme, address })
 }
 
@@ -136,20 +116,14 @@ fn error_text(error: &etcd_url::Error, text: &str) -> String {
     }
 }
 
-/// The port is 0 where a URL ends in a bare colon.
-fn parse_port(port: &str, text: &str) -> Result<u16, String> {
-    match port {
-        "" => Ok(0),
-        digits => digits.parse().map_err(|_| invalid_port(port, text)),
-    }
-}
-
 fn invalid_port(port: &str, text: &str) -> String {
     format!("invalid port {port:?} in URL: {text}")
 }
 
 #[cfg(test)]
 mod tests {
+    use std::path::PathBuf;
+
     use expect_test::{Expect, expect};
 
     use super::*;

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
+use etcd_client_core::Client;
+use etcd_client_core::error::Error as CallError;
 use etcd_proto::authpb::{Permission, Role, User};
 use etcd_proto::etcdserverpb as pb;
-use etcd_proto::etcdserverpb::auth_client::AuthClient;
 use etcd_storage::{Storage, Table};
-use tonic::{Code, Status};
+use tonic::Code;
 
 use crate::Error;
-use crate::source::{Connection, REQUEST_TIMEOUT, Source};
+use crate::source::{REQUEST_TIMEOUT, Source};
 
 /// The auth revision of a state whose users and roles were never changed.
 const FIRST_REVISION: u64 = 1;
@@ -44,7 +45,7 @@ impl AuthState {
     }
 
     pub(crate) async fn compare(&self, source: &Source) -> Result<Option<AuthChange>, Error> {
-        let status = source.call(REQUEST_TIMEOUT, async |connection| status(connection).await);
+        let status = source.at_one_member(REQUEST_TIMEOUT, async |it| status(&it.client).await);
         let is_same = match status.await? {
             (is_enabled, _) if is_enabled != self.is_enabled => {
                 return Ok(Some(AuthChange::Switched));
@@ -57,44 +58,34 @@ impl AuthState {
 
     /// etcd 3.4 reports no auth revision. This sees every change but that of a password.
     async fn has_same_grants(&self, source: &Source) -> Result<bool, Error> {
-        let client = |connection: &Connection| AuthClient::new(connection.channel.clone());
-        let names = source.call(REQUEST_TIMEOUT, async |it| {
-            let users = client(it).user_list(it.request(pb::AuthUserListRequest {})).await?;
-            let roles = client(it).role_list(it.request(pb::AuthRoleListRequest {})).await?;
-            Ok(users.get_ref().users.iter().eq(self.users.keys())
-                && roles.get_ref().roles.iter().eq(self.roles.keys()))
-        });
-        let mut is_same = names.await?;
+        let users = source.call(pb::AuthUserListRequest {}).await?.users;
+        let roles = source.call(pb::AuthRoleListRequest {}).await?.roles;
+        let mut is_same = users.iter().eq(self.users.keys()) && roles.iter().eq(self.roles.keys());
         for (name, roles) in &self.users {
-            let user = source.call(REQUEST_TIMEOUT, async |it| {
-                client(it).user_get(it.request(pb::AuthUserGetRequest { name: name.clone() })).await
-            });
-            is_same = is_same && user.await?.get_ref().roles == *roles;
+            let user = source.call(pb::AuthUserGetRequest { name: name.clone() });
+            is_same = is_same && user.await?.roles == *roles;
         }
         // The role root may do everything, whatever it lists.
         for (name, permissions) in self.roles.iter().filter(|(name, _)| *name != "root") {
-            let role = source.call(REQUEST_TIMEOUT, async |it| {
-                client(it).role_get(it.request(pb::AuthRoleGetRequest { role: name.clone() })).await
-            });
-            is_same = is_same && role.await?.get_ref().perm == *permissions;
+            let role = source.call(pb::AuthRoleGetRequest { role: name.clone() });
+            is_same = is_same && role.await?.perm == *permissions;
         }
         Ok(is_same)
     }
 }
 
 /// Whether authentication is enabled, and the auth revision if the source reports it.
-async fn status(connection: &Connection) -> Result<(bool, Option<u64>), Status> {
-    let mut client = AuthClient::new(connection.channel.clone());
-    match client.auth_status(connection.request(pb::AuthStatusRequest {})).await {
-        Ok(status) => Ok((status.get_ref().enabled, Some(status.get_ref().auth_revision))),
-        Err(status) if status.code() == Code::Unimplemented => {
-            match client.authenticate(pb::AuthenticateRequest::default()).await {
-                Err(status) if status.code() == Code::FailedPrecondition => Ok((false, None)),
-                Err(status) if status.code() != Code::InvalidArgument => Err(status),
+async fn status(client: &Client) -> Result<(bool, Option<u64>), CallError> {
+    match client.call(pb::AuthStatusRequest {}).await {
+        Ok(status) => Ok((status.enabled, Some(status.auth_revision))),
+        Err(error) if error.code() == Some(Code::Unimplemented) => {
+            match client.call(pb::AuthenticateRequest::default()).await {
+                Err(error) if error.code() == Some(Code::FailedPrecondition) => Ok((false, None)),
+                Err(error) if error.code() != Some(Code::InvalidArgument) => Err(error),
                 _ => Ok((true, None)),
             }
         }
-        Err(status) => Err(status),
+        Err(error) => Err(error),
     }
 }
 

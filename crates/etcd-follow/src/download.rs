@@ -5,14 +5,13 @@ use std::io::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
+use etcd_client_core::method::SNAPSHOT;
 use etcd_migration::SnapshotDigest;
-use etcd_proto::etcdserverpb::SnapshotRequest;
-use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd_transport::Dialer;
+use etcd_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 
 use crate::Error;
 use crate::progress::Progress;
-use crate::source::{RESPONSE_BYTES_MAX, Source};
+use crate::source::{Source, catch_up};
 
 /// The timeout for opening the snapshot stream.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -27,22 +26,19 @@ pub(crate) async fn download(
     progress: &Progress,
 ) -> Result<(), Error> {
     let (connection, mut chunks) = source
-        .call(OPEN_TIMEOUT, async |connection| {
+        .at_one_member(OPEN_TIMEOUT, async |connection| {
             // A linearizable read first: a lagging member would send revisions that are already
             // compacted.
-            connection.revision().await?;
-            let mut client = MaintenanceClient::new(connection.channel.clone())
-                .max_decoding_message_size(RESPONSE_BYTES_MAX);
-            let chunks =
-                client.snapshot(connection.request(SnapshotRequest {})).await?.into_inner();
-            Ok((connection.clone(), chunks))
+            catch_up(&connection.client).await?;
+            let chunks = connection.client.open(SNAPSHOT, &SnapshotRequest {}).await?;
+            Ok((connection, chunks))
         })
         .await?;
-    let endpoint = source.endpoint(&connection);
+    let endpoint = connection.endpoint();
     let mut file = File::create(path).map_err(Error::io(path))?;
     let mut bytes = 0;
     loop {
-        match chunks.message().await {
+        match chunks.next::<SnapshotResponse>().await {
             Ok(Some(chunk)) => {
                 file.write_all(&chunk.blob).map_err(Error::io(path))?;
                 bytes += chunk.blob.len();
@@ -51,16 +47,16 @@ pub(crate) async fn download(
                     .show(format!("snapshot of {endpoint}: {mib} MiB, {left_mib} MiB remaining"));
             }
             Ok(None) => break,
-            Err(status) => {
-                source.fail_over(&connection);
-                let reason = Dialer::reason(&status);
+            Err(error) => {
+                source.endpoints.fail_over(&connection);
+                let reason = error.reason();
                 return Err(Error::Unreachable(format!("{endpoint}: snapshot: {reason}")));
             }
         }
     }
     drop(file);
     if SnapshotDigest::check(path)? != SnapshotDigest::Valid {
-        source.fail_over(&connection);
+        source.endpoints.fail_over(&connection);
         let reason = "the snapshot is damaged or truncated";
         return Err(Error::Unreachable(format!("{endpoint}: {reason}")));
     }

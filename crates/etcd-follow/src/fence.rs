@@ -12,12 +12,11 @@ use std::time::Duration;
 use etcd_membership::ClusterId;
 use etcd_proto::FENCE_MARK;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
-use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, StatusRequest};
 use tokio::time::{Instant, sleep};
 
 use crate::Error;
-use crate::source::{REQUEST_TIMEOUT, Source};
+use crate::source::Source;
 
 /// The member id of an alarm has [`FENCE_MARK`], two bytes of the new cluster's id, and this many
 /// random bits.
@@ -66,12 +65,9 @@ impl<'s> Fence<'s> {
     /// Whether the source knows of any CORRUPT alarm. Unlike a list of the alarms, this costs it no
     /// entry in its log.
     pub(crate) async fn may_have_begun(&self) -> Result<bool, Error> {
-        let status = self.source.call(REQUEST_TIMEOUT, async |connection| {
-            let request = connection.request(StatusRequest {});
-            MaintenanceClient::new(connection.channel.clone()).status(request).await
-        });
+        let status = self.source.call(StatusRequest {});
         let name = AlarmType::Corrupt.as_str_name();
-        Ok(status.await?.get_ref().errors.iter().any(|error| error.contains(name)))
+        Ok(status.await?.errors.iter().any(|error| error.contains(name)))
     }
 
     /// Whether any host of the same new cluster has raised an alarm.
@@ -109,11 +105,7 @@ impl<'s> Fence<'s> {
     async fn alarm(&self, action: AlarmAction) -> Result<Vec<u64>, Error> {
         let alarm = AlarmType::Corrupt.into();
         let request = AlarmRequest { action: action.into(), member_id: self.id, alarm };
-        let response = self.source.call(REQUEST_TIMEOUT, async |connection| {
-            MaintenanceClient::new(connection.channel.clone())
-                .alarm(connection.request(request))
-                .await
-        });
-        Ok(response.await?.into_inner().alarms.iter().map(|alarm| alarm.member_id).collect())
+        let response = self.source.call(request);
+        Ok(response.await?.alarms.iter().map(|alarm| alarm.member_id).collect())
     }
 }

@@ -4,7 +4,6 @@ use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use etcd_proto::etcdserverpb::lease_client::LeaseClient;
 use etcd_proto::etcdserverpb::{
     LeaseLeasesRequest, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, WatchResponse,
 };
@@ -15,7 +14,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use prost::Message as _;
 
 use crate::Error;
-use crate::source::{RESPONSE_BYTES_MAX, Source};
+use crate::source::{Source, catch_up};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_IN_FLIGHT: usize = 64;
@@ -84,16 +83,10 @@ impl Leases {
 }
 
 pub(crate) async fn lease_ids(source: &Source) -> Result<Vec<i64>, Error> {
-    let listed = source.call(REQUEST_TIMEOUT, async |connection| {
+    let listed = source.at_one_member(REQUEST_TIMEOUT, async |it| {
         // A member lists only the leases that it knows. After a linearizable read it knows all.
-        connection.revision().await?;
-        let mut client = LeaseClient::new(connection.channel.clone())
-            .max_decoding_message_size(RESPONSE_BYTES_MAX);
-        Ok(client
-            .lease_leases(connection.request(LeaseLeasesRequest {}))
-            .await?
-            .into_inner()
-            .leases)
+        catch_up(&it.client).await?;
+        Ok(it.client.call(LeaseLeasesRequest {}).await?.leases)
     });
     Ok(listed.await?.iter().map(|lease| lease.id).collect())
 }
@@ -109,12 +102,8 @@ pub(crate) async fn leases_by_id(
 }
 
 async fn time_to_live(source: &Source, id: i64) -> Result<LeaseTimeToLiveResponse, Error> {
-    let response = source.call(REQUEST_TIMEOUT, async |connection| {
-        let mut client = LeaseClient::new(connection.channel.clone());
-        let request = LeaseTimeToLiveRequest { id, keys: false };
-        Ok(client.lease_time_to_live(connection.request(request)).await?.into_inner())
-    });
-    response.await
+    let request = LeaseTimeToLiveRequest { id, keys: false };
+    source.at_one_member(REQUEST_TIMEOUT, async |it| it.client.call(request).await).await
 }
 
 /// Returns `None` if the lease was revoked. An expired lease and its keys exist until then.

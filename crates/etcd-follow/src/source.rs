@@ -1,21 +1,15 @@
 //! The client of the source cluster, with failover between its endpoints.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use etcd_proto::etcdserverpb::auth_client::AuthClient;
-use etcd_proto::etcdserverpb::kv_client::KvClient;
-use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd_proto::etcdserverpb::{
-    AuthenticateRequest, HashKvRequest, HashKvResponse, RangeRequest, ResponseHeader,
-};
-use etcd_transport::{ClientTls, DialOptions, Dialer, ServerVerification, Tls};
-use tokio::sync::OnceCell;
-use tokio::time::timeout;
-use tonic::metadata::{Ascii, MetadataValue};
-use tonic::transport::Channel;
-use tonic::{Code, Request, Status};
+use etcd_client_core::Client;
+use etcd_client_core::config::{self, Config};
+use etcd_client_core::error::{COMPACTED, Error as CallError};
+use etcd_client_core::failover::{Connection, Failover, FailoverError};
+use etcd_client_core::method::Unary;
+use etcd_proto::etcdserverpb::{HashKvRequest, HashKvResponse, RangeRequest, ResponseHeader};
+use etcd_transport::{ServerVerification, Tls};
 
 use crate::Error;
 use crate::progress::Progress;
@@ -28,7 +22,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// etcd treats pings that are less than five seconds apart as abuse.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// The maximum size of a response. The source fragments watch responses, but not single events.
-pub(crate) const RESPONSE_BYTES_MAX: usize = 256 << 20;
+const RESPONSE_BYTES_MAX: usize = 256 << 20;
 /// The key for requests of which only the response header matters.
 const ANY_KEY: &[u8] = b"\0";
 /// Texts in the response for the root of the v2 API. The first means that it has keys, and the
@@ -70,74 +64,16 @@ impl std::fmt::Debug for Credentials {
     }
 }
 
-/// Sends requests to one endpoint, and fails over to the next one on an error.
+/// The cluster that is copied.
 pub(crate) struct Source {
-    dialer: Dialer,
-    endpoints: Vec<String>,
-    credentials: Option<Credentials>,
-    connection: Mutex<Connection>,
+    pub(crate) endpoints: Failover,
 }
 
-/// A connection to one endpoint.
-#[derive(Debug, Clone)]
-pub(crate) struct Connection {
-    /// The index of the endpoint.
-    index: usize,
-    pub(crate) channel: Channel,
-    /// Shared by all requests on this connection, since each login costs the source a bcrypt.
-    login: Arc<OnceCell<Result<Option<Token>, Status>>>,
-}
-
-type Token = MetadataValue<Ascii>;
-
-impl Connection {
-    fn new(index: usize, channel: Channel) -> Connection {
-        Connection { index, channel, login: Arc::default() }
-    }
-
-    /// Logs in, unless that was done. There is no token if authentication is not enabled.
-    async fn log_in(&self, credentials: &Credentials) -> Result<(), Status> {
-        let login = self.login.get_or_init(async || {
-            let Credentials { name, password } = credentials.clone();
-            let request = AuthenticateRequest { name, password };
-            match AuthClient::new(self.channel.clone()).authenticate(request).await {
-                Ok(response) => {
-                    let token = response.into_inner().token.parse().map(Some);
-                    token.map_err(|_| Status::internal("the token has invalid characters"))
-                }
-                Err(status) if status.code() == Code::FailedPrecondition => Ok(None),
-                Err(status) => Err(status),
-            }
-        });
-        login.await.as_ref().map(drop).map_err(Status::clone)
-    }
-
-    fn token(&self) -> Option<&Token> {
-        self.login.get()?.as_ref().ok()?.as_ref()
-    }
-
-    /// Builds a request with the token and `hasleader` in its metadata.
-    pub(crate) fn request<M>(&self, message: M) -> Request<M> {
-        let mut request = Request::new(message);
-        if let Some(token) = self.token() {
-            request.metadata_mut().insert("token", token.clone());
-        }
-        // With this, a member that has lost its leader returns an error instead of hanging.
-        request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
-        request
-    }
-
-    /// Returns the cluster's revision. The read is linearizable, so the member has caught up too.
-    pub(crate) async fn revision(&self) -> Result<i64, Status> {
-        Ok(self.header().await?.revision)
-    }
-
-    async fn header(&self) -> Result<ResponseHeader, Status> {
-        let request = RangeRequest { key: ANY_KEY.into(), count_only: true, ..Default::default() };
-        let response = KvClient::new(self.channel.clone()).range(self.request(request)).await?;
-        let header = response.into_inner().header;
-        header.ok_or_else(|| Status::internal("the response has no header"))
-    }
+/// The header of a linearizable read. After it, the member has caught up.
+pub(crate) async fn catch_up(client: &Client) -> Result<ResponseHeader, CallError> {
+    let request = RangeRequest { key: ANY_KEY.into(), count_only: true, ..Default::default() };
+    let header = client.call(request).await?.header;
+    header.ok_or_else(|| CallError::Other("the response has no header".to_owned()))
 }
 
 impl Source {
@@ -146,104 +82,61 @@ impl Source {
     /// # Errors
     /// An endpoint is not a URL, or a TLS file is unusable.
     pub(crate) fn new(options: &SourceOptions) -> Result<Source, Error> {
-        let SourceOptions { cacert, cert, key, insecure_skip_tls_verify, .. } = options;
-        let has_tls =
-            cacert.is_some() || cert.is_some() || key.is_some() || *insecure_skip_tls_verify;
-        let scheme = if has_tls { "https://" } else { "http://" };
-        let endpoints = options.endpoints.iter().map(|endpoint| endpoint.trim());
-        let endpoints = endpoints.filter(|endpoint| !endpoint.is_empty()).map(|endpoint| {
-            if endpoint.contains("://") {
-                endpoint.to_owned()
-            } else {
-                format!("{scheme}{endpoint}")
-            }
+        let endpoints = options.endpoints.iter().map(|endpoint| endpoint.trim().to_owned());
+        let log_in =
+            |Credentials { name, password }| config::Credentials::Password { name, password };
+        let endpoints = Failover::new(&Config {
+            endpoints: endpoints.filter(|endpoint| !endpoint.is_empty()).collect(),
+            tls: tls(options),
+            credentials: options.credentials.clone().map(log_in).unwrap_or_default(),
+            dial_timeout: Some(CONNECT_TIMEOUT),
+            keepalive_time: Some(PING_INTERVAL),
+            max_response_bytes: Some(RESPONSE_BYTES_MAX),
+            ..Config::default()
         });
-        let endpoints: Vec<String> = endpoints.collect();
-        let is_secure =
-            |endpoint: &String| endpoint.starts_with("https") || endpoint.starts_with("unixs");
-        let tls = match endpoints.iter().any(is_secure) {
-            true => Some(client_tls(options)?),
-            false => None,
-        };
-        let dialer = Dialer::new(DialOptions {
-            tls,
-            connect_timeout: CONNECT_TIMEOUT,
-            keepalive_interval: PING_INTERVAL,
-            ..DialOptions::default()
-        });
-        let channels = endpoints.iter().map(|endpoint| dialer.channel(&[endpoint]));
-        let channels = channels.collect::<Result<Vec<_>, _>>().map_err(options_error)?;
-        let Some(channel) = channels.into_iter().next() else {
-            return Err(Error::Options("no endpoint of the source is given".to_owned()));
-        };
-        let connection = Mutex::new(Connection::new(0, channel));
-        Ok(Source { dialer, endpoints, credentials: options.credentials.clone(), connection })
+        Ok(Source { endpoints: endpoints.map_err(|it| Error::Options(it.message))? })
     }
 
-    /// Tries `rpc` on the endpoints in turn, with at most one attempt more than there are
-    /// endpoints.
+    /// Makes the calls of `attempt` at one member.
     ///
     /// # Errors
     /// `Unreachable` if all attempts fail; `Rejected` on an error that is not retryable.
-    pub(crate) async fn call<T>(
+    pub(crate) async fn at_one_member<T>(
         &self,
         limit: Duration,
-        rpc: impl AsyncFn(&Connection) -> Result<T, Status>,
+        attempt: impl AsyncFn(Connection) -> Result<T, CallError>,
     ) -> Result<T, Error> {
-        let mut reasons = Vec::new();
-        for _ in 0..=self.endpoints.len() {
-            let connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            let result = timeout(limit, async {
-                if let Some(credentials) = &self.credentials {
-                    connection.log_in(credentials).await?;
-                }
-                rpc(&connection).await
-            });
-            let result = result.await;
-            let result = result.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer")));
-            let status = match result {
-                Ok(result) => return Ok(result),
-                Err(status) => status,
-            };
-            let endpoint = self.endpoints[connection.index].clone();
-            let reason = Dialer::reason(&status);
-            self.fail_over(&connection);
-            // Authentication may have been enabled since the login. A client certificate then names
-            // another user.
-            let lacks_token = self.credentials.is_some()
-                && connection.token().is_none()
-                && (reason.contains("user name is empty")
-                    || status.code() == Code::PermissionDenied);
-            if !is_retryable(&status) && !lacks_token {
-                return Err(Error::Rejected { endpoint, reason });
-            }
-            reasons.push(format!("{endpoint}: {reason}"));
-        }
-        reasons.dedup();
-        Err(Error::Unreachable(reasons.join("; ")))
+        let called = self.endpoints.call(limit, |connection| attempt(connection)).await;
+        called.map_err(|error| match error {
+            FailoverError::Unreachable(reasons) => Error::Unreachable(reasons),
+            FailoverError::Rejected { endpoint, reason } => Error::Rejected { endpoint, reason },
+        })
     }
 
-    /// Switches to the next endpoint, unless another request has already done so.
-    pub(crate) fn fail_over(&self, connection: &Connection) {
-        let mut current = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
-        if Arc::ptr_eq(&current.login, &connection.login) {
-            let index = (connection.index + 1) % self.endpoints.len();
-            let channel = self.dialer.channel(&[&self.endpoints[index]]);
-            *current = Connection::new(index, channel.expect("it was checked at the start"));
-        }
+    /// Makes one small call.
+    pub(crate) async fn call<R: Unary + Clone>(&self, request: R) -> Result<R::Response, Error> {
+        self.at_one_member(REQUEST_TIMEOUT, async |it| it.client.call(request.clone()).await).await
     }
 
-    /// The endpoint of a connection.
-    pub(crate) fn endpoint(&self, connection: &Connection) -> &str {
-        &self.endpoints[connection.index]
+    /// `None` if the revision of the request is compacted.
+    async fn call_unless_compacted<R: Unary + Clone>(
+        &self,
+        limit: Duration,
+        request: R,
+    ) -> Result<Option<R::Response>, Error> {
+        let attempt = async |it: Connection| match it.client.call(request.clone()).await {
+            Err(error) if error.reason() == COMPACTED => Ok(None),
+            response => response.map(Some),
+        };
+        self.at_one_member(limit, attempt).await
     }
 
     /// Fails if the current endpoint shows that the v2 API is in use. Snapshots and watches lack its keys, and
     /// a fence does not stop its writes. A failed request is only reported, since an endpoint may speak only gRPC.
     pub(crate) async fn ensure_no_v2_keys(&self, progress: &Progress) -> Result<(), Error> {
-        let index = self.connection.lock().unwrap_or_else(PoisonError::into_inner).index;
-        let endpoint = &self.endpoints[index];
-        let response = self.dialer.get(endpoint, "/v2/keys", REQUEST_TIMEOUT).await;
+        let (dialer, connection) = self.endpoints.current();
+        let endpoint = connection.endpoint();
+        let response = dialer.get(endpoint, "/v2/keys", REQUEST_TIMEOUT).await;
         if let Err(error) = &response {
             progress.print(&format!(
                 "not checked: keys of the v2 API, which are not copied. Only etcd 3.4 and 3.5 can have any ({error})"
@@ -261,12 +154,12 @@ impl Source {
 
     /// The header of a linearizable read.
     pub(crate) async fn header(&self) -> Result<ResponseHeader, Error> {
-        self.call(REQUEST_TIMEOUT, async |connection| connection.header().await).await
+        self.at_one_member(REQUEST_TIMEOUT, async |it| catch_up(&it.client).await).await
     }
 
     /// The current revision of the source.
     pub(crate) async fn revision(&self) -> Result<i64, Error> {
-        self.call(REQUEST_TIMEOUT, async |connection| connection.revision().await).await
+        Ok(self.header().await?.revision)
     }
 
     /// Finds the compact revision, which no response reports, by a binary search for the first
@@ -288,15 +181,7 @@ impl Source {
     async fn is_readable(&self, revision: i64) -> Result<bool, Error> {
         let key = ANY_KEY.into();
         let request = RangeRequest { key, revision, count_only: true, ..Default::default() };
-        self.call(REQUEST_TIMEOUT, async |connection| {
-            let mut client = KvClient::new(connection.channel.clone());
-            match client.range(connection.request(request.clone())).await {
-                Ok(_) => Ok(true),
-                Err(status) if is_compacted(&status) => Ok(false),
-                Err(status) => Err(status),
-            }
-        })
-        .await
+        Ok(self.call_unless_compacted(REQUEST_TIMEOUT, request).await?.is_some())
     }
 
     /// Returns the hash of all uncompacted changes up to `revision`. `None` if the source cannot
@@ -320,61 +205,22 @@ impl Source {
     }
 
     async fn hash_up_to(&self, revision: i64) -> Result<Option<HashKvResponse>, Error> {
-        self.call(HASH_TIMEOUT, async |connection| {
-            let mut client = MaintenanceClient::new(connection.channel.clone());
-            match client.hash_kv(connection.request(HashKvRequest { revision })).await {
-                Ok(response) => Ok(Some(response.into_inner())),
-                Err(status) if is_compacted(&status) => Ok(None),
-                Err(status) => Err(status),
-            }
-        })
-        .await
+        self.call_unless_compacted(HASH_TIMEOUT, HashKvRequest { revision }).await
     }
 }
 
-fn client_tls(options: &SourceOptions) -> Result<ClientTls, Error> {
-    let server_verification = match options.insecure_skip_tls_verify {
-        true => ServerVerification::Skip,
-        false => ServerVerification::Required,
-    };
-    let tls = Tls {
-        cert_file: options.cert.clone(),
-        key_file: options.key.clone(),
-        trusted_ca_file: options.cacert.clone(),
-        server_verification,
+/// `None` without any option for it.
+fn tls(options: &SourceOptions) -> Option<Tls> {
+    let SourceOptions { cacert, cert, key, insecure_skip_tls_verify, .. } = options.clone();
+    let is_given = cacert.is_some() || cert.is_some() || key.is_some() || insecure_skip_tls_verify;
+    is_given.then(|| Tls {
+        cert_file: cert,
+        key_file: key,
+        trusted_ca_file: cacert,
+        server_verification: match insecure_skip_tls_verify {
+            true => ServerVerification::Skip,
+            false => ServerVerification::Required,
+        },
         ..Tls::default()
-    };
-    tls.client().map_err(options_error)
-}
-
-fn options_error(error: etcd_transport::Error) -> Error {
-    Error::Options(error.to_string())
-}
-
-/// Whether a retry, here or at another endpoint, may succeed. This includes a stale token: etcd
-/// reports it as invalid or, if users have changed since, as an old auth revision.
-fn is_retryable(status: &Status) -> bool {
-    match status.code() {
-        Code::FailedPrecondition => status.message().contains("not supported for learner"),
-        Code::PermissionDenied | Code::Unimplemented => false,
-        Code::InvalidArgument => status.message().contains("revision of auth store is old"),
-        _ => true,
-    }
-}
-
-/// Whether the revision was compacted. A future revision has the code `OutOfRange` too.
-fn is_compacted(status: &Status) -> bool {
-    status.code() == Code::OutOfRange && status.message().contains("compacted")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn another_endpoint_may_serve_what_a_learner_refuses() {
-        let is_retried = |text| is_retryable(&Status::failed_precondition(text));
-        assert!(is_retried("etcdserver: rpc not supported for learner"));
-        assert!(!is_retried("etcdserver: user name not found"));
-    }
+    })
 }

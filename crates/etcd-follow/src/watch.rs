@@ -2,19 +2,18 @@
 
 use std::time::{Duration, Instant};
 
-use etcd_proto::etcdserverpb::watch_client::WatchClient;
+use etcd_client_core::failover::Connection;
+use etcd_client_core::method::WATCH;
+use etcd_client_core::stream::Stream;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
-use etcd_transport::Dialer;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use tokio::time::sleep;
-use tokio_stream::StreamExt as _;
-use tonic::Streaming;
 
 use crate::Error;
 use crate::progress::Progress;
-use crate::source::{Connection, RESPONSE_BYTES_MAX, Source};
+use crate::source::Source;
 
 /// The timeout for opening the watch stream.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -25,16 +24,16 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(15);
 /// As both key and range end, this selects all keys.
 const ALL_KEYS: &[u8] = b"\0";
 
-type Stream = (Connection, Streaming<WatchResponse>);
+type Opened = (Connection, Stream);
 
 /// A watch on all keys that reconnects by itself.
 pub(crate) struct Watch<'s> {
     source: &'s Source,
     progress: &'s Progress,
-    stream: Option<Stream>,
+    stream: Option<Opened>,
     /// The pending attempt to open the watch. It survives the cancellation of [`Watch::next`], so
     /// that it can complete even if the source is slow.
-    attempt: Option<LocalBoxFuture<'s, Result<Stream, Error>>>,
+    attempt: Option<LocalBoxFuture<'s, Result<Opened, Error>>>,
     /// When the source last sent a response, or accepted the watch.
     last_response: Instant,
     /// The last reported reason for reopening the watch.
@@ -59,7 +58,7 @@ impl<'s> Watch<'s> {
                 self.open(from).await?;
                 continue;
             };
-            let reason = match stream.message().await {
+            let reason = match stream.next::<WatchResponse>().await {
                 Ok(Some(response)) if !response.canceled => {
                     self.last_error = None;
                     self.last_response = Instant::now();
@@ -73,12 +72,12 @@ impl<'s> Watch<'s> {
                     return Err(Error::Outdated(reason));
                 }
                 Ok(Some(response)) if response.cancel_reason.contains("permission denied") => {
-                    let endpoint = self.source.endpoint(connection).to_owned();
+                    let endpoint = connection.endpoint().to_owned();
                     return Err(Error::Rejected { endpoint, reason: response.cancel_reason });
                 }
                 Ok(Some(response)) => response.cancel_reason,
                 Ok(None) => "the source closed the watch".to_owned(),
-                Err(status) => Dialer::reason(&status),
+                Err(error) => error.reason(),
             };
             self.fail_over(&reason);
         }
@@ -94,8 +93,8 @@ impl<'s> Watch<'s> {
     /// Drops the current watch, so that it is reopened at the next endpoint.
     fn fail_over(&mut self, reason: &str) {
         if let Some((connection, _)) = self.stream.take() {
-            self.source.fail_over(&connection);
-            self.report_error(format!("{}: {reason}", self.source.endpoint(&connection)));
+            self.source.endpoints.fail_over(&connection);
+            self.report_error(format!("{}: {reason}", connection.endpoint()));
         }
     }
 
@@ -123,7 +122,7 @@ impl<'s> Watch<'s> {
     }
 }
 
-async fn attempt(source: &Source, from: i64) -> Result<Stream, Error> {
+async fn attempt(source: &Source, from: i64) -> Result<Opened, Error> {
     sleep(RETRY_INTERVAL).await;
     let create = WatchCreateRequest {
         key: ALL_KEYS.into(),
@@ -132,15 +131,10 @@ async fn attempt(source: &Source, from: i64) -> Result<Stream, Error> {
         fragment: true,
         ..Default::default()
     };
-    let opened = source.call(OPEN_TIMEOUT, async |connection| {
-        let request_union = Some(RequestUnion::CreateRequest(create.clone()));
-        // The request stream stays open, because closing it would end the watch.
-        let requests = tokio_stream::once(WatchRequest { request_union });
-        let requests = requests.chain(tokio_stream::pending());
-        let mut client = WatchClient::new(connection.channel.clone())
-            .max_decoding_message_size(RESPONSE_BYTES_MAX);
-        let stream = client.watch(connection.request(requests)).await?.into_inner();
-        Ok((connection.clone(), stream))
+    let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let opened = source.at_one_member(OPEN_TIMEOUT, async |connection| {
+        let stream = connection.client.open(WATCH, &request).await?;
+        Ok((connection, stream))
     });
     opened.await
 }

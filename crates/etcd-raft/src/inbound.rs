@@ -29,11 +29,10 @@ use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
 use tonic::{Code, Extensions, Request, Response, Status, Streaming};
 
-use crate::peers::gate::Remote;
 use crate::inbound::incoming_stream::IncomingStream;
 use crate::inbound::message_handler::MessageHandler;
 use crate::inbound::verification::Verifier;
-use crate::types::openraft_types::SnapshotMeta;
+use crate::peers::gate::Remote;
 use crate::peers::peer_stream::codec;
 use crate::peers::peer_stream::connection_driver::RequestHandler;
 use crate::peers::peer_stream::framing::UPGRADE;
@@ -42,6 +41,7 @@ use crate::peers::peer_stream::reverse_calls::ReverseCalls;
 use crate::peers::peer_stream::route::{MAX_MESSAGE_BYTES, cluster_mismatch, header};
 use crate::peers::snapshot::SnapshotFiles;
 use crate::peers::snapshot::transfer::{self, Duplex, SnapshotReceiver};
+use crate::types::openraft_types::SnapshotMeta;
 use crate::{Applied, DiskSpace, Identity, Metrics, Position};
 
 /// The limit of a message of a snapshot transfer. The largest lists the files, with about 100 bytes for each.

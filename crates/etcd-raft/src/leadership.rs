@@ -2,7 +2,7 @@
 //!
 //! `rules.rs` says when a member campaigns, refuses a candidate, steps down and hands over. The other files keep the
 //! records that the rules read, and the scripts in `testdata` show each rule. No task, clock, lock or type of openraft
-//! is in this module: `leadership_task` drives it.
+//! is in this module: `leader::task` drives it.
 
 mod interface;
 mod leader_liveness;
@@ -16,10 +16,6 @@ mod scripts;
 
 use std::time::Duration;
 
-use tokio::time::Instant;
-
-use crate::runtime::timing::Timing;
-
 pub(crate) use interface::{
     Action, Candidacy, Event, Fallback, Peer, Ping, Reason, Response, ResponseKind, View, Vote,
 };
@@ -28,6 +24,9 @@ use progress::{CHECKS_PER_TIMEOUT, ProgressChecks};
 use quorum::Quorum;
 use roles::{Election, Following, Leading};
 use tenures::Tenures;
+use tokio::time::Instant;
+
+use crate::runtime::timing::Timing;
 
 /// The state machine of one member.
 pub(crate) struct Leadership {

@@ -32,22 +32,22 @@ mod raft;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 
-pub use types::applied::Applied;
-pub use peers::disk_space::DiskSpace;
-pub use types::entry::{Entry, Payload, Proposal};
-pub use types::error::{ChangeError, Error, ProposeError, ReadError, TransferError};
-pub use peers::gate::comparisons::Agreement;
 pub use log::force_new_cluster::force_new_cluster;
 pub use log::identity::Identity;
 pub use log::status_record::mark_rejoining;
-pub use types::membership::{Membership, RaftMember};
-pub use types::metrics::{Metrics, PeerMetrics, Transfers};
+pub use peers::disk_space::DiskSpace;
+pub use peers::gate::comparisons::Agreement;
 pub use peers::peer_stream::route::Connect;
-pub use types::position::Position;
 pub use raft::{Founding, Options, Raft};
 pub use state_machine::checksum::RunningChecksum;
 pub use state_machine::hooks::{Hooks, OnApplied};
 pub use state_machine::{StateHasher, StateMachine, StateMachineError};
+pub use types::applied::Applied;
+pub use types::entry::{Entry, Payload, Proposal};
+pub use types::error::{ChangeError, Error, ProposeError, ReadError, TransferError};
+pub use types::membership::{Membership, RaftMember};
+pub use types::metrics::{Metrics, PeerMetrics, Transfers};
+pub use types::position::Position;
 pub use types::status::Status;
 
 // What only etcd's server and its tools need. It can change in any release.
@@ -62,6 +62,6 @@ pub use {
     peers::peer_stream::message_stream::{ConnectFramed, calling_member},
     raft::{Progress, RaftInternals, check_state},
     recovery::history::first_term,
-    state_machine::replay::{read_entries, replay, replay_committed},
     runtime::tasks::BlockingExecutor,
+    state_machine::replay::{read_entries, replay, replay_committed},
 };

@@ -7,8 +7,8 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use crate::leadership;
-use crate::types::openraft_types::{MetricsReceiver, TypeConfig, Vote};
 use crate::state_machine::adapter::OpenRaft;
+use crate::types::openraft_types::{MetricsReceiver, TypeConfig, Vote};
 
 /// All metrics. They change several times with every entry, so a task that waits for changes is woken as often.
 pub(crate) type OpenRaftMetrics = Latest<RaftMetrics<TypeConfig>>;

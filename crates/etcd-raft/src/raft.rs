@@ -27,27 +27,27 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::service::Routes;
 
-use crate::inbound::channels::Channels;
-use crate::runtime::first_error::FirstError;
-use crate::peers::gate::Gate;
-use crate::peers::gate::comparisons::Comparisons;
 use crate::inbound::PeerService;
+use crate::inbound::channels::Channels;
 use crate::leader::clock::LeaderClock;
 use crate::leader::watch::LeaderWatch;
 use crate::log::status_record::{StatusRecord, load_addresses};
 use crate::log::store::LogView;
 use crate::member_change::reconfiguration::Context;
 use crate::openraft_metrics::ServerMetrics;
-use crate::types::openraft_types::TypeConfig;
+use crate::peers::gate::Gate;
+use crate::peers::gate::comparisons::Comparisons;
 use crate::peers::outbound::{NetworkFactory, Peers};
 use crate::peers::peer_stream::message_stream::{ConnectFramed, Connector, connect_framed};
 use crate::requests::proposer::Submission;
 use crate::requests::read_index::leader_confirmation::confirm_leader;
 use crate::retention::purge_log;
+use crate::runtime::first_error::FirstError;
+use crate::runtime::tasks::{BlockingExecutor, Failure, Tasks, Thread};
 use crate::state_machine::adapter::{MachineRunner, OpenRaft, PublishedState, StateMachineAdapter};
 use crate::state_machine::erased::{AnyMachine, MachineFunctions, erase};
 use crate::state_machine::waiters::Waiters;
-use crate::runtime::tasks::{BlockingExecutor, Failure, Tasks, Thread};
+use crate::types::openraft_types::TypeConfig;
 use crate::{
     DiskSpace, Error, LogStats, Metrics, Position, ProposeError, ReadError, RunningChecksum,
     StateMachine, Status,

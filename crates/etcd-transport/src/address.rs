@@ -1,10 +1,9 @@
 //! URLs of listeners and members: `http`, `https`, `unix` and `unixs`.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use etcd_url::Url;
+use etcd_url::{Address as Endpoint, Url};
 
 use crate::Error;
 
@@ -13,17 +12,6 @@ use crate::Error;
 pub(crate) enum Security {
     Plain,
     Tls,
-}
-
-/// Where the URL points.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Endpoint {
-    /// `host` is without brackets, also for IPv6. A zone is decoded: `fe80::1%eth0`.
-    Tcp {
-        host: String,
-        port: u16,
-    },
-    Unix(PathBuf),
 }
 
 /// A parsed URL.
@@ -40,31 +28,20 @@ impl Address {
     pub(crate) fn parse(text: &str) -> Result<Address, Error> {
         use etcd_url::{Error as UrlError, SyntaxError};
         let refuse = |error: UrlError| Error::Url(error.to_string());
-        let no_host_and_port = || refuse(UrlError::HostAndPort(text.to_owned()));
-        let url =
-            Url::parse(text).map_err(|error| match error {
-                UrlError::Syntax {
-                    reason:
-                        SyntaxError::HostCharacter(_)
-                        | SyntaxError::MissingBracket
-                        | SyntaxError::Port(_),
-                    ..
-                } => no_host_and_port(),
-                error => refuse(error),
-            })?;
-        let security = if url.scheme.is_tls() { Security::Tls } else { Security::Plain };
-        let endpoint = if url.scheme.is_unix() {
-            let path = url.socket_path();
-            if path.as_os_str().is_empty() {
-                return Err(Error::Url(format!("URL must name a socket file: {text}")));
-            }
-            Endpoint::Unix(path)
-        } else {
-            let (host, port) = url.host_and_port().ok_or_else(no_host_and_port)?;
-            let port = if port.is_empty() { "0" } else { port };
-            let port = port.parse().map_err(|_| no_host_and_port())?;
-            Endpoint::Tcp { host: host.replacen("%25", "%", 1), port }
+        let explain = |error| match error {
+            UrlError::Syntax {
+                reason:
+                    SyntaxError::HostCharacter(_) | SyntaxError::MissingBracket | SyntaxError::Port(_),
+                ..
+            } => refuse(UrlError::HostAndPort(text.to_owned())),
+            error => refuse(error),
         };
+        let url = Url::parse(text).map_err(explain)?;
+        let security = if url.scheme.is_tls() { Security::Tls } else { Security::Plain };
+        let endpoint = url.address().map_err(explain)?;
+        if matches!(&endpoint, Endpoint::Unix(path) if path.as_os_str().is_empty()) {
+            return Err(Error::Url(format!("URL must name a socket file: {text}")));
+        }
         Ok(Address { url: text.into(), security, endpoint })
     }
 

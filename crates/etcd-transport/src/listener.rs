@@ -14,10 +14,11 @@ use std::sync::Arc;
 
 use axum::Router;
 use etcd_budget::{Budget, Pool};
+use etcd_url::Address as Endpoint;
 use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
-use crate::address::{Address, Endpoint, Security};
+use crate::address::{Address, Security};
 use crate::admission::Admission;
 use crate::listener::handshake::{AcceptPolicy, SanCheck};
 use crate::listener::mux::{RequestHandler, Routers};

@@ -11,12 +11,12 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use etcd_url::Address as Endpoint;
 use rustix::net::{RecvFlags, sockopt};
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, Interest, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream, UnixStream};
 
-use crate::address::Endpoint;
 use crate::lookup;
 
 /// How often the kernel probes an idle TCP connection, as in etcd.

@@ -39,6 +39,20 @@ pub struct Url<'t> {
     has_authority: bool,
 }
 
+/// Where to listen or dial.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum Address {
+    /// A host and a port. An IPv6 address has no brackets, and its zone is decoded: `fe80::1%eth0`.
+    Tcp {
+        /// A name, an IPv4 or an IPv6 address; empty in a URL such as `http://:2379`.
+        host: String,
+        /// The port; 0 where the URL ends in a bare colon.
+        port: u16,
+    },
+    /// The path of a Unix socket. `unix://host:1` is the file `host:1` in the working directory.
+    Unix(PathBuf),
+}
+
 impl Scheme {
     /// Whether connections use TLS.
     pub fn is_tls(self) -> bool {
@@ -110,11 +124,19 @@ impl<'t> Url<'t> {
         (!bare.contains(['[', ']']) && !port.contains(['[', ']'])).then_some((bare, port))
     }
 
-    /// The path of the file, for the URL of a Unix socket. `unix://host:1` is the file `host:1` in
-    /// the working directory.
-    pub fn socket_path(&self) -> PathBuf {
-        let path = self.rest.split(['?', '#']).next().unwrap_or_default();
-        PathBuf::from([self.authority, path].concat())
+    /// Where to listen or dial. A user, a query and a fragment are ignored.
+    ///
+    /// # Errors
+    /// The port is too large. etcd lets a member advertise such a URL.
+    pub fn address(&self) -> Result<Address, Error> {
+        let Some((host, port)) = self.host_and_port().filter(|_| !self.scheme.is_unix()) else {
+            let path = self.rest.split(['?', '#']).next().unwrap_or_default();
+            return Ok(Address::Unix(PathBuf::from([self.authority, path].concat())));
+        };
+        let reason = SyntaxError::Port(format!(":{port}"));
+        let port = if port.is_empty() { Ok(0) } else { port.parse() };
+        let port = port.map_err(|_| Error::Syntax { url: self.to_string(), reason })?;
+        Ok(Address::Tcp { host: host.replacen("%25", "%", 1), port })
     }
 
     /// The authority without the user.
@@ -277,7 +299,7 @@ mod tests {
             ("unix://run/etcd.sock?query#fragment", "run/etcd.sock"),
         ] {
             let url = Url::parse(text).expect("a valid URL");
-            assert_eq!(url.socket_path(), PathBuf::from(path), "{text}");
+            assert_eq!(url.address(), Ok(Address::Unix(path.into())), "{text}");
         }
     }
 }

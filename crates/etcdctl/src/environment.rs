@@ -1,8 +1,8 @@
 //! The `ETCDCTL_*` variables.
 
 use etcd_cli::{Failure, ParsedArgs, print_error};
+use etcd_client_core::log::log;
 
-use crate::log::log;
 use crate::{Result, context};
 
 pub(crate) const WATCH_KEY: &str = "ETCDCTL_WATCH_KEY";

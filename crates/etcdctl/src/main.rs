@@ -2,13 +2,10 @@
 //!
 //! It has the same arguments, output and exit codes as etcd's own program.
 
-mod log;
 mod terminal;
-mod key_range;
 mod arguments;
 mod words;
 mod child;
-mod client;
 mod output;
 mod scan;
 mod context;

@@ -4,12 +4,11 @@
 //! requests follows the prefixes, not the keys.
 
 use bytes::Bytes;
+use etcd_client_core::Client;
+use etcd_client_core::error::Error;
+use etcd_client_core::key_range::{prefix_end, prefix_request, successor};
 use etcd_proto::etcdserverpb::RangeRequest;
 use etcd_proto::mvccpb::KeyValue;
-
-use crate::client::Client;
-use crate::client::error::Error;
-use crate::key_range::{prefix_end, prefix_request, successor};
 
 const PAGE_NAMES: i64 = 1000;
 

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, print_error, quote};
+use etcd_client_core::Client;
+use etcd_client_core::config::{Config, Credentials};
+use etcd_client_core::method::Unary;
 use etcd_transport::{ServerVerification, Tls};
 
-use crate::client::Client;
-use crate::client::config::{Config, Credentials};
-use crate::client::method::Unary;
 use crate::output::{Printer, Report};
 use crate::terminal::ask_password;
 use crate::{Result, context, environment};

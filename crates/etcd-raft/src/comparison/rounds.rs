@@ -11,16 +11,16 @@ use super::message::{ChecksumRequest, ChecksumResponse};
 use super::snapshots::{MAX_QUESTIONS, SnapshotGuard};
 use super::tally::{Report, is_confirmed, tally};
 use crate::RunningChecksum;
-use crate::peers::gate::comparisons::{Agreement, Comparison, Comparisons};
 use crate::leader::watch::{Leader, LeaderWatch};
 use crate::member_change::reconfiguration::Context;
 use crate::openraft_metrics::OpenRaftMetrics;
-use crate::types::openraft_types::{Vote, addresses};
+use crate::peers::gate::comparisons::{Agreement, Comparison, Comparisons};
 use crate::peers::outbound::Purpose;
 use crate::requests::proposer::commit::Commit;
 use crate::requests::proposer::forwarding::ForwardResult;
-use crate::state_machine::checksum::{Checksum, RESTART_ENTRY};
 use crate::runtime::tasks::Tasks;
+use crate::state_machine::checksum::{Checksum, RESTART_ENTRY};
+use crate::types::openraft_types::{Vote, addresses};
 
 /// Starts the tasks, if the state machine keeps a checksum.
 pub(crate) fn start(context: Context, leader: LeaderWatch, tasks: &Tasks) -> Comparisons {

@@ -10,10 +10,10 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::message::{ChecksumRequest, ChecksumResponse};
 use crate::RunningChecksum;
-use crate::peers::gate::comparisons::SnapshotQuestion;
 use crate::openraft_metrics::OpenRaftMetrics;
-use crate::types::openraft_types::{TypeConfig, addresses};
+use crate::peers::gate::comparisons::SnapshotQuestion;
 use crate::peers::outbound::{Peers, Purpose};
+use crate::types::openraft_types::{TypeConfig, addresses};
 
 /// The most concurrent checks of whether a snapshot may be sent, and the length of their queue. A
 /// leader needs one for each member that waits for a snapshot.

@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
 use crate::PeerMetrics;
-use crate::peers::gate::Remote;
 use crate::inbound::message_handler::MessageHandler;
+use crate::peers::gate::Remote;
 use crate::peers::peer_stream::call::{DEFERRABLE, PeerCall};
 use crate::peers::peer_stream::message_counts::MessageCounts;
 use crate::peers::peer_stream::message_stream::MessageStream;

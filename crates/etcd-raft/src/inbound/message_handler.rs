@@ -12,25 +12,25 @@ use prost::Message as _;
 use tokio::sync::{oneshot, watch};
 use tonic::Status;
 
-use crate::inbound::channels::Channels;
 use crate::comparison::message::{ChecksumRequest, ChecksumResponse};
+use crate::inbound::channels::Channels;
 use crate::leader::watch::LeaderWatch;
 use crate::log::store::LogView;
 use crate::member_change::reconfiguration;
 use crate::member_change::report::{self, ReportResponse};
-use crate::types::openraft_types::{AppendEntriesRequest, AppendResult, Vote};
 use crate::peers::outbound::Peers;
 use crate::peers::outbound::priorities::Priorities;
 use crate::peers::peer_stream::call::ping_request;
 use crate::peers::peer_stream::codec;
 use crate::peers::peer_stream::reverse_calls::is_reverse;
+use crate::peers::snapshot::Snapshot;
+use crate::recovery::member_status::{Event, MemberStatus};
 use crate::requests::proposer::forwarding::{ForwardResult, ForwardedBatch};
 use crate::requests::read_index::leader_confirmation::confirm_leader;
-use crate::recovery::member_status::{Event, MemberStatus};
-use crate::peers::snapshot::Snapshot;
-use crate::state_machine::adapter::OpenRaft;
 use crate::runtime::tasks::Tasks;
 use crate::runtime::timing::Timing;
+use crate::state_machine::adapter::OpenRaft;
+use crate::types::openraft_types::{AppendEntriesRequest, AppendResult, Vote};
 use crate::{Position, RunningChecksum};
 
 /// Handles the messages of other members.

@@ -15,8 +15,8 @@ use crate::leadership::{Action, Event};
 use crate::openraft_metrics::{Ended, OpenRaftMetrics, ServerMetrics};
 use crate::peers::outbound::Peers;
 use crate::peers::peer_stream::connection::PeerConnection;
-use crate::state_machine::adapter::OpenRaft;
 use crate::runtime::tasks::Tasks;
+use crate::state_machine::adapter::OpenRaft;
 use adapter::Adapter;
 use election_log::ElectionLog;
 

@@ -8,9 +8,9 @@ use crate::log::records::{
     LogEnd, committed_operation, membership_operation, purge_operations, vote_operations, write,
 };
 use crate::log::status_record::StatusRecord;
-use crate::types::openraft_types::Vote;
 use crate::recovery::history::{History, Origin, first_term};
 use crate::recovery::member_status::MemberStatus;
+use crate::types::openraft_types::Vote;
 use crate::{Applied, Error, HardState, Membership, Position, RaftMember};
 
 /// Removes all other members from the data of a member that does not run, by an entry at the end of its log. All

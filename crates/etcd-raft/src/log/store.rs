@@ -14,15 +14,15 @@ use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
-use crate::runtime::first_error::FirstError;
 use crate::log::growth::Growth;
 use crate::log::records::{
     COMMITTED, MESSAGE_BYTES, READ_ENTRIES, VOTE, committed_operation, decode_entry, decode_vote,
     encode_entry, last_of, path, purge_operations, purged_of, vote_operations,
 };
 use crate::log::retention_pins::RetentionPins;
-use crate::types::openraft_types::{Commands, LogId, RaftEntry, RaftPayload, TypeConfig, Vote};
+use crate::runtime::first_error::FirstError;
 use crate::runtime::tasks::{TaskGuard, Tasks};
+use crate::types::openraft_types::{Commands, LogId, RaftEntry, RaftPayload, TypeConfig, Vote};
 use crate::{Error, LogStats, Position};
 
 /// The most bytes of recent entries in memory, for replication and for the state machine.

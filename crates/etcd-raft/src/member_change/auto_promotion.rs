@@ -7,8 +7,8 @@ use tokio::time::{sleep, timeout};
 use crate::leader::watch::LeaderWatch;
 use crate::member_change::encoding::{ChangeRequest, ChangeResult};
 use crate::member_change::reconfiguration::{MemberChanges, PendingChange};
-use crate::types::openraft_types::StoredMembership;
 use crate::peers::outbound::Peers;
+use crate::types::openraft_types::StoredMembership;
 
 /// A learner must keep up with one leader for this many election timeouts.
 const STABLE_TIMEOUTS: u32 = 5;

@@ -19,13 +19,15 @@ use crate::member_change::encoding::{
     ChangeRequest, ChangeResult, request_from_wire, result_to_wire,
 };
 use crate::openraft_metrics::ServerMetrics;
-use crate::types::openraft_types::{LogId, Membership, Node, StoredMembership, TypeConfig, addresses};
 use crate::peers::outbound::Peers;
+use crate::runtime::tasks::Tasks;
+use crate::runtime::timing::Timing;
 use crate::state_machine::adapter::OpenRaft;
 use crate::state_machine::checksum::RunningChecksum;
 use crate::state_machine::erased::MachineFunctions;
-use crate::runtime::tasks::Tasks;
-use crate::runtime::timing::Timing;
+use crate::types::openraft_types::{
+    LogId, Membership, Node, StoredMembership, TypeConfig, addresses,
+};
 
 /// Changes that wait for the ones before them. More callers wait for room in the queue.
 const QUEUE: usize = 64;

@@ -8,13 +8,13 @@ use openraft::raft::VoteResponse;
 use serde::{Deserialize, Serialize};
 
 use crate::Position;
-use crate::peers::gate::Gate;
 use crate::log::status_record::{Addresses, StatusRecord, encode};
-use crate::types::openraft_types::{RaftState, Vote, addresses};
+use crate::peers::gate::Gate;
 use crate::peers::peer_stream::codec;
 use crate::recovery::history::History;
 use crate::recovery::survey::Report;
 use crate::state_machine::adapter::OpenRaft;
+use crate::types::openraft_types::{RaftState, Vote, addresses};
 
 /// The context of the request.
 const REPORT: &[u8] = b"Report";

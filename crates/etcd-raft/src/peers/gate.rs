@@ -20,11 +20,11 @@ use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
 
+use crate::log::status_record::{Addresses, StatusRecord, encode};
+use crate::log::store::LogView;
 use crate::peers::gate::comparisons::Comparisons;
 use crate::peers::gate::handshake::Handshake;
 use crate::peers::gate::incarnations::{Claim, Incarnation, Incarnations};
-use crate::log::status_record::{Addresses, StatusRecord, encode};
-use crate::log::store::LogView;
 use crate::recovery::history::{History, Origin};
 use crate::recovery::member_status::{Event, MemberStatus};
 use crate::runtime::tasks::Tasks;

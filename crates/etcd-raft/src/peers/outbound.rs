@@ -21,10 +21,10 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::Metrics;
+use crate::leadership::{Leadership, Peer, Response};
 use crate::peers::disk_space::DiskSpaces;
 use crate::peers::gate::Gate;
 use crate::peers::gate::incarnations::Incarnation;
-use crate::leadership::{Leadership, Peer, Response};
 use crate::peers::outbound::acknowledged_log::AcknowledgedLog;
 use crate::peers::outbound::priorities::Priorities;
 use crate::peers::peer_stream::call::ping_request;

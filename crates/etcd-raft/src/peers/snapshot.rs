@@ -12,8 +12,8 @@ use tonic::{Code, Status};
 
 use crate::Applied;
 use crate::log::retention_pins::RetentionPin;
-use crate::types::openraft_types::TypeConfig;
 use crate::runtime::tasks::Tasks;
+use crate::types::openraft_types::TypeConfig;
 
 /// A snapshot as openraft knows it.
 pub(crate) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotFiles>;

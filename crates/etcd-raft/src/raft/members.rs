@@ -15,10 +15,10 @@ use crate::member_change::encoding::{
     ChangeRequest, ChangeResult, request_to_wire, result_from_wire,
 };
 use crate::member_change::reconfiguration::PendingChange;
-use crate::types::openraft_types::TypeConfig;
 use crate::peers::outbound::Purpose;
 use crate::peers::peer_stream::call::CallError;
 use crate::recovery::member_status::MemberStatus;
+use crate::types::openraft_types::TypeConfig;
 use crate::{ChangeError, Position, Raft, RaftInternals, ReadError};
 
 /// The pause before the leader is asked again, unless a new one is known earlier.

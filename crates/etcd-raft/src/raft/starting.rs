@@ -9,16 +9,14 @@ use openraft::{Config, ConfigError, SnapshotPolicy};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
-use crate::inbound::channels::Channels;
 use crate::comparison::rounds;
-use crate::runtime::first_error::FirstError;
-use crate::peers::gate::comparisons::Comparisons;
+use crate::inbound::channels::Channels;
 use crate::inbound::message_handler::MessageHandler;
 use crate::inbound::verification::Verifier;
 use crate::inbound::{MAX_INCOMING_SNAPSHOTS, PeerService, Shared};
 use crate::leader::clock::LeaderClock;
-use crate::leader::watch::LeaderWatch;
 use crate::leader::task::{self, adapter};
+use crate::leader::watch::LeaderWatch;
 use crate::log::divergence::purge_if_diverged;
 use crate::log::records::{VOTE, last_of, membership_operation, purged_of, vote_operations, write};
 use crate::log::store::{LogStore, LogView};
@@ -27,15 +25,17 @@ use crate::member_change::member_log;
 use crate::member_change::reconfiguration::{Context, Reconfiguration};
 use crate::member_change::rejoin::Rejoin;
 use crate::member_change::status_monitor;
-use crate::types::openraft_types::{TypeConfig, Vote};
+use crate::peers::gate::comparisons::Comparisons;
+use crate::peers::snapshot::transfer::SnapshotReceiver;
+use crate::recovery::history::first_term;
 use crate::requests::proposer::ProposalBatcher;
 use crate::requests::read_index::ReadIndexLoop;
-use crate::recovery::history::first_term;
-use crate::peers::snapshot::transfer::SnapshotReceiver;
-use crate::state_machine::adapter::OpenRaft;
-use crate::state_machine::waiters::Waiters;
+use crate::runtime::first_error::FirstError;
 use crate::runtime::tasks::{BlockingExecutor, Tasks, Thread};
 use crate::runtime::timing::Timing;
+use crate::state_machine::adapter::OpenRaft;
+use crate::state_machine::waiters::Waiters;
+use crate::types::openraft_types::{TypeConfig, Vote};
 use crate::{Applied, Error, Founding, Identity, Metrics, Options, Position};
 
 /// How long a follower may take to install a snapshot.
@@ -72,7 +72,7 @@ pub(super) fn start_tasks(
 ) -> StartedTasks {
     let Context { member, raft, servers, peers, applied, .. } = context.clone();
     let first_term = first_term((context.machine.now_micros)());
-    let leader = leadership_task::start(raft, servers, peers.clone(), applied, first_term, tasks);
+    let leader = task::start(raft, servers, peers.clone(), applied, first_term, tasks);
     status_monitor::start(&context, tasks);
     tasks.spawn(Rejoin { context: context.clone(), log }.run());
     let comparisons = rounds::start(context.clone(), leader.clone(), tasks);

@@ -24,10 +24,9 @@ use prost::Message as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
-use crate::peers::disk_space::{DiskSpace, DiskSpaces};
 use crate::leader::clock::{LeaderClock, Stamp};
 use crate::leader::watch::{Leader, LeaderWatch};
-use crate::types::openraft_types::vote_and_last_log_id;
+use crate::peers::disk_space::{DiskSpace, DiskSpaces};
 use crate::peers::outbound::{Peers, Purpose};
 use crate::peers::peer_stream::call::CallError;
 use crate::requests::proposer::batch_window::BatchWindow;
@@ -35,10 +34,11 @@ use crate::requests::proposer::commit::Commit;
 use crate::requests::proposer::forwarding::{ForwardResult, ForwardedBatch};
 use crate::requests::proposer::queue::ProposalQueue;
 use crate::requests::proposer::state_proposal::{StateProposal, WaitingProposal};
+use crate::runtime::tasks::Tasks;
 use crate::state_machine::adapter::OpenRaft;
 use crate::state_machine::erased::MachineFunctions;
 use crate::state_machine::waiters::Waiters;
-use crate::runtime::tasks::Tasks;
+use crate::types::openraft_types::vote_and_last_log_id;
 use crate::{Position, ProposeError};
 
 /// A batch with this many commands is full.

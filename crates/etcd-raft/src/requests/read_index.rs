@@ -13,10 +13,10 @@ use tokio::sync::{mpsc, watch};
 use crate::leader::watch::{Leader, LeaderWatch};
 use crate::peers::outbound::{Peers, Purpose};
 use crate::requests::read_index::leader_confirmation::confirm_leader;
+use crate::runtime::tasks::Tasks;
 use crate::state_machine::adapter::OpenRaft;
 use crate::state_machine::pending_reads::{ReadRequest, respond};
 use crate::state_machine::waiters::Waiters;
-use crate::runtime::tasks::Tasks;
 use crate::{Position, ReadError};
 
 /// The leader is asked again if it has not answered for this long (etcd: 500 ms). The first response counts,

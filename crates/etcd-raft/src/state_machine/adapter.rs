@@ -11,20 +11,20 @@ use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, Raf
 use prost::Message as _;
 use tokio::sync::watch;
 
-use crate::types::entry::proposals;
-use crate::runtime::first_error::FirstError;
 use crate::log::retention_pins::RetentionPins;
 use crate::log::store::LogStore;
-use crate::types::openraft_types::{
-    LogId, RaftEntry, RaftPayload, SnapshotMeta, StoredMembership, TypeConfig,
-};
 use crate::peers::snapshot::{ScratchDirectory, Snapshot, SnapshotFiles};
+use crate::runtime::first_error::FirstError;
+use crate::runtime::tasks::{TaskGuard, Tasks};
 use crate::state_machine::apply_and_save;
 use crate::state_machine::checksum::restarts_checksum;
 use crate::state_machine::erased::AnyMachine;
 use crate::state_machine::state_hash;
 use crate::state_machine::waiters::{ReplySender, Waiters};
-use crate::runtime::tasks::{TaskGuard, Tasks};
+use crate::types::entry::proposals;
+use crate::types::openraft_types::{
+    LogId, RaftEntry, RaftPayload, SnapshotMeta, StoredMembership, TypeConfig,
+};
 use crate::{Applied, Entry, Membership, Metrics, OnApplied, Payload, Position, Proposal};
 
 /// The most entries of a batch.

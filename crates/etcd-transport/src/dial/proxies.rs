@@ -2,11 +2,12 @@
 
 use std::net::IpAddr;
 
+use etcd_url::Address as Endpoint;
 use http::Uri;
 use ipnet::IpNet;
 use percent_encoding::percent_decode_str;
 
-use crate::address::{Address, Endpoint, Security};
+use crate::address::{Address, Security};
 
 /// The proxies of a [`Dialer`](crate::Dialer). The default has none.
 #[derive(Clone, Default)]

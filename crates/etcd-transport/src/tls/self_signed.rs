@@ -6,12 +6,13 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use etcd_url::Address as Endpoint;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     KeyPair, KeyUsagePurpose, PKCS_ECDSA_P521_SHA512,
 };
 
-use crate::address::{Address, Endpoint};
+use crate::address::Address;
 use crate::tls::settings::{ServerVerification, Tls};
 use crate::{Error, error};
 

@@ -4,22 +4,21 @@
 use std::collections::BTreeMap;
 
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs, printable};
+use etcd_client_core::Client;
+use etcd_client_core::key_range::with_prefix;
+use etcd_client_core::users::{ROOT, add_user, enable};
+use etcd_proto::authpb::Permission;
 use etcd_proto::authpb::permission::Type;
-use etcd_proto::authpb::{Permission, UserAddOptions};
 use etcd_proto::etcdserverpb as pb;
 
 use super::Command;
 use crate::Result;
 use crate::arguments::exactly;
-use crate::client::Client;
-use crate::client::config::Credentials;
-use crate::key_range::with_prefix;
 use crate::settings::connect;
 use crate::terminal::print;
 
 /// This command owns the roles whose names start so.
 const ROLE_PREFIX: &str = "etcdctl-setup/";
-const ROOT: &str = "root";
 
 pub(super) const SETUP: Command = Command {
     name: "setup",
@@ -68,19 +67,6 @@ async fn setup(args: &ParsedArgs) -> Result {
     print("Authentication Enabled\n")
 }
 
-/// Adds root with the client's password unless it exists, and enables authentication.
-pub(super) async fn enable(client: &Client) -> Result {
-    match &client.config.credentials {
-        Credentials::Password { name, password } if name == ROOT => {
-            add_user(client, ROOT, password, ROOT).await?
-        }
-        _ => return Err(Failure::bad_arguments("--enable needs the user root and a password")),
-    }
-    client.timed().call(pb::AuthEnableRequest {}).await?;
-    // An existing root may have another password.
-    Client::connect((*client.config).clone()).await.map(drop)
-}
-
 fn parse(json: &str) -> Result<Applications> {
     let invalid = |reason: String| Failure::bad_arguments(format!("--applications: {reason}"));
     let given: BTreeMap<String, BTreeMap<String, Vec<String>>> =
@@ -113,27 +99,6 @@ async fn delete_other_roles(client: &Client, applications: &Applications) -> Res
             client.timed().call(pb::AuthRoleDeleteRequest { role: role.clone() }).await?;
             print(format!("Role {} deleted\n", printable(&role)))?;
         }
-    }
-    Ok(())
-}
-
-/// Adds what is missing of a user with a role. Without a password it can only use a certificate.
-async fn add_user(client: &Client, user: &str, password: &str, role: &str) -> Result {
-    let (client, user, role) = (client.timed(), user.to_owned(), role.to_owned());
-    if !client.call(pb::AuthRoleListRequest {}).await?.roles.contains(&role) {
-        client.call(pb::AuthRoleAddRequest { name: role.clone() }).await?;
-    }
-    if !client.call(pb::AuthUserListRequest {}).await?.users.contains(&user) {
-        let request = pb::AuthUserAddRequest {
-            name: user.clone(),
-            password: password.to_owned(),
-            options: Some(UserAddOptions { no_password: password.is_empty() }),
-            hashed_password: String::new(),
-        };
-        client.call(request).await?;
-    }
-    if !client.call(pb::AuthUserGetRequest { name: user.clone() }).await?.roles.contains(&role) {
-        client.call(pb::AuthUserGrantRoleRequest { user, role }).await?;
     }
     Ok(())
 }

@@ -5,17 +5,17 @@ mod load;
 use std::time::Duration;
 
 use etcd_cli::{Candidates, Failure, Flag, Kind, ParsedArgs, quote};
+use etcd_client_core::Client;
+use etcd_client_core::config::Config;
+use etcd_client_core::error::Error;
+use etcd_client_core::key_range::{prefix_request, with_prefix};
+use etcd_client_core::metrics::Metrics;
 use etcd_proto::etcdserverpb as pb;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use self::load::{Load, Statistics};
 use super::{Command, UTILITY};
 use crate::Result;
-use crate::client::Client;
-use crate::client::config::Config;
-use crate::client::error::Error;
-use crate::client::metrics::Metrics;
-use crate::key_range::{prefix_request, with_prefix};
 use crate::output::lines;
 use crate::settings::Settings;
 use crate::terminal::print;

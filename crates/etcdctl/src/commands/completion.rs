@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use etcd_cli::{Blank, ParsedArgs};
+use etcd_client_core::Client;
 use etcd_proto::etcdserverpb as pb;
 
-use crate::client::Client;
 use crate::context::file::ContextFile;
 use crate::scan::Scan;
 use crate::settings::Settings;

@@ -2,6 +2,10 @@
 
 use bytes::Bytes;
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs};
+use etcd_client_core::Client;
+use etcd_client_core::method::WATCH;
+use etcd_client_core::session::{DEFAULT_TTL_SECONDS, Session};
+use etcd_client_core::watcher::Watcher;
 use etcd_proto::etcdserverpb::range_request::SortOrder;
 use etcd_proto::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader, WatchCreateRequest};
 use etcd_proto::mvccpb::event::EventType;
@@ -9,10 +13,6 @@ use etcd_proto::mvccpb::event::EventType;
 use super::{CONCURRENCY, Command};
 use crate::Result;
 use crate::child;
-use crate::client::Client;
-use crate::client::method::WATCH;
-use crate::client::session::{DEFAULT_TTL_SECONDS, Session};
-use crate::client::watcher::Watcher;
 use crate::output::Printer;
 use crate::settings::connect;
 use crate::terminal::interruption;

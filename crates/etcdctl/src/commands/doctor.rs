@@ -14,12 +14,12 @@ mod availability;
 mod report;
 
 use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs};
+use etcd_client_core::metrics_urls::MetricsUrls;
 
 use self::survey::Survey;
 use super::{Command, MAINTENANCE};
 use crate::Result;
 use crate::arguments::exactly;
-use crate::client::metrics_urls::MetricsUrls;
 use crate::settings::Settings;
 use crate::terminal::print;
 

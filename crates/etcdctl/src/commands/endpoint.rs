@@ -3,15 +3,15 @@
 use std::time::{Duration, Instant};
 
 use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, print_error, size, table};
+use etcd_client_core::Client;
+use etcd_client_core::config::Config;
+use etcd_client_core::error::Error;
 use etcd_config::duration;
 use etcd_proto::etcdserverpb as pb;
 use futures_util::future::join_all;
 
 use super::{Command, MAINTENANCE};
 use crate::Result;
-use crate::client::Client;
-use crate::client::config::Config;
-use crate::client::error::Error;
 use crate::output::endpoint::{Health, Reply};
 use crate::settings::Settings;
 use crate::terminal::{print, with_spinner};

@@ -2,14 +2,14 @@
 
 use bytes::Bytes;
 use etcd_cli::{Candidates, Failure, Flag, Format, Kind, ParsedArgs, quote};
+use etcd_client_core::key_range;
+use etcd_client_core::method::RANGE_STREAM;
 use etcd_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use etcd_proto::etcdserverpb::{RangeRequest, RangeResponse, RangeStreamResponse};
 
 use super::{Command, KEY_VALUE, key_leases};
 use crate::Result;
 use crate::arguments::{at_most, exclusive};
-use crate::client::method::RANGE_STREAM;
-use crate::key_range;
 use crate::output::Printer;
 use crate::output::range::RangePrinter;
 use crate::settings::connect;

@@ -3,13 +3,12 @@
 //! A member of etcd 3.7 answers from its index, which has no leases. It reads the records only if
 //! it has to sort by value, and then still sends no values.
 
+use etcd_client_core::Client;
+use etcd_client_core::key_range::successor;
+use etcd_client_core::log::log;
 use etcd_proto::etcdserverpb::RangeRequest;
 use etcd_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use etcd_proto::mvccpb::KeyValue;
-
-use crate::client::Client;
-use crate::key_range::successor;
-use crate::log::log;
 
 /// A member may hold the values of a page in memory.
 const PAGE_KEYS: usize = 500;

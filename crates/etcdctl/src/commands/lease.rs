@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, table};
+use etcd_client_core::Client;
+use etcd_client_core::keep_alive::{End, KeepAlive};
+use etcd_client_core::method;
 use etcd_proto::etcdserverpb as pb;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::{Command, KEY_VALUE};
 use crate::Result;
 use crate::arguments::{bad_id, exactly, parse_int};
-use crate::client::Client;
-use crate::client::keep_alive::{End, KeepAlive};
-use crate::client::method;
 use crate::output::{lease_id, lines};
 use crate::settings::connect;
 use crate::terminal::print;

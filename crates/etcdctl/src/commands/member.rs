@@ -1,6 +1,9 @@
 //! The commands below `member`, and `move-leader`.
 
 use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, quote};
+use etcd_client_core::Client;
+use etcd_client_core::error::Error;
+use etcd_client_core::method::ADD_AUTO_PROMOTE;
 use etcd_proto::etcdserverpb as pb;
 use tonic::Code;
 
@@ -8,9 +11,6 @@ use super::replace::REPLACE;
 use super::{Command, MAINTENANCE};
 use crate::Result;
 use crate::arguments::{bad_id, exactly, named, parse_id, peer_urls};
-use crate::client::Client;
-use crate::client::error::Error;
-use crate::client::method::ADD_AUTO_PROMOTE;
 use crate::output::json::hex_members;
 use crate::output::{Printer, Report};
 use crate::settings::{Settings, connect};

@@ -1,55 +1,15 @@
-//! The command `pod`, which runs the server in a pod of the Helm chart. It makes the cluster's members follow the
-//! size of the StatefulSets, and delays a deleted pod's end until the cluster can do without it.
-//!
-//! It keeps no state: each step follows from the StatefulSets, the members and the volume. The decisions are in
-//! `rules`; the other modules gather what those need, and act.
+//! The command `pod`, which the containers of the Helm chart run.
 
-mod names;
-mod objects;
-mod survey;
-mod rules;
-mod kubernetes;
-mod peers;
-mod progress;
-mod server;
-mod volume;
-mod placeholder;
-mod context;
-mod surplus;
-mod recovery;
-mod joining;
-mod authentication;
-mod serving;
-mod updating;
-mod leaving;
-mod check;
-mod comparison;
-mod snapshot_job;
+use std::path::Path;
 
-use std::future::pending;
-use std::os::unix::process::ExitStatusExt as _;
-use std::pin::{Pin, pin};
-use std::process::ExitStatus;
-use std::time::Duration;
+use etcd_cli::{Flag, Kind, ParsedArgs};
 
-use etcd_cli::{Failure, Flag, Kind, ParsedArgs};
-use futures_util::future::select;
-use tokio::time::sleep;
-
-use self::authentication::PrivatePort;
-use self::context::Context;
-pub(super) use self::context::GRACE_SECONDS;
-use self::progress::Progress;
-use self::rules::start::Start;
-use self::server::Server;
-use self::serving::Misplaced;
 use super::Command;
+use super::snapshot::save_to;
 use crate::Result;
-use crate::log::log;
-use crate::terminal::interruption;
-
-/// The pause before this pod is read again.
-const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+use crate::arguments::exactly;
+use crate::settings::Settings;
+use crate::terminal::{interruption, print};
 
 pub(super) const POD: Command = Command {
     name: "pod",
@@ -78,142 +38,23 @@ pub(super) const POD: Command = Command {
     ..Command::EMPTY
 };
 
-/// Why the server has ended, or must end.
-enum End {
-    Exited(ExitStatus),
-    Misplaced(Misplaced),
-    /// It has run with a private port, and authentication is on now.
-    Protected,
-    /// The kubelet stops the container.
-    Terminated,
-}
-
 async fn pod(args: &ParsedArgs) -> Result {
     if args.is_true("check") {
-        return check::run(args).await;
+        etcd_pod::check(args, &Settings::read(args).await?.config).await?;
+        return print("No pod waits\n");
     }
     if args.is_set("snapshot") {
-        return snapshot_job::run(args).await;
+        let path = args.text("snapshot");
+        let keep_highest = |new: &str| etcd_pod::keep_highest(Path::new(&path), Path::new(new));
+        return save_to(args, &path, keep_highest).await;
     }
     if args.is_set("call-off") {
-        return recovery::call_off(args);
+        let [data_dir] = exactly(args, "--call-off expects the data directory")?;
+        return etcd_pod::call_off(Path::new(&data_dir), &args.text("call-off"));
     }
     if args.is_true("compare") {
-        return comparison::run(args);
+        return etcd_pod::compare(args, print);
     }
     let interruption = interruption()?;
-    let context = Context::read(args).await?;
-    let terminated = pin!(async {
-        tokio::select! {
-            () = interruption => {}
-            () = deleted_before_start(&context) => {}
-        }
-    });
-    tokio::select! {
-        outcome = supervise(&context, terminated) => outcome,
-        never = updating::evict_outdated(&context) => match never {},
-    }
-}
-
-async fn supervise(
-    context: &Context,
-    mut terminated: Pin<&mut impl Future<Output = ()>>,
-) -> Result {
-    let (mut next, mut is_protected) = (None, false);
-    loop {
-        let (start, private) = tokio::select! {
-            prepared = prepare(context, next.take(), is_protected) => prepared?,
-            () = &mut terminated => {
-                log("info", "stopping: no member runs", &[]);
-                return Ok(());
-            }
-        };
-        let mut variables = start.variables();
-        variables.extend(private.iter().flat_map(PrivatePort::variables));
-        let mut server = Server::start(&context.command, &variables)?;
-        let mut has_served = false;
-        let work = async {
-            let Some(port) = &private else {
-                return End::Misplaced(serving::look_after(context, &mut has_served).await);
-            };
-            port.enable(context).await;
-            End::Protected
-        };
-        let end = tokio::select! {
-            status = server.exited() => End::Exited(status?),
-            end = work => end,
-            () = &mut terminated => End::Terminated,
-        };
-        is_protected = matches!(end, End::Protected);
-        let misplaced = match end {
-            End::Terminated => {
-                let reason = leaving::wait_for_turn(context, &mut server).await?;
-                log("info", &format!("stopping: {reason}"), &[]);
-                return server.stop().await;
-            }
-            End::Protected => {
-                log("info", "authentication is on; restarting the member for its clients", &[]);
-                server.stop().await?;
-                next = Some(start);
-                continue;
-            }
-            End::Misplaced(misplaced) => misplaced,
-            // The kubelet reports a crash, and starts the container again.
-            End::Exited(status) if has_served || status.code().is_none() => {
-                return exit_like(status);
-            }
-            End::Exited(_) if joining::is_removed(context).await => Misplaced::Removed,
-            End::Exited(status) => {
-                // The server refuses to join with another list than the cluster's.
-                next = joining::with_current_members(context).await.filter(|it| *it != start);
-                if next.is_none() || status.success() {
-                    select(pin!(updating::linger(context)), terminated).await;
-                    return exit_like(status);
-                }
-                continue;
-            }
-        };
-        server.stop().await?;
-        match misplaced {
-            Misplaced::Removed => context.volume.set_aside_as_removed()?,
-            Misplaced::Copied(url) => context.volume.record_peer_url(&url)?,
-        }
-    }
-}
-
-/// Waits until the server can start, unless `start` says how. `is_protected` says that authentication was just enabled.
-async fn prepare(
-    context: &Context,
-    start: Option<Start>,
-    is_protected: bool,
-) -> Result<(Start, Option<PrivatePort>)> {
-    let start = match start {
-        Some(start) => start,
-        None => joining::wait_for_start(context).await?,
-    };
-    let private = if is_protected { None } else { PrivatePort::if_needed(context, &start).await? };
-    Ok((start, private))
-}
-
-/// Completes if the pod was deleted already. The kubelet sends one signal, and the first process of a container loses
-/// it if it has no handler yet.
-async fn deleted_before_start(context: &Context) {
-    let mut progress = Progress::default();
-    loop {
-        match kubernetes::grace_period(&context.names.name(context.own)).await {
-            Ok(Some(_)) => return,
-            Ok(None) => return pending().await,
-            Err(error) => progress.report(format!("cannot read this pod: {error}")),
-        }
-        sleep(RETRY_INTERVAL).await;
-    }
-}
-
-/// The exit status is the server's, or the one that a shell gives for its signal.
-fn exit_like(status: ExitStatus) -> Result {
-    log("warn", &format!("stopping: the server has ended with {status}"), &[]);
-    match status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1) {
-        0 => Ok(()),
-        code => Err(Failure::silent(u8::try_from(code).unwrap_or(1))),
-    }
+    etcd_pod::run(args, Settings::read(args).await?.config, interruption).await
 }

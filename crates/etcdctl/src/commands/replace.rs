@@ -5,6 +5,10 @@ mod plan;
 use std::time::Duration;
 
 use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, print_error, printable, quote};
+use etcd_client_core::Client;
+use etcd_client_core::config::Config;
+use etcd_client_core::error::Error;
+use etcd_client_core::member_urls::without_shared;
 use etcd_proto::etcdserverpb as pb;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
@@ -13,10 +17,6 @@ use self::plan::{Plan, Step};
 use super::Command;
 use crate::Result;
 use crate::arguments::{exactly, peer_urls};
-use crate::client::Client;
-use crate::client::config::Config;
-use crate::client::error::Error;
-use crate::client::member_urls::without_shared;
 use crate::settings::connect;
 use crate::terminal::print;
 

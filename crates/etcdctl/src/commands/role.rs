@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs};
+use etcd_client_core::Client;
+use etcd_client_core::key_range::{NUL, from_key, prefix_end, with_prefix};
 use etcd_proto::authpb::Permission;
 use etcd_proto::authpb::permission::Type;
 use etcd_proto::etcdserverpb as pb;
@@ -9,8 +11,6 @@ use etcd_proto::etcdserverpb as pb;
 use super::{AUTHENTICATION, Command};
 use crate::Result;
 use crate::arguments::{at_most, exactly, text};
-use crate::client::Client;
-use crate::key_range::{NUL, from_key, prefix_end, with_prefix};
 use crate::output::{Printer, lines};
 use crate::settings::{connect, send};
 

@@ -8,15 +8,15 @@ use std::path::Path;
 use std::time::Instant;
 
 use etcd_cli::{Failure, ParsedArgs, size};
+use etcd_client_core::Client;
+use etcd_client_core::log::log;
+use etcd_client_core::method;
 use etcd_config::duration;
 use etcd_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 
 use super::{Command, MAINTENANCE, etcdutl};
 use crate::Result;
 use crate::arguments::exactly;
-use crate::client::Client;
-use crate::client::method;
-use crate::log::log;
 use crate::settings::Settings;
 use crate::terminal::{print, progress_bar, prompt_on_stderr};
 

@@ -11,6 +11,7 @@ use std::io::IsTerminal as _;
 use std::time::Duration;
 
 use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, printable_json};
+use etcd_client_core::metrics_urls::MetricsUrls;
 use tokio::time::sleep;
 
 use self::members::Members;
@@ -18,7 +19,6 @@ use self::prefixes::Prefixes;
 use super::{Command, UTILITY};
 use crate::Result;
 use crate::arguments::exactly;
-use crate::client::metrics_urls::MetricsUrls;
 use crate::settings::connect;
 use crate::terminal::print;
 

@@ -1,6 +1,7 @@
 //! The command `txn`, and the syntax of its input.
 
 use etcd_cli::{Failure, Flag, Invocation, Kind, ParsedArgs, Program, print_error, quote, usage};
+use etcd_client_core::log::log;
 use etcd_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{Compare, RequestOp, TxnRequest};
@@ -8,7 +9,6 @@ use etcd_proto::etcdserverpb::{Compare, RequestOp, TxnRequest};
 use super::{Command, KEY_VALUE, Task, get, write};
 use crate::Result;
 use crate::arguments::{exactly, parse_int};
-use crate::log::log;
 use crate::settings::connect;
 use crate::terminal::{print, read_line};
 use crate::words::{split, take_literal, take_word};

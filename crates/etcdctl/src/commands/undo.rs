@@ -12,13 +12,13 @@ pub(super) mod report;
 use std::path::PathBuf;
 
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error, time};
+use etcd_client_core::key_range::NUL;
 
 use self::report::{Report, Scope};
 use self::revisions::Revisions;
 use self::step::{Status, Step};
 use super::{Command, KEY_VALUE};
 use crate::Result;
-use crate::key_range::NUL;
 use crate::output::word;
 use crate::past::keys::Keys;
 use crate::past::memory::Memory;

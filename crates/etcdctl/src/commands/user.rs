@@ -3,13 +3,13 @@
 use std::io::{BufRead as _, Read as _};
 
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs};
+use etcd_client_core::log::log;
 use etcd_proto::authpb::UserAddOptions;
 use etcd_proto::etcdserverpb as pb;
 
 use super::{AUTHENTICATION, Command, role};
 use crate::Result;
 use crate::arguments::exactly;
-use crate::log::log;
 use crate::output::lines;
 use crate::settings::{connect, send};
 use crate::terminal::{ask_password, print};

@@ -3,6 +3,10 @@
 use std::os::unix::ffi::OsStringExt as _;
 
 use etcd_cli::{Failure, Flag, Invocation, Kind, ParsedArgs, Program, print_error, quote};
+use etcd_client_core::error::{COMPACTED, Error};
+use etcd_client_core::key_range;
+use etcd_client_core::method::WATCH_WITH_LEADER;
+use etcd_client_core::watcher::Watcher;
 use etcd_proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -11,14 +15,11 @@ use tokio::task::spawn_blocking;
 
 use super::{Command, KEY_VALUE};
 use crate::Result;
-use crate::client::error::{COMPACTED, Error};
-use crate::client::method::WATCH_WITH_LEADER;
-use crate::client::watcher::Watcher;
 use crate::environment::{WATCH_KEY, WATCH_RANGE_END};
 use crate::output::Printer;
 use crate::settings::connect;
 use crate::terminal::{print, read_line};
-use crate::{child, key_range, words};
+use crate::{child, words};
 
 pub(super) const WATCH: Command = Command {
     name: "watch",

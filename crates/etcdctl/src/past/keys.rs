@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs, quote};
+use etcd_client_core::key_range::{NUL, prefix_end, with_prefix};
 
 use crate::Result;
-use crate::key_range::{NUL, prefix_end, with_prefix};
 
 /// The keys of a range, by etcd's conventions, that match a pattern.
 #[derive(Debug, Clone)]

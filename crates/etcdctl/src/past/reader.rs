@@ -6,6 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_cli::{Failure, ParsedArgs, print_error};
+use etcd_client_core::Client;
+use etcd_client_core::error::{COMPACTED, Error};
+use etcd_client_core::key_range::successor;
+use etcd_client_core::method::{RANGE_STREAM, Unary};
 use etcd_proto::etcdserverpb::{RangeRequest, RangeResponse, RangeStreamResponse};
 use etcd_proto::historypb::{
     ArchivedRangeRequest, ChangesRequest, ChangesResponse, RevisionAtRequest,
@@ -15,10 +19,6 @@ use tokio::time::timeout;
 use tonic::Code;
 
 use crate::Result;
-use crate::client::Client;
-use crate::client::error::{COMPACTED, Error};
-use crate::client::method::{RANGE_STREAM, Unary};
-use crate::key_range::successor;
 use crate::output::Printer;
 use crate::past::keys::Keys;
 use crate::past::memory::Memory;

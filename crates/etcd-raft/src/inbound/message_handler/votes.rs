@@ -9,8 +9,8 @@ use tonic::Status;
 use super::{MessageHandler, stopped};
 use crate::Position;
 use crate::leadership::Candidacy;
-use crate::types::openraft_types::vote_and_last_log_id;
 use crate::peers::peer_stream::codec;
+use crate::types::openraft_types::vote_and_last_log_id;
 
 impl MessageHandler {
     pub(super) async fn vote(&self, message: &Message) -> Result<Message, Status> {

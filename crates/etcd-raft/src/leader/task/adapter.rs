@@ -24,15 +24,15 @@ use crate::Position;
 use crate::leadership::{self, Action, Event, Ping, Reason};
 use crate::log::status_record::StatusRecord;
 use crate::openraft_metrics::{Ended, ServerMetrics};
-use crate::types::openraft_types::{LogId, TypeConfig, Vote, addresses, vote_and_last_log_id};
 use crate::peers::outbound::{Peers, Purpose};
 use crate::peers::peer_stream::call::{CallError, PeerCall, ping_request};
 use crate::peers::peer_stream::codec;
 use crate::peers::peer_stream::connection::PeerConnection;
 use crate::recovery::history::Origin;
 use crate::recovery::member_status::MemberStatus;
-use crate::state_machine::adapter::OpenRaft;
 use crate::runtime::timing::Timing;
+use crate::state_machine::adapter::OpenRaft;
+use crate::types::openraft_types::{LogId, TypeConfig, Vote, addresses, vote_and_last_log_id};
 
 const LEASE_MS: u64 = 365 * 24 * 60 * 60 * 1000;
 /// No member has this id.

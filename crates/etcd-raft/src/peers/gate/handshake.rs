@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use tonic::metadata::{MetadataMap, MetadataValue};
 
 use crate::Position;
-use crate::peers::gate::incarnations::Incarnation;
 use crate::log::status_record::{StatusRecord, encode};
+use crate::peers::gate::incarnations::Incarnation;
 
 pub(crate) const HEADER: &str = "x-raft-handshake-bin";
 /// The protocol between members that this release speaks. A release raises it when it needs to know what others can do.

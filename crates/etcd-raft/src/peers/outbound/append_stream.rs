@@ -13,12 +13,12 @@ use futures_util::future::{
 use futures_util::{Stream, StreamExt as _};
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use crate::types::openraft_types::{AppendEntriesRequest, LogId, Vote};
 use crate::peers::outbound::acknowledged_log::AcknowledgedLog;
 use crate::peers::outbound::thrifty::ThriftyQueue;
 use crate::peers::peer_stream::call::{CallError, CallResult};
 use crate::peers::peer_stream::codec;
 use crate::peers::peer_stream::connection::PeerConnection;
+use crate::types::openraft_types::{AppendEntriesRequest, LogId, Vote};
 
 /// No more requests are taken while this many are unanswered.
 const APPENDS_IN_FLIGHT: usize = 64;

@@ -20,7 +20,6 @@ use tokio::time::Instant;
 
 use super::{AbortOnDrop, Peers, Purpose};
 use crate::leadership::{Response, ResponseKind};
-use crate::types::openraft_types::{AppendResult, Node, TypeConfig, Vote};
 use crate::peers::outbound::acknowledged_log::AcknowledgedLog;
 use crate::peers::outbound::append_stream::{AppendStream, SentAppend};
 use crate::peers::outbound::heartbeats::Heartbeats;
@@ -32,6 +31,7 @@ use crate::peers::peer_stream::route::{Connect, Route};
 use crate::peers::snapshot::transfer;
 use crate::peers::snapshot::{Snapshot, SnapshotFiles};
 use crate::runtime::tasks::TaskGuard;
+use crate::types::openraft_types::{AppendResult, Node, TypeConfig, Vote};
 use crate::{Agreement, PeerMetrics, Position};
 
 /// Makes a [`Network`] for each other member.

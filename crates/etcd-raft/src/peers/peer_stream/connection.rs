@@ -8,7 +8,9 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::peers::peer_stream::call::{CallError, CallResult, PeerCall, ping_request};
-use crate::peers::peer_stream::connection_driver::{ConnectionDriver, ConnectionOptions, ConnectionState};
+use crate::peers::peer_stream::connection_driver::{
+    ConnectionDriver, ConnectionOptions, ConnectionState,
+};
 use crate::peers::peer_stream::reverse_calls::ReverseCalls;
 use crate::runtime::tasks::Tasks;
 

@@ -389,8 +389,8 @@ mod tests {
 
     use super::*;
     use crate::Metrics;
-    use crate::peers::gate::Gate;
     use crate::log::status_record::StatusRecord;
+    use crate::peers::gate::Gate;
     use crate::peers::peer_stream::route::PeerUrls;
     use crate::recovery::history::Origin;
     use crate::recovery::member_status::MemberStatus;

@@ -6,9 +6,9 @@ use openraft::raft::ClientWriteResult;
 use tokio::sync::oneshot;
 
 use crate::Position;
-use crate::types::openraft_types::{Commands, CommitResponder, LogId, Term, TypeConfig};
 use crate::requests::proposer::forwarding::ForwardResult;
 use crate::state_machine::adapter::OpenRaft;
+use crate::types::openraft_types::{Commands, CommitResponder, LogId, Term, TypeConfig};
 
 /// The coming commit of an entry.
 pub(crate) struct Commit(oneshot::Receiver<Result<LogId, ClientWriteResult<TypeConfig>>>);

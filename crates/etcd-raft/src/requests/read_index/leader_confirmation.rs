@@ -10,10 +10,10 @@ use openraft::ReadPolicy;
 use openraft::raft::linearizable_read::LinearizerOption;
 
 use crate::Position;
-use crate::types::openraft_types::{AppendEntriesRequest, RaftState};
 use crate::peers::outbound::{Peers, Purpose};
 use crate::peers::peer_stream::codec;
 use crate::state_machine::adapter::OpenRaft;
+use crate::types::openraft_types::{AppendEntriesRequest, RaftState};
 
 /// Openraft has one heartbeat in flight to each member, so a confirmation first waits for the
 /// previous one. From this round trip on, that wait costs more than additional heartbeats do.

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use etcd_client_core::Client;
 use etcd_proto::etcdserverpb::PutRequest;
 use futures_util::future::join_all;
 
 use crate::Result;
-use crate::client::Client;
 use crate::terminal::{interruption, progress_bar};
 
 pub(super) struct Load {

@@ -1,5 +1,7 @@
 //! The findings about the quorum, and about members that do not do their part.
 
+use etcd_client_core::metrics::Completeness;
+
 use super::backup::highest;
 use super::different_data::REJOIN;
 use super::endpoints::Endpoint;
@@ -248,9 +250,12 @@ fn recovery(finding: Finding, best: &Member, survey: &Survey) -> Finding {
         .run("etcdctl member add NEW_NAME --learner --auto-promote --peer-urls NEW_URL")
 }
 
-/// A longer log counts only among equal commits: its end may be entries that a later leader has replaced.
+/// Its status tells the commits even if its metrics are out of reach.
 fn completeness(member: &Member) -> impl Ord + use<> {
     let sample = &member.last;
-    let log = sample.metrics.total("etcd_raft_log_last_index").map(|index| index as u64);
-    (!sample.is_set("etcd_state_damaged"), sample.committed(), log, !member.record.is_learner)
+    let log = Completeness {
+        committed_index: sample.committed().unwrap_or(0),
+        ..sample.metrics.completeness()
+    };
+    (!sample.is_set("etcd_state_damaged"), log, !member.record.is_learner)
 }

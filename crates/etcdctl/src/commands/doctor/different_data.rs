@@ -1,11 +1,11 @@
 //! The findings about members whose data differ: which keys differ, how to choose, and what was kept aside.
 
 use etcd_cli::{quote, shell_word};
+use etcd_client_core::metrics::label;
 
 use super::finding::Finding;
 use super::key_differences::{KeyDifferences, Versions, content};
 use super::survey::{Health, Member, Survey};
-use crate::client::metrics::label;
 use crate::context;
 
 pub(super) const REJOIN: &str = "While the others serve: stop it, run `etcdutl member empty` there, and start it. For etcd, move its data away and give --initial-cluster-state=existing.";

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::slice;
 
+use etcd_client_core::Client;
+use etcd_client_core::metrics_urls::MetricsUrls;
 use etcd_proto::etcdserverpb as pb;
 use futures_util::future::join_all;
 
 use super::sample::Sample;
-use crate::client::Client;
-use crate::client::metrics_urls::MetricsUrls;
 
 pub(super) struct Endpoint {
     pub(super) url: String,

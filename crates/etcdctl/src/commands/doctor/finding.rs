@@ -1,9 +1,9 @@
 //! Something that is wrong, with the steps that mend it.
 
 use etcd_cli::shell_word;
+use etcd_pod::GRACE_SECONDS;
 
 use super::survey::Member;
-use crate::commands::pod::GRACE_SECONDS;
 
 pub(super) struct Finding {
     /// The name by which scripts and the manual know it.

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use etcd_client_core::Client;
+use etcd_client_core::method::RANGE_IN_DISPUTE;
 use etcd_proto::etcdserverpb::{Member, RangeRequest, RangeResponse};
 use etcd_proto::mvccpb::KeyValue;
 use futures_util::future::try_join_all;
 
 use crate::Result;
-use crate::client::Client;
-use crate::client::method::RANGE_IN_DISPUTE;
 
 /// The search ends with so many keys.
 const MAX_DIFFERENCES: usize = 20;

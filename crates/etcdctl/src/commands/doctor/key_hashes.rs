@@ -1,9 +1,8 @@
 //! Compares the keys of the members. Members of etcd, or of different releases, do not compare them by themselves.
 
+use etcd_client_core::Client;
 use etcd_proto::etcdserverpb::{HashKvRequest, Member, StatusResponse};
 use futures_util::future::join_all;
-
-use crate::client::Client;
 
 /// The hash reads all data, which would burden a larger member.
 const MAX_BYTES: i64 = 1 << 30;

@@ -3,10 +3,9 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use etcd_cli::Failure;
+use etcd_client_core::Client;
+use etcd_client_core::metrics::{Metrics, label};
 use etcd_proto::etcdserverpb::{StatusRequest, StatusResponse};
-
-use crate::client::Client;
-use crate::client::metrics::{Metrics, label};
 
 /// A status needs a login, and so perhaps a quorum. Metrics need neither, so they stand in for it.
 #[derive(Clone, Default)]

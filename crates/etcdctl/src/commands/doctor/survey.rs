@@ -5,6 +5,10 @@ use std::slice;
 use std::time::Duration;
 
 use etcd_cli::Failure;
+use etcd_client_core::Client;
+use etcd_client_core::config::{Config, Credentials};
+use etcd_client_core::member_urls::without_shared;
+use etcd_client_core::metrics_urls::MetricsUrls;
 use etcd_proto::etcdserverpb as pb;
 use futures_util::future::{join_all, select_ok};
 
@@ -14,10 +18,6 @@ use super::key_hashes;
 use super::sample::Sample;
 use super::unlisted;
 use crate::Result;
-use crate::client::Client;
-use crate::client::config::{Config, Credentials};
-use crate::client::member_urls::without_shared;
-use crate::client::metrics_urls::MetricsUrls;
 
 pub(super) struct Survey {
     /// By name.

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use etcd_cli::size;
+use etcd_client_core::metrics::label;
 use etcd_proto::{CHECKSUM_ALARM_ID, FENCE_MARK};
 
 use super::different_data::{self, REJOIN};
 use super::finding::{Finding, is_in_chart};
 use super::sample::now;
 use super::survey::{Health, Member, Survey};
-use crate::client::metrics::label;
 
 pub(super) const DAY_SECONDS: f64 = 86_400.0;
 /// These three are the limits of the chart's alerts.

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use etcd_client_core::metrics::{Metrics, label};
 use etcd_config::duration;
-
-use crate::client::metrics::{Metrics, label};
 
 /// Cumulative rates by upper bound. `Duration::MAX` stands for no bound.
 #[derive(Default)]

@@ -6,6 +6,11 @@ use std::slice;
 use std::time::{Duration, Instant};
 
 use etcd_cli::{Failure, printable, size};
+use etcd_client_core::Client;
+use etcd_client_core::config::Config;
+use etcd_client_core::member_urls::without_shared;
+use etcd_client_core::metrics::{Metrics, label};
+use etcd_client_core::metrics_urls::MetricsUrls;
 use etcd_proto::etcdserverpb::{self as pb, MemberListRequest, StatusRequest, StatusResponse};
 use futures_util::future::{join_all, select_ok};
 use serde_json::{Value, json};
@@ -14,11 +19,6 @@ use tokio::time::timeout;
 use super::histogram::{Histogram, Window};
 use super::layout::table;
 use crate::Result;
-use crate::client::Client;
-use crate::client::config::Config;
-use crate::client::member_urls::without_shared;
-use crate::client::metrics::{Metrics, label};
-use crate::client::metrics_urls::MetricsUrls;
 
 const REQUESTS: &str = "etcd_server_request_duration_seconds_bucket";
 const FSYNCS: &str = "etcd_disk_wal_fsync_duration_seconds_bucket";

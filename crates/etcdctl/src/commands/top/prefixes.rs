@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use etcd_cli::{printable, quote, size};
+use etcd_client_core::Client;
+use etcd_client_core::error::Error;
+use etcd_client_core::key_range::{prefix_request, successor};
 use etcd_proto::etcdserverpb::RangeRequest;
 use etcd_proto::mvccpb::KeyValue;
 use serde_json::{Value, json};
 
 use super::layout::table;
-use crate::client::Client;
-use crate::client::error::Error;
-use crate::key_range::{prefix_request, successor};
 use crate::output::lines;
 use crate::scan::Scan;
 

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use etcd_client_core::key_range::successor;
 use etcd_proto::historypb::ChangesRequest;
 
 use super::revisions::Revisions;
 use super::step::{Status, Step};
 use crate::Result;
-use crate::key_range::successor;
 use crate::past::reader::PastReader;
 
 /// Marks the planned steps whose key has changed after the revision that `absent_at` has for it, other than

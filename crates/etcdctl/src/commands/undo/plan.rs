@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use etcd_cli::Failure;
+use etcd_client_core::Client;
 use etcd_proto::etcdserverpb::LeaseTimeToLiveRequest;
 use etcd_proto::historypb::ChangesRequest;
 use etcd_proto::mvccpb::KeyValue;
@@ -14,7 +15,6 @@ use super::later;
 use super::revisions::Revisions;
 use super::step::{Status, Step, mod_revision};
 use crate::Result;
-use crate::client::Client;
 use crate::past::reader::{PastReader, Values};
 
 /// A key that the revisions to take back have changed.

@@ -1,11 +1,11 @@
 //! Checks that the quota has room for a plan. An undo that exceeds it would stop all writes of the cluster.
 
 use etcd_cli::size;
+use etcd_client_core::Client;
 use etcd_proto::etcdserverpb::StatusRequest;
 
 use super::step::{Status, Step};
 use super::writes::TXN_KEYS;
-use crate::client::Client;
 use crate::past::reader::PastReader;
 
 /// What a revision takes beside its key and value, rounded up.

@@ -1,10 +1,10 @@
 //! Recognizes commands that were probably meant otherwise.
 
 use etcd_cli::{ParsedArgs, quote};
+use etcd_client_core::key_range::prefix_end;
 
 use super::revisions::Revisions;
 use super::step::{Status, Step};
-use crate::key_range::prefix_end;
 use crate::past::keys::Keys;
 
 pub(super) const BEFORE_ALL: &str =

@@ -1,6 +1,8 @@
 //! Writes the steps of a plan in guarded txns.
 
 use etcd_cli::Failure;
+use etcd_client_core::error::Error;
+use etcd_client_core::{Client, TXN_BYTES};
 use etcd_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
@@ -8,8 +10,6 @@ use futures_util::FutureExt as _;
 
 use super::step::{Status, Step};
 use crate::Result;
-use crate::client::error::Error;
-use crate::client::{Client, TXN_BYTES};
 use crate::terminal::{interruption, progress_bar};
 
 /// This fits etcd's default limit. A txn that a member refuses is halved.

@@ -15,11 +15,13 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
 use super::*;
-use crate::runtime::first_error::FirstError;
 use crate::log::records::{membership_operation, write};
 use crate::log::store::LogStore;
-use crate::types::openraft_types::{AppendEntriesRequest, AppendResult, Commands, Node, StoredMembership};
+use crate::runtime::first_error::FirstError;
 use crate::runtime::tasks::Tasks;
+use crate::types::openraft_types::{
+    AppendEntriesRequest, AppendResult, Commands, Node, StoredMembership,
+};
 use crate::{Membership, RaftMember};
 
 const SECOND: Duration = Duration::from_secs(1);

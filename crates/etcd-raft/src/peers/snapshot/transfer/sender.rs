@@ -15,11 +15,11 @@ use super::digests;
 use super::duplex::{self, Duplex, IDLE_TIMEOUT, out_of_order, silent};
 use super::offer::{self, Missing};
 use crate::Applied;
-use crate::types::openraft_types::Vote;
 use crate::peers::peer_stream::codec;
 use crate::peers::peer_stream::route::{Connect, MAX_MESSAGE_BYTES, Route, with_metadata};
 use crate::peers::snapshot::{ScratchDirectory, SendError, invalid, scratch_directory};
 use crate::runtime::tasks::Tasks;
+use crate::types::openraft_types::Vote;
 
 /// A receiver whose disk hangs still sends keep-alives. So each of its steps may take this long, plus the time to
 /// process its bytes at [`MIN_DISK_SPEED`].

@@ -1,0 +1,240 @@
+//! A client that waits, retries and authenticates by the rules of etcd's client library.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use etcd_cli::Failure;
+use etcd_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
+use etcd_transport::Dialer;
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use prost::Message;
+use tokio::time::{Instant, sleep, timeout_at};
+use tonic::Code;
+use tonic::metadata::AsciiMetadataValue;
+
+use crate::Result;
+use crate::balancer::Balancer;
+use crate::config::{Config, Credentials};
+use crate::error::Error;
+use crate::log::log;
+use crate::method::{Kind, Method, Unary};
+use crate::stream::Stream;
+
+const MAX_ATTEMPTS: usize = 100;
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(25);
+const DEFAULT_MAX_REQUEST_BYTES: usize = 2 << 20;
+/// A txn of this size fits etcd's default limit.
+pub const TXN_BYTES: usize = 1 << 20;
+/// The errors that a new token may cure.
+pub(crate) const TOKEN_ERRORS: [&str; 3] =
+    ["invalid auth token", "revision of auth store is old", "user name is empty"];
+
+/// Clones share their connections and token.
+#[derive(Clone)]
+pub struct Client {
+    /// What it was made from.
+    pub config: Arc<Config>,
+    pub(crate) balancer: Arc<Balancer>,
+    token: Arc<Mutex<Option<AsciiMetadataValue>>>,
+    deadline: Option<Instant>,
+    /// Whether each call is one attempt, which a member without a leader refuses.
+    is_pinned: bool,
+}
+
+impl Client {
+    /// Authenticates if there is a password. Otherwise the first call connects.
+    pub async fn connect(config: Config) -> Result<Client> {
+        let dialer = config.dialer()?;
+        if config.endpoints.is_empty() {
+            return Err(Failure::bad_connection("etcdclient: no available endpoints"));
+        }
+        if let (Some(send), Some(receive)) = (config.max_request_bytes, config.max_response_bytes)
+            && send > receive
+        {
+            return Err(Failure::bad_connection(format!(
+                "gRPC message recv limit ({receive} bytes) must be greater than send limit ({send} \
+                 bytes)"
+            )));
+        }
+        let balancer = Arc::new(Balancer::new(&dialer, &config));
+        let client = Client {
+            config: Arc::new(config),
+            balancer,
+            token: Arc::default(),
+            deadline: None,
+            is_pinned: false,
+        };
+        let dialing =
+            client.config.dial_timeout.map_or_else(|| client.clone(), |limit| client.within(limit));
+        dialing.limit(client.authenticate()).await.map_err(Failure::bad_connection)?;
+        Ok(client)
+    }
+
+    /// A client of one member that shares this one's token. It never logs in, which a learner would refuse.
+    pub fn at(&self, urls: &[String]) -> Result<Client> {
+        if urls.is_empty() {
+            return Err(Failure::bad_connection("it has no client URL"));
+        }
+        let config = Config {
+            endpoints: urls.to_vec(),
+            credentials: Credentials::None,
+            ..Config::clone(&self.config)
+        };
+        let balancer = Arc::new(Balancer::new(&config.dialer()?, &config).quiet());
+        Ok(Client { config: Arc::new(config), balancer, deadline: None, ..self.clone() })
+    }
+
+    /// A client of one endpoint, for a caller that fails over by itself.
+    pub(crate) fn pinned(dialer: &Dialer, config: Config) -> Client {
+        let balancer = Arc::new(Balancer::new(dialer, &config).quiet());
+        Client {
+            config: Arc::new(config),
+            balancer,
+            token: Arc::default(),
+            deadline: None,
+            is_pinned: true,
+        }
+    }
+
+    pub(crate) fn has_token(&self) -> bool {
+        self.token.lock().is_some()
+    }
+
+    /// A client whose calls must end within `--command-timeout` from now.
+    pub fn timed(&self) -> Client {
+        self.within(self.config.command_timeout)
+    }
+
+    /// A client whose calls must end within `limit` from now.
+    pub fn within(&self, limit: Duration) -> Client {
+        Client { deadline: Instant::now().checked_add(limit), ..self.clone() }
+    }
+
+    /// Calls the method of a request.
+    pub async fn call<R: Unary>(&self, request: R) -> Result<R::Response, Error> {
+        self.call_method(R::METHOD, request).await
+    }
+
+    /// Calls another method that has the same messages.
+    pub async fn call_method<R: Unary>(
+        &self,
+        method: Method,
+        request: R,
+    ) -> Result<R::Response, Error> {
+        let stream = self.open(method, &request).await?;
+        self.limit(stream.single()).await
+    }
+
+    /// Starts a call, and retries it until its first response.
+    pub fn open(
+        &self,
+        method: Method,
+        request: &impl Message,
+    ) -> BoxFuture<'_, Result<Stream, Error>> {
+        Box::pin(self.limit(self.retry(method, request.encode_to_vec().into())))
+    }
+
+    /// Applies the deadline to `work`.
+    pub async fn limit<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+        let Some(deadline) = self.deadline else { return work.await };
+        if Instant::now() < deadline
+            && let Ok(outcome) = timeout_at(deadline, work).await
+        {
+            return outcome;
+        }
+        if let Some(error) = self.balancer.last_error.lock().take() {
+            if self.balancer.is_quiet {
+                return Err(error);
+            }
+            log("warn", "no connection before the deadline", &[("error", &error.to_string())]);
+            self.balancer.diagnosis.log(&error);
+        }
+        self.balancer.rotate();
+        Err(Error::DeadlineExceeded)
+    }
+
+    async fn retry(&self, method: Method, message: Bytes) -> Result<Stream, Error> {
+        let (size, limit) =
+            (message.len(), self.config.max_request_bytes.unwrap_or(DEFAULT_MAX_REQUEST_BYTES));
+        if size > limit {
+            let message = format!("trying to send message larger than max ({size} vs. {limit})");
+            return Err(Error::Status(Code::ResourceExhausted, message));
+        }
+        let is_login = method.path == AuthenticateRequest::METHOD.path;
+        if self.is_pinned {
+            let token = self.token.lock().clone().filter(|_| !is_login);
+            let channel = self.balancer.pick(Kind::Repeatable).await?;
+            return Stream::open(channel, method.with_leader(), token, message).await;
+        }
+        let can_log_in =
+            !is_login && matches!(self.config.credentials, Credentials::Password { .. });
+        // A call without a deadline waits for a quorum only for a while. It is then sent anyway, so
+        // that it fails with the member's error.
+        let patience = match self.deadline {
+            _ if !method.needs_quorum(&message) => Duration::ZERO,
+            Some(_) => Duration::MAX,
+            None => self.config.command_timeout,
+        };
+        let (start, mut attempts) = (Instant::now(), 0);
+        loop {
+            let token = self.token.lock().clone().filter(|_| !is_login);
+            self.balancer
+                .prefer_quorum(token.as_ref(), patience.saturating_sub(start.elapsed()))
+                .await;
+            let channel = self.balancer.pick(method.kind).await?;
+            let error = match Stream::open(channel, method, token, message.clone()).await {
+                Ok(stream) => return Ok(stream),
+                Err(error) => error,
+            };
+            attempts += 1;
+            let needs_token = can_log_in && TOKEN_ERRORS.iter().any(|text| error.is(text));
+            if attempts == MAX_ATTEMPTS || !(needs_token || self.may_retry(method, &error)) {
+                if !error.is_transport() {
+                    self.balancer.diagnosis.log(&error);
+                }
+                return Err(error);
+            }
+            if needs_token {
+                self.authenticate().await?;
+            } else {
+                self.balancer.rotate();
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    fn may_retry(&self, method: Method, error: &Error) -> bool {
+        if error.is("rpc not supported for learner") {
+            return self.config.endpoints.len() > 1;
+        }
+        // The request was refused. A certificate's user gets the current revision with each call.
+        if error.is("revision of auth store is old") {
+            return matches!(self.config.credentials, Credentials::None);
+        }
+        match method.kind {
+            Kind::AtMostOnce => matches!(error, Error::Unreachable(_)),
+            _ => error.is_unavailable(),
+        }
+    }
+
+    /// Gets a new token.
+    pub(crate) async fn authenticate(&self) -> Result<(), Error> {
+        let token = match self.config.credentials.clone() {
+            Credentials::None => return Ok(()),
+            Credentials::Token(token) => Some(token),
+            Credentials::Password { name, password } => {
+                let request = AuthenticateRequest { name, password };
+                match self.open(AuthenticateRequest::METHOD, &request).await {
+                    Err(error) if error.is("authentication is not enabled") => None,
+                    stream => Some(stream?.single::<AuthenticateResponse>().await?.token),
+                }
+            }
+        };
+        let token = token.map(|token| token.parse()).transpose();
+        *self.token.lock() =
+            token.map_err(|_| Error::Other("the token has unprintable characters".to_owned()))?;
+        Ok(())
+    }
+}
