@@ -1,7 +1,9 @@
-masked() { etcdctl history "$@" | sed -E 's/[-0-9]+T[0-9:.]+Z/TIME/; s/127.0.0.1:[0-9]+/ADDRESS/' | ids; }
+# Only a caller with a certificate sees the addresses of others.
+certified() { at "$TLS_URL" --cacert "$CA" --cert "$CERT" --key "$KEY" "$@"; }
+masked() { certified history "$@" | sed -E 's/[-0-9]+T[0-9:.]+Z/TIME/; s/127.0.0.1:[0-9]+/ADDRESS/' | ids; }
 
 etcdctl put app/a $'one\ntwo'
-at "$TLS_URL" --cacert "$CA" --cert "$CERT" --key "$KEY" put other secret
+certified put other secret
 etcdctl put app/a $'one\n\e[2J'
 etcdctl put $'app/\n\e' x --lease "$(etcdctl lease grant 600 | cut -d' ' -f2 | tee lease)"
 etcdctl lease revoke "$(cat lease)"

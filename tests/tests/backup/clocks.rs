@@ -221,7 +221,9 @@ fn an_idle_new_leader_records_a_jump() {
 
 #[test]
 fn elections_restarts_and_a_second_of_skew_make_no_time_doubtful() {
-    let (mut setup, _clocks) = start_three([0, 1, 0]);
+    // The archive begins by a right clock, so that it covers all times.
+    let (mut setup, clocks) = start_three([0; 3]);
+    clocks[1].set_offset(1);
     let etcdctl = Etcdctl::ours().with_endpoints(&setup.cluster.client_urls());
     let mut times = Vec::new();
     for leader in [1, 2, 1, 0, 1] {

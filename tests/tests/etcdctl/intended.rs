@@ -4,17 +4,29 @@ use std::collections::BTreeMap;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Output};
 
+use etcd_tests::Etcdctl;
+
 /// The one table of etcd's `endpoint status`.
 const STATUS_COLUMNS: &str = "ENDPOINT,ID,VERSION,STORAGE VERSION,DB SIZE,IN USE,PERCENTAGE NOT IN USE,QUOTA,\
     IS LEADER,IS LEARNER,RAFT TERM,RAFT INDEX,RAFT APPLIED INDEX,ERRORS,DOWNGRADE TARGET VERSION,DOWNGRADE ENABLED";
+
+/// Checks that this project's program refuses a word that etcd's drops, and returns the arguments without it.
+pub(crate) fn without_surplus<'a>(etcdctl: &Etcdctl, arguments: &'a [&'a str]) -> &'a [&'a str] {
+    if arguments != ["role", "grant-permission", "r", "write", "a", "b", "c"] {
+        return arguments;
+    }
+    assert!(etcdctl.fail(arguments).contains("takes at most 4"));
+    &arguments[..arguments.len() - 1]
+}
 
 /// Checks an intended difference in the output of this project's program, and takes it out.
 pub(crate) fn as_recorded(arguments: &[&str], output: Output) -> Output {
     match arguments {
         ["lease", "keep-alive", "7fffffffffffffff"] => {
             assert_eq!(output.status.code(), Some(1));
-            assert_eq!(output.stderr, b"Error: etcdserver: requested lease not found\n");
-            Output { status: ExitStatus::from_raw(0), stderr: Vec::new(), ..output }
+            let log = output.stderr.strip_suffix(b"Error: etcdserver: requested lease not found\n");
+            let stderr = log.expect("the cause").to_vec();
+            Output { status: ExitStatus::from_raw(0), stderr, ..output }
         }
         ["lease", "list", "-w", "table"] => {
             let text = String::from_utf8_lossy(&output.stdout);

@@ -1,6 +1,6 @@
 //! etcdctl 3.4, 3.7 and this project's print the output that was recorded from etcd's programs.
 
-use super::intended::as_recorded;
+use super::intended::{as_recorded, without_surplus};
 use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, process, script};
 use serde_json::Value;
@@ -49,6 +49,9 @@ fn run(cluster: &Cluster, etcdctl: &Etcdctl, directory: &str, normalise: fn(&str
     for file in files {
         let run = |call: script::Call<'_>| {
             let output = match call.lines {
+                None if is_ours => {
+                    etcdctl.run(without_surplus(&etcdctl, &call.arguments), call.input)
+                }
                 None => etcdctl.run(&call.arguments, call.input),
                 Some(lines) => etcdctl.run_until(lines, &call.arguments, call.input),
             };

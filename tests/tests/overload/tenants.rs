@@ -153,7 +153,7 @@ fn a_list_over_the_rate_of_a_prefix_holds_up_only_what_may_be_large() {
 }
 
 #[test]
-fn a_prefix_quota_waits_for_all_members_and_is_the_same_on_each() {
+fn a_prefix_quota_waits_for_no_member_and_is_the_same_on_each() {
     if !server_is_ours() {
         return;
     }
@@ -173,16 +173,9 @@ fn a_prefix_quota_waits_for_all_members_and_is_the_same_on_each() {
         }
     };
     cluster.members[follower].stop(Signal::TERM);
-    replace(&file, "prefixes: {t/: {max-keys: 3, max-bytes: 100}}");
-    eventually("a leader that waits", || {
-        let mut lines = cluster
-            .members
-            .iter()
-            .filter(|member| member.is_started())
-            .flat_map(|member| member.process().lines());
-        lines.find(|line| line.contains("quotas wait for member"))
-    });
     client.put("t/a", &"v".repeat(197)).expect("no quota is in force");
+    replace(&file, "prefixes: {t/: {max-keys: 3, max-bytes: 100}}");
+    wait_for_metric(&cluster.members[leader], "etcd_budget_prefix_bytes{prefix=\"t/\"}", 200.0);
     cluster.start_all();
     wait_for_bytes(&cluster, 200.0);
 
