@@ -13,3 +13,4 @@ pub(crate) mod read_index;
 pub(crate) mod txn_kinds;
 pub(crate) mod span_attributes;
 pub(crate) mod request_stats;
+pub(crate) mod different_data;

@@ -3,7 +3,6 @@
 pub(crate) mod request_checks;
 pub(crate) mod txn_duplicate_keys;
 pub(crate) mod command_check;
-pub(crate) mod different_data;
 pub(crate) mod needed_values;
 pub(crate) mod slow_read_log;
 pub(crate) mod estimates;

@@ -202,20 +202,24 @@ impl EtcdDirectory {
         Ok(used_bytes)
     }
 
-    /// Fails if etcd may have acknowledged an unapplied txn that this server would refuse on the imported `state`.
-    fn ensure_no_write_is_dropped(&self, state: &Path) -> Result<(), Error> {
+    /// The index of the last unapplied txn for which this server checks more permissions than that etcd.
+    pub(crate) fn last_partly_checked_txn(&self) -> Result<Option<u64>, Error> {
         if !permissions::may_check_fewer(&self.database)? {
-            return Ok(());
+            return Ok(None);
         }
         let log = self.wal.log_after(&self.start)?;
-        let first = self.applied.index + 1;
-        let mut last = None;
-        for index in first..log.indexes().end {
+        for index in (self.applied.index + 1..log.indexes().end).rev() {
             if PartlyCheckedTxn::of(&read(&log, index, &self.paths)?).is_some() {
-                last = Some(index);
+                return Ok(Some(index));
             }
         }
-        let Some(last) = last else { return Ok(()) };
+        Ok(None)
+    }
+
+    /// Fails if etcd may have acknowledged an unapplied txn that this server would refuse on the imported `state`.
+    fn ensure_no_write_is_dropped(&self, state: &Path) -> Result<(), Error> {
+        let Some(last) = self.last_partly_checked_txn()? else { return Ok(()) };
+        let (log, first) = (self.wal.log_after(&self.start)?, self.applied.index + 1);
         let mut trial = Trial::begin(state)?;
         for index in first..=last {
             let term = log.term(index).expect("it is one of the log's indexes");

@@ -281,11 +281,12 @@ impl<R: Send + 'static> Raft<R> {
         command: Bytes,
         deadline: Instant,
     ) -> impl Future<Output = Result<R, ProposeError>> + Send {
-        self.submit(command, deadline, |_| ())
+        self.submit(None, command, deadline, |_| ())
     }
 
     async fn submit(
         &self,
+        first: Option<Box<Proposal>>,
         command: Bytes,
         deadline: Instant,
         on_id: impl FnOnce(u64),
@@ -298,7 +299,10 @@ impl<R: Send + 'static> Raft<R> {
         on_id(id);
         // Removes the proposal if the caller goes away.
         let mut guard = WaiterGuard { waiters: &shared.waiters, id, has_reply: false };
-        let submission = Submission::Local(Proposal { id, command });
+        let submission = match first {
+            None => Submission::Local(Proposal { id, command }),
+            Some(first) => Submission::Pair(Box::new([*first, Proposal { id, command }])),
+        };
         // `reply` also completes at the deadline, and when the member stops.
         let received = tokio::select! {
             biased;
@@ -422,7 +426,23 @@ impl<R: Send + 'static> RaftInternals<R> {
         deadline: Instant,
         on_id: impl FnOnce(u64),
     ) -> impl Future<Output = Result<R, ProposeError>> {
-        self.submit(command, deadline, on_id)
+        self.submit(None, command, deadline, on_id)
+    }
+
+    /// Proposes two commands in one entry, and returns the reply of the second.
+    ///
+    /// # Errors
+    /// As [`Raft::propose`].
+    pub async fn propose_pair(
+        &self,
+        [first, second]: [Bytes; 2],
+        deadline: Instant,
+    ) -> Result<R, ProposeError> {
+        let waiters = &self.shared.waiters;
+        let (id, _reply) = waiters.register(deadline);
+        waiters.join_with_next(id);
+        let _guard = WaiterGuard { waiters, id, has_reply: false };
+        self.submit(Some(Box::new(Proposal { id, command: first })), second, deadline, |_| ()).await
     }
 
     /// Statistics of this member's log. `None` when the member has stopped.

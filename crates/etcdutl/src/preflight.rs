@@ -168,6 +168,9 @@ impl Checks {
             "the import takes about {seconds} s at {}/s",
             size(IMPORT_BYTES_PER_SECOND)
         ));
+        if found.has_doubtful_txn {
+            self.note("the import may refuse a txn that etcd has yet to apply: if etcd was killed, start and stop it before the move");
+        }
         if members > 1 {
             self.note("compare the members with `etcdctl doctor`: this server stops one whose data differ");
             self.note(&format!(

@@ -4,7 +4,8 @@ use std::fs;
 use std::path::PathBuf;
 
 use super::recovery::{self, Writes};
-use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, TxnRequest};
+use etcd_proto::etcdserverpb::request_op::Request;
+use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, PutRequest, RequestOp, TxnRequest};
 use etcd_tests::client::Consistency::{Linearizable, Serializable};
 use etcd_tests::data_directory::{self, DataCopy};
 use etcd_tests::process::server_is_ours;
@@ -234,6 +235,14 @@ fn assert_refuses_reads(follower: &Member) {
     eventually("a refusal", || client.get("key", Linearizable).err().filter(is_refusal));
     assert!(client.get("key", Serializable).is_err_and(|it| is_refusal(&it)));
     assert!(client.txn(TxnRequest::default()).is_err_and(|it| is_refusal(&it)));
+    let put = Request::RequestPut(PutRequest { key: "other".into(), ..Default::default() });
+    let write =
+        TxnRequest { success: vec![RequestOp { request: Some(put) }], ..Default::default() };
+    assert!(client.txn(write).is_err_and(|it| is_refusal(&it)));
+    let watch = br#"{"create_request": {"key": "a2V5"}}"#;
+    let watched =
+        http_client::send("POST", &format!("{}/v3/watch", follower.client_url), &[], watch);
+    assert!(watched.expect("a response").body.contains("unhealthy cluster"));
     let readyz = http_client::request("GET", &format!("{}/readyz", follower.client_url), &[]);
     assert_eq!(readyz.expect("a response").status, 200);
     client.put("other", "").expect("a put");

@@ -7,7 +7,6 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use etcd_apply::{AuthResponse, CommandResponse, Views};
 use etcd_proto::etcdserverpb::{ResponseHeader, *};
-use futures_util::future::join;
 use tonic::{Request, Response, Status};
 
 use crate::admission::accounting::Admission;
@@ -50,7 +49,14 @@ impl AuthService {
     ) -> Result<(AuthResponse, Option<ResponseHeader>), Status> {
         let deadline = caller.deadline(&self.limits);
         let command = EncodedCommand::of(&command);
-        match self.writer.propose_for(caller, command, &deadline).await?.0 {
+        self.with_header(self.writer.propose_for(caller, command, &deadline).await?.0)
+    }
+
+    fn with_header(
+        &self,
+        response: CommandResponse,
+    ) -> Result<(AuthResponse, Option<ResponseHeader>), Status> {
+        match response {
             CommandResponse::Auth(answer, revision) => {
                 Ok((answer, Some(self.headers.header(revision))))
             }
@@ -124,10 +130,10 @@ impl AuthService {
                     range_end: permission.range_end.clone(),
                 };
                 let revoke = command!(auth_role_revoke_permission)(revoke);
-                // Both commands are proposed at once, in this order, and share a log entry. So no user
-                // temporarily loses a right that the new permission grants. The revocation fails if
-                // another administrator was faster.
-                join(self.propose(caller, revoke), self.propose(caller, grant())).await.1?
+                // No user loses a right for a moment. The revocation fails if another administrator was faster.
+                let commands = [revoke, grant()].map(|command| EncodedCommand::of(&command));
+                let deadline = caller.deadline(&self.limits);
+                self.with_header(self.writer.propose_pair_for(caller, commands, &deadline).await?)?
             } else {
                 self.propose(caller, grant()).await?
             };
@@ -231,8 +237,15 @@ impl AuthService {
         if !password.is_empty() {
             message.hashed_password = self.hash(password).await?;
         }
+        let name = message.name.clone();
         let header =
             self.change("UserChangePassword", request, command!(auth_user_change_password)).await?;
+        // The command drops the password of such a user, and etcd reports a success.
+        if self.views.auth.store().lacks_password(&name) {
+            return Err(Status::failed_precondition(
+                "etcdserver: this user was added without a password, and cannot get one: delete it, and add it again",
+            ));
+        }
         Ok(Response::new(AuthUserChangePasswordResponse { header }))
     }
 

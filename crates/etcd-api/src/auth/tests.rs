@@ -173,8 +173,9 @@ async fn a_weaker_permission_replaces_a_stronger_one_at_any_position_in_the_role
     }
     harness.kv().put(with_token(&ann, put("x1", "1"))).await.expect("permitted");
     let lowered = permission_on(Type::Read, "x".to_owned(), "y");
-    let before = harness.views.auth.store().revision();
+    let (before, index) = (harness.views.auth.store().revision(), harness.views.applied().index);
     grant(&lowered).await;
+    assert_eq!(harness.views.applied().index, index + 1, "both commands share an entry");
     // A grant before the revocation could store other rights on a member with another order.
     assert_eq!(harness.views.auth.store().revision(), before + 2);
     check(harness.kv().put(with_token(&ann, put("x1", "2"))).await, Code::PermissionDenied, DENIED);

@@ -11,7 +11,7 @@ pub(crate) const ALLOW_DISPUTED: &str = "allow-disputed";
 
 /// Refuses a read on a follower that differs from its leader. Clients repeat it at another member, because the error
 /// has the code `Unavailable`.
-pub(super) fn check_readable(raft: &RaftInternals<Reply>, caller: &Caller) -> Result<(), Error> {
+pub(crate) fn check_readable(raft: &RaftInternals<Reply>, caller: &Caller) -> Result<(), Error> {
     if raft.differs_from_leader() && !caller.metadata().contains_key(ALLOW_DISPUTED) {
         return Err(Error::Unhealthy);
     }

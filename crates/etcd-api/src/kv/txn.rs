@@ -19,6 +19,7 @@ use crate::admission::accounting::{Admission, COMMAND_COPIES, SMALL_BYTES, holdi
 use crate::admission::txn_request::ReceivedTxn;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
+use crate::call::different_data::check_readable;
 use crate::call::read_index::make_linearizable;
 use crate::call::request_metrics::RequestType;
 use crate::call::request_stats::{RequestStats, RequestSummary, ResponseSize};
@@ -26,7 +27,6 @@ use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
 use crate::call::span_attributes::READ_INDEX;
 use crate::call::txn_kinds::{is_guarded_delete, is_read_only, is_serializable};
-use crate::kv::different_data::check_readable;
 use crate::kv::needed_values::ValueCheck;
 use crate::kv::reader::RangeReader;
 use crate::kv::request_checks::check_txn;
@@ -119,6 +119,8 @@ impl TxnHandler {
         let (ExecutedTxn { mut result, succeeded, bytes }, ended) = match is_read_only(&request) {
             true => self.read_txn(caller, request, deadline).await?,
             false => {
+                // Its comparisons and its results would come from this member's data.
+                check_readable(&self.raft, caller)?;
                 let decoded_bytes = memory.as_ref().map_or(0, Reservation::bytes);
                 self.write_txn(caller, request, &key, request_bytes, decoded_bytes, deadline)
                     .await?

@@ -67,4 +67,29 @@ impl ClientWrites {
         }
         answer.inspect(|(response, _)| caller.audit(|call| call.note_response(response)))
     }
+
+    /// Proposes two changes of users or roles in one entry, so that nobody sees the state between them. Returns the
+    /// response of the second.
+    pub(crate) async fn propose_pair_for(
+        &self,
+        caller: &Caller,
+        mut commands: [EncodedCommand; 2],
+        deadline: &Deadline,
+    ) -> Result<CommandResponse, Error> {
+        self.proposer.check_backlog(commands[1].kind())?;
+        let identity = self.authorizer.identify(caller, *deadline).await?;
+        if !identity.is_anonymous() {
+            let header =
+                RequestHeader { username: identity.user, auth_revision: identity.revision, id: 0 };
+            commands.iter_mut().for_each(|command| command.append_header(&header));
+        }
+        if commands.iter().any(|command| self.proposer.is_too_large(command)) {
+            return Err(Error::RequestTooLarge);
+        }
+        let reply =
+            self.raft.propose_pair(commands.map(EncodedCommand::into_bytes), deadline.at).await;
+        let response = reply.map_err(|error| self.proposer.propose_error(error, deadline))??;
+        caller.audit(|call| call.note_response(&response));
+        Ok(response)
+    }
 }

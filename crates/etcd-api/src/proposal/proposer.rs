@@ -113,7 +113,7 @@ impl Proposer {
     }
 
     /// The error for a command without a reply.
-    fn propose_error(&self, error: ProposeError, deadline: &Deadline) -> Error {
+    pub(super) fn propose_error(&self, error: ProposeError, deadline: &Deadline) -> Error {
         match error {
             // etcd's Go client repeats even a write that gets `DeadlineExceeded` before its own deadline.
             ProposeError::Unknown if Instant::now() < deadline.at => {

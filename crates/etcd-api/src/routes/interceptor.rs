@@ -10,7 +10,7 @@ use etcd_membership::MemberId;
 use etcd_raft::RaftInternals;
 use tonic::Status;
 
-use crate::kv::different_data::ALLOW_DISPUTED;
+use crate::call::different_data::ALLOW_DISPUTED;
 use crate::{Error, Metrics, Stopping};
 
 /// What a member serves while its data may be wrong: all that an operator needs to look, to save a snapshot and to

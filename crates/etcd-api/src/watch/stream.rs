@@ -28,6 +28,7 @@ use tonic::{Status, Streaming};
 use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
+use crate::call::different_data::check_readable;
 use crate::call::request_metrics::ClientStream;
 use crate::call::require_leader::Cancellation;
 use crate::call::response_header::ResponseHeaders;
@@ -74,6 +75,9 @@ impl WatchService {
         request: tonic::Request<Streaming<WatchRequest>>,
     ) -> WatchFrames {
         let (caller, requests) = Caller::split(request);
+        if let Err(error) = check_readable(&self.raft, &caller) {
+            return WatchFrames::new(Box::pin(futures_util::stream::iter([Err(error.into())])));
+        }
         let cancellation =
             Cancellation::new(&self.stopping, &self.raft, caller.metadata().as_ref());
         // Boxed, since `try_unfold` moves it with every response.

@@ -28,6 +28,8 @@ pub struct Inspection {
     pub peer_urls: Vec<String>,
     /// Whether the data have the alarm `CORRUPT` that this server raises when the members' checksums differ.
     pub has_checksum_alarm: bool,
+    /// Whether the import may refuse an unapplied txn. A clean stop of etcd applies it.
+    pub has_doubtful_txn: bool,
     usage: Usage,
     paths: DataPaths,
 }
@@ -66,6 +68,7 @@ impl Inspection {
                 log_bytes: etcd.check_entries()?,
                 peer_urls: own.map(|member| member.peer_urls.clone()).unwrap_or_default(),
                 has_checksum_alarm: alarms.iter().any(|it| it.member_id == CHECKSUM_ALARM_ID),
+                has_doubtful_txn: etcd.last_partly_checked_txn()?.is_some(),
                 usage: Usage::new(&etcd.database, database_bytes)?,
                 paths: paths.clone(),
             })

@@ -63,6 +63,8 @@ const NO_CALLER: u64 = 0;
 pub(crate) enum Submission {
     /// A command of a caller on this member.
     Local(Proposal),
+    /// Two such commands, for one entry.
+    Pair(Box<[Proposal; 2]>),
     /// Commands to build from the applied state.
     FromState(StateProposal),
 }
@@ -252,6 +254,10 @@ impl ProposalBatcher {
                 self.fail(&[proposal]);
             }
             Submission::Local(proposal) => self.local.push(proposal),
+            Submission::Pair(pair) if self.retry_at.is_some() && self.local.is_full() => {
+                self.fail(&*pair)
+            }
+            Submission::Pair(pair) => pair.into_iter().for_each(|it| self.local.push(it)),
             Submission::FromState(proposal) => self.state_proposals.push_back(proposal),
         }
     }
@@ -427,8 +433,11 @@ impl ProposalBatcher {
             return Vec::new();
         }
         let mut local = self.local.take(BATCH_COMMANDS, BATCH_BYTES);
-        local
-            .extend(self.local.take_small(BATCH_COMMANDS - local.len(), self.machine.may_overtake));
+        if self.local.len() > 0 && local.last().is_some_and(|it| self.waiters.joins_next(it.id)) {
+            local.extend(self.local.take(1, 0));
+        }
+        let room = BATCH_COMMANDS.saturating_sub(local.len());
+        local.extend(self.local.take_small(room, self.machine.may_overtake));
         self.waiters.dispatch(&mut local);
         local
     }

@@ -45,6 +45,8 @@ struct Waiter<R> {
     unresolved: Option<(u64, Bytes)>,
     /// The index of the proposal's entry, once the leader has returned it.
     index: Option<u64>,
+    /// Whether the next proposal of the queue must get into the same entry.
+    joins_next: bool,
 }
 
 /// Whether this member can learn that a proposal which it has sent will never be applied.
@@ -81,9 +83,17 @@ impl<R> Waiters<R> {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let (reply, receiver) = oneshot::channel();
         let mut waiting = self.waiting.lock();
-        waiting
-            .callers
-            .insert(id, Waiter { reply, deadline, sent: None, unresolved: None, index: None });
+        waiting.callers.insert(
+            id,
+            Waiter {
+                reply,
+                deadline,
+                sent: None,
+                unresolved: None,
+                index: None,
+                joins_next: false,
+            },
+        );
         if waiting.due.is_none_or(|due| deadline < due) {
             waiting.due = Some(deadline);
             self.due_earlier.notify_one();
@@ -148,6 +158,14 @@ impl<R> Waiters<R> {
 
     pub(crate) fn is_waiting(&self, id: u64) -> bool {
         self.waiting.lock().callers.contains_key(&id)
+    }
+
+    pub(crate) fn join_with_next(&self, id: u64) {
+        self.waiting.lock().callers.entry(id).and_modify(|it| it.joins_next = true);
+    }
+
+    pub(crate) fn joins_next(&self, id: u64) -> bool {
+        self.waiting.lock().callers.get(&id).is_some_and(|it| it.joins_next)
     }
 
     /// Marks proposals as not dispatched: a leader refused them, so they are in no log.

@@ -144,7 +144,8 @@ fn certificates(
     }
     let (mut ders, mut parsed) = (Vec::new(), Vec::new());
     let mut skipped = pem::has_commented_block(text).then(|| pem::COMMENTED.to_owned());
-    for pem::Block { label, der } in pem::blocks(text) {
+    let blocks = if what == AUTHORITIES { pem::blocks(text) } else { pem::own_blocks(text) };
+    for pem::Block { label, der, .. } in blocks {
         // etcd trusts every certificate of a CA file, whatever its label.
         if label != pem::CERTIFICATE && what != AUTHORITIES {
             continue;

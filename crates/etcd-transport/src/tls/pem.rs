@@ -16,6 +16,7 @@ pub(crate) struct Block {
     pub(crate) label: String,
     /// An error if the block is cut off or is not Base64.
     pub(crate) der: io::Result<CertificateDer<'static>>,
+    is_indented: bool,
 }
 
 /// Splits a file into blocks. As in Go, a block may have any label and header lines, and a damaged one does not
@@ -27,7 +28,22 @@ pub(crate) fn blocks(text: &[u8]) -> Vec<Block> {
     let text: String = text.iter().copied().filter(is_kept).map(char::from).collect();
     let pieces = text.split(BEGIN);
     let pairs = pieces.clone().zip(pieces.skip(1));
-    pairs.filter(|(before, _)| may_precede_block(before)).map(|(_, piece)| block(piece)).collect()
+    pairs
+        .filter(|(before, _)| may_precede_block(before))
+        .map(|(before, piece)| block(piece, before.ends_with([' ', '\t'])))
+        .collect()
+}
+
+/// The blocks of a member's own certificate or key. Go skips indented ones, so beside others they may be outdated.
+pub(crate) fn own_blocks(text: &[u8]) -> Vec<Block> {
+    let mut blocks = blocks(text);
+    let is_plain = |it: &&Block| !it.is_indented && it.der.is_ok();
+    let labels = Vec::from_iter(blocks.iter().filter(is_plain).map(|it| it.label.clone()));
+    let is_key = |label: &str| label.ends_with("PRIVATE KEY");
+    blocks.retain(|it| {
+        !it.is_indented || !labels.iter().any(|label| is_key(label) == is_key(&it.label))
+    });
+    blocks
 }
 
 fn may_precede_block(text: &str) -> bool {
@@ -36,7 +52,7 @@ fn may_precede_block(text: &str) -> bool {
 }
 
 /// Parses what follows `BEGIN`, up to the next block.
-fn block(text: &str) -> Block {
+fn block(text: &str, is_indented: bool) -> Block {
     let (label, rest) = text.split_once("--").unwrap_or_default();
     let der = match rest.split_once(&format!("-----END {label}-----")) {
         Some((body, _)) => {
@@ -46,7 +62,7 @@ fn block(text: &str) -> Block {
         }
         None => Err(io::Error::other("a block has no END line")),
     };
-    Block { label: label.to_owned(), der }
+    Block { label: label.to_owned(), der, is_indented }
 }
 
 /// Whether [`blocks`] takes a `BEGIN` marker for a part of a comment.
@@ -56,7 +72,11 @@ pub(crate) fn has_commented_block(text: &[u8]) -> bool {
 
 /// Whether the text is ASCII, and each marker has a line to itself. Otherwise Go may not see all blocks.
 pub(crate) fn is_regular(text: &[u8]) -> bool {
-    let is_alone = |line: &str| line.starts_with(DASHES) && line.matches(DASHES).count() == 2;
+    let is_alone = |line: &str| {
+        line.starts_with(DASHES)
+            && line.trim_end().ends_with(DASHES)
+            && line.matches(DASHES).count() == 2
+    };
     text.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace())
         && String::from_utf8_lossy(text).lines().filter(|it| it.contains(DASHES)).all(is_alone)
 }
@@ -76,7 +96,7 @@ pub(crate) fn certificates(text: &[u8]) -> impl Iterator<Item = CertificateDer<'
 /// The first intact private key of a file, read as PKCS#8, PKCS#1 and SEC1. Tools write any of
 /// them under any label, since Go ignores it.
 pub(crate) fn private_key(text: &[u8]) -> io::Result<Option<[PrivateKeyDer<'static>; 3]>> {
-    let keys = blocks(text).into_iter().filter(|block| {
+    let keys = own_blocks(text).into_iter().filter(|block| {
         block.label.ends_with("PRIVATE KEY") && !block.label.starts_with("ENCRYPTED")
     });
     let der = keys.map(|block| block.der).reduce(Result::or).transpose()?;
@@ -135,6 +155,24 @@ mod tests {
             assert_eq!(found, [vec![1, 2, 3, 4, 5, 6], vec![7, 8, 9]], "{}", text.escape_ascii());
             assert!(!has_commented_block(&text));
         }
+    }
+
+    #[test]
+    fn an_indented_block_of_an_own_file_counts_only_if_it_is_alone() {
+        let indented = format!(" {FIRST}");
+        let own = |text: &str| {
+            Vec::from_iter(
+                own_blocks(text.as_bytes()).into_iter().flat_map(|it| it.der).map(|it| it[0]),
+            )
+        };
+        assert_eq!(own(&indented), [1]);
+        assert_eq!(own(&format!("{indented}{SECOND}")), [7]);
+    }
+
+    #[test]
+    fn text_after_a_marker_is_irregular() {
+        assert!(is_regular(FIRST.as_bytes()));
+        assert!(!is_regular(FIRST.replacen("-\n", "- disabled\n", 1).as_bytes()));
     }
 
     #[test]

@@ -185,12 +185,12 @@ async fn revoke_role(args: &ParsedArgs) -> Result {
     send(args, pb::AuthUserRevokeRoleRequest { name, role }, done).await
 }
 
-/// Prompts twice, or with `--interactive=false` reads a line.
+/// Prompts twice, or with `--interactive=false` reads a line. Both drop outer blanks, as the login does.
 fn new_password(args: &ParsedArgs, name: &str) -> Result<String> {
     if !args.is_true("interactive") {
         let mut line = String::new();
         std::io::stdin().lock().take(MAX_PASSWORD_BYTES).read_line(&mut line)?;
-        return Ok(line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned());
+        return Ok(line.trim_start_matches('\u{feff}').trim().to_owned());
     }
     let password = ask_password(&format!("Password of {name}: "))?;
     if password.is_empty() {
