@@ -62,7 +62,7 @@ fn members_run_side_by_side_and_remove_their_data() {
     let members = flags.map(|flags| Dev::start(command(fixture.home(), flags)));
     members.iter().for_each(Dev::assert_serves_and_advertises);
     assert_eq!(entries(fixture.home()).len(), 3);
-    for (member, signal) in members.into_iter().zip([Signal::TERM, Signal::INT, Signal::TERM]) {
+    for (member, signal) in members.into_iter().zip([Signal::TERM, Signal::INT, Signal::HUP]) {
         member.stop(signal);
     }
     assert!(entries(fixture.home()).is_empty());

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use etcd_audit::AuditLog;
 use etcd_config::{Action, LogOutput, ServerConfig, Warning};
+use futures_util::future::OptionFuture;
 use rustix::fs::Mode;
 use rustix::process::{Signal, getpid, umask};
 use signal_hook::consts::{SIGALRM, SIGINT, SIGTERM, SIGUSR1, SIGUSR2};
@@ -158,8 +159,11 @@ async fn serve(
     let [Ok(mut terminate), Ok(mut interrupt), Ok(mut drain)] = signals else {
         return fail(&Error::Configuration("cannot listen for signals".to_owned()), None);
     };
+    // A throwaway member also removes its data when its terminal closes.
+    let mut hangup = dev.and_then(|_| signal(SignalKind::hangup()).ok());
     let mut received = async || {
         let signal = tokio::select! {
+            Some(_) = OptionFuture::from(hangup.as_mut().map(|it| it.recv())) => SIGTERM,
             _ = terminate.recv() => SIGTERM,
             _ = interrupt.recv() => SIGINT,
         };

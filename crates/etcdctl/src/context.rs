@@ -17,6 +17,8 @@ pub(crate) const FLAG: Flag = Flag::new(
 );
 pub(crate) const VARIABLE: &str = "ETCDCTL_CONTEXT";
 
+const LOGIN: [&str; 3] = ["user", "password", "auth-jwt-token"];
+
 /// The name of the context that the flag chooses, or else the variable.
 pub(crate) fn chosen(args: &ParsedArgs) -> Option<String> {
     if args.is_set(FLAG.name) {
@@ -30,8 +32,10 @@ pub(crate) fn chosen(args: &ParsedArgs) -> Option<String> {
 pub(crate) fn apply(name: &str, given: &ParsedArgs) -> Result<ParsedArgs> {
     let file = ContextFile::read()?;
     let mut args = given.clone();
-    for (key, mut value) in file.flags(name)? {
-        if is_overridden(key, given) {
+    let flags = file.flags(name)?;
+    let is_elsewhere = is_elsewhere(&flags, given);
+    for (key, mut value) in flags {
+        if is_overridden(key, given) || is_elsewhere && LOGIN.contains(&key) {
             continue;
         }
         if key == "user" && given.is_set("password") {
@@ -42,6 +46,16 @@ pub(crate) fn apply(name: &str, given: &ParsedArgs) -> Result<ParsedArgs> {
         args.set(flag, &value).map_err(|reason| file.invalid(name, reason))?;
     }
     Ok(args)
+}
+
+/// Whether the command line names an address that the context lacks. That must not get the context's password.
+fn is_elsewhere(flags: &[(&str, String)], given: &ParsedArgs) -> bool {
+    let has = |key: &str, address: &str| {
+        let mut lists = flags.iter().filter(|(flag, _)| *flag == key);
+        lists.any(|(_, list)| list.split(',').any(|it| it.trim() == address.trim()))
+    };
+    given.is_set("endpoints") && !given.list("endpoints").iter().all(|it| has("endpoints", it))
+        || given.is_set("discovery-srv") && !has("discovery-srv", &given.text("discovery-srv"))
 }
 
 /// A flag also overrides what would win over it, or belongs to another user.

@@ -1,5 +1,6 @@
 //! Standard input and output, password prompts, progress bars and Ctrl-C.
 
+use std::fs::File;
 use std::io::{self, BufRead as _, Read as _, Write as _};
 use std::os::fd::AsFd;
 use std::path::Path;
@@ -25,6 +26,7 @@ const SPINNER_INTERVAL: Duration = Duration::from_secs(1);
 
 static EXITS_AT_SIGNALS: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(true.into()));
 static PROMPTS_ON_STDERR: AtomicBool = AtomicBool::new(false);
+static PROMPTS_ON_TERMINAL: AtomicBool = AtomicBool::new(false);
 
 /// Writes to stdout and flushes it.
 pub(crate) fn print(text: impl AsRef<[u8]>) -> Result {
@@ -49,22 +51,39 @@ pub(crate) fn prompt_on_stderr() {
     PROMPTS_ON_STDERR.store(true, Ordering::Relaxed);
 }
 
+/// Reads a password from the terminal, for a command whose standard input is a file.
+pub(crate) fn prompt_on_terminal() {
+    PROMPTS_ON_TERMINAL.store(true, Ordering::Relaxed);
+}
+
 /// Prompts for a password, which a terminal does not echo.
 pub(crate) fn ask_password(prompt: &str) -> Result<String> {
-    let stdin = io::stdin();
-    let Ok(original) = tcgetattr(&stdin) else { return read_password(prompt, None) };
+    if !PROMPTS_ON_TERMINAL.load(Ordering::Relaxed) {
+        return ask_at(io::stdin().lock(), prompt);
+    }
+    let terminal = File::open("/dev/tty").map_err(|_| {
+        Failure::bad_arguments(
+            "standard input has the file, and no terminal can ask: give --password",
+        )
+    })?;
+    ask_at(terminal, prompt)
+}
+
+fn ask_at(mut input: impl io::Read + AsFd, prompt: &str) -> Result<String> {
+    let Ok(original) = tcgetattr(&input) else { return read_password(&mut input, prompt, None) };
     // Ctrl-C ends the line instead of the process, which would leave the echo off.
     let interrupt = original.special_codes[SpecialCodeIndex::VINTR];
     let mut hidden = original.clone();
     hidden.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
     hidden.special_codes[SpecialCodeIndex::VEOL] = interrupt;
-    tcsetattr(&stdin, OptionalActions::Now, &hidden)?;
-    let password = read_password(prompt, Some(interrupt));
-    tcsetattr(&stdin, OptionalActions::Now, &original)?;
+    tcsetattr(&input, OptionalActions::Now, &hidden)?;
+    let password = read_password(&mut input, prompt, Some(interrupt));
+    tcsetattr(&input, OptionalActions::Now, &original)?;
     password
 }
 
-fn read_password(prompt: &str, interrupt: Option<u8>) -> Result<String> {
+#[expect(clippy::unbuffered_bytes, reason = "what follows the line is for the next reader")]
+fn read_password(input: &mut impl io::Read, prompt: &str, interrupt: Option<u8>) -> Result<String> {
     let show = |text: &str| {
         if !PROMPTS_ON_STDERR.load(Ordering::Relaxed) {
             return print(text);
@@ -74,7 +93,7 @@ fn read_password(prompt: &str, interrupt: Option<u8>) -> Result<String> {
     };
     show(prompt)?;
     let mut line = Vec::new();
-    for byte in io::stdin().lock().bytes() {
+    for byte in input.bytes() {
         match byte? {
             b'\n' => break,
             byte if Some(byte) == interrupt => return Err(Failure::silent(u8::MAX)),

@@ -29,6 +29,12 @@ prints 'permission denied' fails etcdctl --context prod --user ann:other get key
 prints 'authentication failed' fails etcdctl --context tls --password wrong get key
 prints 'Password: .*permission denied' fails etcdctl --context prod --user ann get key <<<other
 
+# Its login goes only to its own endpoints.
+etcdctl --context prod --endpoints "$URL0" get key
+prints 'user name is empty' fails etcdctl --context prod --endpoints "${URL0/127.0.0.1/localhost}" get key
+prints 'not --command-timeout' fails etcdctl context add slow --endpoints "$URL0" --command-timeout 30s
+
+ETCDCTL_CONTEXT=prod prints 'To undo this: .*--context=prod' etcdctl import <(echo '{"key": "k", "value": ""}') --yes
 prints 'in the context prod\? .*To undo this: .*--context=prod' fails etcdctl --context prod undo --revision 3 <<<y
 etcdctl context delete tls
 grep -q 'a note' $file

@@ -54,7 +54,11 @@ prints 'line 5: line 1 has the key "p/a" too.*exit 3' fails etcdctl import <(cat
 prints 'line 5: it is no JSON.*exit 3' fails etcdctl import <(cat night; echo x) --yes
 prints 'it is empty.*exit 3' fails etcdctl import - --yes </dev/null
 prints 'dest-prefix is empty' fails etcdctl import night --dest-prefix '' --prune --yes
-prints 'ends with a slash.*--force' fails etcdctl import night --dest-prefix p --prune --yes
+prints 'ends with a slash.*--force' fails etcdctl import night --dest-prefix p --yes
+prints 'needs --force.*ends with a slash' fails etcdctl import night --dest-prefix p --dry-run
+prints 'export may have failed.*--force' fails etcdctl import - --yes <cut
+prints 'has no keys.*--force' fails etcdctl import <(etcdctl export --prefix typo/) --dest-prefix p/ --prune --yes
+prints 'live locks.*--force' fails etcdctl import night --prune --with-leases --yes
 prints 'future revision' fails etcdctl get p0 --rev 10
 
 # A key changes while it asks.
@@ -70,7 +74,7 @@ prints '3 written' etcdctl import windows --prune --yes
 prints '0 to delete, 1 to leave.0 written$' etcdctl import night --prune --yes
 etcdctl export --prefix p/ | sed '$d' | cmp - cut
 [[ $(state p/lock) == 'p/lock held' && $(state p0) == 'p0 outside' ]]
-etcdctl import night --prune --with-leases --yes
+etcdctl import night --prune --with-leases --yes --force
 [[ $(state p/lock) == '' ]]
 prints 'has a lease\), p/lock.*0 written' etcdctl import leased --yes
 etcdctl import leased --with-leases --yes
@@ -85,7 +89,8 @@ undo_of out
 [[ $(state q/) == 'q/other 1' ]]
 
 # A file that was written by hand needs no closing line.
-echo '{"value": "1", "key": "r/a"}' | etcdctl import - --yes >out
+etcdctl import <(echo '{"value": "1", "key": "r/a"}') --yes >out
+prints "^To undo this: ETCDCTL_ENDPOINTS=" grep undo out
 [[ $(state r/) == 'r/a 1' ]]
 undo_of out
 [[ $(state r/) == '' ]]
@@ -103,6 +108,7 @@ etcdctl user grant-role root root
 etcdctl auth enable
 echo secret | etcdctl export --prefix p/ --user ann | sed '$d' | cmp - cut
 etcdctl del --prefix p/ --user ann:secret
+prints 'give --password' fails setsid --wait "$(type -P etcdctl)" import - --yes --user ann <night
 prints '3 written' etcdctl import cut --yes --user ann:secret
 prints '^Error: .*permission denied' fails etcdctl export --prefix '' --user ann:secret
 echo secret | etcdctl snapshot save - --user root >asked.db

@@ -53,6 +53,12 @@ pub(super) fn settings(mut arguments: Vec<Assignment>) -> Result<Settings, Vec<D
     }
     let listener = settings.urls("listen-client-urls").remove(0);
     or_default(&mut settings, "advertise-client-urls", vec![dialable(listener).to_string()]);
+    // A new member listens for two heartbeats before it leads.
+    or_default(&mut settings, "heartbeat-interval", 10_u64);
+    if settings.texts("log-outputs").iter().any(|it| it == "stdout") {
+        let message = "--dev prints its URL on standard output, so the log cannot go there";
+        return Err(vec![settings.diagnostic("log-outputs", message, "give stderr or a file")]);
+    }
     // No later run reads the data.
     or_default(&mut settings, "unsafe-no-fsync", true);
     Ok(settings)

@@ -16,6 +16,7 @@ pub(super) const CONTEXT: Command = Command {
     about: "Keeps the endpoints, TLS and login of clusters under names",
     description: "A context keeps the endpoints, TLS and login of a cluster under a name. --context or ETCDCTL_CONTEXT\n\
                   chooses one. It replaces all variables for those settings, and flags override it.\n\
+                  Its login goes only to its own endpoints.\n\
                   The contexts are in etcdctl/contexts.toml below $XDG_CONFIG_HOME or ~/.config. You may edit that file.",
     examples: "  etcdctl context add staging --endpoints https://10.0.1.1:2379 --cacert ca.pem --user ann\n  \
                etcdctl --context staging ls /\n  \
@@ -54,6 +55,12 @@ const LIST: Command = Command {
 
 async fn add(args: &ParsedArgs) -> Result {
     let [name] = exactly(args, "context add needs a name as its argument")?;
+    let mut given = args.inherited.iter().map(|flag| flag.name).filter(|it| args.is_set(it));
+    if let Some(flag) = given.find(|flag| !FLAGS.contains(flag)) {
+        return Err(Failure::bad_arguments(format!(
+            "a context keeps only endpoints, TLS and login, not --{flag}"
+        )));
+    }
     let mut context = Table::new();
     for flag in FLAGS.into_iter().filter(|flag| args.is_set(flag)) {
         let item = match flag {

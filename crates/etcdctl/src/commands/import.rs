@@ -18,6 +18,7 @@ use crate::Result;
 use crate::export_file::reader::Export;
 use crate::past::keys::Keys;
 use crate::past::reader::{PastReader, Values};
+use crate::terminal::{prompt_on_stderr, prompt_on_terminal};
 
 /// `--diff` holds the current values of this many keys at a time.
 const DIFF_KEYS: usize = 500;
@@ -47,7 +48,7 @@ pub(super) const IMPORT: Command = Command {
             "with-leases",
             Kind::Bool,
             "false",
-            "also write keys that have a lease, such as locks",
+            "also write keys that have a lease, such as locks, if the cluster has that lease",
         ),
         Flag::new("yes", Kind::Bool, "false", "do not ask"),
     ],
@@ -57,7 +58,15 @@ pub(super) const IMPORT: Command = Command {
 async fn import(args: &ParsedArgs) -> Result {
     let export = read(args)?;
     let is_whole = export.prefix.is_some();
-    let doubt = lost_slash(args, &export);
+    let (is_empty, lacks_leased_keys) = (export.kvs.is_empty(), export.lacks_leased_keys);
+    let is_piped = args.raw_arguments[0] == b"-";
+    let is_cut = (is_piped && !is_whole)
+        .then(|| "the pipe has no closing line, so its export may have failed".to_owned());
+    let doubt = lost_slash(args, &export).or(is_cut);
+    prompt_on_stderr();
+    if is_piped {
+        prompt_on_terminal();
+    }
     let (prefix, values) = destination(args, export)?;
     let (reader, printer) = PastReader::connect(args, Keys::with_prefix(&prefix)).await?;
     print_error(&format!("Comparing the file with {}.\n", reader.keys));
@@ -77,7 +86,9 @@ async fn import(args: &ParsedArgs) -> Result {
         ));
     }
     undo::explain_leased(&steps);
+    let doubt = doubt.or(deletion_doubt(&steps, is_empty, lacks_leased_keys).map(str::to_owned));
     if args.is_true("dry-run") {
+        doubt.iter().for_each(|doubt| print_error(&format!("This needs --force: {doubt}.\n")));
         return report.result(&steps, None);
     }
     undo::check(args, doubt)?;
@@ -110,11 +121,23 @@ fn read(args: &ParsedArgs) -> Result<Export> {
     })
 }
 
-/// `--dest-prefix /b` for an export of `/a/` would prune `/bar/` too.
+fn deletion_doubt(steps: &[Step], is_empty: bool, lacks_leased_keys: bool) -> Option<&'static str> {
+    let mut deletions =
+        steps.iter().filter(|it| it.status == Status::Planned && it.target.is_none());
+    if is_empty {
+        return deletions
+            .next()
+            .map(|_| "the export has no keys, so all of the prefix would be deleted");
+    }
+    (lacks_leased_keys && deletions.any(|step| step.is_leased))
+        .then_some("the export has left out the keys with a lease, so live locks would be deleted")
+}
+
+/// `--dest-prefix /b` for an export of `/a/` would write `/bkey`, and prune `/bar/` too.
 fn lost_slash(args: &ParsedArgs, export: &Export) -> Option<String> {
     let given = args.text("dest-prefix");
     let had_slash = export.prefix.as_ref()?.ends_with(b"/");
-    (args.is_true("prune") && had_slash && !given.is_empty() && !given.ends_with('/')).then(|| {
+    (had_slash && !given.is_empty() && !given.ends_with('/')).then(|| {
         format!(
             "the export's prefix ends with a slash, and --dest-prefix {} does not",
             quote(given)
@@ -123,7 +146,7 @@ fn lost_slash(args: &ParsedArgs, export: &Export) -> Option<String> {
 }
 
 /// The keys as they are to be written, and a prefix of them all.
-fn destination(args: &ParsedArgs, Export { kvs, prefix }: Export) -> Result<(Bytes, Values)> {
+fn destination(args: &ParsedArgs, Export { kvs, prefix, .. }: Export) -> Result<(Bytes, Values)> {
     args.check_once(&["dest-prefix"])?;
     let entry = |kv: KeyValue| (kv.key.clone(), kv);
     let Some(prefix) = prefix else {

@@ -11,7 +11,7 @@ use crate::output::json::Json as _;
 use crate::output::lines;
 use crate::scan::Scan;
 use crate::settings::connect;
-use crate::terminal::print;
+use crate::terminal::{print, prompt_on_stderr};
 
 /// The command is hidden so that etcd's commands keep their prefixes.
 pub(super) const LS: Command = Command {
@@ -28,6 +28,7 @@ pub(super) const LS: Command = Command {
 };
 
 async fn ls(args: &ParsedArgs) -> Result {
+    prompt_on_stderr();
     at_most(args, 1)?;
     let root = args.raw_arguments.first().map_or(&[][..], Vec::as_slice);
     let has_counts = args.is_true("count");

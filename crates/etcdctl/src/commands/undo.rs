@@ -223,7 +223,14 @@ pub(super) async fn carry_out(
         true => report::command_line(args, scope, &format!("--revision {written}")),
         false => report::command_line(args, scope, &format!("--to-revision {}", first.start() - 1)),
     });
+    let takes_back_others = reverse.is_some() && !has_history;
     report.result(&steps, reverse)?;
+    if takes_back_others {
+        print_error(&format!(
+            "This server has no history, so that undo also takes back what others write to {} meanwhile.\n",
+            reader.keys
+        ));
+    }
     ended.map(|()| steps)
 }
 
@@ -237,7 +244,10 @@ pub(super) fn fail_if_left(steps: &[Step], is_left: impl Fn(&Step) -> bool) -> R
 }
 
 fn confirm(args: &ParsedArgs) -> Result {
-    let place = crate::context::chosen(args).map(|name| format!(" in the context {}", word(name)));
+    let place = crate::context::chosen(args).map(|name| match args.is_set("endpoints") {
+        true => format!(" at {}", word(args.list("endpoints").join(","))),
+        false => format!(" in the context {}", word(name)),
+    });
     print_error(&format!("Write these changes{}? [y/N] ", place.unwrap_or_default()));
     match read_line().unwrap_or_default().to_ascii_lowercase().trim_ascii() {
         b"y" | b"yes" => Ok(()),

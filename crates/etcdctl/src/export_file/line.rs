@@ -47,7 +47,7 @@ struct End<'t> {
 /// What a line says.
 pub(super) enum Content {
     Key(KeyValue),
-    End { prefix: Bytes },
+    End { prefix: Bytes, lacks_leased_keys: bool },
 }
 
 impl<'t> Line<'t> {
@@ -71,11 +71,14 @@ impl<'t> Line<'t> {
             return Err("it is no JSON object, as each line of an export is".to_owned());
         }
         let mut line: Line = serde_json::from_str(text).map_err(|error| describe(&error))?;
-        if let Some(End { prefix, prefix_base64, .. }) = line.end.take() {
+        if let Some(End { prefix, prefix_base64, leased_keys_left_out, .. }) = line.end.take() {
             if line != Line::default() {
                 return Err("the closing line has more than \"end\"".to_owned());
             }
-            return Ok(Content::End { prefix: decode("prefix", prefix, prefix_base64)? });
+            return Ok(Content::End {
+                prefix: decode("prefix", prefix, prefix_base64)?,
+                lacks_leased_keys: leased_keys_left_out > 0,
+            });
         }
         let key = decode("key", line.key, line.key_base64)?;
         if key.is_empty() {

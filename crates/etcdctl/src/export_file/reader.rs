@@ -20,6 +20,8 @@ pub(crate) struct Export {
     pub(crate) kvs: Vec<KeyValue>,
     /// What the closing line records; `None` if there is none.
     pub(crate) prefix: Option<Bytes>,
+    /// Whether the closing line says that keys with a lease were left out.
+    pub(crate) lacks_leased_keys: bool,
 }
 
 impl Export {
@@ -29,7 +31,7 @@ impl Export {
         let mut text = BufReader::new(text);
         let mut memory = Memory::BOUNDED;
         let mut numbered = Vec::new();
-        let mut prefix = None;
+        let (mut prefix, mut lacks_leased_keys) = (None, false);
         let mut line = Vec::new();
         for number in 1.. {
             line.clear();
@@ -50,10 +52,12 @@ impl Export {
                         "it is a second closing line: import each export alone",
                     ));
                 }
-                Content::End { prefix: recorded } => prefix = Some(recorded),
+                Content::End { prefix: recorded, lacks_leased_keys: lacks } => {
+                    (prefix, lacks_leased_keys) = (Some(recorded), lacks)
+                }
             }
         }
-        Export::of(numbered, prefix)
+        Ok(Export { lacks_leased_keys, ..Export::of(numbered, prefix)? })
     }
 
     fn of(mut numbered: Vec<(u64, KeyValue)>, prefix: Option<Bytes>) -> Result<Export> {
@@ -71,7 +75,11 @@ impl Export {
         if let Some([(first, kv), (number, _)]) = repeated.min_by_key(|[_, (number, _)]| *number) {
             return Err(bad(*number, &format!("line {first} has the key {} too", quote(&kv.key))));
         }
-        Ok(Export { kvs: numbered.into_iter().map(|(_, kv)| kv).collect(), prefix })
+        Ok(Export {
+            kvs: numbered.into_iter().map(|(_, kv)| kv).collect(),
+            prefix,
+            lacks_leased_keys: false,
+        })
     }
 }
 
@@ -89,7 +97,7 @@ mod tests {
 
     fn read(file: impl AsRef<[u8]>) -> String {
         match Export::read(file.as_ref()) {
-            Ok(Export { kvs, prefix }) => {
+            Ok(Export { kvs, prefix, .. }) => {
                 let show = |kv: &KeyValue| format!("{:?}={:?}@{} ", kv.key, kv.value, kv.lease);
                 kvs.iter().map(show).chain(prefix.map(quote)).collect()
             }

@@ -28,8 +28,9 @@ const PAGE_KEYS: usize = 1000;
 /// Up to this many keys are read from the archive one by one, since the whole store may lie between
 /// them.
 const SINGLE_KEYS: usize = 4;
-/// The time for a page unless `--command-timeout` is set. The archive may be far away.
-const PAGE_TIMEOUT: Duration = Duration::from_secs(300);
+/// The times for a page of the store and of the archive, unless `--command-timeout` is set.
+const STORE_TIMEOUT: Duration = Duration::from_secs(30);
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(300);
 /// A call that takes longer says what it may be waiting for.
 const QUIET_TIME: Duration = Duration::from_secs(10);
 /// The version of a key-value that has no value and no lease, since damage has destroyed them.
@@ -45,14 +46,13 @@ pub(crate) struct PastReader {
     pub(crate) current: i64,
     /// The bound of a range from the archive, which is known only after its last page.
     pub(crate) memory: Memory,
-    timeout: Duration,
+    timeout: Option<Duration>,
 }
 
 impl PastReader {
     pub(crate) async fn connect(args: &ParsedArgs, keys: Keys) -> Result<(PastReader, Printer)> {
         let Settings { args, config, printer } = Settings::read(args).await?;
-        let timeout =
-            if args.is_set("command-timeout") { config.command_timeout } else { PAGE_TIMEOUT };
+        let timeout = args.is_set("command-timeout").then_some(config.command_timeout);
         let client = Client::connect(config).await?;
         let Keys { key, range_end, .. } = keys.clone();
         let count = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
@@ -65,13 +65,18 @@ impl PastReader {
         Ok((PastReader { client, keys, current, memory: Memory::UNBOUNDED, timeout }, printer))
     }
 
+    /// A client for one read of the store.
+    fn store(&self) -> Client {
+        self.client.within(self.timeout.unwrap_or(STORE_TIMEOUT))
+    }
+
     /// Calls the history service.
     pub(crate) async fn call<R: Unary>(&self, request: R) -> Result<R::Response> {
         self.call_patiently(request).await.map_err(|error| match error {
             Error::Status(Code::Unimplemented, _) => Failure::error(
                 "this server has no history service, as etcd has none: only \
                  `undo --to-revision` and `undo --from-snapshot` work with it, and `export` without \
-                 --at",
+                 --at. `import --dry-run --diff` compares with an earlier export",
             ),
             error => error.into(),
         })
@@ -79,7 +84,7 @@ impl PastReader {
 
     /// A call for which the member may read its archive.
     async fn call_patiently<R: Unary>(&self, request: R) -> Result<R::Response, Error> {
-        let client = self.client.within(self.timeout);
+        let client = self.client.within(self.timeout.unwrap_or(ARCHIVE_TIMEOUT));
         let mut call = pin!(client.call(request));
         if let Ok(response) = timeout(QUIET_TIME, &mut call).await {
             return response;
@@ -155,7 +160,7 @@ impl PastReader {
         };
         let Keys { key, range_end, .. } = self.keys.clone();
         let request = RangeRequest { key, range_end, revision, ..RangeRequest::default() };
-        let mut stream = match self.client.within(self.timeout).open(RANGE_STREAM, &request).await {
+        let mut stream = match self.store().open(RANGE_STREAM, &request).await {
             Ok(stream) => stream,
             Err(error) => return failed(error),
         };
@@ -163,7 +168,7 @@ impl PastReader {
         let mut is_whole = false;
         loop {
             let next = stream.next::<RangeStreamResponse>();
-            match self.client.within(self.timeout).limit(next).await {
+            match self.store().limit(next).await {
                 Ok(Some(message)) => {
                     let page = message.range_response.unwrap_or_default();
                     is_whole = page.header.is_some();
@@ -233,8 +238,7 @@ impl PastReader {
 
     /// Reads a range. If a value in it is damaged, lists the keys and reads each value alone.
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
-        let read =
-            async |request: RangeRequest| self.client.within(self.timeout).call(request).await;
+        let read = async |request: RangeRequest| self.store().call(request).await;
         match read(request.clone()).await {
             Err(error) if error.is_damage() => {}
             page => return page,

@@ -5,11 +5,11 @@ use etcd_cli::{Format, ParsedArgs, print_error, shell_word, table};
 use serde_json::json;
 
 use super::step::{Status, Step};
-use crate::Result;
 use crate::commands::history::listing;
 use crate::output::{Printer, lines, unsupported};
 use crate::past::reader::Values;
 use crate::terminal::print;
+use crate::{Result, context};
 
 pub(crate) struct Report {
     printer: Printer,
@@ -123,6 +123,14 @@ impl Report {
 /// An undo of the same keys in the same cluster from another source, for a shell. It has no secret.
 pub(super) fn command_line(args: &ParsedArgs, scope: Scope, source: &str) -> String {
     let mut words = vec![format!("etcdctl undo {source}")];
+    // The variable that has chosen the cluster may be gone by then. As a flag, the endpoints would conflict with it.
+    if let Some(name) = context::chosen(args) {
+        words.extend(
+            (!args.is_set("context")).then(|| format!("--context={}", shell_word(name.as_bytes()))),
+        );
+    } else if let Ok(endpoints) = std::env::var("ETCDCTL_ENDPOINTS") {
+        words.insert(0, format!("ETCDCTL_ENDPOINTS={}", shell_word(endpoints.as_bytes())));
+    }
     words.extend(scope.is_prefix.then(|| "--prefix".to_owned()));
     let switches = ["with-leases", "force"].into_iter().filter(|name| args.is_true(name));
     words.extend(switches.map(|name| format!("--{name}")));
