@@ -167,6 +167,44 @@ fn data_of_format_7_open_whole() {
     check_opens_whole(&FORMAT_7);
 }
 
+/// Three killed members, whose states have applied none of their forty puts. The second has missed the last ten. The
+/// leader's log ends with a put that nobody has acknowledged. Their peers listen on the ports 12381 to 12383.
+fn check_stopped_cluster(fixture: &str) {
+    let home = unpack(fixture);
+    let mut members = [1, 2, 3].map(|number| {
+        let mut member = Member::standalone(home.path());
+        member.set_data_dir(home.path().join(format!("m{number}.etcd")));
+        member.set_flag("--listen-peer-urls", &format!("http://127.0.0.1:1238{number}"));
+        member.start();
+        member
+    });
+    members.iter().for_each(Member::wait_until_ready);
+    let revision = eventually("a put", || members[0].client().put("new", "").ok());
+    let hashes = members.each_mut().map(|member| {
+        let client = member.client();
+        let stored = eventually("a read", || client.get_prefix("k").ok());
+        let pairs = stored.iter().map(|it| [&it.key[..], &it.value[..]].concat());
+        assert!(pairs.eq((10..50).map(|number| format!("k{number}v{number}").into_bytes())));
+        client.hash_kv(revision).expect("a hash").hash
+    });
+    assert_eq!(hashes, [hashes[0]; 3]);
+}
+
+#[test]
+fn a_stopped_cluster_of_format_1_loses_nothing() {
+    check_stopped_cluster("fixtures/cluster-format-1.tar.gz");
+}
+
+#[test]
+fn a_stopped_cluster_of_the_formats_2_and_3_loses_nothing() {
+    check_stopped_cluster("fixtures/cluster-formats-2-and-3.tar.gz");
+}
+
+#[test]
+fn a_stopped_cluster_of_format_6_loses_nothing() {
+    check_stopped_cluster("fixtures/cluster-format-6.tar.gz");
+}
+
 #[test]
 fn a_higher_format_is_refused_and_left_as_it_is() {
     let home = unpack(FORMAT_7.fixture);
