@@ -133,11 +133,6 @@ impl Store {
         Ok(self.account(name)?.row.roles.clone())
     }
 
-    /// Whether this user exists, and was added without a password.
-    pub fn lacks_password(&self, name: &str) -> bool {
-        self.account(name).is_ok_and(|account| !account.has_password())
-    }
-
     /// The names of all users, sorted.
     pub fn user_names(&self) -> Vec<String> {
         self.users.keys().cloned().collect()

@@ -8,9 +8,7 @@ prints 'invalid txn request.*exit 3' fails txn '' 'get --help' ''
 prints 'is not UTF-8.*exit 128' fails etcdctl role add $'\xff'
 prints 'no space left on device.*exit 1' fails sh -c 'etcdctl get key >/dev/full'
 
-# A user without a password cannot get one, and a password has no outer blanks.
-etcdctl user add open --interactive=false </dev/null
-prints 'delete it, and add it again' fails etcdctl user passwd open --interactive=false <<<secret
+# A password has no outer blanks, since the login drops them.
 etcdctl user add root --interactive=false <<<' two words '
 etcdctl auth enable
 etcdctl --user 'root:two words' auth disable

@@ -90,7 +90,6 @@ undo_of out
 
 # A file that was written by hand needs no closing line.
 etcdctl import <(echo '{"value": "1", "key": "r/a"}') --yes >out
-prints "^To undo this: ETCDCTL_ENDPOINTS=" grep undo out
 [[ $(state r/) == 'r/a 1' ]]
 undo_of out
 [[ $(state r/) == '' ]]

@@ -46,7 +46,7 @@ prints 'permission denied' fails etcdctl history app --prefix
 prints 'permission denied: name keys' fails etcdctl undo --revision 9 --yes
 prints '0 written.*permission denied' fails etcdctl undo --revision 9 other --yes
 etcdctl undo --revision 9 --prefix app/ --yes
-prints '9, TIME, root, .*10, TIME, ann, ' masked app/a
+ETCDCTL_USER=root:root prints '9, TIME, root, .*10, TIME, ann, ' masked app/a
 prints '^$' etcdctl get other
 
 printf 'k8s\0secret' | etcdctl put app/binary

@@ -59,7 +59,9 @@ fn without_member_additions(text: &str) -> String {
 fn without_aids(text: &str) -> String {
     let starts = ["  ls ", "ls\t", "stderr: \tls\n", "  context ", "context\t", "      --context "];
     let others = ["ETCDCTL_CONTEXT=", "A member's name can", "stderr: Likely cause: "];
-    let is_aid = |line: &&str| starts.iter().chain(&others).any(|start| line.starts_with(start));
+    let listed = ["stderr:   ls ", "stderr:   context "];
+    let is_aid =
+        |line: &&str| starts.iter().chain(&others).chain(&listed).any(|it| line.starts_with(it));
     text.split_inclusive('\n').filter(|line| !is_aid(line)).collect()
 }
 

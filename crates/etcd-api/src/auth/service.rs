@@ -237,15 +237,8 @@ impl AuthService {
         if !password.is_empty() {
             message.hashed_password = self.hash(password).await?;
         }
-        let name = message.name.clone();
         let header =
             self.change("UserChangePassword", request, command!(auth_user_change_password)).await?;
-        // The command drops the password of such a user, and etcd reports a success.
-        if self.views.auth.store().lacks_password(&name) {
-            return Err(Status::failed_precondition(
-                "etcdserver: this user was added without a password, and cannot get one: delete it, and add it again",
-            ));
-        }
         Ok(Response::new(AuthUserChangePasswordResponse { header }))
     }
 

@@ -123,14 +123,9 @@ impl Report {
 /// An undo of the same keys in the same cluster from another source, for a shell. It has no secret.
 pub(super) fn command_line(args: &ParsedArgs, scope: Scope, source: &str) -> String {
     let mut words = vec![format!("etcdctl undo {source}")];
-    // The variable that has chosen the cluster may be gone by then. As a flag, the endpoints would conflict with it.
-    if let Some(name) = context::chosen(args) {
-        words.extend(
-            (!args.is_set("context")).then(|| format!("--context={}", shell_word(name.as_bytes()))),
-        );
-    } else if let Ok(endpoints) = std::env::var("ETCDCTL_ENDPOINTS") {
-        words.insert(0, format!("ETCDCTL_ENDPOINTS={}", shell_word(endpoints.as_bytes())));
-    }
+    // The variable that has chosen the context may be gone by then.
+    let chosen = context::chosen(args).filter(|_| !args.is_set("context"));
+    words.extend(chosen.map(|name| format!("--context={}", shell_word(name.as_bytes()))));
     words.extend(scope.is_prefix.then(|| "--prefix".to_owned()));
     let switches = ["with-leases", "force"].into_iter().filter(|name| args.is_true(name));
     words.extend(switches.map(|name| format!("--{name}")));
