@@ -13,9 +13,8 @@ pub fn log(level: &str, message: &str, fields: &[(&str, &str)]) {
     let caller = Location::caller();
     let file = caller.file().rsplit('/').next().unwrap_or_default();
     let caller = format!("etcdctl/{file}:{}", caller.line());
-    let mut line = json!({"level": level, "ts": time, "caller": caller, "msg": message});
-    for &(name, value) in fields {
-        line[name] = value.into();
-    }
-    print_error(&format!("{line}\n"));
+    let first = [("level", level), ("ts", &time), ("caller", &caller), ("msg", message)];
+    let pairs =
+        first.iter().chain(fields).map(|(name, value)| format!("{}:{}", json!(name), json!(value)));
+    print_error(&format!("{{{}}}\n", Vec::from_iter(pairs).join(",")));
 }

@@ -122,7 +122,11 @@ async fn add(args: &ParsedArgs) -> Result {
         None => (&*user, new_password(args, &user)?),
     };
     if password.is_empty() && !no_password {
-        log("warn", "the password is empty, which means --no-password: this user can never get one", &[]);
+        log(
+            "warn",
+            "the password is empty, which means --no-password: this user can never get one",
+            &[],
+        );
     }
     let request = pb::AuthUserAddRequest {
         name: name.to_owned(),
