@@ -1,7 +1,7 @@
 //! The header of responses.
 //!
-//! It has `leader_id`, a field of etcd 3.8. The struct `ResponseHeader` cannot have that, because programs construct
-//! it with its four fields. So the encoders write a [`Header`] in its place.
+//! A member's gRPC responses add `leader_id`, a field of etcd 3.8, which the JSON API and the proxy must not pass on.
+//! So the encoders write a [`Header`] in the place of `ResponseHeader`.
 
 use std::sync::Arc;
 
