@@ -10,4 +10,5 @@ mod scenarios;
 mod outages;
 mod pasted;
 mod users_text;
+mod wrong_input;
 mod first_process;

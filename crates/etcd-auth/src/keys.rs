@@ -9,6 +9,7 @@ use aws_lc_rs::signature::{
     self, EcdsaKeyPair, EcdsaSigningAlgorithm, Ed25519KeyPair, KeyPair as _, ParsedPublicKey,
     RsaEncoding, RsaKeyPair, VerificationAlgorithm,
 };
+use etcd_input::{MAX_FILE_BYTES, read_file};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use crate::Error;
@@ -171,7 +172,8 @@ impl VerifyingKey {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, Error> {
-    std::fs::read(path).map_err(|source| Error::KeyFile { path: path.to_owned(), source })
+    read_file(path, MAX_FILE_BYTES)
+        .map_err(|source| Error::KeyFile { path: path.to_owned(), source })
 }
 
 /// The first block of a PEM file that `parse` accepts. Other blocks, such as the parameters of a curve, may

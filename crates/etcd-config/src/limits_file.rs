@@ -97,6 +97,7 @@ impl LimitsFile {
         if text.is_empty() {
             return Err("the file is empty: write {} for no limits".to_owned());
         }
+        etcd_input::check_yaml_depth(text)?;
         let file: LimitsFile = yaml_serde::from_str(text).map_err(|error| error.to_string())?;
         match file.prefixes.len() <= MAX_PREFIXES {
             true => Ok(file),

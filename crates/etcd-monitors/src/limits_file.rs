@@ -1,7 +1,6 @@
 //! Follows `--limits-file`. Every member takes the rates of its own file. The quotas are
 //! replicated: the leader proposes those of its file.
 
-use std::io::Read as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -121,14 +120,8 @@ impl TenantLimits {
 }
 
 fn read(path: &Path) -> Result<LimitsFile, String> {
-    let mut text = Vec::new();
-    let read = std::fs::File::open(path)
-        .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut text));
-    let parsed = match read {
-        Ok(bytes) if bytes as u64 > MAX_FILE_BYTES => Err("it is larger than 1 MiB".to_owned()),
-        Ok(_) => LimitsFile::from_bytes(&text),
-        Err(error) => Err(error.to_string()),
-    };
+    let text = etcd_input::read_file(path, MAX_FILE_BYTES).map_err(|error| error.to_string());
+    let parsed = text.and_then(|text| LimitsFile::from_bytes(&text));
     parsed.map_err(|reason| format!("--limits-file {}: {reason}", path.display()))
 }
 

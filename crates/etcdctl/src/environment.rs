@@ -62,6 +62,6 @@ fn without_secret(args: &ParsedArgs, flag: &str) -> String {
     }
 }
 
-fn variable(flag: &str) -> String {
+pub(crate) fn variable(flag: &str) -> String {
     format!("ETCDCTL_{}", flag.to_uppercase().replace('-', "_"))
 }

@@ -9,7 +9,7 @@ use crate::client::Client;
 use crate::client::config::{Config, Credentials};
 use crate::client::method::Unary;
 use crate::output::{Printer, Report};
-use crate::terminal::ask_password;
+use crate::terminal::{MAX_INPUT_BYTES, ask_password};
 use crate::{Result, context, environment};
 
 pub(crate) const GLOBAL_FLAGS: &[Flag] = &[
@@ -117,6 +117,14 @@ pub(crate) struct Settings {
 pub(crate) async fn connect(args: &ParsedArgs) -> Result<(Client, Printer)> {
     let Settings { config, printer, .. } = Settings::read(args).await?;
     Ok((Client::connect(config).await?, printer))
+}
+
+/// The most input for one request. A quoted byte takes up to four.
+pub(crate) fn max_input_bytes(args: &ParsedArgs) -> u64 {
+    let variable = std::env::var(environment::variable("max-request-bytes"));
+    let request =
+        variable.ok().and_then(|it| it.parse().ok()).unwrap_or(args.int("max-request-bytes"));
+    u64::try_from(request).unwrap_or(0).saturating_mul(4).max(MAX_INPUT_BYTES)
 }
 
 /// Sends one request without a deadline. `simple` is its response in the simple format.

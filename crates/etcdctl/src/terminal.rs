@@ -1,6 +1,6 @@
 //! Standard input and output, password prompts, progress bars and Ctrl-C.
 
-use std::io::{self, BufRead as _, Read as _, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,6 +24,10 @@ const BROKEN_PIPE: u8 = 141;
 const SPINNER_INTERVAL: Duration = Duration::from_secs(1);
 
 static EXITS_AT_SIGNALS: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(true.into()));
+/// The bound of a value or a line on standard input, unless `--max-request-bytes` needs more.
+pub(crate) const MAX_INPUT_BYTES: u64 = 16 << 20;
+pub(crate) const MAX_PASSWORD_BYTES: u64 = 64 << 10;
+
 static PROMPTS_ON_STDERR: AtomicBool = AtomicBool::new(false);
 
 /// Writes to stdout and flushes it.
@@ -39,8 +43,12 @@ pub(crate) fn print(text: impl AsRef<[u8]>) -> Result {
 
 /// Reads a line and removes its newline. A line without one is the error `EOF`.
 pub(crate) fn read_line() -> io::Result<Vec<u8>> {
-    let mut line = Vec::new();
-    io::stdin().lock().read_until(b'\n', &mut line)?;
+    read_line_within(MAX_INPUT_BYTES)
+}
+
+/// Like [`read_line`], with another bound.
+pub(crate) fn read_line_within(max_bytes: u64) -> io::Result<Vec<u8>> {
+    let mut line = etcd_input::read_line(io::stdin().lock(), max_bytes)?;
     if line.pop() == Some(b'\n') { Ok(line) } else { Err(io::Error::other("EOF")) }
 }
 
@@ -78,6 +86,9 @@ fn read_password(prompt: &str, interrupt: Option<u8>) -> Result<String> {
         match byte? {
             b'\n' => break,
             byte if Some(byte) == interrupt => return Err(Failure::silent(u8::MAX)),
+            _ if line.len() as u64 == MAX_PASSWORD_BYTES => {
+                return Err(Failure::invalid_input("the password is longer than 64 KiB"));
+            }
             byte => line.push(byte),
         }
     }

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::process::Command;
 
 use etcd_cli::Failure;
+use etcd_input::{MAX_FILE_BYTES, read_file};
 
 use crate::settings::unit::Unit;
 
@@ -160,7 +161,7 @@ fn variables(files: &[&str]) -> Result<BTreeMap<String, String>, Failure> {
 
 /// A missing file is empty.
 fn read(path: &str) -> Result<String, Failure> {
-    match fs::read(path) {
+    match read_file(path, MAX_FILE_BYTES) {
         Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(String::new()),
         Err(error) => Err(Failure::io("open", Path::new(path), &error)),

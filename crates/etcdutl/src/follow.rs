@@ -2,6 +2,7 @@
 
 use etcd_cli::{Failure, ParsedArgs};
 use etcd_follow::{Credentials, CutOverOptions, Error, NewCluster, Options, SourceOptions};
+use etcd_input::{MAX_FILE_BYTES, read_text};
 
 use crate::arguments;
 use crate::progress::{print, print_error};
@@ -85,7 +86,8 @@ fn credentials(parsed: &ParsedArgs) -> Result<Option<Credentials>, Failure> {
         return Ok(None);
     }
     if let Some(path) = arguments::path(parsed, "password-file") {
-        let text = std::fs::read_to_string(&path).map_err(|it| Failure::io("open", &path, &it))?;
+        let text =
+            read_text(&path, MAX_FILE_BYTES).map_err(|it| Failure::io("open", &path, &it))?;
         password = text.lines().next().unwrap_or_default().to_owned();
     } else if password.is_empty() && !user.contains(':') {
         password = std::env::var("ETCDCTL_PASSWORD").unwrap_or_default();

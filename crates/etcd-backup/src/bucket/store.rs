@@ -1,11 +1,11 @@
 //! Makes the library's client from a URL and the environment.
 
-use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use etcd_input::{MAX_FILE_BYTES, read_file, read_text};
 use etcd_transport::pem_certificates;
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::azure::MicrosoftAzureBuilder;
@@ -174,7 +174,7 @@ impl Variables {
             return Ok(options);
         };
         let invalid = |reason: String| Error::Options(format!("{CA_BUNDLE}={path}: {reason}"));
-        let pem = std::fs::read(path).map_err(|error| invalid(error.to_string()))?;
+        let pem = read_file(path, MAX_FILE_BYTES).map_err(|error| invalid(error.to_string()))?;
         let certificates = pem_certificates(&pem).map_err(|error| invalid(error.to_string()))?;
         if certificates.is_empty() {
             return Err(invalid("it has no PEM certificate".into()));
@@ -187,7 +187,7 @@ impl Variables {
 }
 
 fn read_secret(path: &str) -> io::Result<String> {
-    let text = io::read_to_string(File::open(path)?.take(MAX_SECRET_BYTES))?;
+    let text = read_text(path, MAX_SECRET_BYTES)?;
     match text.trim_start_matches('\u{feff}').trim() {
         "" => Err(io::Error::other("it is empty")),
         secret if secret.contains('\0') => Err(io::Error::other("it is not UTF-8 text")),

@@ -1,6 +1,5 @@
 //! The keys of an archive, and the encryption of an object.
 
-use std::io::Read as _;
 use std::path::Path;
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
@@ -25,11 +24,9 @@ pub(crate) struct Cipher(Option<LessSafeKey>);
 impl Keys {
     pub(crate) fn load(path: Option<&Path>) -> Result<Keys, Error> {
         let Some(path) = path else { return Ok(Keys(vec![(0, None)])) };
-        let mut bytes = Vec::new();
-        std::fs::File::open(path)
-            .and_then(|file| file.take(MAX_FILE_BYTES).read_to_end(&mut bytes))
+        etcd_input::read_file(path, MAX_FILE_BYTES)
             .map_err(|error| error.to_string())
-            .and_then(|_| Keys::parse(&String::from_utf8_lossy(&bytes)))
+            .and_then(|bytes| Keys::parse(&String::from_utf8_lossy(&bytes)))
             .map_err(|reason| Error::Options(format!("key file {}: {reason}", path.display())))
     }
 

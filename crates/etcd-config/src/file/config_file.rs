@@ -1,7 +1,6 @@
 //! Reads the configuration file, the only file that this crate opens.
 
-use std::fs::File;
-use std::io::Read;
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use crate::diagnostic::{Diagnostic, Location, Position};
@@ -23,21 +22,18 @@ impl ConfigFile {
     /// Reads a whole file.
     pub(crate) fn read(path: PathBuf) -> Result<ConfigFile, Diagnostic> {
         let location = Location::File { path: path.clone(), position: None };
-        let mut bytes = Vec::new();
-        let outcome = File::open(&path)
-            .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes));
-        match outcome {
+        match etcd_input::read_file(&path, MAX_FILE_BYTES) {
+            Err(error) if error.kind() == ErrorKind::FileTooLarge => Err(Diagnostic::new(
+                location,
+                format!("the configuration file is larger than {MAX_FILE_BYTES} bytes"),
+                "name the right file with --config-file or ETCD_CONFIG_FILE",
+            )),
             Err(error) => Err(Diagnostic::new(
                 location,
                 format!("cannot read the configuration file: {error}"),
                 "name a readable file with --config-file or ETCD_CONFIG_FILE",
             )),
-            Ok(_) if bytes.len() as u64 > MAX_FILE_BYTES => Err(Diagnostic::new(
-                location,
-                format!("the configuration file is larger than {MAX_FILE_BYTES} bytes"),
-                "name the right file with --config-file or ETCD_CONFIG_FILE",
-            )),
-            Ok(_) => ConfigFile::from_bytes(path, bytes),
+            Ok(bytes) => ConfigFile::from_bytes(path, bytes),
         }
     }
 

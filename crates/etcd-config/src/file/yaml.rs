@@ -23,6 +23,7 @@ const MAX_LATER_DOCUMENTS: usize = 16;
 /// As in etcd, only the first document counts, and the keys of a merge count as if they were written
 /// in its place: of two equal keys, the later one wins.
 pub(crate) fn read(text: &str) -> Result<Dict, yaml_serde::Error> {
+    etcd_input::check_yaml_depth(text).map_err(<yaml_serde::Error as serde::de::Error>::custom)?;
     Ok(Option::<Mapping>::deserialize(first_document(text))?.unwrap_or_default().0)
 }
 

@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use etcd_input::{MAX_FILE_BYTES, read_file};
 use etcd_x509::Certificate;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
@@ -115,11 +116,14 @@ impl Paths {
 }
 
 fn read(what: &'static str, file: &Path) -> Result<Vec<u8>, Error> {
-    std::fs::read(file).map_err(|error| Error::TlsFile {
+    read_file(file, MAX_FILE_BYTES).map_err(|error| Error::TlsFile {
         what,
         file: file.to_owned(),
         problem: format!("cannot be read ({})", error::reason(&error)),
-        remedy: "check the path, and that this user may read the file",
+        remedy: match error.kind() {
+            std::io::ErrorKind::FileTooLarge => "check the path",
+            _ => "check the path, and that this user may read the file",
+        },
     })
 }
 

@@ -81,10 +81,13 @@ impl RevocationList {
     }
 }
 
+/// Room for over a million revoked certificates.
+const MAX_LIST_BYTES: u64 = 64 << 20;
+
 impl LoadedList {
     fn read(file: &Path) -> LoadedList {
         let version = FileVersion::of(file);
-        let serials = match std::fs::read(file) {
+        let serials = match etcd_input::read_file(file, MAX_LIST_BYTES) {
             Ok(content) => {
                 if pem::has_commented_block(&content) {
                     let error = pem::COMMENTED;

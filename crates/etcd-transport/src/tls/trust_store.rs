@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::{env, fs};
 
+use etcd_input::{MAX_FILE_BYTES, read_file};
 use etcd_x509::Certificate;
 use rustls::DistinguishedName;
 
@@ -62,14 +63,15 @@ impl TrustStore {
 
 fn read_system_roots() -> Vec<Certificate> {
     let variable = |name| env::var_os(name).filter(|value| !value.is_empty());
+    let read = |file: PathBuf| read_file(file, MAX_FILE_BYTES).ok();
     let bundle = match variable("SSL_CERT_FILE") {
-        Some(file) => fs::read(file).ok(),
-        None => BUNDLES.iter().find_map(|file| fs::read(file).ok()),
+        Some(file) => read(file.into()),
+        None => BUNDLES.iter().find_map(|file| read(file.into())),
     };
     let directories = variable("SSL_CERT_DIR").unwrap_or_else(|| DIRECTORIES.into());
     let entries = env::split_paths(&directories).flat_map(fs::read_dir).flatten().flatten();
     let files = entries.map(|entry| entry.path()).filter(|path: &PathBuf| path.is_file());
-    let texts = bundle.into_iter().chain(files.flat_map(fs::read));
+    let texts = bundle.into_iter().chain(files.filter_map(read));
     let all = texts.flat_map(|text| pem::certificates(&text));
     let distinct: BTreeSet<Vec<u8>> = all.map(|der| der.to_vec()).collect();
     // A system bundle may contain obsolete certificates that cannot be parsed.

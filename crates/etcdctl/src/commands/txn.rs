@@ -1,5 +1,7 @@
 //! The command `txn`, and the syntax of its input.
 
+use std::io::ErrorKind;
+
 use etcd_cli::{Failure, Flag, Invocation, Kind, ParsedArgs, Program, print_error, quote, usage};
 use etcd_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_proto::etcdserverpb::request_op::Request;
@@ -9,8 +11,8 @@ use super::{Command, KEY_VALUE, Task, get, write};
 use crate::Result;
 use crate::arguments::{exactly, parse_int};
 use crate::log::log;
-use crate::settings::connect;
-use crate::terminal::{print, read_line};
+use crate::settings::{connect, max_input_bytes};
+use crate::terminal::{MAX_INPUT_BYTES, print, read_line_within};
 use crate::words::{split, take_literal, take_word};
 
 pub(super) const TXN: Command = Command {
@@ -38,24 +40,35 @@ const OPERATIONS: &Program<Task> = &Program {
 async fn txn(args: &ParsedArgs) -> Result {
     let [] = exactly(args, "txn command does not accept argument")?;
     let (client, printer) = connect(args).await?;
+    let room = &mut max_input_bytes(args);
     let request = TxnRequest {
-        compare: section(args, "compares:\n", comparison)?,
-        success: section(args, "success requests (get, put, del):\n", operation)?,
-        failure: section(args, "failure requests (get, put, del):\n", operation)?,
+        compare: section(args, room, "compares:\n", comparison)?,
+        success: section(args, room, "success requests (get, put, del):\n", operation)?,
+        failure: section(args, room, "failure requests (get, put, del):\n", operation)?,
     };
     let response = client.call(request).await?;
     printer.print(&response, printer.txn(&response))
 }
 
-/// Parses the lines up to an empty one.
-fn section<T>(args: &ParsedArgs, prompt: &str, parse: fn(&[u8]) -> Result<T>) -> Result<Vec<T>> {
+/// Parses the lines up to an empty one. `room` is how much input may still follow.
+fn section<T>(
+    args: &ParsedArgs,
+    room: &mut u64,
+    prompt: &str,
+    parse: fn(&[u8]) -> Result<T>,
+) -> Result<Vec<T>> {
     if args.is_true("interactive") {
         print(prompt)?;
     }
     let mut items = Vec::new();
     loop {
+        let line = read_line_within(*room);
+        if line.as_ref().is_err_and(|error| error.kind() == ErrorKind::FileTooLarge) {
+            return Err(write::too_much_input());
+        }
+        *room -= line.as_ref().map_or(0, |line| line.len() as u64);
         // The input may have been cut off, so its end does not commit the transaction.
-        let line = read_line().inspect_err(|_| {
+        let line = line.inspect_err(|_| {
             let message =
                 "nothing was sent: each of the three sections must end with an empty line";
             log("warn", message, &[("unfinished", prompt.trim_end_matches([':', '\n']))]);
@@ -90,7 +103,7 @@ fn operation(line: &[u8]) -> Result<RequestOp> {
         _ if args.arguments.len() == 1 && !args.is_true("ignore-value") => {
             return Err(Failure::bad_arguments(write::NO_VALUE));
         }
-        _ => Request::RequestPut(write::put_request(&args)?),
+        _ => Request::RequestPut(write::put_request(&args, MAX_INPUT_BYTES)?),
     };
     Ok(RequestOp { request: Some(request) })
 }

@@ -1,7 +1,5 @@
 //! The commands below `user`.
 
-use std::io::{BufRead as _, Read as _};
-
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs};
 use etcd_proto::authpb::UserAddOptions;
 use etcd_proto::etcdserverpb as pb;
@@ -12,10 +10,7 @@ use crate::arguments::exactly;
 use crate::log::log;
 use crate::output::lines;
 use crate::settings::{connect, send};
-use crate::terminal::{ask_password, print};
-
-/// Far more than a server takes: bcrypt ends at 72 bytes.
-const MAX_PASSWORD_BYTES: u64 = 64 << 10;
+use crate::terminal::{MAX_PASSWORD_BYTES, ask_password, print};
 
 pub(super) const USER: Command = Command {
     name: "user",
@@ -188,8 +183,8 @@ async fn revoke_role(args: &ParsedArgs) -> Result {
 /// Prompts twice, or with `--interactive=false` reads a line.
 fn new_password(args: &ParsedArgs, name: &str) -> Result<String> {
     if !args.is_true("interactive") {
-        let mut line = String::new();
-        std::io::stdin().lock().take(MAX_PASSWORD_BYTES).read_line(&mut line)?;
+        let line = etcd_input::read_line(std::io::stdin().lock(), MAX_PASSWORD_BYTES)?;
+        let line = str::from_utf8(&line)?;
         return Ok(line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned());
     }
     let password = ask_password(&format!("Password of {name}: "))?;

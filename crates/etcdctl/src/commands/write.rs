@@ -1,6 +1,6 @@
 //! The commands `put`, `del` and `compaction`.
 
-use std::io::Read as _;
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use etcd_cli::{
@@ -12,7 +12,7 @@ use super::get::keys;
 use super::{Command, KEY_VALUE};
 use crate::Result;
 use crate::arguments::{at_most, bad_id, exactly, exclusive, parse_int};
-use crate::settings::connect;
+use crate::settings::{connect, max_input_bytes};
 use crate::terminal::{print, with_spinner};
 
 /// The time to cancel the deletion of a range.
@@ -81,13 +81,17 @@ pub(super) const COMPACTION: Command = Command {
 };
 
 async fn put(args: &ParsedArgs) -> Result {
-    let request = put_request(args)?;
+    let request = put_request(args, max_input_bytes(args))?;
     let (client, printer) = connect(args).await?;
     let response = client.timed().call(request).await?;
     printer.print(&response, printer.put(&response))
 }
 
-pub(super) fn put_request(args: &ParsedArgs) -> Result<PutRequest> {
+pub(super) fn too_much_input() -> Failure {
+    Failure::error("standard input is too large for a request: see --max-request-bytes")
+}
+
+pub(super) fn put_request(args: &ParsedArgs, max_input_bytes: u64) -> Result<PutRequest> {
     let missing = || Failure::bad_arguments(NO_VALUE);
     let key = args.raw_arguments.first().ok_or_else(missing)?;
     at_most(args, 2)?;
@@ -100,11 +104,11 @@ pub(super) fn put_request(args: &ParsedArgs) -> Result<PutRequest> {
         }
         (Some(value), false) => value.clone(),
         (None, true) => Vec::new(),
-        (None, false) => {
-            let mut value = Vec::new();
-            let Ok(1..) = std::io::stdin().read_to_end(&mut value) else { return Err(missing()) };
-            value
-        }
+        (None, false) => match etcd_input::read_to_end(std::io::stdin(), max_input_bytes) {
+            Ok(value) if !value.is_empty() => value,
+            Err(error) if error.kind() == ErrorKind::FileTooLarge => return Err(too_much_input()),
+            _ => return Err(missing()),
+        },
     };
     Ok(PutRequest {
         key: key.clone().into(),

@@ -1,10 +1,11 @@
 //! How a member is started: by a unit, by a static pod, or with the flags and variables of this command.
 
+use std::env;
 use std::path::{Path, PathBuf};
-use std::{env, fs};
 
 use etcd_cli::{Failure, ParsedArgs};
 use etcd_config::{Action, ServerConfig};
+use etcd_input::{MAX_FILE_BYTES, read_text};
 use etcd_migration::DataPaths;
 
 use super::manifest::{self, Container};
@@ -53,7 +54,7 @@ impl Invocation {
             }
             (None, true) => {
                 let path = parsed.text("manifest");
-                let yaml = fs::read_to_string(&path);
+                let yaml = read_text(&path, MAX_FILE_BYTES);
                 let yaml = yaml.map_err(|error| Failure::io("open", Path::new(&path), &error))?;
                 let Container { arguments, environment, volumes } =
                     manifest::read(&yaml).map_err(|it| Failure::error(format!("{path}: {it}")))?;

@@ -1,12 +1,13 @@
 //! Asks systemd how it starts a service.
 
 use std::collections::BTreeMap;
+use std::env;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::{env, fs};
 
 use etcd_cli::Failure;
+use etcd_input::{MAX_FILE_BYTES, read_file};
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_uid};
 
@@ -150,7 +151,7 @@ impl Unit {
 /// `shown` has the form `PATH (ignore_errors=yes)`.
 fn read_environment_file(shown: &str) -> Result<Vec<(String, String)>, Failure> {
     let (path, option) = shown.rsplit_once(" (ignore_errors=").unwrap_or((shown, ""));
-    match fs::read(path) {
+    match read_file(path, MAX_FILE_BYTES) {
         Ok(bytes) => {
             Ok(etcd_config::variables_of_environment_file(&String::from_utf8_lossy(&bytes)))
         }

@@ -1,0 +1,11 @@
+//! Reads the files and the input that users give, within a bound.
+//!
+//! Never in this crate: the meaning of a file, a member's own data.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
+
+mod bounded;
+mod yaml_depth;
+
+pub use bounded::{MAX_FILE_BYTES, read_file, read_line, read_text, read_to_end};
+pub use yaml_depth::check_yaml_depth;
