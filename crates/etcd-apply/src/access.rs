@@ -1,7 +1,7 @@
 //! Permission checks of requests that need no log entry.
 
 use bytes::Bytes;
-use etcd_auth::Identity;
+use etcd_auth::{Identity, Right};
 use etcd_proto::etcdserverpb::TxnRequest;
 
 use crate::command::permission_checks::PermissionChecks;
@@ -57,7 +57,7 @@ impl Views {
     pub fn check_leases(&self, caller: &Identity) -> Result<(), Refusal> {
         self.check(caller, |checks| {
             let mut leases = self.lessor.ids().into_iter();
-            leases.try_for_each(|lease| checks.read_all(&self.lessor.keys(lease)))
+            leases.try_for_each(|lease| checks.leased(lease, Right::Read))
         })
     }
 

@@ -55,6 +55,14 @@ impl Access {
             Right::Write => self.write.cover(key, range_end),
         }
     }
+
+    /// The longest interval around a key in which the user may access all keys.
+    pub(crate) fn around(&self, right: Right, key: &[u8]) -> Option<&Interval> {
+        match right {
+            Right::Read => self.read.union.around(key),
+            Right::Write => self.write.union.around(key),
+        }
+    }
 }
 
 impl Keys {

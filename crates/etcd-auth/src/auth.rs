@@ -23,9 +23,9 @@ struct Shared {
     store: ArcSwap<Store>,
     /// Invariant: not older than `store`, nor than the keys that readers see.
     newest: ArcSwap<Store>,
-    /// How often `store` or `newest` was replaced.
-    changes: AtomicU64,
-    /// Notified when `store` was replaced.
+    /// How often `store` or `newest` was replaced by one that may lack a right.
+    revocations: AtomicU64,
+    /// Notified when that has happened to `store`.
     published: Notify,
     tokens: SimpleTokens,
 }
@@ -38,7 +38,7 @@ impl Auth {
             is_enabled_in_newest: AtomicBool::new(store.is_enabled()),
             store: ArcSwap::new(Arc::clone(&store)),
             newest: ArcSwap::new(store),
-            changes: AtomicU64::new(0),
+            revocations: AtomicU64::new(0),
             published: Notify::new(),
             tokens: SimpleTokens::default(),
         };
@@ -50,9 +50,11 @@ impl Auth {
     /// detects this with [`Auth::newest`].
     pub fn announce(&self, store: &Arc<Store>) {
         if !Arc::ptr_eq(&self.shared.newest.load(), store) {
-            self.shared.newest.store(Arc::clone(store));
+            let earlier = self.shared.newest.swap(Arc::clone(store));
             self.shared.is_enabled_in_newest.store(store.is_enabled(), Ordering::Relaxed);
-            self.shared.changes.fetch_add(1, Ordering::Release);
+            if !store.keeps_rights_of(&earlier) {
+                self.shared.revocations.fetch_add(1, Ordering::Release);
+            }
         }
     }
 
@@ -60,10 +62,12 @@ impl Auth {
     pub fn publish(&self, store: &Arc<Store>) {
         self.announce(store);
         if !Arc::ptr_eq(&self.shared.store.load(), store) {
-            self.shared.store.store(Arc::clone(store));
+            let earlier = self.shared.store.swap(Arc::clone(store));
             self.shared.is_enabled.store(store.is_enabled(), Ordering::Relaxed);
-            self.shared.changes.fetch_add(1, Ordering::Release);
-            self.shared.published.notify_waiters();
+            if !store.keeps_rights_of(&earlier) {
+                self.shared.revocations.fetch_add(1, Ordering::Release);
+                self.shared.published.notify_waiters();
+            }
         }
     }
 
@@ -100,16 +104,16 @@ impl Auth {
         self.shared.newest.load_full()
     }
 
-    /// A number that changes whenever users or roles do. A stream compares it before each response, and
+    /// A number that changes whenever somebody may have lost a right. A stream compares it before each response, and
     /// checks its permissions again if it differs.
-    pub fn changes(&self) -> u64 {
-        self.shared.changes.load(Ordering::Acquire)
+    pub fn revocations(&self) -> u64 {
+        self.shared.revocations.load(Ordering::Acquire)
     }
 
-    /// Completes once [`Auth::changes`] differs from `changes`; at the latest when that change is published.
-    pub async fn changed_since(&self, changes: u64) {
+    /// Completes once [`Auth::revocations`] differs from `seen`; at the latest when that change is published.
+    pub async fn revoked_since(&self, seen: u64) {
         let published = self.shared.published.notified();
-        if self.changes() == changes {
+        if self.revocations() == seen {
             published.await;
         }
     }

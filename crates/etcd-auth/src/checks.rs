@@ -1,5 +1,7 @@
 //! Permission checks.
 
+use bytes::Bytes;
+
 use crate::{Identity, Refusal, Right, Store};
 
 impl Store {
@@ -55,6 +57,28 @@ impl Store {
             return Ok(());
         }
         Err(Refusal::PermissionDenied)
+    }
+
+    /// Like [`Store::check_keys`] for each key of a set. `first_from` returns its first key that is not less than the
+    /// given one. It is called once for each permitted range that has keys, however many these are.
+    ///
+    /// # Errors
+    /// Fails like [`Store::check_keys`], unless the set is empty.
+    pub fn check_set(
+        &self,
+        caller: &Identity,
+        right: Right,
+        mut first_from: impl FnMut(&[u8]) -> Option<Bytes>,
+    ) -> Result<(), Refusal> {
+        let mut next = first_from(b"");
+        while let Some(key) = next {
+            self.check_keys(caller, right, &key, b"")?;
+            // A key that is permitted outside any range shows that all keys are.
+            let account = self.users.get(&caller.user);
+            let range = account.and_then(|it| it.access(&self.roles).around(right, &key));
+            next = range.and_then(|range| range.to.as_deref()).and_then(&mut first_from);
+        }
+        Ok(())
     }
 
     /// Checks that users and roles have not changed since a caller authenticated, so that it may get what was

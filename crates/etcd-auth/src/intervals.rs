@@ -95,16 +95,17 @@ impl Intervals {
     /// single key. For one that ends before its start, see
     /// [`IntervalTree`](crate::interval_tree::IntervalTree).
     pub(crate) fn cover(&self, key: &[u8], range_end: &[u8]) -> bool {
+        self.around(key).is_some_and(|interval| match range_end {
+            [] => true,
+            OPEN_END => interval.to.is_none(),
+            end => interval.extends_to(end),
+        })
+    }
+
+    /// The interval that contains a key.
+    pub(crate) fn around(&self, key: &[u8]) -> Option<&Interval> {
         let upper_bound = self.intervals.partition_point(|interval| &interval.from[..] <= key);
-        let Some(candidate) = upper_bound.checked_sub(1).map(|at| &self.intervals[at]) else {
-            return false;
-        };
-        candidate.contains(key)
-            && match range_end {
-                [] => true,
-                OPEN_END => candidate.to.is_none(),
-                end => candidate.extends_to(end),
-            }
+        self.intervals[..upper_bound].last().filter(|interval| interval.contains(key))
     }
 }
 

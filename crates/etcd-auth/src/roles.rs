@@ -44,6 +44,7 @@ impl Store {
         for mut user in holders {
             user.roles.retain(|role| role != name);
             self.put_user(user, batch);
+            self.note_revocation();
         }
         self.increment_revision(batch);
         Ok(())
@@ -72,6 +73,9 @@ impl Store {
         let first = permissions.partition_point(|held| held.key < permission.key);
         match permissions.get_mut(first) {
             Some(held) if has_range(held, &permission.key, &permission.range_end) => {
+                if exceeds(held, permission) {
+                    self.note_revocation();
+                }
                 held.perm_type = permission.perm_type;
             }
             _ => {
@@ -121,6 +125,7 @@ impl Store {
         if role.key_permission.len() == held {
             return Err(Refusal::PermissionNotGranted);
         }
+        self.note_revocation();
         self.change_role(role, batch);
         Ok(())
     }

@@ -25,6 +25,8 @@ pub struct Store {
     pub(crate) users: BTreeMap<String, Arc<Account>>,
     /// The roles by name. The role `root` need not exist here.
     pub(crate) roles: BTreeMap<String, Arc<Role>>,
+    /// Shared with the earlier stores since the last change that could take a right away. It decides no outcome.
+    era: Arc<()>,
 }
 
 impl std::fmt::Debug for Store {
@@ -97,6 +99,7 @@ impl Store {
             return Err(Refusal::RootRoleMissing);
         }
         self.is_enabled = true;
+        self.note_revocation();
         rows::put_enabled(batch, self.is_enabled);
         Ok(())
     }
@@ -109,6 +112,16 @@ impl Store {
         self.is_enabled = false;
         rows::put_enabled(batch, self.is_enabled);
         self.increment_revision(batch);
+    }
+
+    /// Notes a change after which somebody may lack a right that it had.
+    pub(crate) fn note_revocation(&mut self) {
+        self.era = Arc::default();
+    }
+
+    /// Whether everybody is known to have all rights that it had in an earlier store.
+    pub(crate) fn keeps_rights_of(&self, earlier: &Store) -> bool {
+        Arc::ptr_eq(&self.era, &earlier.era)
     }
 
     pub(crate) fn increment_revision(&mut self, batch: &mut Batch) {

@@ -395,3 +395,72 @@ fn debug_output_contains_no_password_hash() {
     let printed = "Store { is_enabled: true, revision: 6, users: 2, roles: 1 }";
     assert_eq!(format!("{:?}", harness.store), printed);
 }
+
+#[test]
+fn a_set_of_keys_is_checked_like_each_of_them_with_one_step_for_each_permitted_range() {
+    let mut harness = Harness::enabled();
+    harness.grant(Type::Write, "b", "d").unwrap();
+    harness.grant(Type::Readwrite, "e", "").unwrap();
+    harness.grant(Type::Read, "f", "").unwrap();
+    harness.grant(Type::Write, "g", "\0").unwrap();
+    let check = |caller: &Identity, right, keys: &[String]| {
+        let mut steps = 0;
+        let result = harness.store.check_set(caller, right, |from| {
+            steps += 1;
+            keys.iter().find(|key| key.as_bytes() >= from).cloned().map(Into::into)
+        });
+        let each = keys.iter().try_for_each(|key| harness.check(caller, right, key, ""));
+        assert_eq!(result, each, "{caller:?} {right:?} {keys:?}");
+        steps
+    };
+    let (all, ann) = (["a", "b", "c", "d", "e", "e\0", "f", "g", "h"], harness.identity("ann"));
+    let old = Identity { revision: 1, ..ann.clone() };
+    for caller in
+        [&ann, &old, &harness.identity("root"), &harness.identity("x"), &Identity::anonymous()]
+    {
+        for subset in 0..1 << all.len() {
+            let keys = all.iter().enumerate().filter(|(at, _)| subset >> at & 1 == 1);
+            let keys = Vec::from_iter(keys.map(|(_, key)| (*key).to_owned()));
+            check(caller, Right::Read, &keys);
+            check(caller, Right::Write, &keys);
+        }
+    }
+    let many =
+        ["c", "h"].iter().flat_map(|start| (0..1000).map(move |at| format!("{start}{at:03}")));
+    assert_eq!(check(&ann, Right::Write, &Vec::from_iter(many)), 2);
+}
+
+#[test]
+fn streams_check_their_rights_again_only_after_a_change_that_can_take_one_away() {
+    let mut harness = Harness::enabled();
+    let auth = crate::Auth::new(Arc::new(harness.store.clone()));
+    let mut is_revocation = |change: fn(&mut Harness) -> Result<(), Refusal>| {
+        change(&mut harness).unwrap();
+        let (store, before) = (Arc::new(harness.store.clone()), auth.revocations());
+        auth.announce(&store);
+        let announced = auth.revocations();
+        auth.publish(&store);
+        assert_eq!(announced != before, auth.revocations() != announced);
+        announced != before
+    };
+    assert!(!is_revocation(|it| it.add_user("bob")));
+    assert!(!is_revocation(|it| it.change(|store, batch| store.add_role("new", batch))));
+    assert!(!is_revocation(|it| it.change(|store, batch| store.delete_role("new", batch))));
+    assert!(!is_revocation(|it| it.grant_role("bob", "r")));
+    assert!(!is_revocation(|it| it.grant(Type::Read, "x", "y")));
+    assert!(!is_revocation(|it| it.grant(Type::Readwrite, "x", "y")));
+    assert!(is_revocation(|it| it.grant(Type::Write, "x", "y")), "a narrowing grant");
+    assert!(is_revocation(|it| it.revoke("x", "y")));
+    assert!(is_revocation(|it| it.revoke_role("bob", "r")));
+    assert!(is_revocation(|it| it.change(|store, batch| store.delete_user("bob", batch))));
+    assert!(is_revocation(|it| it.change(|store, batch| store.delete_role("r", batch))));
+    assert!(is_revocation(|it| it.change(|store, batch| {
+        store.disable(batch);
+        store.enable(batch)
+    })));
+    let from_snapshot = |it: &mut Harness| {
+        it.store = Store::open(&it.storage).unwrap();
+        Ok(())
+    };
+    assert!(is_revocation(from_snapshot));
+}

@@ -53,6 +53,7 @@ impl Store {
         }
         self.users.remove(name).ok_or(Refusal::UserNotFound)?;
         rows::delete_user(batch, name);
+        self.note_revocation();
         self.increment_revision(batch);
         Ok(())
     }
@@ -120,6 +121,7 @@ impl Store {
         if user.roles.len() == held {
             return Err(Refusal::RoleNotGranted);
         }
+        self.note_revocation();
         self.put_user(user, batch);
         self.increment_revision(batch);
         Ok(())

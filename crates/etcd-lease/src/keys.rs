@@ -60,6 +60,18 @@ impl Keys {
         }
     }
 
+    /// The first key that is not less than `from`.
+    pub(crate) fn first_from(&self, from: &[u8]) -> Option<&[u8]> {
+        let first = match self {
+            Keys::None => None,
+            Keys::One(one) => Some(one).filter(|one| ***one >= *from),
+            Keys::Many(many) => {
+                many.range::<[u8], _>((Bound::Included(from), Bound::Unbounded)).next()
+            }
+        };
+        first.map(|key| &**key)
+    }
+
     /// All keys, in order.
     pub(crate) fn into_vec(self) -> Vec<Bytes> {
         match self {
@@ -88,6 +100,10 @@ mod tests {
                 } else {
                     keys.remove(&key);
                     model.remove(&key);
+                }
+                for from in (0..7).map(|last| vec![b'k', last]) {
+                    let first = model.range(from.clone()..).next().map(Vec::as_slice);
+                    prop_assert_eq!(keys.first_from(&from), first);
                 }
                 let mut paged = Vec::new();
                 loop {

@@ -232,6 +232,12 @@ impl Lessor {
         }
     }
 
+    /// The first key of a lease that is not less than `from`.
+    pub fn first_key_from(&self, id: i64, from: &[u8]) -> Option<Bytes> {
+        let state = self.shared.state.lock();
+        state.leases.get(&id)?.keys.first_from(from).map(Bytes::copy_from_slice)
+    }
+
     /// The ids of all leases, on the leader ordered by expiry, on other members by id. Leases that
     /// are granted or revoked during the call may be included or not.
     pub fn ids(&self) -> Vec<i64> {

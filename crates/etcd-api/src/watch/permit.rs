@@ -15,10 +15,9 @@ use crate::{Error, Limits};
 
 /// The rights of a watch stream's client.
 pub(crate) struct WatchPermit {
-    /// The number of [changes](etcd_auth::Auth::changes) of users and roles when all watchers were
-    /// checked.
-    changes: u64,
-    /// Completes at the next change. `FuturesUnordered` polls it only after a wake-up, which avoids
+    /// The number of [revocations](etcd_auth::Auth::revocations) when all watchers were checked.
+    revocations: u64,
+    /// Completes at the next one. `FuturesUnordered` polls it only after a wake-up, which avoids
     /// a lock that all streams share.
     next_change: FuturesUnordered<BoxFuture<'static, ()>>,
     /// The client's identity when it was last authenticated.
@@ -31,24 +30,25 @@ impl WatchPermit {
     pub(crate) fn new(authorizer: &Authorizer, limits: &Limits) -> WatchPermit {
         let identity = Identity::anonymous();
         WatchPermit {
-            changes: authorizer.auth().changes(),
+            revocations: authorizer.auth().revocations(),
             next_change: FuturesUnordered::new(),
             identity,
             request_timeout: limits.request_timeout,
         }
     }
 
-    /// Whether users or roles have changed since the watchers were checked.
+    /// Whether a right may have been lost since the watchers were checked.
     pub(crate) fn is_outdated(&self, authorizer: &Authorizer) -> bool {
-        self.changes != authorizer.auth().changes()
+        self.revocations != authorizer.auth().revocations()
     }
 
     /// Completes when the permit is outdated.
     pub(crate) async fn outdated(&mut self, authorizer: &Authorizer) {
         while !self.is_outdated(authorizer) {
             if self.next_change.is_empty() {
-                let (auth, changes) = (authorizer.auth().clone(), self.changes);
-                self.next_change.push(Box::pin(async move { auth.changed_since(changes).await }));
+                let (auth, revocations) = (authorizer.auth().clone(), self.revocations);
+                self.next_change
+                    .push(Box::pin(async move { auth.revoked_since(revocations).await }));
             }
             self.next_change.next().await;
         }
@@ -57,7 +57,7 @@ impl WatchPermit {
     /// Marks the watchers as checked against the current users and roles. The caller must check
     /// them next.
     pub(crate) fn mark_checked(&mut self, authorizer: &Authorizer) {
-        self.changes = authorizer.auth().changes();
+        self.revocations = authorizer.auth().revocations();
     }
 
     /// Authenticates the client, and checks whether it may watch a range.

@@ -78,10 +78,15 @@ impl PermissionChecks<'_> {
     /// Checks that the caller may revoke or renew a lease: it must be allowed to write all its keys, or
     /// be an administrator.
     pub(crate) fn write_leased(&self, lease: i64) -> Result<(), Refusal> {
+        self.leased(lease, Right::Write)
+    }
+
+    /// Checks that the caller has a right to all keys of a lease, or is an administrator.
+    pub(crate) fn leased(&self, lease: i64, right: Right) -> Result<(), Refusal> {
         if self.store.check_admin(self.caller).is_ok() {
             return Ok(());
         }
-        self.lessor.keys(lease).iter().try_for_each(|key| self.write(key, b""))
+        self.store.check_set(self.caller, right, |from| self.lessor.first_key_from(lease, from))
     }
 
     /// Checks that the caller may read all these keys, or is an administrator.
