@@ -1,5 +1,6 @@
 //! The changes of one revision, shared by all their watchers.
 
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -9,6 +10,8 @@ use etcd_proto::mvccpb::KeyValue;
 use prost::Message as _;
 
 use crate::Error;
+use crate::filter::Filter;
+use crate::key_order::KeyOrder;
 
 /// What a change takes in memory beside its record, in bytes.
 const CHANGE_OVERHEAD_BYTES: usize = 256;
@@ -90,6 +93,7 @@ pub(crate) struct Changes {
     pub(crate) charge: OnceLock<Charge>,
     /// Counts the page of history that the changes belong to.
     pub(crate) page: OnceLock<Arc<Reservation>>,
+    key_order: OnceLock<Box<KeyOrder>>,
 }
 
 impl Changes {
@@ -100,7 +104,13 @@ impl Changes {
             reason: error.to_string(),
         })?;
         let byte_size = list.iter().map(|change| change.byte_size).sum();
-        Ok(Changes { revision, list, byte_size, charge: OnceLock::new(), page: OnceLock::new() })
+        let (charge, page, key_order) = Default::default();
+        Ok(Changes { revision, list, byte_size, charge, page, key_order })
+    }
+
+    pub(crate) fn key_order(&self) -> &KeyOrder {
+        let change = |at: usize| (&self.list[at].kv.key[..], self.list[at].kind == Kind::Put);
+        self.key_order.get_or_init(|| Box::new(KeyOrder::new(self.list.len(), change)))
     }
 
     /// The most memory that the changes take once watchers have read their previous values.
@@ -129,36 +139,52 @@ impl Changes {
     }
 }
 
-/// Which changes of a revision a watcher gets.
-#[derive(Debug, Clone)]
-pub(crate) enum Selection {
-    All,
-    /// The indices of the selected changes, ascending.
-    Some(Box<[u32]>),
-}
-
-/// The changes of one revision that a watcher gets.
+/// The changes of one revision that a watcher gets; at least one.
 #[derive(Debug, Clone)]
 pub(crate) struct SelectedChanges {
     pub(crate) changes: Arc<Changes>,
-    pub(crate) selection: Selection,
+    /// The changes of its keys, in [key order](Changes::key_order).
+    span: Range<u32>,
+    filter: Filter,
+    count: u32,
 }
 
 impl SelectedChanges {
-    pub(crate) fn count(&self) -> usize {
-        match &self.selection {
-            Selection::All => self.changes.list.len(),
-            Selection::Some(positions) => positions.len(),
-        }
+    /// The changes in a span of the key order that pass a filter, if there are any.
+    pub(crate) fn new(
+        changes: &Arc<Changes>,
+        span: Range<usize>,
+        filter: Filter,
+    ) -> Option<SelectedChanges> {
+        let puts = match &changes.list[..] {
+            [only] => usize::from(only.kind == Kind::Put),
+            _ => changes.key_order().puts(&span),
+        };
+        let count = puts * usize::from(!filter.no_puts)
+            + (span.len() - puts) * usize::from(!filter.no_deletes);
+        let (span, count) = (span.start as u32..span.end as u32, count as u32);
+        (count > 0).then(|| SelectedChanges { changes: Arc::clone(changes), span, filter, count })
     }
 
-    /// The changes, in order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Change> {
-        let (all, positions): (_, &[u32]) = match &self.selection {
-            Selection::All => (&self.changes.list[..], &[]),
-            Selection::Some(positions) => (&[][..], positions),
-        };
-        all.iter().chain(positions.iter().map(|position| &self.changes.list[*position as usize]))
+    pub(crate) fn count(&self) -> usize {
+        self.count as usize
+    }
+
+    /// The changes in order, as slices.
+    pub(crate) fn runs(&self) -> impl Iterator<Item = &[Change]> {
+        let (list, span) = (&self.changes.list, self.span.start as usize..self.span.end as usize);
+        let (mut first, mut others) = (0..list.len(), Vec::new());
+        if self.count() < list.len() {
+            let runs = self.changes.key_order().runs(span);
+            let mut runs = runs.filter(|run| self.filter.accepts(list[run.start].kind));
+            first = runs.next().unwrap_or_default();
+            others.extend(runs);
+            if !others.is_empty() {
+                others.push(std::mem::take(&mut first));
+                others.sort_unstable_by_key(|run| run.start);
+            }
+        }
+        [first].into_iter().chain(others).map(|run| &list[run])
     }
 
     /// The memory that this keeps alive, in bytes: all changes of the revision.

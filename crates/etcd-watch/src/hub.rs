@@ -220,10 +220,9 @@ impl State {
     fn dispatch(&mut self, changes: &Arc<Changes>, room: usize) -> usize {
         let revision = changes.revision;
         let (mut unsynced, mut queued) = (Vec::new(), 0);
-        let accepts =
-            |entry: &Entry, change: &_| entry.from <= revision && entry.watcher.accepts(change);
-        self.index.dispatch(changes, accepts, |Entry { watcher, queue, .. }, selection| {
-            let part = SelectedChanges { changes: Arc::clone(changes), selection };
+        self.index.dispatch(changes, |Entry { watcher, from, queue }, span| {
+            let part = SelectedChanges::new(changes, span, watcher.filter);
+            let Some(part) = part.filter(|_| *from <= revision) else { return };
             let count = part.count();
             if queue.push(watcher, part, room) == Pushed::Full {
                 unsynced.push(Arc::clone(watcher));

@@ -1,11 +1,12 @@
 //! Finds the watchers of a key: single keys by hash, ranges in a tree.
 
 use std::collections::HashMap;
+use std::ops::Range;
 
 use bytes::Bytes;
 use etcd_mvcc::KeyRange;
 
-use crate::changes::{Change, Changes, Selection};
+use crate::changes::Changes;
 use crate::range_tree::{RangeTree, Values};
 
 /// Values by the key or the range of keys that they watch.
@@ -59,48 +60,44 @@ impl<T> Index<T> {
         values
     }
 
-    /// Calls `visitor` for every value that watches `key`.
-    pub(crate) fn for_each_match<'i>(&'i self, key: &[u8], mut visitor: impl FnMut(&'i T)) {
-        self.keys.get(key).into_iter().flat_map(Values::values).for_each(&mut visitor);
-        self.ranges.for_each_match(key, visitor);
+    /// Calls `visitor` once for each watched key or range with some of the ascending `keys`, with its values and their span.
+    fn for_each_match<'i>(
+        &'i self,
+        keys: &[&[u8]],
+        mut visitor: impl FnMut(&'i Values<T>, Range<usize>),
+    ) {
+        let mut start = 0;
+        for same in keys.chunk_by(|one, other| one == other) {
+            if let Some(values) = self.keys.get(same[0]) {
+                visitor(values, start..start + same.len());
+            }
+            start += same.len();
+        }
+        self.ranges.for_each_match(keys, visitor);
     }
 
     /// Whether any value watches `key`.
     pub(crate) fn is_watched(&self, key: &[u8]) -> bool {
-        let mut is_watched = false;
-        self.for_each_match(key, |_| is_watched = true);
-        is_watched
+        self.keys.contains_key(key) || self.ranges.contains(key)
     }
 
-    /// Calls `deliver` once for every value that watches and `accepts` changes of a revision, with
-    /// these changes.
+    /// Calls `deliver` once for every value that watches keys of a revision, with their span in its
+    /// [key order](Changes::key_order).
     pub(crate) fn dispatch<'i>(
         &'i self,
         changes: &Changes,
-        accepts: impl Fn(&T, &Change) -> bool,
-        mut deliver: impl FnMut(&'i T, Selection),
+        mut deliver: impl FnMut(&'i T, Range<usize>),
     ) {
-        if let [only] = &changes.list[..] {
-            self.for_each_match(&only.kv.key, |value| {
-                if accepts(value, only) {
-                    deliver(value, Selection::All);
-                }
-            });
-            return;
-        }
-        // Keyed by address: values do not move while the index is borrowed.
-        let mut selected: HashMap<*const T, (&'i T, Vec<u32>)> = HashMap::new();
-        for (position, change) in (0u32..).zip(&changes.list) {
-            self.for_each_match(&change.kv.key, |value| {
-                if accepts(value, change) {
-                    let positions = selected.entry(std::ptr::from_ref(value));
-                    positions.or_insert_with(|| (value, Vec::new())).1.push(position);
-                }
-            });
-        }
-        for (value, positions) in selected.into_values() {
-            let is_all = positions.len() == changes.list.len();
-            deliver(value, if is_all { Selection::All } else { Selection::Some(positions.into()) });
+        let visitor = |values: &'i Values<T>, span: Range<usize>| {
+            values.values().for_each(|value| deliver(value, span.clone()));
+        };
+        match &changes.list[..] {
+            [only] => self.for_each_match(&[&only.kv.key], visitor),
+            list => {
+                let positions = changes.key_order().positions.iter();
+                let keys = Vec::from_iter(positions.map(|at| &list[*at as usize].kv.key[..]));
+                self.for_each_match(&keys, visitor);
+            }
         }
     }
 }

@@ -15,11 +15,14 @@
 
 mod error;
 mod metrics;
+mod key_order;
+mod filter;
 mod changes;
 mod range_tree;
 mod index;
 mod notification;
 mod watcher;
+mod backlog;
 mod stream_queue;
 mod watcher_group;
 mod recent_changes;
@@ -31,13 +34,16 @@ mod harness;
 #[cfg(test)]
 mod stress_tests;
 #[cfg(test)]
+mod growth_tests;
+#[cfg(test)]
 mod progress_push_tests;
 
 pub use changes::Change;
 pub use error::Error;
+pub use filter::Filter;
 pub use hub::{EventBatch, Hub};
 pub use metrics::Metrics;
 pub use notification::{Changed, Notification};
 pub use watch_stream::{Created, WatchStream};
-pub use watcher::{Filter, Interest};
+pub use watcher::Interest;
 pub use watcher_group::RESPONSE_BYTES;

@@ -11,4 +11,6 @@ pub struct Metrics {
     pub pending: Gauge,
     /// Changes that were delivered to watchers.
     pub events: Counter,
+    /// How often an unsynced watcher was examined, or took part in a read of the storage.
+    pub visited: Counter,
 }

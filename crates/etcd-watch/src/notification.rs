@@ -59,9 +59,9 @@ impl Changed {
         self.parts().iter().map(SelectedChanges::count).sum()
     }
 
-    /// The changes, in order.
+    /// The changes, in order. `skip` does not visit each that it passes.
     pub fn iter(&self) -> impl Iterator<Item = &Change> {
-        self.parts().iter().flat_map(SelectedChanges::iter)
+        self.parts().iter().flat_map(SelectedChanges::runs).flatten()
     }
 
     fn parts(&self) -> &[SelectedChanges] {

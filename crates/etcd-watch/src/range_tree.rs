@@ -1,6 +1,7 @@
 //! An interval tree that finds the key ranges that contain a key.
 
 use std::cmp::Ordering;
+use std::ops::Range;
 
 use bytes::Bytes;
 use indexmap::IndexMap;
@@ -71,9 +72,31 @@ impl<T> RangeTree<T> {
         Some(value)
     }
 
-    /// Calls `visitor` for every value whose range contains `key`.
-    pub(crate) fn for_each_match<'t>(&'t self, key: &[u8], mut visitor: impl FnMut(&'t T)) {
-        visit(self.root.as_deref(), key, &mut visitor);
+    /// Calls `visitor` once for each range that contains some of the ascending `keys`, with its values and their span.
+    pub(crate) fn for_each_match<'t>(
+        &'t self,
+        keys: &[&[u8]],
+        mut visitor: impl FnMut(&'t Values<T>, Range<usize>),
+    ) {
+        visit(self.root.as_deref(), keys, 0..keys.len(), &mut visitor);
+    }
+
+    /// Whether any range contains `key`. It follows one path, however many do.
+    pub(crate) fn contains(&self, key: &[u8]) -> bool {
+        let mut next = self.root.as_deref();
+        while let Some(node) = next {
+            if key < &node.start[..] {
+                next = node.left.as_deref();
+                continue;
+            }
+            // This range and all to its left start early enough.
+            let left = node.left.as_ref().map(|left| &left.max_end);
+            if [&node.end].into_iter().chain(left).any(|end| ends_after(end, key)) {
+                return true;
+            }
+            next = node.right.as_deref();
+        }
+        false
     }
 
     /// Moves all values into `values`.
@@ -131,17 +154,25 @@ fn find<'t, T>(
 }
 
 /// Recurses as deep as the tree is, which is some tens of levels.
-fn visit<'t, T>(node: Option<&'t Node<T>>, key: &[u8], visitor: &mut impl FnMut(&'t T)) {
+fn visit<'t, T>(
+    node: Option<&'t Node<T>>,
+    keys: &[&[u8]],
+    Range { start, end }: Range<usize>,
+    visitor: &mut impl FnMut(&'t Values<T>, Range<usize>),
+) {
     let Some(node) = node else { return };
-    if !ends_after(&node.max_end, key) {
+    let end = start + keys[start..end].partition_point(|key| ends_after(&node.max_end, key));
+    if start == end {
         return;
     }
-    visit(node.left.as_deref(), key, visitor);
-    if key >= &node.start[..] {
-        if ends_after(&node.end, key) {
-            node.values.values().for_each(&mut *visitor);
-        }
-        visit(node.right.as_deref(), key, visitor);
+    visit(node.left.as_deref(), keys, start..end, visitor);
+    let start = start + keys[start..end].partition_point(|key| *key < &node.start[..]);
+    let own = keys[start..end].partition_point(|key| ends_after(&node.end, key));
+    if own > 0 {
+        visitor(&node.values, start..start + own);
+    }
+    if start < end {
+        visit(node.right.as_deref(), keys, start..end, visitor);
     }
 }
 
@@ -231,7 +262,8 @@ mod tests {
 
     fn found(tree: &RangeTree<u32>, key: &[u8]) -> Vec<u32> {
         let mut found = Vec::new();
-        tree.for_each_match(key, |value| found.push(*value));
+        tree.for_each_match(&[key], |values, _| found.extend(values.values().copied()));
+        assert_eq!(tree.contains(key), !found.is_empty());
         found.sort_unstable();
         found
     }

@@ -1,6 +1,6 @@
 //! The bounded queue of a stream, and the watchers that it had no room for.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -63,15 +63,10 @@ struct State {
     bytes: usize,
     /// How many items have been popped.
     popped: u64,
-    leaving: VecDeque<Leaving>,
-}
-
-/// A watcher that has left the hub. The queue may still have items for it.
-#[derive(Debug)]
-struct Leaving {
-    watcher: Unsynced,
-    /// The watcher may read history once this many items have been popped.
-    after_popped: u64,
+    /// Watchers that have left the hub, by their turn and their id. The queue may still have items for them.
+    leaving: BTreeMap<(u64, i64), Unsynced>,
+    /// The turn of each of them: it may read history once this many items have been popped.
+    turns: HashMap<i64, u64>,
 }
 
 /// The result of [`StreamQueue::pop`].
@@ -88,9 +83,9 @@ impl State {
     }
 
     fn unsync(&mut self, watcher: &Arc<Watcher>, next: i64) {
-        let after_popped = self.popped + self.items.len() as u64;
-        let watcher = Unsynced { watcher: Arc::clone(watcher), next };
-        self.leaving.push_back(Leaving { watcher, after_popped });
+        let turn = self.popped + self.items.len() as u64;
+        self.leaving.insert((turn, watcher.id), Unsynced { watcher: Arc::clone(watcher), next });
+        self.turns.insert(watcher.id, turn);
     }
 }
 
@@ -128,9 +123,9 @@ impl StreamQueue {
     /// has left the hub.
     pub(crate) fn push_progress(&self, notice: ProgressNotice) -> Pushed {
         let mut state = self.state.lock();
-        let concerns =
-            |leaving: &Leaving| notice.id.is_none_or(|id| leaving.watcher.watcher.id == id);
-        if state.is_full() || state.leaving.iter().any(concerns) {
+        let is_false =
+            notice.id.map_or(!state.turns.is_empty(), |id| state.turns.contains_key(&id));
+        if state.is_full() || is_false {
             return Pushed::Full;
         }
         state.items.push_back(Queued::Progress(notice));
@@ -155,16 +150,20 @@ impl StreamQueue {
         }
         let popped = state.popped;
         let mut unsynced = Vec::new();
-        while state.leaving.front().is_some_and(|first| first.after_popped <= popped) {
-            unsynced.extend(state.leaving.pop_front().map(|leaving| leaving.watcher));
+        while let Some(first) = state.leaving.first_entry().filter(|it| it.key().0 <= popped) {
+            let first = first.remove();
+            state.turns.remove(&first.watcher.id);
+            unsynced.push(first);
         }
         Popped { item, unsynced }
     }
 
     /// Forgets a watcher that has left the hub.
-    pub(crate) fn forget(&self, watcher: &Arc<Watcher>) {
-        let is_other = |leaving: &Leaving| !Arc::ptr_eq(&leaving.watcher.watcher, watcher);
-        self.state.lock().leaving.retain(is_other);
+    pub(crate) fn forget(&self, id: i64) {
+        let mut state = self.state.lock();
+        if let Some(turn) = state.turns.remove(&id) {
+            state.leaving.remove(&(turn, id));
+        }
     }
 
     /// Empties the queue of a stream that is dropped and has left the hub. Returns how many changes were

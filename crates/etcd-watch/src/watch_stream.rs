@@ -1,6 +1,6 @@
 //! The watchers of one client stream.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,6 +11,7 @@ use etcd_mvcc::KeyRange;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::Error;
+use crate::backlog::Backlog;
 use crate::changes::Changes;
 use crate::hub::Hub;
 use crate::notification::{Changed, Notification, Parts};
@@ -18,7 +19,7 @@ use crate::progress_push::ProgressPush;
 use crate::recent_changes::Tail;
 use crate::stream_queue::{Origin, ProgressNotice, Pushed, Queued, StreamQueue};
 use crate::watcher::{Interest, Unsynced, Watcher};
-use crate::watcher_group::{self, WatcherGroup};
+use crate::watcher_group::{self, Ready, WatcherGroup};
 
 /// The maximum number of revisions that are read under the hub's lock, for watchers that join the
 /// hub in the same step.
@@ -38,10 +39,10 @@ pub struct WatchStream {
     created: u64,
     /// Requested progress notices for the whole stream in `queue`.
     queued_notices: usize,
-    /// Watchers that read history, in the order in which they are served.
-    unsynced: VecDeque<Unsynced>,
+    /// It may still have canceled watchers, and so may `ready`.
+    unsynced: Backlog,
     /// Notifications from history. They come before those in `queue`.
-    ready: VecDeque<Notification>,
+    ready: Ready,
     /// The history read in progress.
     reading: Option<Reading>,
     push: Option<ProgressPush>,
@@ -61,7 +62,10 @@ struct StreamWatcher {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum WatcherState {
-    Active,
+    /// It is in the hub, or the queue knows that it has left.
+    Synced,
+    /// It reads history.
+    Unsynced,
     /// The next revision that it needs is compacted: it gets nothing more.
     Compacted,
 }
@@ -111,8 +115,8 @@ impl Hub {
             next_id: 0,
             created: 0,
             queued_notices: 0,
-            unsynced: VecDeque::new(),
-            ready: VecDeque::new(),
+            unsynced: Backlog::default(),
+            ready: Ready::new(),
             reading: None,
             push: None,
             event_revision: 0,
@@ -134,7 +138,7 @@ impl WatchStream {
         }
         let id = self.choose_id(id)?;
         let watcher = Watcher::new(id, interest);
-        let (number, state) = (self.created, WatcherState::Active);
+        let (number, state) = (self.created, WatcherState::Synced);
         self.created += 1;
         self.push = None;
         let entry =
@@ -151,7 +155,8 @@ impl WatchStream {
         if next > state.revision {
             state.insert(watcher, next, &self.queue);
         } else {
-            self.unsynced.push_back(Unsynced { watcher, next });
+            set_state(&mut self.watchers, id, WatcherState::Unsynced);
+            self.unsynced.extend([Unsynced { watcher, next }]);
         }
         Ok(Created { id, revision })
     }
@@ -177,9 +182,11 @@ impl WatchStream {
         state.remove(&watcher);
         let revision = state.revision.max(self.hub.shared.mvcc.revision());
         drop(state);
-        self.queue.forget(&watcher);
-        self.unsynced.retain(|unsynced| !Arc::ptr_eq(&unsynced.watcher, &watcher));
-        self.ready.retain(|notification| notification.watcher() != Some(id));
+        self.queue.forget(id);
+        // Half of them are canceled then, so the cancellations share the cost of the search.
+        if self.unsynced.len() > 2 * self.watchers.len() {
+            self.unsynced.retain(|unsynced| exists(&self.watchers, unsynced));
+        }
         Some(revision)
     }
 
@@ -215,17 +222,14 @@ impl WatchStream {
     }
 
     fn queue_progress(&mut self, id: Option<i64>, origin: Origin) {
-        let ids = id.map_or_else(|| self.watchers.keys().copied().collect(), |id| vec![id]);
+        let (first, last) = id.map_or((i64::MIN, i64::MAX), |id| (id, id));
+        let latest_start = self.watchers.range(first..=last).try_fold(None, |latest, (_, it)| {
+            (it.state == WatcherState::Synced).then(|| latest.max(Some(it.watcher.start_revision)))
+        });
+        let Some(Some(latest_start)) = latest_start else { return };
         // The lock is held to the end, as no newer event may be queued before the notice.
         let hub = self.hub.shared.lock();
-        let is_synced = |id: &i64| {
-            self.watchers.get(id).is_some_and(|StreamWatcher { watcher, state, .. }| {
-                *state == WatcherState::Active
-                    && watcher.start_revision <= hub.revision
-                    && !self.unsynced.iter().any(|unsynced| unsynced.watcher.id == *id)
-            })
-        };
-        if self.reading.is_none() && !ids.is_empty() && ids.iter().all(is_synced) {
+        if self.reading.is_none() && latest_start <= hub.revision {
             let (revision, created) = (hub.revision, self.created);
             let notice = ProgressNotice { id, revision, created, origin };
             if self.queue.push_progress(notice) == Pushed::Queued {
@@ -289,8 +293,8 @@ impl WatchStream {
         is_wanted: impl Fn(i64) -> bool,
     ) -> Result<Option<Notification>, Error> {
         loop {
-            while let Some(first) = self.ready.front() {
-                if first.watcher().is_some_and(&is_wanted) {
+            while let Some((watcher, _)) = self.ready.front() {
+                if is_wanted(watcher.id) && is_current(&self.watchers, watcher) {
                     return Ok(self.next_ready());
                 }
                 self.ready.pop_front();
@@ -324,7 +328,10 @@ impl WatchStream {
     /// The next notification, if it is there already.
     pub fn next_ready(&mut self) -> Option<Notification> {
         loop {
-            if let Some(notification) = self.ready.pop_front() {
+            if let Some((watcher, notification)) = self.ready.pop_front() {
+                if !is_current(&self.watchers, &watcher) {
+                    continue;
+                }
                 if let Notification::Changed(changed) = &notification {
                     self.hub.shared.metrics.events.add(changed.count() as u64);
                     if let Some(watcher) = self.watchers.get_mut(&changed.id) {
@@ -339,8 +346,10 @@ impl WatchStream {
             }
             let popped = self.queue.pop();
             let has_unsynced = !popped.unsynced.is_empty();
-            let unsynced = popped.unsynced.into_iter();
-            self.unsynced.extend(unsynced.filter(|unsynced| exists(&self.watchers, unsynced)));
+            for unsynced in &popped.unsynced {
+                set_state(&mut self.watchers, unsynced.watcher.id, WatcherState::Unsynced);
+            }
+            self.unsynced.extend(popped.unsynced);
             match popped.item {
                 Some(Queued::Progress(notice)) => {
                     self.queued_notices -= usize::from(notice.is_awaited());
@@ -374,72 +383,65 @@ impl WatchStream {
 
     /// Gives unsynced watchers history, from the hub if it has it, else from storage.
     fn catch_up(&mut self) {
-        if self.unsynced.is_empty() {
+        while self.ready.is_empty() && self.unsynced.len() > 0 {
+            let compact_revision = self.hub.shared.mvcc.compact_revision();
+            let mut unexamined = self.unsynced.take_unexamined(compact_revision);
+            if unexamined.is_empty() {
+                if self.reading.is_none() {
+                    self.reading = self.start_reading();
+                }
+                return;
+            }
+            self.hub.shared.metrics.visited.add(unexamined.len() as u64);
+            unexamined.retain(|unsynced| exists(&self.watchers, unsynced));
+            for Unsynced { watcher, .. } in
+                unexamined.extract_if(.., |it| it.next < compact_revision)
+            {
+                let id = watcher.id;
+                set_state(&mut self.watchers, id, WatcherState::Compacted);
+                self.ready.push_back((watcher, Notification::Compacted { id, compact_revision }));
+            }
+            self.catch_up_from_hub(unexamined);
+        }
+    }
+
+    /// Gives watchers the next changes that the hub keeps. Those that have all of them join the hub under the
+    /// same lock, so that they miss no revision and get none twice.
+    fn catch_up_from_hub(&mut self, watchers: Vec<Unsynced>) {
+        let mut state = self.hub.shared.lock();
+        let newest = state.revision;
+        // Storage has only a part of the compact revision's changes. etcd delivers the same part.
+        let compacted = self.hub.shared.mvcc.compact_revision();
+        let first_cached = state.recent.first().unwrap_or(newest + 1).max(compacted + 1);
+        let (cached, uncached): (Vec<_>, Vec<_>) =
+            watchers.into_iter().partition(|unsynced| unsynced.next >= first_cached);
+        self.unsynced.wait(uncached);
+        if cached.is_empty() {
             return;
         }
-        self.end_compacted();
-        self.catch_up_from_hub();
-        if self.ready.is_empty() && self.reading.is_none() {
-            self.reading = self.start_reading();
+        let mut group = WatcherGroup::new(cached);
+        let tail = state.recent.tail(group.first(), newest);
+        let is_short = tail.revisions <= MAX_REVISIONS_UNDER_LOCK
+            && tail.bytes <= watcher_group::RESPONSE_BYTES;
+        if is_short || tail.revisions <= 1 {
+            revisions(&tail).for_each(|changes| group.add(changes));
+            group.advance_to(newest + 1);
+            for Unsynced { watcher, next } in group.finish(&mut self.ready, |_| true) {
+                set_state(&mut self.watchers, watcher.id, WatcherState::Synced);
+                state.insert(watcher, next, &self.queue);
+            }
+            return;
         }
+        state.recent.keep_from(group.first());
+        drop(state);
+        group.fill(revisions(&tail), tail.end);
+        self.unsynced.extend(group.finish(&mut self.ready, |_| true));
     }
 
-    /// Ends watchers whose next revision is compacted.
-    fn end_compacted(&mut self) {
-        let compact_revision = self.hub.shared.mvcc.compact_revision();
-        let WatchStream { unsynced, watchers, ready, .. } = self;
-        unsynced.retain(|Unsynced { watcher, next }| {
-            let is_readable = *next >= compact_revision;
-            if !is_readable {
-                if let Some(compacted) = watchers.get_mut(&watcher.id) {
-                    compacted.state = WatcherState::Compacted;
-                }
-                ready.push_back(Notification::Compacted { id: watcher.id, compact_revision });
-            }
-            is_readable
-        });
-    }
-
-    /// Gives watchers the changes that the hub keeps. Those that have all of them join the hub under the
-    /// same lock, so that they miss no revision and get none twice.
-    fn catch_up_from_hub(&mut self) {
-        while self.ready.is_empty() {
-            let mut state = self.hub.shared.lock();
-            let newest = state.revision;
-            // Storage has only a part of the compact revision's changes. etcd delivers the same part.
-            let compacted = self.hub.shared.mvcc.compact_revision();
-            let first_cached = state.recent.first().unwrap_or(newest + 1).max(compacted + 1);
-            let (cached, uncached): (Vec<_>, Vec<_>) =
-                self.unsynced.drain(..).partition(|unsynced| unsynced.next >= first_cached);
-            self.unsynced = uncached.into();
-            if cached.is_empty() {
-                return;
-            }
-            let mut group = WatcherGroup::new(cached);
-            let tail = state.recent.tail(group.first(), newest);
-            let is_short = tail.revisions <= MAX_REVISIONS_UNDER_LOCK
-                && tail.bytes <= watcher_group::RESPONSE_BYTES;
-            if is_short || tail.revisions <= 1 {
-                revisions(&tail).for_each(|changes| group.add(changes));
-                group.advance_to(newest + 1);
-                for Unsynced { watcher, next } in group.finish(&mut self.ready, |_| true) {
-                    state.insert(watcher, next, &self.queue);
-                }
-                return;
-            }
-            state.recent.keep_from(group.first());
-            drop(state);
-            group.fill(revisions(&tail), tail.end);
-            self.unsynced.extend(group.finish(&mut self.ready, |_| true));
-        }
-    }
-
-    /// Starts a read of history for the first unsynced watcher and for those that need nothing older.
+    /// Starts a read of history, if a watcher waits for one.
     fn start_reading(&mut self) -> Option<Reading> {
-        let first = self.unsynced.front()?.next;
-        let (grouped, others): (Vec<_>, Vec<_>) =
-            self.unsynced.drain(..).partition(|unsynced| unsynced.next >= first);
-        self.unsynced = others.into();
+        let grouped = self.unsynced.take_group()?;
+        self.hub.shared.metrics.visited.add(grouped.len() as u64);
         let (mut group, client) = (WatcherGroup::new(grouped), self.client.clone());
         let shared = Arc::clone(&self.hub.shared);
         // The read runs on its own task, so that releasing the permit does not depend on the
@@ -516,6 +518,10 @@ fn revisions(tail: &Tail) -> impl Iterator<Item = &Arc<Changes>> {
 /// Whether a watcher was not cancelled. Another one may have its id by now.
 fn is_current(watchers: &BTreeMap<i64, StreamWatcher>, watcher: &Arc<Watcher>) -> bool {
     watchers.get(&watcher.id).is_some_and(|current| Arc::ptr_eq(&current.watcher, watcher))
+}
+
+fn set_state(watchers: &mut BTreeMap<i64, StreamWatcher>, id: i64, state: WatcherState) {
+    watchers.entry(id).and_modify(|watcher| watcher.state = state);
 }
 
 fn exists(watchers: &BTreeMap<i64, StreamWatcher>, unsynced: &Unsynced) -> bool {

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use etcd_mvcc::{KeyRange, Kind};
+use etcd_mvcc::KeyRange;
 
-use crate::changes::Change;
+use crate::filter::Filter;
 
 /// Which events a watcher gets.
 #[derive(Debug, Clone)]
@@ -16,15 +16,6 @@ pub struct Interest {
     pub start_revision: i64,
     /// Kinds of events that are left out.
     pub filter: Filter,
-}
-
-/// Kinds of events that a watcher does not get.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Filter {
-    /// Leaves out puts.
-    pub no_puts: bool,
-    /// Leaves out deletes.
-    pub no_deletes: bool,
 }
 
 /// A watcher as the hub knows it.
@@ -50,14 +41,6 @@ impl Watcher {
         let Interest { range, start_revision, filter } = interest;
         let range = deep_copy(&range);
         Arc::new(Watcher { id, range, filter, start_revision })
-    }
-
-    /// Whether its filter lets a change of its keys pass.
-    pub(crate) fn accepts(&self, change: &Change) -> bool {
-        match change.kind {
-            Kind::Put => !self.filter.no_puts,
-            Kind::Tombstone => !self.filter.no_deletes,
-        }
     }
 }
 

@@ -78,7 +78,7 @@ impl EncodedWatchResponse {
         let (header, len) = match self {
             EncodedWatchResponse::Message(header, fields) => (header, fields.encoded_len()),
             EncodedWatchResponse::Changed(header, changed, prev_kvs) => {
-                let lens = events(changed, prev_kvs.as_deref())
+                let lens = events(changed, prev_kvs.as_deref(), 0)
                     .map(|(change, previous)| field_len(change, previous_len(previous)));
                 (header, id_len(changed.id) + lens.sum::<usize>())
             }
@@ -110,7 +110,7 @@ impl EncodedWatchResponse {
     /// not copied, and must follow the frame.
     pub(crate) fn encode_events(&self, next: &mut usize, target: &mut BytesMut) -> Option<Bytes> {
         let EncodedWatchResponse::Changed(_, changed, prev_kvs) = self else { return None };
-        let mut events = events(changed, prev_kvs.as_deref()).skip(*next);
+        let mut events = events(changed, prev_kvs.as_deref(), *next);
         while target.len() < FRAME_BYTES {
             let (change, previous) = events.next()?;
             *next += 1;
@@ -147,13 +147,14 @@ impl HeaderCache {
     }
 }
 
-/// The changes, each with its previous record.
+/// The changes from `first` on, each with its previous record.
 fn events<'a>(
     changed: &'a Changed,
     prev_kvs: Option<&'a PrevKvs>,
+    first: usize,
 ) -> impl Iterator<Item = (&'a Change, Option<&'a Bytes>)> {
     let previous = move |index: usize| prev_kvs?.previous.get(index)?.as_ref();
-    changed.iter().enumerate().map(move |(index, change)| (change, previous(index)))
+    changed.iter().skip(first).zip(first..).map(move |(change, index)| (change, previous(index)))
 }
 
 fn id_len(id: i64) -> usize {

@@ -21,6 +21,7 @@ use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use etcd_raft::RaftInternals;
 use etcd_spans::LongStep;
 use etcd_watch::{Created, Filter, Interest, Notification, WatchStream};
+use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, OptionFuture};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use tonic::{Status, Streaming};
@@ -48,6 +49,8 @@ const RESPONSES_AT_ONCE: usize = 16;
 const REQUESTS_PER_YIELD: usize = 64;
 /// A progress request visits all watchers of its stream. It counts as one more request per this many watchers.
 const WATCHERS_PER_REQUEST: usize = 256;
+/// Up to this many watchers that start in the past are created in a row, so that one pass over the history serves them all.
+const RESUMED_AT_ONCE: usize = 1024;
 /// The memory of a watcher, beside its keys.
 const WATCHER_BYTES: usize = 768;
 /// A stream may have this many watchers with short keys even if others have used up their pool.
@@ -94,6 +97,8 @@ pub(crate) struct WatchCall {
     /// `None` when the client has closed its side. Its watchers go on.
     requests: Option<Streaming<WatchRequest>>,
     requests_since_yield: usize,
+    /// How many of the last requests in a row have named a start revision.
+    resumed_in_a_row: usize,
     /// Returns a request that found no memory, when it is time for its second try. Later requests wait for it.
     postponed: Option<BoxFuture<'static, WatchRequest>>,
     watchers: BTreeMap<i64, WatchOptions>,
@@ -160,6 +165,7 @@ impl WatchCall {
             stream,
             requests: Some(requests),
             requests_since_yield: 0,
+            resumed_in_a_row: 0,
             postponed: None,
             watchers: BTreeMap::new(),
             steps: HashMap::new(),
@@ -200,13 +206,15 @@ impl WatchCall {
         self.request_due_progress();
         // etcd answers a progress request even if more requests follow.
         let takes_requests = !self.stream.has_pending_progress() && self.postponed.is_none();
+        if takes_requests
+            && (1..RESUMED_AT_ONCE).contains(&self.resumed_in_a_row)
+            && let Some(request) = next_request(&mut self.requests).now_or_never()
+        {
+            return self.take_request(request).await;
+        }
+        self.resumed_in_a_row = 0;
         tokio::select! {
-            request = next_request(&mut self.requests), if takes_requests =>
-            match self.count_failure(request)? {
-                Some(request) if self.lacks_memory(&request) => self.postpone(request),
-                Some(request) => self.execute(request).await,
-                None => self.requests = None,
-            },
+            request = next_request(&mut self.requests), if takes_requests => self.take_request(request).await?,
             Some(request) = OptionFuture::from(self.postponed.as_mut()) => {
                 self.postponed = None;
                 match self.lacks_memory(&request) {
@@ -219,6 +227,25 @@ impl WatchCall {
             () = self.permit.outdated(&self.service.authorizer) => self.reauthorize().await,
             _ = self.progress.tick() => self.tick(),
             error = &mut self.cancellation => self.end = Some(error.into()),
+        }
+        Ok(())
+    }
+
+    async fn take_request(
+        &mut self,
+        received: Result<Option<WatchRequest>, Status>,
+    ) -> Result<(), Status> {
+        let request = self.count_failure(received)?;
+        self.resumed_in_a_row = match request.as_ref().and_then(|it| it.request_union.as_ref()) {
+            Some(RequestUnion::CreateRequest(it)) if it.start_revision > 0 => {
+                self.resumed_in_a_row + 1
+            }
+            _ => 0,
+        };
+        match request {
+            Some(request) if self.lacks_memory(&request) => self.postpone(request),
+            Some(request) => self.execute(request).await,
+            None => self.requests = None,
         }
         Ok(())
     }
