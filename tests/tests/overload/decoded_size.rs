@@ -6,7 +6,7 @@ use crate::proxies::setup::grpc_proxy;
 use etcd_proto::grpc_framing::with_prefix;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::wire::{Wire, bytes};
-use etcd_tests::{Cluster, ClusterConfig, Fixture, RawClient, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Fixture, Outcome, RawClient, Signal};
 use futures_util::future::join_all;
 use tokio::runtime::Runtime;
 use tonic::Code;
@@ -53,6 +53,38 @@ fn nested_txns_keep_a_member_within_its_limit_also_when_it_replays_them() {
     member.start_serving().put("k", "").expect("a put");
     let replaying = take_peak_mib(member);
     assert!(serving.max(replaying) < LIMIT_MIB, "{serving} and {replaying} MiB");
+}
+
+#[test]
+fn nested_operations_count_by_the_memory_of_their_results() {
+    if !server_is_ours() {
+        return;
+    }
+    let cluster = start();
+    let member = &cluster.members[0];
+    member.client().put("a", "v").expect("a put");
+    let gets = |last: usize| {
+        let inner = bytes(2, &bytes(1, &bytes(1, b"a"))).repeat(last);
+        (0..3).fold(inner, |inner, _| bytes(2, &bytes(4, &inner)).repeat(18))
+    };
+    let raw = RawClient::connect(&member.client_url);
+    let refusal = raw.call("KV/Txn", &gets(18)).to_string();
+    assert!(refusal.starts_with("ResourceExhausted"), "{refusal:.100}");
+    assert!(matches!(raw.call("KV/Txn", &gets(5)), Outcome::Ok(_)));
+    // Puts beside gets return nothing, and must take no room for that.
+    let puts = |first: usize| {
+        let put = |key: usize| bytes(2, &bytes(2, &bytes(1, format!("{key:x}.").as_bytes())));
+        Wire::from_iter((first..first + 18).flat_map(put))
+    };
+    let mut level = Vec::from_iter((0..18 * 18 * 18).map(|at| puts(18 * at)));
+    while level.len() > 1 {
+        let nest = |txns: &[Wire]| txns.iter().flat_map(|it| bytes(2, &bytes(4, it))).collect();
+        level = level.chunks(18).map(nest).collect();
+    }
+    let mixed = [bytes(2, &bytes(1, &bytes(1, b"a"))).repeat(40), level.remove(0)].concat();
+    assert!(matches!(raw.call("KV/Txn", &mixed), Outcome::Ok(_)));
+    let peak = take_peak_mib(member);
+    assert!(peak < LIMIT_MIB, "{peak} MiB");
 }
 
 #[test]

@@ -24,7 +24,7 @@ const SCATTERED_PAGES: [usize; 2] = [4, 8];
 /// The sizes of such pages. A larger one would keep other reads from its thread for seconds.
 const SCATTERED_PAGE_BYTES: Range<usize> = QUEUED_FRAMES * PAGE_BYTES..128 << 20;
 /// The memory of a paged range beside that of its keys.
-pub(crate) const RANGE_BYTES: usize = 512;
+const RANGE_BYTES: usize = 512;
 
 /// A part of a message.
 pub(crate) enum Piece {

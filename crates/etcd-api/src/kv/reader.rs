@@ -20,7 +20,6 @@ use crate::kv::estimates::{
     estimate_range_keys, estimate_txn_keys, exact_keys, is_key_order, is_plain, max_keys,
     record_bytes,
 };
-use crate::kv::pager::RANGE_BYTES;
 use crate::kv::range_encoder::EncodedRangeResponse;
 use crate::kv::response_stream::{Contents, LongResponse, ReadResponse};
 use crate::{Error, Limits};
@@ -43,6 +42,10 @@ const SORTED_VALUES_BYTES: usize = 2 * CLIENT_PAGE_BYTES;
 const LARGE_SELECTION_BYTES: usize = 4000 * SORTED_KEY_BYTES;
 /// The memory that a range keeps for each key until its response is sent, if the list cannot spill to disk.
 const KEPT_KEY_BYTES: usize = 8;
+
+/// The memory of each range of a txn beside its keys, until the response is laid out: its copy, its selection, its result
+/// and its pieces. Lists of them grow by doubling.
+const TXN_RANGE_BYTES: usize = 2 << 10;
 
 /// What the log says about a range.
 pub(crate) struct RangeSummary {
@@ -177,7 +180,7 @@ impl RangeReader {
         let measure = move |count: fn(&Views, &RangeRequest) -> usize| {
             ranges.iter().fold((0, 0), |(largest, kept), range| {
                 let keys = count(&views, range);
-                let list = RANGE_BYTES + after_limit(range, keys) * KEPT_KEY_BYTES;
+                let list = TXN_RANGE_BYTES + after_limit(range, keys) * KEPT_KEY_BYTES;
                 (selection_bytes(range, keys).max(largest), kept + list)
             })
         };

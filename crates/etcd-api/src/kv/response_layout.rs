@@ -24,7 +24,7 @@ const RESPONSE_DELETE_RANGE: u32 = 3;
 const RESPONSE_TXN: u32 = 4;
 
 /// What a range, put or delete returns.
-pub(crate) type OperationResult = Option<RangeResult<FrozenRange>>;
+pub(crate) type OperationResult = Option<Box<RangeResult<FrozenRange>>>;
 
 /// Joins the reply to a delete, without its header, and the previous key-values.
 pub(crate) fn of_delete(
@@ -44,7 +44,7 @@ pub(crate) fn of_read(header: Header, txn: FrozenTxn) -> Result<Contents, Error>
     let range = ResponseOp { response: Some(Response::ResponseRange(RangeResponse::default())) };
     let responses = vec![range; txn.ranges.len()];
     let reply = TxnResponse { header: None, succeeded: txn.succeeded, responses };
-    of_txn(header, &reply, txn.ranges.into_iter().map(Some).collect())
+    of_txn(header, &reply, txn.ranges.into_iter().map(Box::new).map(Some).collect())
 }
 
 /// Joins a reply without key-values and the results of its operations. Recurses into nested txns.
@@ -101,7 +101,7 @@ impl Layout {
                 let result = next()?.ok_or_else(Error::unexpected_reply)?;
                 let header =
                     ResponseHeader { revision: result.revision, ..ResponseHeader::default() };
-                range_pieces(Some(header.into()), result).into_iter().for_each(|it| self.push(it));
+                range_pieces(Some(header.into()), *result).into_iter().for_each(|it| self.push(it));
                 return Ok(RESPONSE_RANGE);
             }
             // `prev_kv` has the same number as `kvs` of a range.

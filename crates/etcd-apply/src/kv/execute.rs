@@ -166,6 +166,6 @@ fn select(txn: &LeasedTxn<'_>, step: &Step<'_>, selections: &mut Selections) -> 
         }),
         Step::Txn(_) => return Ok(()),
     };
-    selections.push(query.map(|query| txn.reader().selection(&query)).transpose()?);
+    selections.push(query.map(|query| txn.reader().selection(&query).map(Box::new)).transpose()?);
     Ok(())
 }

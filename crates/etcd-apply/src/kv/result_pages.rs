@@ -13,7 +13,8 @@ use crate::Error;
 const REGISTRATIONS_MAX: usize = 1024;
 
 /// For each range, put and delete of a txn in the order of execution: what it returns, if anything.
-pub(crate) type Selections = Vec<Option<Selection>>;
+/// Boxed, so that a write that returns nothing takes no room for it.
+pub(crate) type Selections = Vec<Option<Box<Selection>>>;
 type Slot = Mutex<Option<(Selections, FrozenRevisions)>>;
 
 /// Receives the key-values of one txn or delete. Its reply then has neither previous key-values nor the results
@@ -27,9 +28,9 @@ impl PagedResults {
     ///
     /// # Errors
     /// The storage fails.
-    pub fn measure(self) -> Result<Vec<Option<RangeResult<FrozenRange>>>, Error> {
+    pub fn measure(self) -> Result<Vec<Option<Box<RangeResult<FrozenRange>>>>, Error> {
         let Some((selections, rows)) = self.0.lock().take() else { return Ok(Vec::new()) };
-        let measure = |selection: Selection| Ok(selection.measure(rows.clone())?);
+        let measure = |selection: Box<Selection>| Ok(Box::new(selection.measure(rows.clone())?));
         selections.into_iter().map(|selection| selection.map(measure).transpose()).collect()
     }
 

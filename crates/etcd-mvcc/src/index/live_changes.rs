@@ -8,13 +8,15 @@ use std::collections::VecDeque;
 
 use crate::KeyRange;
 
-/// The number of changes that are remembered.
+/// The number of changes that are remembered, and the length of all their keys.
 const CAPACITY: usize = 8192;
+const MAX_KEY_BYTES: usize = 4 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct LiveChanges {
     /// Ascending by main revision.
     changes: VecDeque<LiveChange>,
+    key_bytes: usize,
     /// All changes after this main revision are in `changes`.
     complete_after: i64,
 }
@@ -35,14 +37,16 @@ pub(super) enum LiveChangeKind {
 impl LiveChanges {
     /// An empty list that covers the changes after the main revision `main`.
     pub(super) fn starting_after(main: i64) -> LiveChanges {
-        LiveChanges { changes: VecDeque::new(), complete_after: main }
+        LiveChanges { complete_after: main, ..LiveChanges::default() }
     }
 
     pub(super) fn push(&mut self, main: i64, kind: LiveChangeKind, key: &[u8]) {
-        if self.changes.len() == CAPACITY
+        self.key_bytes += key.len();
+        while (self.changes.len() == CAPACITY || self.key_bytes > MAX_KEY_BYTES)
             && let Some(oldest) = self.changes.pop_front()
         {
             self.complete_after = oldest.main;
+            self.key_bytes -= oldest.key.len();
         }
         self.changes.push_back(LiveChange { main, kind, key: key.into() });
     }
@@ -94,5 +98,16 @@ mod tests {
         }
         assert_eq!(changes.growth_since(8, &KeyRange::everything()), None);
         assert_eq!(changes.growth_since(9, &KeyRange::everything()), Some(CAPACITY as i64));
+    }
+
+    #[test]
+    fn long_keys_are_forgotten_sooner() {
+        let (mut changes, key) = (LiveChanges::default(), vec![0; MAX_KEY_BYTES / 100]);
+        for main in 1..=300 {
+            changes.push(main, LiveChangeKind::Created, &key);
+        }
+        assert_eq!(changes.changes.len(), 100);
+        assert_eq!(changes.growth_since(199, &KeyRange::everything()), None);
+        assert_eq!(changes.growth_since(200, &KeyRange::everything()), Some(100));
     }
 }
