@@ -12,7 +12,7 @@ use etcd_proto::etcdserverpb::{self as pb, request_op::Request};
 use etcd_tests::Signal;
 use etcd_tests::backup::Archive;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Client, Cluster, ClusterConfig, Etcdctl, Member, Release, http_client};
+use etcd_tests::{Client, Cluster, ClusterConfig, Etcdctl, Member, Release, Scrape, http_client};
 use serde_json::Value;
 
 fn etcdctl(member: &Member) -> Etcdctl {
@@ -70,6 +70,37 @@ fn many_pages_are_shown_and_undone_without_authors() {
     assert_eq!([10, 11, 12].map(|at| count(&joined["changes"][at])), [100, 100, 1200]);
 }
 
+#[test]
+fn an_undo_reads_no_values_between_its_keys() {
+    if !server_is_ours() {
+        return;
+    }
+    // The second member refuses the txns with which etcdctl reads.
+    for max_txn_ops in ["--max-txn-ops=128", "--max-txn-ops=100"] {
+        let cluster = Cluster::start(&ClusterConfig::loopback(1).flag(max_txn_ops));
+        let (member, client) = (&cluster.members[0], cluster.members[0].client());
+        fill(&client);
+        let before = contents(&client);
+        let delete = |key: String| {
+            Request::RequestDeleteRange(pb::DeleteRangeRequest {
+                key: key.into(),
+                ..Default::default()
+            })
+        };
+        for at in 0..10 {
+            client.txn(txn((0..12).map(|it| delete(format!("k/{it}/{at}"))))).expect("a txn");
+            client.put("other", "").expect("a put");
+        }
+        let sent =
+            || Scrape::of(&member.client_url).value("etcd_network_client_grpc_sent_bytes_total");
+        let start = sent();
+        etcdctl(member).succeed(&["undo", "--revision=14,16,18,20,22,24,26,28,30,32", "--yes"]);
+        let read = sent() - start;
+        assert!((120e3..240e3).contains(&read), "{read} bytes for 120 values of 1,000");
+        assert!(contents(&client) == before);
+    }
+}
+
 /// Runs etcdctl through a relay, which signals it while a request with `marker` is on its way.
 fn interrupt(member: &Member, arguments: &[&str], marker: &[u8], signal: Signal) -> String {
     let relay = TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -109,9 +140,10 @@ fn an_interrupted_undo_writes_the_rest_when_it_is_run_again() {
         let (before, undo) = (contents(&client), ["undo", "--prefix", "k/", source, "--yes"]);
         client.delete_prefix("k/").expect("a deletion");
 
-        interrupt(&member, &undo, b"k/10/", Signal::KILL);
+        // The markers are the starts of values, with their field and length. Reads have only keys.
+        interrupt(&member, &undo, b"\x12\xe8\x07k/10/", Signal::KILL);
         assert_eq!(contents(&client).len(), 128);
-        let output = interrupt(&member, &undo, b"k/11/", Signal::TERM);
+        let output = interrupt(&member, &undo, b"\x12\xe8\x07k/11/", Signal::TERM);
         let written = contents(&client).len();
         assert!(output.contains(&format!("\n{} written\nTo undo this", written - 128)), "{output}");
         assert!(output.contains("run it again"), "{output}");

@@ -6,7 +6,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_cli::{Failure, ParsedArgs, print_error};
-use etcd_proto::etcdserverpb::{RangeRequest, RangeResponse, RangeStreamResponse};
+use etcd_proto::etcdserverpb::request_op::Request;
+use etcd_proto::etcdserverpb::response_op::Response;
+use etcd_proto::etcdserverpb::{
+    RangeRequest, RangeResponse, RangeStreamResponse, RequestOp, TxnRequest,
+};
 use etcd_proto::historypb::{
     ArchivedRangeRequest, ChangesRequest, ChangesResponse, RevisionAtRequest,
 };
@@ -25,6 +29,8 @@ use crate::past::memory::Memory;
 use crate::settings::Settings;
 
 const PAGE_KEYS: usize = 1000;
+/// The single keys that one txn reads: the default of `--max-txn-ops`.
+const TXN_KEYS: usize = 128;
 /// Up to this many keys are read from the archive one by one, since the whole store may lie between
 /// them.
 const SINGLE_KEYS: usize = 4;
@@ -191,27 +197,64 @@ impl PastReader {
     /// Those of some keys that were live at a revision; `None` if neither store nor archive has it.
     pub(crate) async fn values(
         &self,
-        mut wanted: BTreeSet<Bytes>,
+        wanted: BTreeSet<Bytes>,
         revision: i64,
     ) -> Result<Option<Values>> {
-        let mut values = Values::new();
-        while let (Some(first), Some(last)) = (wanted.first(), wanted.last()) {
-            let range_end = if first == last { Bytes::new() } else { successor(last) };
-            let span = Keys::range(first.clone(), range_end);
-            let Some((kvs, more)) = self.page(span.clone(), revision).await? else {
-                let single = |key: &Bytes| Keys::range(key.clone(), Bytes::new());
-                let is_few = wanted.len() <= SINGLE_KEYS;
-                for keys in if is_few { wanted.iter().map(single).collect() } else { vec![span] } {
-                    let found = self.archived(keys, revision, |key| wanted.contains(key)).await?;
-                    let Some(found) = found else { return Ok(None) };
-                    values.extend(found);
-                }
+        let (wanted, mut values) = (Vec::from_iter(wanted), Values::new());
+        for (keys, start) in wanted.chunks(TXN_KEYS).zip((0..).step_by(TXN_KEYS)) {
+            let Some(kvs) = self.stored(keys, revision).await? else {
+                let Some(rest) = self.archived_keys(&wanted[start..], revision).await? else {
+                    return Ok(None);
+                };
+                values.extend(rest);
                 break;
             };
-            let rest = kvs.last().filter(|_| more).map(|kv| wanted.split_off(&successor(&kv.key)));
-            let found = kvs.into_iter().filter(|kv| wanted.contains(&kv.key));
-            values.extend(found.map(detach).map(|kv| (kv.key.clone(), kv)));
-            wanted = rest.unwrap_or_default();
+            values.extend(kvs.into_iter().map(detach).map(|kv| (kv.key.clone(), kv)));
+        }
+        Ok(Some(values))
+    }
+
+    /// Reads a few keys from the store, and none between them; `None` if the revision is compacted.
+    async fn stored(&self, keys: &[Bytes], revision: i64) -> Result<Option<Vec<KeyValue>>> {
+        let get = |key: &Bytes| {
+            let range = RangeRequest { key: key.clone(), revision, ..RangeRequest::default() };
+            RequestOp { request: Some(Request::RequestRange(range)) }
+        };
+        let txn = TxnRequest { success: keys.iter().map(get).collect(), ..TxnRequest::default() };
+        match self.client.within(self.timeout).call(txn).await {
+            Ok(txn) => {
+                let kvs = txn.responses.into_iter().flat_map(|it| match it.response {
+                    Some(Response::ResponseRange(range)) => range.kvs,
+                    _ => Vec::new(),
+                });
+                return Ok(Some(kvs.collect()));
+            }
+            Err(error @ Error::DeadlineExceeded) => return Err(error.into()),
+            // Single reads get past damage and the limits of a txn, and tell a compaction.
+            Err(_) => {}
+        }
+        let mut kvs = Vec::new();
+        for key in keys {
+            let page = self.page(Keys::range(key.clone(), Bytes::new()), revision).await?;
+            let Some((found, _)) = page else { return Ok(None) };
+            kvs.extend(found);
+        }
+        Ok(Some(kvs))
+    }
+
+    /// Reads ascending keys from the archive; `None` if none has the revision.
+    async fn archived_keys(&self, wanted: &[Bytes], revision: i64) -> Result<Option<Values>> {
+        let spans = match wanted {
+            [first, .., last] if wanted.len() > SINGLE_KEYS => {
+                vec![Keys::range(first.clone(), successor(last))]
+            }
+            _ => wanted.iter().map(|key| Keys::range(key.clone(), Bytes::new())).collect(),
+        };
+        let mut values = Values::new();
+        for span in spans {
+            let found = self.archived(span, revision, |key| wanted.binary_search(key).is_ok());
+            let Some(found) = found.await? else { return Ok(None) };
+            values.extend(found);
         }
         Ok(Some(values))
     }
