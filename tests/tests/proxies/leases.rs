@@ -8,6 +8,8 @@ use etcd_tests::{Call, Cluster, ClusterConfig, Outcome, RawClient, Scrape, Signa
 use prost::Message as _;
 use std::time::Duration;
 
+const RENEWAL_CALLS: &str = r#"grpc_server_started_total{grpc_method="LeaseKeepAlive",grpc_service="etcdserverpb.Lease",grpc_type="bidi_stream"}"#;
+
 /// A call that renews these leases.
 pub(crate) fn renewals(ids: &[i64]) -> Call {
     let call = Call::new("/etcdserverpb.Lease/LeaseKeepAlive");
@@ -29,6 +31,21 @@ fn renewals_that_wait_together_are_one_and_each_gets_its_response() {
     assert!((2.0..600.0).contains(&renewed), "{renewed}");
     member.client().revoke(1).unwrap();
     assert_eq!(proxy.client().keep_alive(1), Ok(0));
+}
+
+#[test]
+fn the_batches_of_a_caller_follow_each_other_in_one_call() {
+    let cluster = single();
+    let (proxy, member) = (grpc_proxy(&cluster, &[]), &cluster.members[0]);
+    member.client().grant(1, 600).unwrap();
+    // The proxy takes 1,024 requests of a stream at a time.
+    let outcome = RawClient::connect(&proxy.client_url).send(renewals(&[1; 30 << 10]));
+    assert!(matches!(outcome, Outcome::Ok(responses) if responses.len() == 30 << 10));
+    let scrape = Scrape::of(&member.client_url);
+    assert!(scrape.value("etcd_debugging_lease_renewed_total") >= 30.0);
+    // A member that stalls gets a second call.
+    let calls = scrape.value(RENEWAL_CALLS);
+    assert!((1.0..10.0).contains(&calls), "{calls}");
 }
 
 #[test]
@@ -57,11 +74,12 @@ fn renewals_survive_a_member_that_hangs_but_not_the_loss_of_the_quorum() {
 fn renewals_and_puts_pass_watches_that_use_all_streams_of_a_connection() {
     let cluster = Cluster::start(&ClusterConfig::loopback(1).flag("--max-concurrent-streams=2"));
     let proxy = grpc_proxy(&cluster, &[]);
-    let mut stream = WatchStream::open(&proxy, &[]);
-    for key in ["a", "b"] {
-        stream.ask(key, 0);
-        assert!(stream.next().unwrap().created);
-    }
+    // Each caller has a stream of its own.
+    let _streams = [&[][..], &[("hasleader", "true")]].map(|metadata| {
+        let mut stream = WatchStream::open(&proxy, metadata);
+        assert!(stream.create("a", 0).created);
+        stream
+    });
     let client = proxy.client();
     client.put("c", "").unwrap();
     client.grant(1, 600).unwrap();

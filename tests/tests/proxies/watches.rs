@@ -3,9 +3,11 @@
 use super::setup::{grpc_proxy, proxy_metric, single, wait_for_watchers};
 use super::watch_stream::{WatchStream, revisions};
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
-use etcd_proto::etcdserverpb::{CompactionRequest, WatchProgressRequest};
+use etcd_proto::etcdserverpb::{
+    CompactionRequest, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest,
+};
 use etcd_tests::wait::eventually;
-use etcd_tests::{Cluster, ClusterConfig, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Scrape, Signal};
 
 #[test]
 fn a_thousand_watchers_of_one_key_are_one_watch_at_the_member() {
@@ -161,4 +163,79 @@ fn a_watcher_that_no_member_takes_is_not_confirmed() {
     let mut stream = WatchStream::open(&proxy, &[]);
     stream.ask("k", 2);
     assert_eq!(stream.next().unwrap_err().code(), tonic::Code::Unavailable);
+}
+
+fn watch_key(stream: &WatchStream, number: i64, start_revision: i64) {
+    let key = format!("k{number}").into();
+    let request = WatchCreateRequest { key, start_revision, ..Default::default() };
+    stream.send(RequestUnion::CreateRequest(request));
+}
+
+#[test]
+fn watchers_of_different_keys_share_one_stream_once_they_have_caught_up() {
+    let cluster = single();
+    let (proxy, member) = (grpc_proxy(&cluster, &[]), &cluster.members[0]);
+    let mut stream = WatchStream::open(&proxy, &[]);
+    let first = member.client().put("k0", "v").unwrap();
+    (0..600).for_each(|number| watch_key(&stream, number, number % 2 * first));
+    assert!((0..600).all(|id| stream.next().is_ok_and(|it| it.created && it.watch_id == id)));
+    wait_for_watchers(&cluster, 600);
+    let streams = || Scrape::of(&member.client_url).value("etcd_debugging_mvcc_watch_stream_total");
+    eventually("one stream", || (streams() == 1.0).then_some(()));
+    stream.send(RequestUnion::CancelRequest(WatchCancelRequest { watch_id: 7 }));
+    assert!(stream.next().unwrap().canceled);
+    wait_for_watchers(&cluster, 599);
+    let last = ["k7", "k8"].map(|key| member.client().put(key, "v").unwrap())[1];
+    assert_eq!(stream.revisions_until(last), [last]);
+    drop(stream);
+    eventually("no stream", || (streams() == 0.0).then_some(()));
+}
+
+fn events_until_created(stream: &mut WatchStream) -> Vec<i64> {
+    let responses = std::iter::repeat_with(|| stream.next().expect("a response"));
+    responses.take_while(|it| !it.created).flat_map(|it| revisions(&it)).collect()
+}
+
+#[test]
+fn watches_that_join_the_shared_stream_during_writes_get_each_event_once() {
+    const KEYS: i64 = 40;
+    let mut cluster = single();
+    let (proxy, client) = (grpc_proxy(&cluster, &[]), cluster.members[0].client());
+    let mut stream = WatchStream::open(&proxy, &[]);
+    let put = |number| eventually("a put", || client.put(&format!("k{number}"), "v").ok());
+    let mut seen = Vec::new();
+    let last = std::thread::scope(|scope| {
+        let writers = [0, 1].map(|half| {
+            scope.spawn(move || (0..400).map(|turn| put((2 * turn + half) % KEYS)).max())
+        });
+        for number in 0..KEYS {
+            watch_key(&stream, number, 2);
+            seen.extend(events_until_created(&mut stream));
+        }
+        cluster.members[0].stop(Signal::KILL);
+        cluster.members[0].start_serving();
+        writers.map(|writer| writer.join().unwrap()).into_iter().max().flatten().unwrap()
+    });
+    let last = last.max(put(0));
+    while (seen.len() as i64) < last - 1 {
+        seen.extend(revisions(&stream.next().unwrap()));
+    }
+    seen.sort();
+    assert_eq!(seen, Vec::from_iter(2..=last));
+}
+
+#[test]
+fn an_event_that_is_too_large_ends_only_the_calls_of_its_watchers() {
+    let cluster = single();
+    let (proxy, client) =
+        (grpc_proxy(&cluster, &["--max-recv-bytes=9000"]), cluster.members[0].client());
+    let [mut large, mut small] = ["large", "small"].map(|key| {
+        let mut stream = WatchStream::open(&proxy, &[]);
+        stream.create(key, 0);
+        stream
+    });
+    client.put("large", &"v".repeat(10_000)).unwrap();
+    let revision = client.put("small", "v").unwrap();
+    assert_eq!(large.next().unwrap_err().code(), tonic::Code::ResourceExhausted);
+    assert_eq!(small.revisions_until(revision), [revision]);
 }

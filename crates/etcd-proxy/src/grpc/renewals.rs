@@ -1,7 +1,9 @@
-//! Renews the leases of many clients in batches: one call to a member, with each lease once.
+//! Renews the leases of many clients in batches, with each lease once. A caller's batches follow each other in one call.
 //!
 //! Invariant: a client's response comes from a renewal that was sent after its request arrived. So
 //! the lease lives for the TTL from the moment of the request, as it does without a proxy.
+
+mod call;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,20 +11,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_grpc::status_compat::convert_stream_status;
-use etcd_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
-use etcd_proto::grpc_framing::with_prefix;
-use etcd_transport::SharedConnection;
-use futures_util::stream::{self, BoxStream, SelectAll};
-use futures_util::{StreamExt as _, TryFutureExt as _, TryStreamExt as _};
-use http_body_util::Full;
+use etcd_proto::etcdserverpb::LeaseKeepAliveRequest;
+use futures_util::StreamExt as _;
+use futures_util::stream::SelectAll;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tonic::Status;
-use tonic::body::Body;
 
 use crate::grpc::caller::Caller;
-use crate::grpc::codec::{Messages, decode, encode};
-use crate::grpc::methods;
+use crate::grpc::codec::{Messages, decode};
+use crate::grpc::renewals::call::RenewalCall;
 use crate::grpc::shared_map::SharedMap;
 use crate::grpc::upstream::{Upstream, ended_early, is_unavailable};
 
@@ -78,7 +76,7 @@ async fn renew_batches(
     caller: Caller,
     mut queue: mpsc::Receiver<(i64, Reply)>,
 ) {
-    let mut requests = Vec::new();
+    let (mut requests, mut call) = (Vec::new(), None);
     while queue.recv_many(&mut requests, MAX_BATCH).await > 0 {
         let mut batch = Batch::new();
         for (id, reply) in requests.drain(..) {
@@ -90,19 +88,37 @@ async fn renew_batches(
             if batch.is_empty() {
                 break;
             }
-            let renewed = timeout(BATCH_TIMEOUT, renew(&upstream, &caller, &mut batch)).await;
+            let renewed =
+                timeout(BATCH_TIMEOUT, renew(&upstream, &caller, &mut batch, &mut call)).await;
             if let Err(status) = renewed.unwrap_or_else(|_| Err(etcd_grpc::statuses::timeout())) {
                 respond(std::mem::take(&mut batch).into_values().flatten(), &Err(status));
             }
         }
     }
+    if let Some(call) = call {
+        // Lets the member end the call, which it would otherwise count as cancelled.
+        let _ = timeout(HEDGE_DELAY, call.close()).await;
+    }
 }
 
 /// Responds to the clients of a batch, until it is empty or a member refuses one of its leases.
-/// Fails if no member is available.
-async fn renew(upstream: &Upstream, caller: &Caller, batch: &mut Batch) -> Result<(), Status> {
-    let connections = upstream.renewal_pool.connections().await?;
-    let (mut untried, mut attempts) = (connections.iter(), SelectAll::new());
+/// Fails if no member is available. `open` is the call that has answered the last batch.
+async fn renew(
+    upstream: &Arc<Upstream>,
+    caller: &Caller,
+    batch: &mut Batch,
+    open: &mut Option<RenewalCall>,
+) -> Result<(), Status> {
+    let mut connections = upstream.renewal_pool.connections().await?;
+    let mut attempts = SelectAll::new();
+    if let Some(call) = open.take()
+        && let Some(at) = connections.iter().position(|it| call.uses(it))
+    {
+        // Its member gets a new call last.
+        connections.rotate_left(at + 1);
+        attempts.push(call.renewing(batch.keys()));
+    }
+    let mut untried = connections.into_iter();
     let mut failure = ended_early();
     while !batch.is_empty() {
         match timeout(HEDGE_DELAY, attempts.next()).await {
@@ -115,44 +131,16 @@ async fn renew(upstream: &Upstream, caller: &Caller, batch: &mut Batch) -> Resul
             }
             Ok(None) | Err(_) => match untried.next() {
                 Some(connection) => {
-                    attempts.push(attempt(
-                        upstream,
-                        connection,
-                        caller,
-                        batch.keys().copied().collect(),
-                    ));
+                    let call = RenewalCall::new(upstream.clone(), connection, caller);
+                    attempts.push(call.renewing(batch.keys()));
                 }
                 None if attempts.is_empty() => return Err(failure),
                 None => {}
             },
         }
     }
-    if attempts.len() == 1 {
-        // Lets the member end the call, which it would otherwise count as cancelled.
-        let _ = timeout(HEDGE_DELAY, attempts.next()).await;
-    }
+    *open = attempts.into_iter().find(RenewalCall::is_idle);
     Ok(())
-}
-
-/// The result for each lease from one member. Members respond in order, so an error belongs to the
-/// first lease without a response.
-fn attempt<'a>(
-    upstream: &'a Upstream,
-    connection: &'a SharedConnection,
-    caller: &Caller,
-    ids: Vec<i64>,
-) -> BoxStream<'a, (i64, Result<Bytes, Status>)> {
-    let requests = ids.iter().flat_map(|&id| with_prefix(&encode(&LeaseKeepAliveRequest { id })));
-    let body = Body::new(Full::new(requests.collect::<Bytes>()));
-    let call = upstream.open(connection, caller.request(methods::LEASE_KEEP_ALIVE, body));
-    let mut ids = ids.into_iter();
-    let results = call.try_flatten_stream().into_stream().flat_map(move |result| {
-        let expected = ids.next();
-        let response = result.clone().and_then(decode::<LeaseKeepAliveResponse>);
-        let id = response.map_or(expected, |response| Some(response.id));
-        stream::iter(id.map(|id| (id, result)))
-    });
-    results.boxed()
 }
 
 fn respond(replies: impl IntoIterator<Item = Reply>, result: &Result<Bytes, Status>) {

@@ -23,6 +23,14 @@ impl<K: Hash + Eq + Clone, V> SharedMap<K, V> {
         SharedMap(Arc::default())
     }
 
+    /// Makes the key free for a new value, unless it has one already. The users of this one keep it.
+    pub(crate) fn forget(&self, shared: &Arc<Shared<K, V>>) {
+        let mut entries = self.0.lock();
+        if entries.get(&shared.key).is_some_and(|entry| entry.as_ptr() == Arc::as_ptr(shared)) {
+            entries.remove(&shared.key);
+        }
+    }
+
     pub(crate) fn get_or_make(&self, key: &K, make: impl FnOnce() -> V) -> Arc<Shared<K, V>> {
         let mut entries = self.0.lock();
         entries.get(key).and_then(Weak::upgrade).unwrap_or_else(|| {

@@ -1,6 +1,9 @@
 //! Serves many watchers from few watches at the members.
 
+mod encoded_events;
 mod event_log;
+mod member_call;
+mod shared_call;
 mod member_watch;
 mod group;
 mod ready_set;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use etcd_grpc::status_compat::convert_stream_status;
 use etcd_grpc::watch_fragments::fragments;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
@@ -16,8 +17,8 @@ use tonic::Status;
 
 use crate::grpc::caller::Caller;
 use crate::grpc::codec::{Messages, decode, encode};
-use crate::grpc::watch::event_log::revision;
-use crate::grpc::watch::member_watch::NO_WATCHER;
+use crate::grpc::watch::encoded_events::Response;
+use crate::grpc::watch::member_call::NO_WATCHER;
 use crate::grpc::watch::ready_set::ReadySet;
 use crate::grpc::watch::watcher::{Creation, Watcher, Watchers};
 
@@ -45,7 +46,7 @@ struct WatchCall {
     next_id: i64,
     ready: Arc<ReadySet>,
     last_served: i64,
-    responses: VecDeque<WatchResponse>,
+    responses: VecDeque<Bytes>,
     /// The header with the highest revision that the client has seen.
     header: ResponseHeader,
     /// The highest revision after which the client would resume one of its watchers.
@@ -84,11 +85,11 @@ pub(crate) fn serve(
         revocation,
         end: None,
     });
-    stream::try_unfold(call, async |mut call| Ok(Some((encode(&call.next().await?), call)))).boxed()
+    stream::try_unfold(call, async |mut call| Ok(Some((call.next().await?, call)))).boxed()
 }
 
 impl WatchCall {
-    async fn next(&mut self) -> Result<WatchResponse, Status> {
+    async fn next(&mut self) -> Result<Bytes, Status> {
         loop {
             if let Some(response) = self.responses.pop_front() {
                 return Ok(response);
@@ -195,12 +196,12 @@ impl WatchCall {
         self.last_served = id;
         let Some(watcher) = self.watchers.get_mut(&id) else { return Ok(()) };
         if let Some(response) = watcher.next_response()? {
-            if response.canceled {
-                if let (0, Some(status)) = (response.compact_revision, &self.revocation) {
+            if response.head.canceled {
+                if let (0, Some(status)) = (response.head.compact_revision, &self.revocation) {
                     return Err(status.clone());
                 }
                 self.watchers.remove(&id);
-                self.compacted.extend((response.compact_revision != 0).then_some(id));
+                self.compacted.extend((response.head.compact_revision != 0).then_some(id));
             } else {
                 self.ready.add(id);
             }
@@ -230,29 +231,33 @@ impl WatchCall {
         if self.watchers.values().all(|watcher| watcher.read_until(header.revision, &mut responses))
         {
             let header = Some(header);
-            responses.push(WatchResponse {
-                header,
-                watch_id: NO_WATCHER,
-                ..WatchResponse::default()
-            });
+            let progress =
+                WatchResponse { header, watch_id: NO_WATCHER, ..WatchResponse::default() };
+            responses.push(progress.into());
         }
         responses.into_iter().for_each(|response| self.send(response));
     }
 
-    fn send(&mut self, response: WatchResponse) {
-        match response.watch_id {
-            NO_WATCHER if !response.created => self.unserved.clear(),
+    fn send(&mut self, response: impl Into<Response>) {
+        let response = response.into();
+        let WatchResponse { watch_id, created, header, .. } = response.head;
+        match watch_id {
+            NO_WATCHER if !created => self.unserved.clear(),
             id => _ = self.unserved.remove(&id),
         }
-        let header = response.header.unwrap_or_default();
+        let header = header.unwrap_or_default();
         self.header = std::cmp::max_by_key(self.header, header, |header| header.revision);
-        let reached = response.events.last().map_or(header.revision, revision);
+        let reached = response.last_revision.unwrap_or(header.revision);
         self.resume_revision = self.resume_revision.max(reached);
-        if self.watchers.get(&response.watch_id).is_some_and(|watcher| watcher.request.fragment) {
-            let max_bytes = self.factory.upstream.max_send_bytes + FRAGMENT_OVERHEAD_BYTES;
-            self.responses.extend(fragments(response, max_bytes));
+        let message = response.encode();
+        let max_bytes = self.factory.upstream.max_send_bytes + FRAGMENT_OVERHEAD_BYTES;
+        if message.len() >= max_bytes
+            && self.watchers.get(&watch_id).is_some_and(|watcher| watcher.request.fragment)
+        {
+            let whole = decode(message).expect("the proxy has encoded it");
+            self.responses.extend(fragments(whole, max_bytes).iter().map(encode));
         } else {
-            self.responses.push_back(response);
+            self.responses.push_back(message);
         }
     }
 }

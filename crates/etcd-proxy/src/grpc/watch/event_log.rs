@@ -5,8 +5,9 @@ use std::task::Waker;
 
 use etcd_proto::etcdserverpb::{ResponseHeader, WatchResponse};
 use etcd_proto::mvccpb::Event;
-use prost::Message as _;
 use tonic::Status;
+
+use crate::grpc::watch::encoded_events::{EncodedEvents, Response, revision};
 
 /// The bytes of events that are kept for slow readers, besides the newest response.
 const MAX_BYTES: usize = 4 << 20;
@@ -35,7 +36,7 @@ pub(crate) enum Phase {
 #[derive(Debug, PartialEq)]
 pub(crate) enum Read {
     /// The events of whole revisions. The header has the last revision that they cover.
-    Events(ResponseHeader, Vec<Event>),
+    Events(Response),
     /// Events that it has not read were dropped.
     Lagged,
     Nothing,
@@ -59,11 +60,13 @@ pub(crate) struct EventLog {
     /// How many progress notifications have arrived, and how many of them were periodic.
     pub(crate) notifications: u64,
     pub(crate) periodic_notifications: u64,
+    /// Whether a reader waits for the next one.
+    pub(crate) wants_progress: bool,
 }
 
 struct Batch {
     header: ResponseHeader,
-    events: Vec<Event>,
+    events: EncodedEvents,
     last_revision: i64,
     bytes: usize,
 }
@@ -72,10 +75,6 @@ struct ReaderState {
     /// The first revision that it has not read.
     next: i64,
     waker: Waker,
-}
-
-pub(crate) fn revision(event: &Event) -> i64 {
-    event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
 }
 
 impl EventLog {
@@ -92,6 +91,7 @@ impl EventLog {
             progress: ResponseHeader::default(),
             notifications: 0,
             periodic_notifications: 0,
+            wants_progress: false,
         }
     }
 
@@ -132,13 +132,12 @@ impl EventLog {
         }
         let index = self.batches.partition_point(|batch| batch.last_revision < *next);
         if let Some(batch) = self.batches.get(index) {
-            let unread =
-                batch.events.iter().filter(|event| (*next..end).contains(&revision(event)));
-            let events: Vec<Event> = unread.cloned().collect();
-            if let Some(last) = events.last() {
-                *next = revision(last) + 1;
-                let revision = batch.header.revision.min(end - 1);
-                return Read::Events(ResponseHeader { revision, ..batch.header }, events);
+            let revision = batch.header.revision.min(end - 1);
+            let header = Some(ResponseHeader { revision, ..batch.header });
+            let head = WatchResponse { header, ..WatchResponse::default() };
+            if let Some(response) = batch.events.response(head, *next..end) {
+                *next = response.last_revision.map_or(*next, |last| last + 1);
+                return Read::Events(response);
             }
         }
         *next = self.next.min(end).max(*next);
@@ -152,7 +151,8 @@ impl EventLog {
         if header.revision - self.next >= ETCD_BATCH_REVISIONS {
             header.revision = last_revision;
         }
-        let bytes = events.iter().map(|event| size_of::<Event>() + event.encoded_len()).sum();
+        let events = EncodedEvents::new(&events);
+        let bytes = size_of::<Batch>() + events.bytes();
         self.batches.push_back(Batch { header, events, last_revision, bytes });
         self.bytes += bytes;
         self.next = last_revision + 1;
@@ -166,6 +166,7 @@ impl EventLog {
         self.next = self.next.max(header.revision + 1);
         self.progress = header;
         self.notifications += 1;
+        self.wants_progress = false;
         self.phase = Phase::Synced;
     }
 
@@ -215,8 +216,9 @@ mod tests {
 
     fn read(log: &mut EventLog, reader: u64, end: i64) -> Vec<i64> {
         let mut revisions = Vec::new();
-        while let Read::Events(_, events) = log.read(reader, end) {
-            revisions.extend(events.iter().map(revision));
+        while let Read::Events(response) = log.read(reader, end) {
+            let response: WatchResponse = crate::grpc::codec::decode(response.encode()).unwrap();
+            revisions.extend(response.events.iter().map(revision));
         }
         revisions
     }
@@ -244,8 +246,8 @@ mod tests {
         };
         let header = ResponseHeader { revision: header, ..ResponseHeader::default() };
         log.push(header, revisions.map(event).collect());
-        let Read::Events(header, _) = log.read(reader, end) else { panic!("there are events") };
-        header.revision
+        let Read::Events(response) = log.read(reader, end) else { panic!("there are events") };
+        response.head.header.expect("a header").revision
     }
 
     #[test]

@@ -1,47 +1,38 @@
 //! One watch at a member. It fills an event log, and resumes at another member when its own fails.
+//!
+//! It takes a seat in its caller's shared call first. If it lacks events from before that, it reads them in a call of
+//! its own, until it has all that the seat has missed. The log drops those that come twice.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_grpc::proxy::NO_PROGRESS_PUSH;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
-use etcd_proto::etcdserverpb::{
-    WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
-};
-use etcd_proto::grpc_framing::with_prefix;
+use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use etcd_transport::SharedConnection;
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use http::HeaderValue;
-use http_body::Frame;
-use http_body_util::StreamBody;
+use futures_util::{StreamExt as _, stream};
 use parking_lot::Mutex;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, OwnedSemaphorePermit, mpsc};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::body::Body;
 use tonic::{Code, Status};
 
 use crate::grpc::caller::Caller;
-use crate::grpc::codec::{Messages, decode, encode};
-use crate::grpc::methods;
 use crate::grpc::metrics::Metrics;
 use crate::grpc::namespace::Namespace;
 use crate::grpc::upstream::connector::DIAL_TIMEOUT;
 use crate::grpc::upstream::{Upstream, ended_early};
 use crate::grpc::watch::event_log::{EventLog, Phase};
+use crate::grpc::watch::member_call::{MemberCall, NO_WATCHER, PROGRESS_REQUEST, RETRY_INTERVAL};
+use crate::grpc::watch::shared_call::{End, Seat, SharedCalls};
 
-/// The watch id in responses that reject a watcher or concern the whole stream.
-pub(crate) const NO_WATCHER: i64 = -1;
-/// The pause before a member is asked again, for a watch or for progress.
-pub(crate) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// How often a synced watch asks for progress, so that it does not resume at a compacted revision.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a watch may be without a member before its clients are told.
 const MAX_OUTAGE: Duration = Duration::from_secs(60);
 
 /// What is watched, where, and for whom.
 pub(crate) struct Source {
     pub(crate) upstream: Arc<Upstream>,
+    pub(crate) calls: Arc<SharedCalls>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) namespace: Namespace,
     pub(crate) caller: Caller,
@@ -55,16 +46,24 @@ pub(crate) struct MemberWatch {
     /// Notifies its waiters of each change that the task makes to the log.
     pub(crate) changed: Notify,
     /// Makes the task ask the member for progress.
-    pub(crate) progress_wanted: Notify,
+    progress_wanted: Notify,
     /// Tells a paused task that a watcher has read all events.
     pub(crate) drained: Notify,
 }
 
+/// How a member has answered.
+enum Connection {
+    /// The seat has all events that the log lacks.
+    Synced(Seat, End),
+    /// The log has to catch up first.
+    Behind(Seat, OwnCall),
+}
+
 /// A call of Watch with one watcher.
-struct Call {
+struct OwnCall {
     requests: mpsc::Sender<RequestUnion>,
-    responses: Messages,
-    created: WatchResponse,
+    responses: MemberCall,
+    _turn: OwnedSemaphorePermit,
 }
 
 impl MemberWatch {
@@ -78,14 +77,28 @@ impl MemberWatch {
         }
     }
 
+    /// Makes the member report its progress.
+    pub(crate) fn ask_progress(&self) {
+        self.log.lock().wants_progress = true;
+        self.progress_wanted.notify_one();
+    }
+
     /// Fills the log until the watch is canceled or fails.
     pub(crate) async fn run(self: Arc<Self>) {
         let end = loop {
-            let call = match self.connect().await {
-                Ok(call) => call,
+            // Boxed, so that the task of an idle watch is small.
+            let result = match Box::pin(self.connect()).await {
+                Ok(Connection::Synced(seat, end)) => self.follow(&seat, end).await,
+                Ok(Connection::Behind(seat, call)) => {
+                    match Box::pin(self.catch_up(&seat, call)).await {
+                        Ok(ControlFlow::Continue(end)) => self.follow(&seat, end).await,
+                        Ok(ControlFlow::Break(phase)) => Ok(phase),
+                        Err(status) => Err(status),
+                    }
+                }
                 Err(status) => break Phase::Failed(status),
             };
-            match self.receive(call).await {
+            match result {
                 Ok(Phase::Paused) => {
                     let drained = self.drained.notified();
                     self.update(|log| log.phase = Phase::Paused);
@@ -107,32 +120,32 @@ impl MemberWatch {
         self.update(|log| log.phase = end);
     }
 
-    async fn connect(&self) -> Result<Call, Status> {
+    async fn connect(self: &Arc<Self>) -> Result<Connection, Status> {
         let started = Instant::now();
         loop {
             match self.try_members().await {
+                Ok(Ok(connection)) => return Ok(connection),
                 // The caller's token has expired, for example. Clients reconnect with a new one, as they do
                 // when they lose a member, and then learn whether they may still watch.
-                Ok(call) if call.created.canceled => {
-                    let reason = call.created.cancel_reason;
+                Ok(Err(reason)) => {
                     return Err(Status::unavailable(format!("grpc-proxy: cannot watch: {reason}")));
                 }
                 Err(status) if status.code() == Code::ResourceExhausted => return Err(status),
                 Err(_) if !self.source.caller.requires_leader && started.elapsed() < MAX_OUTAGE => {
                 }
-                result => return result,
+                Err(status) => return Err(status),
             }
             sleep(RETRY_INTERVAL).await;
         }
     }
 
-    async fn try_members(&self) -> Result<Call, Status> {
+    /// The inner error is the reason for which a member has rejected the watch.
+    async fn try_members(self: &Arc<Self>) -> Result<Result<Connection, String>, Status> {
         let mut failure = etcd_grpc::statuses::timeout();
         for connection in self.source.upstream.watch_pool.connections().await? {
-            match timeout(DIAL_TIMEOUT, self.resume_at(&connection)).await {
-                Ok(Ok(call)) => return Ok(call),
-                Ok(Err(status)) => failure = status,
-                Err(_) => {}
+            match self.resume_at(&connection).await {
+                Ok(answer) => return Ok(answer),
+                Err(status) => failure = status,
             }
         }
         Err(failure)
@@ -140,71 +153,96 @@ impl MemberWatch {
 
     /// Names a start revision only if the member has reached it, since members report no progress
     /// to a watcher of the future.
-    async fn resume_at(&self, connection: &SharedConnection) -> Result<Call, Status> {
-        let next = self.log.lock().next;
-        let call = self.open(connection, 0).await?;
-        if call.created.canceled || call.created.header.unwrap_or_default().revision < next {
-            return Ok(call);
-        }
-        drop(call);
-        self.open(connection, next).await
-    }
-
-    async fn open(
-        &self,
-        connection: &SharedConnection,
-        start_revision: i64,
-    ) -> Result<Call, Status> {
-        let Source { upstream, namespace, caller, request, .. } = &*self.source;
-        let mut create =
-            WatchCreateRequest { start_revision, progress_notify: true, ..request.clone() };
+    async fn resume_at(
+        self: &Arc<Self>,
+        connection: &Arc<SharedConnection>,
+    ) -> Result<Result<Connection, String>, Status> {
+        let Source { upstream, calls, namespace, caller, request, .. } = &*self.source;
+        let mut create = WatchCreateRequest { progress_notify: true, ..request.clone() };
         namespace.prefix_range(&mut create.key, &mut create.range_end);
+        let seat = in_time(calls.join(caller, connection, create.clone())).await?;
+        if seat.created().canceled {
+            return Ok(Err(seat.created().cancel_reason.clone()));
+        }
+        if let Some(end) = self.attach(&seat)? {
+            return Ok(Ok(Connection::Synced(seat, end)));
+        }
+        let turn = seat.turn_to_catch_up().await;
+        create.start_revision = self.log.lock().next;
         let (requests, later) = mpsc::channel(1);
         let all =
             stream::iter([RequestUnion::CreateRequest(create)]).chain(ReceiverStream::new(later));
-        let body = Body::new(StreamBody::new(all.map(|request| {
-            let message = encode(&WatchRequest { request_union: Some(request) });
-            Ok::<_, Status>(Frame::data(with_prefix(&message)))
-        })));
-        let mut request = caller.request(methods::WATCH, body);
-        // Every watch asks for progress now and then, and no client would see the pushes.
-        request.headers_mut().insert(NO_PROGRESS_PUSH, HeaderValue::from_static("true"));
-        let mut responses = upstream.open(connection, request).await?;
-        let created = decode(responses.try_next().await?.ok_or_else(ended_early)?)?;
-        Ok(Call { requests, responses, created })
+        let mut responses = in_time(MemberCall::open(upstream, connection, caller, all)).await?;
+        let created = in_time(responses.next()).await?;
+        if created.canceled {
+            return Ok(Err(created.cancel_reason));
+        }
+        self.update(|log| log.phase = Phase::Unsynced(created.header.unwrap_or_default().revision));
+        Ok(Ok(Connection::Behind(seat, OwnCall { requests, responses, _turn: turn })))
     }
 
-    /// Reads responses until the log is full or the watch is canceled. It never waits for a
-    /// watcher, since unread responses would hold up the connection.
-    async fn receive(&self, mut call: Call) -> Result<Phase, Status> {
-        let created = call.created.header.unwrap_or_default().revision;
-        self.update(|log| log.phase = Phase::Unsynced(created));
+    /// Lets the seat fill the log, if that leaves no gap.
+    fn attach(self: &Arc<Self>, seat: &Seat) -> Result<Option<End>, Status> {
+        let next = self.log.lock().next;
+        seat.attach(next, || {
+            self.update(|log| log.phase = Phase::Synced);
+            let watch = self.clone();
+            Box::new(move |response| watch.receive(response))
+        })
+    }
+
+    /// Reads history until the seat takes over, the log is full, or the watch is canceled.
+    async fn catch_up(
+        self: &Arc<Self>,
+        seat: &Seat,
+        mut call: OwnCall,
+    ) -> Result<ControlFlow<Phase, End>, Status> {
         let mut ask_at = Instant::now();
         loop {
-            let message = tokio::select! {
-                message = call.responses.try_next() => Some(message?.ok_or_else(ended_early)?),
-                () = self.progress_wanted.notified() => None,
-                () = sleep_until(ask_at) => None,
-            };
-            let Some(message) = message else {
+            if ask_at <= Instant::now() {
                 // If the queue is full, a request is on its way.
-                let _ =
-                    call.requests.try_send(RequestUnion::ProgressRequest(WatchProgressRequest {}));
+                let _ = call.requests.try_send(PROGRESS_REQUEST);
                 ask_at = Instant::now() + RETRY_INTERVAL;
-                continue;
+            }
+            let response = tokio::select! {
+                response = call.responses.next() => response?,
+                () = sleep_until(ask_at) => continue,
             };
-            let response: WatchResponse = decode(message)?;
-            if response.canceled {
-                return Ok(Phase::Canceled(response));
+            if let Some(phase) = self.receive(response) {
+                return Ok(ControlFlow::Break(phase));
             }
-            if response.events.is_empty() {
-                ask_at = Instant::now() + PROGRESS_INTERVAL;
-            }
-            self.update(|log| self.append(log, response));
-            if self.log.lock().is_full() {
-                return Ok(Phase::Paused);
+            if let Some(end) = self.attach(seat)? {
+                return Ok(ControlFlow::Continue(end));
             }
         }
+    }
+
+    /// Waits while the seat fills the log.
+    async fn follow(&self, seat: &Seat, mut end: End) -> Result<Phase, Status> {
+        loop {
+            let wants_progress = self.log.lock().wants_progress;
+            if wants_progress {
+                seat.ask_progress();
+            }
+            tokio::select! {
+                () = self.progress_wanted.notified() => {}
+                // The failure may be that of another watch. This one meets its own again when it catches up.
+                end = &mut end => {
+                    let end = end.map_err(|_| ended_early())?;
+                    return end.map_err(|status| Status::unavailable(status.message()));
+                }
+            }
+        }
+    }
+
+    /// Adds a response to the log. Returns the next phase if the log is full or the watch is canceled. It never waits
+    /// for a watcher, since unread responses would hold up the connection.
+    fn receive(&self, response: WatchResponse) -> Option<Phase> {
+        if response.canceled {
+            return Some(Phase::Canceled(response));
+        }
+        self.update(|log| self.append(log, response));
+        self.log.lock().is_full().then_some(Phase::Paused)
     }
 
     fn append(&self, log: &mut EventLog, mut response: WatchResponse) {
@@ -227,4 +265,8 @@ impl MemberWatch {
         log.wake_readers();
         self.changed.notify_waiters();
     }
+}
+
+async fn in_time<T>(step: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+    timeout(DIAL_TIMEOUT, step).await.unwrap_or_else(|_| Err(etcd_grpc::statuses::timeout()))
 }

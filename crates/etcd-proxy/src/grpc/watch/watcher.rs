@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
+use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::{
     RangeRequest, RangeResponse, ResponseHeader, WatchCreateRequest, WatchResponse,
 };
@@ -17,9 +18,12 @@ use crate::grpc::kv::Kv;
 use crate::grpc::metrics::Metrics;
 use crate::grpc::shared_map::{Shared, SharedMap};
 use crate::grpc::upstream::{Upstream, is_unavailable};
+use crate::grpc::watch::encoded_events::Response;
 use crate::grpc::watch::event_log::{Phase, Read};
 use crate::grpc::watch::group::{Subscription, WatchGroup};
-use crate::grpc::watch::member_watch::{MemberWatch, RETRY_INTERVAL, Source};
+use crate::grpc::watch::member_call::RETRY_INTERVAL;
+use crate::grpc::watch::member_watch::{MemberWatch, Source};
+use crate::grpc::watch::shared_call::SharedCalls;
 
 /// How long a new watcher waits for a quorum, and then for a single member.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
@@ -34,6 +38,7 @@ pub(crate) struct Watchers {
     metrics: Arc<Metrics>,
     kv: Arc<Kv>,
     groups: SharedMap<GroupKey, WatchGroup>,
+    calls: Arc<SharedCalls>,
 }
 
 /// The result of a request for a watcher.
@@ -46,7 +51,8 @@ pub(crate) struct Creation {
 
 impl Watchers {
     pub(crate) fn new(upstream: Arc<Upstream>, metrics: Arc<Metrics>, kv: Arc<Kv>) -> Watchers {
-        Watchers { upstream, metrics, kv, groups: SharedMap::new() }
+        let calls = Arc::new(SharedCalls::new(upstream.clone()));
+        Watchers { upstream, metrics, kv, groups: SharedMap::new(), calls }
     }
 
     /// Creates a watcher if a member lets its caller read the keys now: the token of an existing
@@ -111,16 +117,20 @@ impl Watchers {
         caller: &Caller,
         request: &WatchCreateRequest,
     ) -> Arc<Shared<GroupKey, WatchGroup>> {
+        let known = [FilterType::Noput as i32, FilterType::Nodelete as i32];
         let request = WatchCreateRequest {
             start_revision: 0,
             progress_notify: false,
             watch_id: 0,
             fragment: false,
+            // Members ignore other filters, and repeated ones.
+            filters: Vec::from_iter(known.into_iter().filter(|it| request.filters.contains(it))),
             ..request.clone()
         };
         self.groups.get_or_make(&(caller.clone(), request.clone()), || {
             WatchGroup::new(Source {
                 upstream: self.upstream.clone(),
+                calls: self.calls.clone(),
                 metrics: self.metrics.clone(),
                 namespace: self.kv.namespace.clone(),
                 caller: caller.clone(),
@@ -156,7 +166,7 @@ pub(crate) struct Watcher {
 impl Watcher {
     /// The next response, or `None` if none is ready. The watcher's waker is woken when there may
     /// be another.
-    pub(crate) fn next_response(&mut self) -> Result<Option<WatchResponse>, Status> {
+    pub(crate) fn next_response(&mut self) -> Result<Option<Response>, Status> {
         loop {
             let watch = self.subscription.watch().clone();
             let mut log = watch.log.lock();
@@ -167,16 +177,14 @@ impl Watcher {
             drop(log);
             let group = &self.group.value;
             self.subscription = match (read, phase) {
-                (Read::Events(header, events), _) => {
-                    return Ok(Some(WatchResponse { events, ..self.response(header) }));
-                }
+                (Read::Events(response), _) => return Ok(Some(self.own(response))),
                 (Read::Lagged, _) => group.subscribe(next, &self.waker),
                 // Only revisions that other watchers wanted are compacted.
                 (_, Phase::Canceled(end)) if (1..=next).contains(&end.compact_revision) => {
                     group.subscribe(next, &self.waker)
                 }
                 (_, Phase::Canceled(end)) => {
-                    return Ok(Some(WatchResponse { watch_id: self.request.watch_id, ..end }));
+                    return Ok(Some(self.own(end.into())));
                 }
                 (_, Phase::Failed(status)) => return Err(status),
                 (_, phase) => {
@@ -187,7 +195,8 @@ impl Watcher {
                         && progress.revision + 1 == next
                         && progress.revision >= self.request.start_revision
                     {
-                        return Ok(Some(self.response(progress)));
+                        let head = WatchResponse { header: Some(progress), ..Default::default() };
+                        return Ok(Some(self.own(head.into())));
                     }
                     let Some(older) = group.merge(&self.subscription, next, &self.waker) else {
                         if matches!(phase, Phase::Paused) {
@@ -209,7 +218,7 @@ impl Watcher {
     ) -> impl Future<Output = Option<ResponseHeader>> + use<> {
         let watch = self.subscription.watch().clone();
         let before = watch.log.lock().notifications;
-        watch.progress_wanted.notify_one();
+        watch.ask_progress();
         async move {
             let mut asked_after = before;
             loop {
@@ -229,7 +238,7 @@ impl Watcher {
                     // This member is behind the one of another watcher.
                     let _ = timeout(RETRY_INTERVAL / 10, changed).await;
                     asked_after = notifications;
-                    watch.progress_wanted.notify_one();
+                    watch.ask_progress();
                 }
             }
         }
@@ -237,24 +246,19 @@ impl Watcher {
 
     /// Appends the responses with events up to a revision that [`Watcher::progress`] has reached.
     /// Returns whether the watcher is synced there.
-    pub(crate) fn read_until(&self, revision: i64, responses: &mut Vec<WatchResponse>) -> bool {
+    pub(crate) fn read_until(&self, revision: i64, responses: &mut Vec<Response>) -> bool {
         let mut log = self.subscription.watch().log.lock();
         loop {
             match log.read(self.subscription.reader, revision + 1) {
-                Read::Events(header, events) => {
-                    responses.push(WatchResponse { events, ..self.response(header) });
-                }
+                Read::Events(response) => responses.push(self.own(response)),
                 Read::Lagged => return false,
                 Read::Nothing => return self.request.start_revision <= revision,
             }
         }
     }
 
-    fn response(&self, header: ResponseHeader) -> WatchResponse {
-        WatchResponse {
-            header: Some(header),
-            watch_id: self.request.watch_id,
-            ..WatchResponse::default()
-        }
+    fn own(&self, mut response: Response) -> Response {
+        response.head.watch_id = self.request.watch_id;
+        response
     }
 }

@@ -1,0 +1,333 @@
+//! One call of Watch for all synced watches that a caller has at a member. Each watch has a seat in it.
+//!
+//! Invariant: every watcher of the call starts at the member's current revision. So no history holds the call's progress
+//! back, and a progress notification is true for a watcher even if it was requested before that was created.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::convert::Infallible;
+use std::mem::take;
+use std::sync::Arc;
+use std::time::Duration;
+
+use etcd_proto::etcdserverpb::watch_request::RequestUnion;
+use etcd_proto::etcdserverpb::{
+    ResponseHeader, WatchCancelRequest, WatchCreateRequest, WatchResponse,
+};
+use etcd_transport::SharedConnection;
+use futures_util::stream;
+use parking_lot::Mutex;
+use prost::Message as _;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::time::{Instant, sleep_until};
+use tokio_stream::wrappers::{ReceiverStream, UnboundedReceiverStream};
+use tokio_util::task::AbortOnDropHandle;
+use tonic::{Code, Status};
+
+use crate::grpc::caller::Caller;
+use crate::grpc::shared_map::{Shared, SharedMap};
+use crate::grpc::upstream::{Upstream, ended_early};
+use crate::grpc::watch::encoded_events::revision;
+use crate::grpc::watch::event_log::Phase;
+use crate::grpc::watch::member_call::{MemberCall, NO_WATCHER, PROGRESS_REQUEST, RETRY_INTERVAL};
+
+/// How often a call asks for progress, so that its watches do not resume at a compacted revision.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+/// How many requests for watchers wait to be sent. Further ones wait with their watches.
+const QUEUED_REQUESTS: usize = 64;
+/// How many of its watches may read history at the same time, each in a call of its own.
+const MAX_CATCHING_UP: usize = 512;
+/// Every member accepts a message of this length.
+const ACCEPTED_BYTES: usize = 512 << 10;
+
+/// Takes a response for a watch, and must not wait. A phase ends the seat.
+pub(crate) type Sink = Box<dyn Fn(WatchResponse) -> Option<Phase> + Send>;
+/// Why a seat has ended: the phase from its sink, or the failure of the call.
+pub(crate) type End = oneshot::Receiver<Result<Phase, Status>>;
+
+/// A caller, and the address of a connection.
+type Key = (Caller, usize);
+
+/// The calls of all callers.
+pub(crate) struct SharedCalls {
+    upstream: Arc<Upstream>,
+    calls: SharedMap<Key, Running>,
+}
+
+/// A call and its task, which ends with the last seat.
+struct Running {
+    call: Arc<SharedCall>,
+    _task: AbortOnDropHandle<()>,
+}
+
+struct SharedCall {
+    /// Lock order: this, then an event log.
+    state: Mutex<State>,
+    requests: mpsc::Sender<RequestUnion>,
+    /// It has at most one request for each watcher that the member has.
+    cancels: mpsc::UnboundedSender<RequestUnion>,
+    progress_wanted: Notify,
+    catching_up: Arc<Semaphore>,
+}
+
+#[derive(Default)]
+struct State {
+    /// Those who wait for a watcher, in the order of their requests.
+    creating: VecDeque<oneshot::Sender<Result<Watcher, Status>>>,
+    seats: HashMap<i64, SeatState>,
+    /// The seats that wait for the progress that was requested, and those that need another request.
+    asked: HashSet<i64>,
+    asking: HashSet<i64>,
+    /// The newest progress, and how many came. Only seats that ask or end get it, so that idle ones cost nothing.
+    progress: (ResponseHeader, u64),
+    failure: Option<Status>,
+}
+
+struct SeatState {
+    /// `None` while its watch reads history elsewhere. Its responses are dropped then.
+    sink: Option<(Sink, oneshot::Sender<Result<Phase, Status>>)>,
+    /// The seat has all events after this revision still to come.
+    missed: i64,
+    /// The count of the last progress that it got, or that is older than its watcher.
+    progress_seen: u64,
+}
+
+/// A watcher at the member. Dropping it cancels that.
+struct Watcher {
+    call: Arc<SharedCall>,
+    created: WatchResponse,
+}
+
+/// The place of one watch in a call.
+pub(crate) struct Seat {
+    watcher: Watcher,
+    _running: Arc<Shared<Key, Running>>,
+}
+
+impl SharedCalls {
+    pub(crate) fn new(upstream: Arc<Upstream>) -> SharedCalls {
+        SharedCalls { upstream, calls: SharedMap::new() }
+    }
+
+    /// Asks a member for a watcher that starts now. The member may have [rejected](Seat::created) it.
+    pub(crate) async fn join(
+        &self,
+        caller: &Caller,
+        connection: &Arc<SharedConnection>,
+        create: WatchCreateRequest,
+    ) -> Result<Seat, Status> {
+        let key = (caller.clone(), Arc::as_ptr(connection).addr());
+        let get = || self.calls.get_or_make(&key, || self.start(caller, connection));
+        let mut running = get();
+        if running.value.call.state.lock().failure.is_some() {
+            self.calls.forget(&running);
+            running = get();
+        }
+        let is_short = create.encoded_len() < ACCEPTED_BYTES;
+        match running.value.call.create(WatchCreateRequest { start_revision: 0, ..create }).await {
+            Ok(watcher) => Ok(Seat { watcher, _running: running }),
+            // The message of another watch was too large.
+            Err(status) if is_short && status.code() == Code::ResourceExhausted => {
+                Err(Status::unavailable(status.message()))
+            }
+            Err(status) => Err(status),
+        }
+    }
+
+    fn start(&self, caller: &Caller, connection: &Arc<SharedConnection>) -> Running {
+        let (requests, queued) = mpsc::channel(QUEUED_REQUESTS);
+        let (cancels, canceled) = mpsc::unbounded_channel();
+        let all =
+            stream::select(ReceiverStream::new(queued), UnboundedReceiverStream::new(canceled));
+        let call = Arc::new(SharedCall {
+            state: Mutex::default(),
+            requests,
+            cancels,
+            progress_wanted: Notify::new(),
+            catching_up: Arc::new(Semaphore::new(MAX_CATCHING_UP)),
+        });
+        let (upstream, caller, connection) =
+            (self.upstream.clone(), caller.clone(), connection.clone());
+        let served = call.clone();
+        let task = tokio::spawn(async move {
+            let Err(status) = match MemberCall::open(&upstream, &connection, &caller, all).await {
+                Ok(responses) => served.serve(responses).await,
+                Err(status) => Err(status),
+            };
+            served.state.lock().fail(&status);
+        });
+        Running { call, _task: AbortOnDropHandle::new(task) }
+    }
+}
+
+impl SharedCall {
+    async fn create(&self, create: WatchCreateRequest) -> Result<Watcher, Status> {
+        let (reply, watcher) = oneshot::channel();
+        let place = self.requests.reserve().await;
+        {
+            let mut state = self.state.lock();
+            state.failure.clone().map_or(Ok(()), Err)?;
+            state.creating.push_back(reply);
+            // Without a place the call is ending, and its status follows.
+            place.into_iter().for_each(|it| it.send(RequestUnion::CreateRequest(create.clone())));
+        }
+        watcher.await.map_err(|_| ended_early())?
+    }
+
+    /// Passes the responses to the seats, until the call fails.
+    async fn serve(self: &Arc<Self>, mut responses: MemberCall) -> Result<Infallible, Status> {
+        let mut timer = std::pin::pin!(sleep_until(Instant::now() + PROGRESS_INTERVAL));
+        loop {
+            let must_ask = tokio::select! {
+                response = responses.next() => {
+                    let response = response?;
+                    if response.created || response.watch_id != NO_WATCHER {
+                        self.receive(response);
+                        continue;
+                    }
+                    timer.as_mut().reset(Instant::now() + PROGRESS_INTERVAL);
+                    self.state.lock().receive_progress(response.header.unwrap_or_default())
+                }
+                () = self.progress_wanted.notified() => self.state.lock().asked.is_empty(),
+                () = &mut timer => true,
+            };
+            if must_ask {
+                let State { asked, asking, .. } = &mut *self.state.lock();
+                asked.extend(asking.drain());
+                // A member ignores the request while a watcher lags, so the timer repeats it.
+                let _ = self.requests.try_send(PROGRESS_REQUEST);
+                timer.as_mut().reset(Instant::now() + RETRY_INTERVAL);
+            }
+        }
+    }
+
+    fn receive(self: &Arc<Self>, response: WatchResponse) {
+        let mut state = self.state.lock();
+        if !response.created {
+            return state.deliver(response);
+        }
+        if !response.canceled {
+            let missed = response.header.unwrap_or_default().revision;
+            let seat = SeatState { sink: None, missed, progress_seen: state.progress.1 };
+            state.seats.insert(response.watch_id, seat);
+        }
+        let reply = state.creating.pop_front();
+        drop(state);
+        let watcher = Watcher { call: self.clone(), created: response };
+        // If nobody waits any more, the watcher is dropped.
+        reply.map(|reply| reply.send(Ok(watcher)));
+    }
+}
+
+impl State {
+    fn deliver(&mut self, response: WatchResponse) {
+        let id = response.watch_id;
+        if response.canceled {
+            self.share_progress(id);
+        }
+        let Some(seat) = self.seats.get_mut(&id) else { return };
+        match &seat.sink {
+            None if response.canceled => _ = self.seats.remove(&id),
+            None => seat.missed = response.events.iter().map(revision).fold(seat.missed, i64::max),
+            Some((sink, _)) => {
+                if let Some(phase) = sink(response) {
+                    self.end(id, Ok(phase));
+                }
+            }
+        }
+    }
+
+    /// Returns whether seats need another request.
+    fn receive_progress(&mut self, header: ResponseHeader) -> bool {
+        self.progress = (header, self.progress.1 + 1);
+        take(&mut self.asked).into_iter().for_each(|id| self.share_progress(id));
+        !self.asking.is_empty()
+    }
+
+    /// Gives a seat the newest progress, unless it has had that.
+    fn share_progress(&mut self, id: i64) {
+        let (header, count) = self.progress;
+        if let Some(SeatState { sink: Some((sink, _)), progress_seen, .. }) =
+            self.seats.get_mut(&id)
+            && std::mem::replace(progress_seen, count) != count
+        {
+            sink(WatchResponse {
+                header: Some(header),
+                watch_id: NO_WATCHER,
+                ..Default::default()
+            });
+        }
+    }
+
+    fn end(&mut self, id: i64, end: Result<Phase, Status>) {
+        if let Some((_, ended)) = self.seats.remove(&id).and_then(|seat| seat.sink) {
+            // The watch may have left.
+            let _ = ended.send(end);
+        }
+    }
+
+    fn fail(&mut self, status: &Status) {
+        self.failure = Some(status.clone());
+        for id in Vec::from_iter(self.seats.keys().copied()) {
+            self.share_progress(id);
+            self.end(id, Err(status.clone()));
+        }
+        self.creating.drain(..).for_each(|reply| drop(reply.send(Err(status.clone()))));
+    }
+}
+
+impl Seat {
+    /// The member's response to the request for the watcher.
+    pub(crate) fn created(&self) -> &WatchResponse {
+        &self.watcher.created
+    }
+
+    /// Waits until the watch may open a call for its history.
+    pub(crate) async fn turn_to_catch_up(&self) -> OwnedSemaphorePermit {
+        self.watcher
+            .call
+            .catching_up
+            .clone()
+            .acquire_owned()
+            .await
+            .expect("nobody closes the semaphore")
+    }
+
+    /// Passes all further responses to a sink, if they have every event from the revision `next` on.
+    /// Fails if the seat has ended.
+    pub(crate) fn attach(
+        &self,
+        next: i64,
+        sink: impl FnOnce() -> Sink,
+    ) -> Result<Option<End>, Status> {
+        let mut state = self.watcher.call.state.lock();
+        let seat = state.seats.get_mut(&self.created().watch_id).ok_or_else(ended_early)?;
+        Ok((seat.missed < next).then(|| {
+            let (ended, end) = oneshot::channel();
+            seat.sink = Some((sink(), ended));
+            end
+        }))
+    }
+
+    /// Makes the sink get the response to a new progress request.
+    pub(crate) fn ask_progress(&self) {
+        self.watcher.call.state.lock().asking.insert(self.created().watch_id);
+        self.watcher.call.progress_wanted.notify_one();
+    }
+}
+
+impl Drop for Watcher {
+    fn drop(&mut self) {
+        let WatchResponse { watch_id, canceled: is_rejected, .. } = self.created;
+        if !is_rejected {
+            let mut state = self.call.state.lock();
+            state.seats.remove(&watch_id);
+            state.asked.remove(&watch_id);
+            state.asking.remove(&watch_id);
+            // The call may have ended.
+            let _ = self
+                .call
+                .cancels
+                .send(RequestUnion::CancelRequest(WatchCancelRequest { watch_id }));
+        }
+    }
+}
