@@ -69,7 +69,7 @@ impl Loaded {
 /// its first start need not read the values.
 ///
 /// # Errors
-/// Those of [`StorageInternals::write_indexes`].
+/// Those of [`etcd_storage::StorageInternals::write_indexes`].
 pub fn write_indexes(storage: &Storage) -> Result<(), etcd_storage::Error> {
     storage.internals().set_summarizer(record::summarize);
     storage.internals().write_indexes()

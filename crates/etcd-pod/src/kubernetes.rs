@@ -6,6 +6,7 @@ use std::{env, fmt, fs};
 
 use bytes::Bytes;
 use chrono::{SecondsFormat, Utc};
+use etcd_input::{MAX_FILE_BYTES, read_text};
 use etcd_transport::{DialOptions, Dialer, Tls};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{Method, Request, Response, StatusCode};
@@ -142,7 +143,7 @@ fn namespace() -> Result<String, Error> {
 }
 
 fn read(path: &Path) -> Result<String, Error> {
-    fs::read_to_string(path).map(|text| text.trim().to_owned()).map_err(|error| {
+    read_text(path, MAX_FILE_BYTES).map(|text| text.trim().to_owned()).map_err(|error| {
         failed(format!("{}: {error}; mount the service account's token", path.display()))
     })
 }

@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 use std::time::Duration;
-use std::{env, fs};
+use std::env;
 
 use etcd_cli::Failure;
 use etcd_client_core::Client;
 use etcd_client_core::config::{Config, Credentials};
+use etcd_input::{MAX_FILE_BYTES, read_text};
 use etcd_transport::{DialOptions, Dialer, ServerVerification, Tls};
 use futures_util::future::{join_all, select_ok};
 use serde_json::Value;
@@ -124,7 +125,7 @@ impl Peers {
     pub(super) fn config(&self, endpoint: &str) -> Config {
         let mut config = self.client.only(endpoint);
         if let Credentials::Password { password, .. } = &mut config.credentials
-            && let Ok(current) = fs::read_to_string(&self.password_file)
+            && let Ok(current) = read_text(&self.password_file, MAX_FILE_BYTES)
         {
             *password = current;
         }

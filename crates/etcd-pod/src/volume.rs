@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use etcd_cli::Failure;
 use etcd_client_core::log::log;
+use etcd_input::{MAX_FILE_BYTES, read_text};
 
 use crate::Result;
 
@@ -45,14 +46,15 @@ impl Volume {
     /// write.
     pub(super) fn peer_urls(&self) -> Vec<String> {
         let files = [self.peer_url_file(), self.data_dir.join("member/peers")];
-        let text =
-            files.iter().find_map(|it| fs::read_to_string(it).ok().filter(|it| !it.is_empty()));
+        let text = files
+            .iter()
+            .find_map(|it| read_text(it, MAX_FILE_BYTES).ok().filter(|it| !it.is_empty()));
         text.iter().flat_map(|text| text.split_terminator([',', '\n'])).map(str::to_owned).collect()
     }
 
     pub(super) fn record_peer_url(&self, url: &str) -> Result {
         let path = self.peer_url_file();
-        if fs::read_to_string(&path).is_ok_and(|recorded| recorded == url) {
+        if read_text(&path, MAX_FILE_BYTES).is_ok_and(|recorded| recorded == url) {
             return Ok(());
         }
         let written = fs::write(&path, url).and_then(|()| fs::File::open(&path)?.sync_all());
