@@ -94,6 +94,12 @@ auth:
 # To remove one with --reuse-values, set it to false: Helm keeps an entry that is set to null.
 applications: {}
 
+# Limits of users and prefixes, as in the manual's page on tenants. This needs what `applications` needs. For example:
+#   users: {shop: {requests-per-second: 500}}
+#   prefixes: {/shop/: {max-keys: 100000, max-bytes: 500MiB}}
+# A job sets only the limits that are named here. To remove one, set it to 0.
+limits: {}
+
 # No CPU limit: a throttled member misses heartbeats.
 resources:
   requests:

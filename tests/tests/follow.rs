@@ -20,6 +20,24 @@ const REVISIONS: i64 = 300;
 const TRIGGER_FILE: &str = "cut-over";
 
 #[test]
+fn the_new_cluster_has_the_last_limits_of_the_source() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let source = start_source(&fixture, None);
+    crate::tenants::apply(&source, "prefixes: {a/: {max-keys: 1}}");
+    let (mut target, mut follow) = follow(&fixture, &source, &[]);
+    follow.wait_for_line("caught up");
+    crate::tenants::apply(&source, "prefixes: {b/: {requests-per-second: 2}}");
+    cut_over(fixture.home());
+    assert!(follow.wait_for_exit().success(), "it has cut over");
+    target.start_serving();
+    let expected = serde_json::json!({"a/": {"max-keys": 1}, "b/": {"requests-per-second": 2}});
+    assert_eq!(crate::tenants::limits(&target), expected);
+}
+
+#[test]
 fn a_client_resumes_its_watch_on_the_new_cluster() {
     if !server_is_ours() {
         return;

@@ -60,5 +60,6 @@ mod slowness;
 mod snapshot;
 mod spans;
 mod takeover;
+mod tenants;
 mod tls;
 mod torture;

@@ -8,12 +8,15 @@ macro_rules! table {
         #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
         pub enum Error {
             $($(#[$doc])* #[error($text)] $name,)*
-            /// A limit of memory or of a rate was reached.
+            /// A limit of memory was reached.
             #[error(transparent)]
             Budget(#[from] etcd_budget::Error),
-            /// A write would take a prefix over its quota.
-            #[error("{}", etcd_apply::Refusal::PrefixQuota)]
-            PrefixQuota,
+            /// A user or a prefix is over its rate. The text names it.
+            #[error("etcdserver: rate limit exceeded, try again later: {0}")]
+            RateLimited(Box<str>),
+            /// A write would take a prefix over its quota, or its history fills the store. The text names it.
+            #[error("{}", etcd_apply::Refusal::PrefixQuota(.0.clone()))]
+            PrefixQuota(Box<str>),
             /// Any other error that etcd has no constant for.
             #[error("{0}")]
             Other(String),
@@ -27,11 +30,11 @@ macro_rules! table {
             pub fn code(&self) -> Code {
                 match self {
                     $(Error::$name => Code::$code,)*
-                    Error::Budget(etcd_budget::Error::TooLarge) | Error::PrefixQuota => {
+                    Error::Budget(etcd_budget::Error::TooLarge) | Error::PrefixQuota(_) => {
                         Code::ResourceExhausted
                     }
                     // The only code on which etcd's clients retry a read.
-                    Error::Budget(_) => Code::Unavailable,
+                    Error::Budget(_) | Error::RateLimited(_) => Code::Unavailable,
                     Error::Other(_) => Code::Unknown,
                 }
             }

@@ -18,10 +18,11 @@ impl From<Refusal> for Error {
             Refusal::Corrupt => Error::Corrupt,
             Refusal::MemberNotFound => Error::MemberNotFound,
             Refusal::Auth(refusal) => refusal.into(),
-            Refusal::PrefixQuota => Error::PrefixQuota,
-            Refusal::LostResult | Refusal::Unsupported(_) | Refusal::Malformed => {
-                Error::other(refusal)
-            }
+            Refusal::PrefixQuota(cause) => Error::PrefixQuota(cause),
+            Refusal::LostResult
+            | Refusal::TooManyLimits
+            | Refusal::Unsupported(_)
+            | Refusal::Malformed => Error::other(refusal),
         }
     }
 }

@@ -29,6 +29,7 @@ mod watch;
 mod lease;
 mod concurrency;
 mod auth;
+mod tenants;
 mod cluster;
 mod maintenance;
 mod routes;

@@ -28,6 +28,7 @@ use crate::proposal::quota;
 use crate::proposal::quota::QuotaAlarm;
 use crate::routes::handlers::Handlers;
 use crate::routes::peers;
+use crate::tenants::TenantService;
 use crate::{ApiOptions, Feature, Retention, Services, auth, history, metrics, watch};
 
 /// The services of one member, for its clients and its peers, and their background tasks.
@@ -77,6 +78,7 @@ impl MemberServices {
             maintenance: maintenance.service,
             health: maintenance.health_service,
             auth: auth::service(member),
+            tenants: TenantService(components.clone()),
             lock: concurrency.lock.clone(),
             election: concurrency.election.clone(),
         };
@@ -101,7 +103,7 @@ impl MemberServices {
 
     /// Adds the gRPC services that other members call.
     pub fn add_peer_routes(&self, routes: Routes) -> Routes {
-        peers::add(routes, &self.lease, &self.cluster, &self.concurrency)
+        peers::add(routes, &self.components, &self.lease, &self.cluster, &self.concurrency)
     }
 
     /// Tells whether an HTTP request may see other users' names, keys and prefixes. Root may, by its token or its

@@ -4,6 +4,7 @@ pub(crate) mod command;
 pub(crate) mod proposer;
 pub(crate) mod quota;
 pub(crate) mod client_writes;
+pub(crate) mod history_guard;
 pub(crate) mod cancellation;
 #[cfg(test)]
 mod quota_tests;

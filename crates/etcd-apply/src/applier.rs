@@ -49,9 +49,9 @@ use crate::command::alarm_checks::check_alarms;
 use crate::command::permission_checks::PermissionChecks;
 use crate::kv::execute::{self, ResponseUse};
 use crate::kv::leased_txn::LeasedTxn;
-use crate::kv::prefix_quotas::QuotaTracker;
 use crate::kv::range;
 use crate::kv::result_pages::{Delivery, PagedResults, Selections};
+use crate::tenants::tracker::QuotaTracker;
 use crate::{
     Cluster, CommandResponse, Error, Kind, Outcome, Refusal, Reply, Views, leases, outcome,
 };
@@ -65,7 +65,7 @@ pub struct Applier {
     storage: Storage,
     writer: Writer,
     leases: etcd_lease::LeaseWriter,
-    quotas: QuotaTracker,
+    quotas: Arc<QuotaTracker>,
     journal: JournalWriter,
     checksum: RunningChecksum,
     /// Users and roles. The views share them, so the first change of a batch copies them.
@@ -124,7 +124,7 @@ impl Applier {
         let events = views.hub.event_batch();
         let position = Position::default();
         let quotas = QuotaTracker::load(&storage, &writer.reader())?;
-        views.publish_quotas(&quotas.0);
+        views.tenants().publish(&quotas);
         let applier = Applier {
             journal: JournalWriter::new(storage.clone()),
             checksum: RunningChecksum::load(&storage)?,
@@ -236,7 +236,7 @@ impl Applier {
     /// Makes all other changes visible, and publishes the events to watchers.
     pub(crate) fn publish_rest(&mut self, applied: Position) {
         self.views.auth.publish(&self.auth);
-        self.views.publish_quotas(&self.quotas.0);
+        self.views.tenants().publish(&self.quotas);
         self.views.advance(&self.cluster, applied);
         // The keys are visible already, so a client can read what it gets an event for. Callers get their
         // replies only after this.
@@ -382,8 +382,8 @@ impl Applier {
                 Arc::make_mut(&mut self.cluster).set_downgrade(&request, batch)?;
                 CommandResponse::Done
             }
-            Command::SetPrefixQuotas(quotas) => {
-                self.quotas.set(quotas, &self.writer.reader(), batch)?;
+            Command::Limits(command) => {
+                self.quotas = self.quotas.execute(*command, &self.writer.reader(), batch)?;
                 CommandResponse::Done
             }
             Command::Unsupported(field) => return Err(Refusal::Unsupported(field).into()),
@@ -469,7 +469,7 @@ impl Applier {
         if !self.events.is_wanted() {
             keys.skip_events();
         }
-        let mut txn = LeasedTxn::new(keys, &mut self.leases, &mut self.quotas);
+        let mut txn = LeasedTxn::new(keys, &mut self.leases, &self.quotas);
         let mut result = change(&mut txn);
         if let (Ok(_), Some(error)) = (&result, txn.lost_result()) {
             tracing::error!(%error, "a write was applied, but its response is lost");

@@ -20,7 +20,7 @@ use etcd_proto::membershippb::{
 
 use crate::auth::AuthCommand;
 use crate::command::cost::{LEASE_COST, put_cost, txn_cost};
-use crate::{Kind, PrefixQuotas, Refusal};
+use crate::{Kind, LimitsCommand, Refusal};
 
 /// The request that a replicated `InternalRaftRequest` holds.
 #[derive(Debug)]
@@ -38,7 +38,7 @@ pub(crate) enum Command {
     PublishMember(ClusterMemberAttrSetRequest),
     SetVersion(ClusterVersionSetRequest),
     SetDowngrade(DowngradeInfoSetRequest),
-    SetPrefixQuotas(PrefixQuotas),
+    Limits(Box<LimitsCommand>),
     /// A request that this server does not support, by the name of its field.
     Unsupported(&'static str),
 }
@@ -47,8 +47,8 @@ impl Command {
     /// Decodes a command and the identity of its caller. All members decode the same bytes, so they all
     /// refuse the same commands.
     pub(crate) fn decode(bytes: Bytes) -> Result<(Identity, Command), Refusal> {
-        if let Some(quotas) = PrefixQuotas::of_command(&bytes) {
-            return Ok((Identity::anonymous(), Command::SetPrefixQuotas(quotas)));
+        if let Some(limits) = LimitsCommand::decode(&bytes) {
+            return Ok((Identity::anonymous(), Command::Limits(Box::new(limits))));
         }
         let mut parts = decode_parts(bytes).map_err(|_| Refusal::Malformed)?;
         let header = parts.header.take().unwrap_or_default();
@@ -71,7 +71,7 @@ impl Command {
             Command::PublishMember(_) => Kind::ClusterMemberAttrSet,
             Command::SetVersion(_) => Kind::ClusterVersionSet,
             Command::SetDowngrade(_) => Kind::DowngradeInfoSet,
-            Command::SetPrefixQuotas(_) | Command::Unsupported(_) => Kind::Unknown,
+            Command::Limits(_) | Command::Unsupported(_) => Kind::Unknown,
         }
     }
 

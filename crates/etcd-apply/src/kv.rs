@@ -4,7 +4,6 @@ pub(crate) mod range;
 pub(crate) mod list;
 mod compare;
 pub(crate) mod plan;
-pub(crate) mod prefix_quotas;
 pub(crate) mod leased_txn;
 pub(crate) mod result_pages;
 pub(crate) mod execute;

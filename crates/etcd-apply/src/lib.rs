@@ -8,6 +8,7 @@
 //!   snapshots. [`SnapshotParts`] makes that file for a client.
 //! - [`Quota`] knows how much space this member's storage has left. Only this may differ between
 //!   members, so a command that exceeds the quota is still executed.
+//! - [`Tenants`] has the limits of users and prefixes, and their use.
 //! - [`Reply`] is the result of a command: a [`CommandResponse`], or the same [`Refusal`] on every
 //!   member.
 //! - [`Authors`] reads when each revision was made, and by whom.
@@ -24,6 +25,7 @@ mod kind;
 mod version;
 mod metrics;
 mod cluster;
+mod tenants;
 mod kv;
 mod leases;
 mod auth;
@@ -53,11 +55,12 @@ pub use command::cost::{LEASE_COST, put_cost, txn_cost};
 pub use error::Error;
 pub use kind::Kind;
 pub use kv::list::List;
-pub use kv::prefix_quotas::{PrefixQuota, PrefixQuotas, PrefixUsage};
 pub use kv::result_pages::PagedResults;
 pub use metrics::{Metrics, Outcome};
 pub use quota::Quota;
 pub use refusal::Refusal;
 pub use reply::{CommandResponse, Reply};
+pub use tenants::record::{LIMITS_KEY, LimitsCommand};
+pub use tenants::view::Tenants;
 pub use version::Version;
 pub use views::{FrozenTxn, Views};

@@ -12,6 +12,9 @@ const DEFAULT_BYTES: i64 = 2 << 30;
 /// the size of a commit is only known approximately.
 const MEASUREMENTS_PER_QUOTA: u64 = 64;
 
+/// The storage is nearly full when less than the quota divided by this is left. A prefix may then keep as much history.
+const HISTORY_DIVISOR: u64 = 10;
+
 /// The quota and about how much of the storage is in use. It is cheap to clone.
 ///
 /// Storages with the same contents differ in size between members. So the quota must not decide what a
@@ -58,6 +61,16 @@ impl Quota {
     /// Whether the storage stays below the quota with `cost` more bytes. Always true for zero.
     pub fn has_room(&self, cost: u64) -> bool {
         self.has_room_with(cost, || self.shared.storage.sizes().in_use)
+    }
+
+    /// The history with which a limited prefix still takes puts while the storage is nearly full. `None` without a quota.
+    pub fn max_history_bytes(&self) -> Option<u64> {
+        Some(u64::try_from(self.limit_bytes()).ok()? / HISTORY_DIVISOR)
+    }
+
+    /// Whether nine tenths of the quota are used.
+    pub fn is_nearly_full(&self) -> bool {
+        self.max_history_bytes().is_some_and(|tenth| !self.has_room(tenth))
     }
 
     /// Completes once a command was applied that exceeds the quota while no NOSPACE alarm was active.

@@ -45,9 +45,12 @@ pub enum Refusal {
     /// The command cannot be decoded, or is empty.
     #[error("etcdserver: malformed command")]
     Malformed,
-    /// A write would take a prefix over its quota.
-    #[error("etcdserver: quota of the key prefix exceeded")]
-    PrefixQuota,
+    /// A write would take a prefix over its quota. The text names both.
+    #[error("etcdserver: quota of the key prefix exceeded: {0}")]
+    PrefixQuota(Box<str>),
+    /// The limits of all users and prefixes would not fit into their record.
+    #[error("etcdserver: the limits of all users and prefixes would exceed 1 MiB")]
+    TooManyLimits,
     /// The command was executed, but this member cannot read key-values that its response needs.
     #[error(
         "etcdserver: the write was applied, but a value in its response is damaged; the log names the key"

@@ -19,7 +19,7 @@ use parking_lot::RwLock;
 use crate::kv::plan::{Plan, Step};
 use crate::kv::range;
 use crate::kv::result_pages::{Delivery, PagedProposals, PagedResults};
-use crate::{Buckets, Cluster, Error, List, Metrics, PrefixUsage, Quota, Refusal};
+use crate::{Buckets, Cluster, Error, List, Metrics, Quota, Refusal, Tenants};
 
 /// The maximum number of attempts of a read whose data a compaction or a snapshot removes. Each
 /// further failure needs another compaction or snapshot to finish during the read.
@@ -52,7 +52,7 @@ struct Shared {
     budget: Budget,
     cluster: ArcSwap<Cluster>,
     applied: RwLock<Position>,
-    quotas: ArcSwap<Vec<PrefixUsage>>,
+    tenants: Tenants,
     paged: PagedProposals,
     is_read_replica: AtomicBool,
 }
@@ -81,10 +81,10 @@ impl Views {
         let quota = Quota::new(storage.clone());
         let hub = Hub::with_budget(mvcc.clone(), budget.clone());
         let shared = Shared {
+            tenants: Tenants::new(mvcc.clone(), budget.clone()),
             budget,
             cluster: ArcSwap::new(cluster),
             applied: RwLock::new(applied),
-            quotas: ArcSwap::default(),
             paged: PagedProposals::default(),
             is_read_replica: AtomicBool::new(false),
         };
@@ -100,12 +100,6 @@ impl Views {
         *self.shared.applied.write() = applied;
     }
 
-    pub(crate) fn publish_quotas(&self, quotas: &[PrefixUsage]) {
-        if self.shared.quotas.load()[..] != *quotas {
-            self.shared.quotas.store(Arc::new(quotas.to_vec()));
-        }
-    }
-
     /// Makes the txn or delete of a proposal leave its key-values in `results` instead of its reply. Call this
     /// before the proposal is sent.
     pub fn page_results(&self, proposal_id: u64, results: &PagedResults) {
@@ -116,9 +110,9 @@ impl Views {
         self.shared.paged.take(proposal_id)
     }
 
-    /// The quotas of prefixes that are in force.
-    pub fn prefix_quotas(&self) -> Arc<Vec<PrefixUsage>> {
-        self.shared.quotas.load_full()
+    /// The limits of users and prefixes.
+    pub fn tenants(&self) -> &Tenants {
+        &self.shared.tenants
     }
 
     /// The metrics of applied commands and of reads.

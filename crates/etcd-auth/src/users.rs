@@ -138,6 +138,11 @@ impl Store {
         self.users.keys().cloned().collect()
     }
 
+    /// Whether a user exists, and was added without a password.
+    pub fn lacks_password(&self, name: &str) -> bool {
+        self.users.get(name).is_some_and(|account| !account.has_password())
+    }
+
     /// The password hash of a user.
     ///
     /// # Errors

@@ -16,7 +16,7 @@ use crate::holders::{Holders, largest};
 use crate::limit_log::LimitLog;
 use crate::rate_limits::{Buckets, Traffic};
 use crate::readers::Readers;
-use crate::{Client, Cost, Error, Holder, Pool, RateLimits, Usage};
+use crate::{Client, Cost, Error, Holder, OverRate, Pool, RateLimits, Usage, UserWatchers};
 
 /// A refusal takes between this and twice as long, so that retries come slowly and not together.
 const REFUSAL_DELAY: Duration = Duration::from_millis(500);
@@ -74,6 +74,7 @@ struct Shared {
     /// Written under the lock of `buckets`.
     is_throttling: AtomicBool,
     buckets: Mutex<Buckets>,
+    watchers: UserWatchers,
     usage: Usage,
     readers: OnceLock<Arc<Readers>>,
 }
@@ -284,10 +285,18 @@ impl Budget {
         Error::Exhausted
     }
 
-    /// Replaces the rate limits, and empties their buckets.
+    /// Replaces the rate limits. If they differ, it empties their buckets.
     pub fn set_rates(&self, limits: RateLimits) {
         self.0.has_low_rate.store(limits.has_low_rate(), Relaxed);
-        *self.0.buckets.lock() = Buckets::new(limits);
+        let mut buckets = self.0.buckets.lock();
+        if *buckets.limits() != limits {
+            *buckets = Buckets::new(limits);
+        }
+    }
+
+    /// The watchers of each user.
+    pub fn watchers(&self) -> &UserWatchers {
+        &self.0.watchers
     }
 
     /// Whether a rate is so low that each request must be charged. Otherwise a sample of the small ones is enough.
@@ -303,8 +312,8 @@ impl Budget {
     /// Waits until the rates allow a request for `key`.
     ///
     /// # Errors
-    /// `RateLimited` if that would take more than two seconds.
-    pub async fn throttle(&self, client: &Client, key: &[u8]) -> Result<(), Error> {
+    /// That would take more than two seconds.
+    pub async fn throttle(&self, client: &Client, key: &[u8]) -> Result<(), OverRate> {
         self.wait_for_rates(client, key, Traffic::Bulk).await
     }
 
@@ -313,7 +322,7 @@ impl Budget {
     ///
     /// # Errors
     /// As [`Budget::throttle`].
-    pub async fn throttle_small(&self, client: &Client, key: &[u8]) -> Result<(), Error> {
+    pub async fn throttle_small(&self, client: &Client, key: &[u8]) -> Result<(), OverRate> {
         self.wait_for_rates(client, key, Traffic::Ordinary).await
     }
 
@@ -322,15 +331,19 @@ impl Budget {
         client: &Client,
         key: &[u8],
         traffic: Traffic,
-    ) -> Result<(), Error> {
+    ) -> Result<(), OverRate> {
         let delay = self.0.buckets.lock().delay(client, key, traffic);
         if delay.is_zero() {
             return Ok(());
         }
         self.report("rate", client);
         if delay > MAX_THROTTLE {
+            // There is none if the limits have just been replaced.
+            let Some(cause) = self.0.buckets.lock().cause(client, key, traffic) else {
+                return Ok(());
+            };
             sleep(refusal_delay()).await;
-            return Err(Error::RateLimited);
+            return Err(cause);
         }
         sleep(delay).await;
         Ok(())

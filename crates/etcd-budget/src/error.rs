@@ -7,9 +7,6 @@ pub enum Error {
     /// A pool has no room now.
     #[error("etcdserver: memory budget exhausted, try again later")]
     Exhausted,
-    /// A user or a prefix is over its rate.
-    #[error("etcdserver: rate limit exceeded, try again later")]
-    RateLimited,
     /// A response must be in memory as a whole, and would never fit.
     #[error("etcdserver: response is too large for the memory limit")]
     TooLarge,

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::Cost;
 use crate::client::{Client, Tenant};
+use crate::{Cost, PrefixMap};
 
 /// A bucket holds the allowance of this time.
 const BURST: Duration = Duration::from_secs(1);
@@ -37,6 +37,15 @@ pub struct RateLimits {
     pub prefixes: BTreeMap<String, Rate>,
 }
 
+/// The rate that a refused request is too far ahead of.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OverRate {
+    /// `None` if it is the rate of the client's user or host.
+    pub prefix: Option<String>,
+    /// The name of the limit and its value, as in the limits file.
+    pub limit: (&'static str, u64),
+}
+
 #[derive(Debug, PartialEq, Eq, Hash)]
 enum Subject {
     Tenant(Tenant),
@@ -54,14 +63,19 @@ impl RateLimits {
         is_low(&self.default) || self.users.values().chain(self.prefixes.values()).any(is_low)
     }
 
-    fn matching(&self, client: &Client, key: &[u8]) -> impl Iterator<Item = (Subject, Rate)> {
+    fn matching(
+        &self,
+        prefixes: &PrefixMap<(usize, Rate)>,
+        client: &Client,
+        key: &[u8],
+    ) -> impl Iterator<Item = (Subject, Rate)> {
         let listed = self.users.get(&client.user);
         let is_exempt = listed == Some(&Rate::default());
         let own = listed.unwrap_or(&self.default);
-        let prefixes = self.prefixes.iter().enumerate();
         prefixes
-            .filter(move |(_, (prefix, _))| !is_exempt && key.starts_with(prefix.as_bytes()))
-            .map(|(index, (_, rate))| (Subject::Prefix(index), *rate))
+            .matching(key)
+            .filter(move |_| !is_exempt)
+            .map(|(index, rate)| (Subject::Prefix(*index), *rate))
             .chain([(Subject::Tenant(client.tenant()), *own)])
             .filter(|(_, rate)| *rate != Rate::default())
     }
@@ -110,17 +124,42 @@ impl EmptyAt {
 #[derive(Debug, Default)]
 pub(crate) struct Buckets {
     limits: RateLimits,
+    /// Those of `limits`, with their indexes.
+    prefixes: PrefixMap<(usize, Rate)>,
     empty_at: HashMap<Subject, EmptyAt>,
 }
 
 impl Buckets {
     pub(crate) fn new(limits: RateLimits) -> Buckets {
-        Buckets { limits, empty_at: HashMap::new() }
+        let prefixes = limits.prefixes.iter().enumerate();
+        let prefixes =
+            prefixes.map(|(index, (prefix, rate))| (prefix.clone().into(), (index, *rate)));
+        Buckets { prefixes: prefixes.collect(), limits, empty_at: HashMap::new() }
+    }
+
+    pub(crate) fn limits(&self) -> &RateLimits {
+        &self.limits
+    }
+
+    /// The rate that a request has to wait for the longest.
+    pub(crate) fn cause(&self, client: &Client, key: &[u8], traffic: Traffic) -> Option<OverRate> {
+        let subjects = self.limits.matching(&self.prefixes, client, key);
+        let buckets = subjects.filter_map(|it| Some((self.empty_at.get(&it.0)?, it)));
+        let (empty_at, (subject, rate)) = buckets.max_by_key(|(at, _)| at.for_traffic(traffic))?;
+        let prefix = match subject {
+            Subject::Prefix(index) => self.limits.prefixes.keys().nth(index).cloned(),
+            Subject::Tenant(_) => None,
+        };
+        let limit = match empty_at.requests == empty_at.for_traffic(traffic) {
+            true => ("requests-per-second", rate.requests),
+            false => ("bytes-per-second", rate.bytes),
+        };
+        Some(OverRate { prefix, limit })
     }
 
     /// How long a request has to wait.
     pub(crate) fn delay(&self, client: &Client, key: &[u8], traffic: Traffic) -> Duration {
-        let subjects = self.limits.matching(client, key);
+        let subjects = self.limits.matching(&self.prefixes, client, key);
         let buckets = subjects.filter_map(|(subject, _)| self.empty_at.get(&subject));
         let latest = buckets.map(|empty_at| empty_at.for_traffic(traffic)).max();
         latest.map_or(Duration::ZERO, |at| at.saturating_duration_since(Instant::now() + BURST))
@@ -135,7 +174,7 @@ impl Buckets {
         traffic: Traffic,
     ) -> bool {
         let (now, mut overflows) = (Instant::now(), false);
-        for (subject, rate) in self.limits.matching(client, key) {
+        for (subject, rate) in self.limits.matching(&self.prefixes, client, key) {
             if self.empty_at.len() >= MAX_BUCKETS && !self.empty_at.contains_key(&subject) {
                 continue;
             }

@@ -9,7 +9,7 @@ use tokio::time::{Instant, advance, timeout};
 
 use crate::limit_log::LimitLog;
 use crate::reservation::MAX_WAITING;
-use crate::{Budget, Client, Cost, Error, Options, Pool, Rate, RateLimits, Reservation};
+use crate::{Budget, Client, Cost, Error, Options, OverRate, Pool, Rate, RateLimits, Reservation};
 
 const POOL: Pool = Pool::Lists;
 const ALL: usize = Pool::MIN_BYTES;
@@ -147,7 +147,11 @@ async fn rates_hold_for_their_user_and_prefix_alone() {
         assert_eq!(start.elapsed().as_secs(), seconds);
     }
     budget.charge_rates(&client("a", 1), b"p/1", 1000);
-    assert_eq!(budget.throttle(&client("b", 1), b"p/2").await, Err(Error::RateLimited));
+    assert_eq!(budget.throttle(&client("b", 1), b"p/2").await, Err(over_prefix()));
+}
+
+fn over_prefix() -> OverRate {
+    OverRate { prefix: Some("p/".to_owned()), limit: ("bytes-per-second", 100) }
 }
 
 /// A budget that allows the prefix `p/` 100 bytes a second, and lists root without a limit.
@@ -169,7 +173,7 @@ async fn a_user_who_is_listed_without_a_limit_neither_pays_nor_waits_for_a_prefi
     assert_eq!(budget.throttle(&unlisted, b"p/").await, Ok(()));
     budget.charge_rates(&unlisted, b"p/", 1000);
     assert_eq!(budget.throttle(&root, b"p/").await, Ok(()));
-    assert_eq!(budget.throttle(&unlisted, b"p/").await, Err(Error::RateLimited));
+    assert_eq!(budget.throttle(&unlisted, b"p/").await, Err(over_prefix()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -183,7 +187,7 @@ async fn small_requests_pass_the_debt_of_a_large_response_at_no_more_than_the_ra
         budget.charge_rates(&tenant, b"p/k", 10);
     }
     assert_eq!(start.elapsed().as_secs(), 9);
-    assert_eq!(budget.throttle(&tenant, b"p/").await, Err(Error::RateLimited));
+    assert_eq!(budget.throttle(&tenant, b"p/").await, Err(over_prefix()));
 }
 
 #[tokio::test(start_paused = true)]

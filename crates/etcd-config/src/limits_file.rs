@@ -1,8 +1,10 @@
-//! The contents of `--limits-file`.
+//! The contents of `--limits-file`, and of the file of `etcdctl tenant apply`.
 
 mod entry;
 
 use std::collections::BTreeMap;
+use std::io::Read;
+use std::path::PathBuf;
 
 use serde::Deserialize;
 
@@ -10,15 +12,12 @@ use crate::file::config_file;
 use crate::file::yaml_merge::unique_keys;
 use crate::limits_file::entry::LimitsEntry;
 
-/// The most prefixes in a file. They are limited because every write is compared with each.
-const MAX_PREFIXES: usize = 1024;
-
-/// Limits of single users and key prefixes. A limit that is left out or zero does not apply.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+/// Limits of single users and key prefixes. A limit is `None` if the file leaves it out, and zero if it is turned off.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct LimitsFile {
-    /// Rates by user name. They replace those of the flags.
+    /// By user name. Their rates replace those of the flags.
     #[serde(deserialize_with = "unique_keys")]
     pub users: BTreeMap<String, UserLimits>,
     /// Limits by key prefix. They apply in addition to those of users.
@@ -26,39 +25,60 @@ pub struct LimitsFile {
     pub prefixes: BTreeMap<String, PrefixLimits>,
 }
 
-/// The rates of a user at one member.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+/// The limits of a user at one member, and its rights. An empty entry has zero for both rates.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Deserialize)]
 #[serde(try_from = "LimitsEntry")]
 #[non_exhaustive]
 pub struct UserLimits {
-    /// The most ranges, puts and txns a second.
-    pub requests_per_second: u64,
+    /// The most ranges, puts, txns and lease grants a second.
+    pub requests_per_second: Option<u64>,
     /// The most bytes of these requests and their responses a second.
-    pub bytes_per_second: u64,
+    pub bytes_per_second: Option<u64>,
+    /// The most watchers.
+    pub max_watchers: Option<u64>,
+    /// The prefixes that it may read.
+    pub read: Option<Vec<String>>,
+    /// The prefixes that it may read and write.
+    pub read_write: Option<Vec<String>>,
+    /// The file with its password.
+    pub password_file: Option<PathBuf>,
 }
 
 /// The rates of a prefix at one member, and its quota in the cluster.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(from = "LimitsEntry")]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Deserialize)]
+#[serde(try_from = "LimitsEntry")]
 #[non_exhaustive]
 pub struct PrefixLimits {
     /// The most ranges, puts and txns a second.
-    pub requests_per_second: u64,
+    pub requests_per_second: Option<u64>,
     /// The most bytes of these requests and their responses a second.
-    pub bytes_per_second: u64,
+    pub bytes_per_second: Option<u64>,
     /// The most live keys under the prefix.
-    pub max_keys: u64,
+    pub max_keys: Option<u64>,
     /// The length of the live keys and their values.
-    pub max_bytes: u64,
+    pub max_bytes: Option<u64>,
 }
 
-impl From<LimitsEntry> for PrefixLimits {
-    fn from(entry: LimitsEntry) -> PrefixLimits {
-        PrefixLimits {
-            requests_per_second: entry.get(|entry| entry.requests_per_second).unwrap_or(0),
-            bytes_per_second: entry.get(|entry| entry.bytes_per_second).unwrap_or(0),
-            max_keys: entry.get(|entry| entry.max_keys).unwrap_or(0),
-            max_bytes: entry.get(|entry| entry.max_bytes).unwrap_or(0),
+impl UserLimits {
+    /// Whether it names a prefix or a password.
+    pub fn has_rights(&self) -> bool {
+        self.read.is_some() || self.read_write.is_some() || self.password_file.is_some()
+    }
+
+    /// Whether it names a rate, or is empty.
+    pub fn has_rates(&self) -> bool {
+        self.requests_per_second.is_some() || self.bytes_per_second.is_some()
+    }
+}
+
+impl TryFrom<LimitsEntry> for PrefixLimits {
+    type Error = &'static str;
+
+    fn try_from(entry: LimitsEntry) -> Result<PrefixLimits, &'static str> {
+        let user = entry.user();
+        match user.has_rights() || user.max_watchers.is_some() {
+            true => Err("only a user can have read, read-write, password-file or max-watchers"),
+            false => Ok(entry.prefix()),
         }
     }
 }
@@ -67,16 +87,58 @@ impl TryFrom<LimitsEntry> for UserLimits {
     type Error = &'static str;
 
     fn try_from(entry: LimitsEntry) -> Result<UserLimits, &'static str> {
-        match entry.into() {
-            PrefixLimits { requests_per_second, bytes_per_second, max_keys: 0, max_bytes: 0 } => {
-                Ok(UserLimits { requests_per_second, bytes_per_second })
-            }
-            _ => Err("only a prefix can have max-keys or max-bytes"),
+        let (user, PrefixLimits { max_keys, max_bytes, .. }) = (entry.user(), entry.prefix());
+        if max_keys.max(max_bytes) > Some(0) {
+            return Err("only a prefix can have max-keys or max-bytes");
+        }
+        if user != UserLimits::default() {
+            return Ok(user);
+        }
+        Ok(UserLimits { requests_per_second: Some(0), bytes_per_second: Some(0), ..user })
+    }
+}
+
+impl LimitsEntry {
+    fn user(&self) -> UserLimits {
+        UserLimits {
+            requests_per_second: self.get(|entry| &entry.requests_per_second),
+            bytes_per_second: self.get(|entry| &entry.bytes_per_second),
+            max_watchers: self.get(|entry| &entry.max_watchers),
+            read: self.get(|entry| &entry.read),
+            read_write: self.get(|entry| &entry.read_write),
+            password_file: self.get(|entry| &entry.password_file),
+        }
+    }
+
+    fn prefix(&self) -> PrefixLimits {
+        PrefixLimits {
+            requests_per_second: self.get(|entry| &entry.requests_per_second),
+            bytes_per_second: self.get(|entry| &entry.bytes_per_second),
+            max_keys: self.get(|entry| &entry.max_keys),
+            max_bytes: self.get(|entry| &entry.max_bytes),
         }
     }
 }
 
+/// A longer file is refused.
+const MAX_FILE_BYTES: u64 = 1 << 20;
+
 impl LimitsFile {
+    /// Reads and parses a file of up to 1 MiB.
+    ///
+    /// # Errors
+    /// As [`LimitsFile::parse`], or why it cannot be read.
+    pub fn read(file: impl Read) -> Result<LimitsFile, String> {
+        let mut bytes = Vec::new();
+        match file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes) {
+            Ok(length) if length as u64 > MAX_FILE_BYTES => {
+                Err("it is larger than 1 MiB".to_owned())
+            }
+            Ok(_) => LimitsFile::from_bytes(&bytes),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
     /// Parses a file in UTF-8, or in UTF-16 with a byte order mark.
     ///
     /// # Errors
@@ -97,11 +159,7 @@ impl LimitsFile {
         if text.is_empty() {
             return Err("the file is empty: write {} for no limits".to_owned());
         }
-        let file: LimitsFile = yaml_serde::from_str(text).map_err(|error| error.to_string())?;
-        match file.prefixes.len() <= MAX_PREFIXES {
-            true => Ok(file),
-            false => Err(format!("there are more than {MAX_PREFIXES} prefixes")),
-        }
+        yaml_serde::from_str(text).map_err(|error| error.to_string())
     }
 }
 
@@ -122,7 +180,7 @@ prefixes:
         let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in [text.as_bytes(), &utf16] {
             let file = LimitsFile::from_bytes(bytes).expect("valid");
-            assert_eq!(file.users["007"].requests_per_second, 50);
+            assert_eq!(file.users["007"].requests_per_second, Some(50));
             let prefixes = file.prefixes.values().map(|limits| {
                 [
                     limits.requests_per_second,
@@ -130,6 +188,7 @@ prefixes:
                     limits.max_keys,
                     limits.max_bytes,
                 ]
+                .map(Option::unwrap_or_default)
             });
             assert_eq!(
                 prefixes.collect::<Vec<_>>(),
@@ -145,6 +204,10 @@ prefixes:
             ("users: {ann: {}, ann: {}}", "\"ann\" is listed twice"),
             ("prefixes: {/a/: {max-keys: 1, max-keys: 2}}", "duplicate field"),
             ("users: {ann: {max-keys: 1}}", "only a prefix"),
+            ("prefixes: {/a/: {read: [/a/]}}", "only a user"),
+            ("users: {ann: {read: /a/}}", "a sequence"),
+            ("users: {ann: {read: [/a/, ~]}}", "has no prefix"),
+            ("users: {ann: {read-write: [\"\", null]}}", "has no prefix"),
             ("prefixes: {/a/: {max-keys: 1.000}}", "a whole number"),
             ("prefixes: {/a/: {<<: {max-key: 1}}}", "unknown field"),
             ("prefixes: {/a/: &a {<<: *a}}", "recursion limit"),

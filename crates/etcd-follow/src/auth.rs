@@ -1,11 +1,13 @@
-//! Detects changes of authentication, users and roles at the source, which no watch reports.
+//! Detects changes of authentication, users, roles and limits at the source, which no watch reports.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
+use etcd_migration::LIMITS_KEY;
 use etcd_proto::authpb::{Permission, Role, User};
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::etcdserverpb::auth_client::AuthClient;
+use etcd_proto::etcdserverpb::tenants_client::TenantsClient;
 use etcd_storage::{Storage, Table};
 use tonic::{Code, Status};
 
@@ -22,6 +24,8 @@ pub(crate) struct AuthState {
     revision: u64,
     users: BTreeMap<String, Vec<String>>,
     roles: BTreeMap<String, Vec<Permission>>,
+    /// `None` unless they are replicated.
+    limits: Option<pb::TenantLimits>,
 }
 
 /// How the source differs from a snapshot.
@@ -29,6 +33,7 @@ pub(crate) enum AuthChange {
     /// Authentication was enabled or disabled. Enabling it does not raise the auth revision.
     Switched,
     UsersOrRoles,
+    Limits,
 }
 
 impl AuthState {
@@ -40,6 +45,10 @@ impl AuthState {
             revision: revision.unwrap_or(FIRST_REVISION),
             users: by_name(storage, Table::AuthUsers, |user: User| user.roles)?,
             roles: by_name(storage, Table::AuthRoles, |role: Role| role.key_permission)?,
+            limits: storage
+                .get(Table::Cluster, LIMITS_KEY)?
+                .and_then(|record| prost::Message::decode(record).ok())
+                .filter(|limits: &pb::TenantLimits| limits.is_replicated),
         })
     }
 
@@ -52,7 +61,25 @@ impl AuthState {
             (_, Some(revision)) => revision == self.revision,
             (_, None) => self.has_same_grants(source).await?,
         };
-        Ok((!is_same).then_some(AuthChange::UsersOrRoles))
+        if !is_same {
+            return Ok(Some(AuthChange::UsersOrRoles));
+        }
+        let has_same = source.call(REQUEST_TIMEOUT, async |it| self.has_same_limits(it).await);
+        Ok((!has_same.await?).then_some(AuthChange::Limits))
+    }
+
+    async fn has_same_limits(&self, connection: &Connection) -> Result<bool, Status> {
+        let request = connection.request(pb::TenantListRequest { limits_only: true });
+        match TenantsClient::new(connection.channel.clone()).tenant_list(request).await {
+            Ok(list) => Ok(list.into_inner().limits.filter(|it| it.is_replicated) == self.limits),
+            // etcd has no limits, and a member shows none to a caller without the certificate that clients need.
+            Err(status)
+                if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) =>
+            {
+                Ok(true)
+            }
+            Err(status) => Err(status),
+        }
     }
 
     /// etcd 3.4 reports no auth revision. This sees every change but that of a password.

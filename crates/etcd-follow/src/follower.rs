@@ -386,6 +386,9 @@ impl Follower<'_> {
             Some(AuthChange::UsersOrRoles) if !self.options.ignore_auth_changes => {
                 Some("users or roles of the source were changed")
             }
+            Some(AuthChange::Limits) if !self.options.ignore_auth_changes => {
+                Some("limits of the source were changed")
+            }
             _ => None,
         };
         if let Some(change) = change {

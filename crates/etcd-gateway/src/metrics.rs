@@ -40,7 +40,7 @@ pub(crate) async fn for_client(
     request: Request,
 ) -> Response {
     // A scraper may send a token that is meant for a proxy, and each check of it would log a warning.
-    let has_prefixes = !state.views.prefix_quotas().is_empty();
+    let has_prefixes = state.views.tenants().has_prefixes();
     let shows = has_prefixes && access.may_see_names(&state.views, &request).await;
     let prefixes = if shows { Prefixes::Shown } else { Prefixes::Hidden };
     respond(state, request.into_parts().0.headers, prefixes).await

@@ -3,7 +3,7 @@
 
 use etcd_proto::etcdserverpb::{
     auth_server, cluster_server, kv_server, learners_server, lease_server, maintenance_server,
-    watch_server,
+    tenants_server, watch_server,
 };
 use etcd_proto::historypb::history_server;
 use etcd_proto::v3electionpb::election_server;
@@ -58,6 +58,7 @@ pub enum GrpcService {
     Cluster,
     Maintenance,
     Auth,
+    Tenants,
     Health,
     Lock,
     Election,
@@ -66,7 +67,7 @@ pub enum GrpcService {
 }
 
 impl GrpcService {
-    const ALL: [GrpcService; 11] = [
+    const ALL: [GrpcService; 12] = [
         GrpcService::Kv,
         GrpcService::Watch,
         GrpcService::Lease,
@@ -74,6 +75,7 @@ impl GrpcService {
         GrpcService::Learners,
         GrpcService::Maintenance,
         GrpcService::Auth,
+        GrpcService::Tenants,
         GrpcService::Health,
         GrpcService::Lock,
         GrpcService::Election,
@@ -91,6 +93,7 @@ impl GrpcService {
             GrpcService::Maintenance => maintenance_server::SERVICE_NAME,
             GrpcService::Auth => auth_server::SERVICE_NAME,
             GrpcService::Health => "grpc.health.v1.Health",
+            GrpcService::Tenants => tenants_server::SERVICE_NAME,
             GrpcService::Lock => lock_server::SERVICE_NAME,
             GrpcService::Election => election_server::SERVICE_NAME,
             GrpcService::History => history_server::SERVICE_NAME,
@@ -168,6 +171,7 @@ pub(crate) const ALL: &[Methods] = &[
     from_start(GrpcService::Health, RpcType::Unary, &["Check", "List"]),
     from_start(GrpcService::Health, RpcType::ServerStream, &["Watch"]),
     from_first_call(GrpcService::Learners, RpcType::Unary, &["MemberAddAutoPromote"]),
+    from_first_call(GrpcService::Tenants, RpcType::Unary, &["TenantLimit", "TenantList"]),
     from_first_call(GrpcService::Lock, RpcType::Unary, &["Lock", "Unlock"]),
     from_first_call(
         GrpcService::Election,

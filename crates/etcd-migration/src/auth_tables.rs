@@ -1,8 +1,9 @@
-//! The users and roles of a state, and whether it demands authentication.
+//! The users, roles and limits of a state, and whether it demands authentication.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use etcd_apply::LIMITS_KEY;
 use etcd_proto::authpb::User;
 use etcd_storage::{Batch, Table};
 use prost::Message as _;
@@ -39,11 +40,12 @@ impl AuthState {
     }
 }
 
-/// All rows of the tables of authentication. A member holds as much in memory.
+/// All rows of the tables of authentication, and the limits of tenants. A member holds as much in memory.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct AuthTables {
     /// In the order of [`TABLES`].
     rows: [BTreeMap<Bytes, Bytes>; 3],
+    limits: Option<Bytes>,
 }
 
 impl std::fmt::Debug for AuthTables {
@@ -54,8 +56,11 @@ impl std::fmt::Debug for AuthTables {
 }
 
 impl AuthTables {
-    /// Puts a row of the [`Table`] with this number, or deletes it with `None`. Ignores the other tables.
+    /// Puts a row of the [`Table`] with this number, or deletes it with `None`. Ignores all other rows.
     pub fn set(&mut self, table: u32, key: &[u8], value: Option<&[u8]>) {
+        if table == Table::Cluster as u32 && key == LIMITS_KEY {
+            self.limits = value.map(Bytes::copy_from_slice);
+        }
         let Some(at) = TABLES.iter().position(|it| *it as u32 == table) else { return };
         match value.map(Bytes::copy_from_slice) {
             Some(value) => self.rows[at].insert(Bytes::copy_from_slice(key), value),
@@ -78,8 +83,12 @@ impl AuthTables {
         }
     }
 
-    /// Replaces the tables of a state.
+    /// Replaces the tables and the limits of a state.
     pub fn save(&self, batch: &mut Batch) {
+        match &self.limits {
+            Some(limits) => batch.put(Table::Cluster, LIMITS_KEY, limits),
+            None => batch.delete(Table::Cluster, LIMITS_KEY),
+        }
         for (table, rows) in TABLES.into_iter().zip(&self.rows) {
             batch.delete_range(table, &[]..&[]);
             rows.iter().for_each(|(key, value)| batch.put(table, key, value));

@@ -248,9 +248,12 @@ impl Bootstrap {
 /// Builds the batch that sets the members, leases and applied position of the new cluster.
 fn initial_batch(position: Position, members: &Members, leases: &[Lease]) -> Batch {
     let mut batch = Batch::new();
-    for table in [Table::Alarm, Table::Cluster, Table::Lease] {
+    for table in [Table::Alarm, Table::Lease] {
         batch.delete_range(table, &[]..&[]);
     }
+    // Of the other cluster's own records, only the limits stay.
+    batch.delete_range(Table::Cluster, &[]..etcd_apply::LIMITS_KEY);
+    batch.delete_range(Table::Cluster, &[etcd_apply::LIMITS_KEY, b"\0"].concat()[..]..&[]);
     for lease in leases {
         batch.put(Table::Lease, &lease.id.to_be_bytes(), &lease.encode_to_vec());
     }

@@ -16,6 +16,7 @@ pub mod file_maintenance;
 pub mod flush;
 pub mod kept_data;
 pub mod limits_file;
+pub mod prefix_history;
 pub mod member_metrics;
 pub mod memory;
 pub mod slow_disk;

@@ -1,24 +1,25 @@
 //! Lists the files that a start reads, each kind with the function that reads it then.
 
+use etcd_apply::Views;
 use etcd_config::{AuthToken, ServerConfig, TlsSettings};
-use etcd_monitors::limits_file::TenantLimits;
+use etcd_monitors::limits_file::LocalLimits;
 use etcd_monitors::start_files::StartFiles;
 use etcd_transport::Tls;
 
 use crate::backup::MemberBackup;
 use crate::{authentication, tls};
 
-pub(crate) fn list(config: &ServerConfig) -> Vec<StartFiles> {
-    let mut all = vec![limits(config), jwt(config), backup_key(config)];
+pub(crate) fn list(config: &ServerConfig, views: &Views) -> Vec<StartFiles> {
+    let mut all = vec![limits(config, views.clone()), jwt(config), backup_key(config)];
     all.extend(client_tls(config));
     all.extend(peer_tls(&config.security.peer));
     all
 }
 
-fn limits(config: &ServerConfig) -> StartFiles {
+fn limits(config: &ServerConfig, views: Views) -> StartFiles {
     let flags = config.limits.clone();
     StartFiles::new("limits", flags.limits_file.clone(), move || {
-        TenantLimits::read(flags.clone()).map(drop)
+        LocalLimits::read_if_needed(flags.clone(), &views).map(drop)
     })
 }
 

@@ -29,6 +29,7 @@ mod mirror;
 mod concurrency;
 mod role;
 mod user;
+mod tenant;
 mod auth_setup;
 mod auth;
 mod check;
@@ -85,6 +86,7 @@ const ROOT: Command = Command {
         auth::AUTH,
         user::USER,
         role::ROLE,
+        tenant::TENANT,
         check::CHECK,
         COMPLETION,
         doctor::DOCTOR,

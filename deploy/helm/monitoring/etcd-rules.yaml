@@ -56,6 +56,14 @@ groups:
           summary: '{{ $labels.instance }} reports damaged data'
           description: 'The CORRUPT alarm is raised. Find the member that differs before anything else.'
           runbook_url: 'deploy/manual/runbook-different-data.md'
+      - alert: EtcdNoSpace
+        expr: 'etcd_debugging_server_alarms{alarm_type="NOSPACE"} > 0'
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} refuses all puts'
+          description: 'The NOSPACE alarm is raised. Make room or raise --quota-backend-bytes, and then disarm it.'
+          runbook_url: 'deploy/manual/runbook-no-space.md#the-quota-is-reached'
       - alert: EtcdMembersDiffer
         expr: 'etcd_member_checksum_disputed > 0'
         for: 1m
@@ -261,6 +269,28 @@ groups:
           summary: '{{ $labels.instance }} will be full in four hours'
           description: 'Find the clients that write the most, and check that the history is compacted.'
           runbook_url: 'deploy/manual/runbook-no-space.md#the-quota-is-reached'
+      - alert: EtcdPrefixNearlyFull
+        expr: >-
+          etcd_budget_prefix_keys / (etcd_budget_prefix_max_keys > 0) > 0.9 or
+          etcd_budget_prefix_bytes / (etcd_budget_prefix_max_bytes > 0) > 0.9
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.prefix }} has used {{ $value | humanizePercentage }} of its quota'
+          description: 'At the quota, puts that grow the prefix are refused. Delete keys, or raise its limits.'
+          runbook_url: 'deploy/manual/tenants.md#quotas'
+      - alert: EtcdPrefixHistoryFillsStore
+        expr: >-
+          etcd_budget_prefix_history_bytes / ignoring (prefix) group_left () (etcd_server_quota_backend_bytes > 0) > 0.1
+          and ignoring (prefix) etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > 0.85
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The history of {{ $labels.prefix }} takes {{ $value | humanizePercentage }} of the quota of {{ $labels.instance }}'
+          description: 'From nine tenths of the quota on, puts to this prefix are refused. Compact, and lower its bytes-per-second.'
+          runbook_url: 'deploy/manual/tenants.md#history'
       - alert: EtcdDescriptorsNearlyGone
         expr: 'process_open_fds{job="etcd"} / process_max_fds{job="etcd"} > 0.8'
         for: 10m

@@ -1,4 +1,11 @@
 {{- $applications := include "etcd.applications" . }}
+{{- $limits := "" }}
+{{- with .Values.limits }}
+{{- if not (and (include "etcd.hasSecret" (list $ "client")) $.Values.auth.enabled) }}
+{{- fail "limits need tls.enabled with client certificates, and auth.enabled" }}
+{{- end }}
+{{- $limits = toJson . }}
+{{- end }}
 {{- if .Values.auth.enabled }}
 {{- $name := include "etcd.name" . }}
 {{- if eq (empty .Values.auth.rootPassword) (empty .Values.auth.existingSecret) }}
@@ -22,6 +29,10 @@ kind: ConfigMap
 {{ include "etcd.metadata" (list . "-applications") }}
 data:
   APPLICATIONS: {{ quote $applications }}
+  {{- with $limits }}
+  {{- $arguments = append $arguments "--limits=$(LIMITS)" }}
+  LIMITS: {{ quote . }}
+  {{- end }}
 {{- end }}
 {{- if $arguments }}
 {{- $spec := include "etcd.job" (list . "OnFailure" (dict "etcdctl" (concat (list (include "etcd.clientUrl" .) "auth" "setup") $arguments))) }}
@@ -29,7 +40,7 @@ data:
 # A job cannot be changed, so each task has its own name.
 apiVersion: batch/v1
 kind: Job
-{{ include "etcd.metadata" (list . (print "-auth-" (print $spec $applications | sha256sum | trunc 8))) }}
+{{ include "etcd.metadata" (list . (print "-auth-" (print $spec $applications $limits | sha256sum | trunc 8))) }}
   annotations:
     helm.sh/hook: post-install,post-upgrade,post-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded

@@ -12,6 +12,8 @@ refuses "would never compact" helm template etcd deploy/helm --set autoCompactio
 refuses auth.rootPassword helm template etcd deploy/helm --set insecure=true --set auth.enabled=true
 refuses "needs tls.enabled" helm template etcd deploy/helm --set insecure=true --set tls.certManager.enabled=true
 refuses "applications need" helm template etcd deploy/helm --set insecure=true --set 'applications.shop.read={/}'
+refuses "limits need" helm template etcd deploy/helm --set insecure=true --set limits.users.shop.max-watchers=1
+refuses max-key helm template etcd deploy/helm --set insecure=true --set limits.prefixes./shop/.max-key=1
 refuses "called root" helm template etcd deploy/helm --set insecure=true --set 'applications.root.read={/}'
 
 say "an open cluster and a backup without a key need a choice"
@@ -54,6 +56,15 @@ helm upgrade etcd deploy/helm --reuse-values --set-json 'applications.shop={"rea
 eventually prints one as shop get /shop/item --print-value-only
 helm rollback etcd
 refuses "permission denied" as shop get /shop/item
+
+say "a team gets its limits, and keeps those that the values do not name"
+certify etcd-app-billing &>> cert-manager.log &
+documented tenants/with-the-chart-1
+eventually as billing put /billing/invoice one
+helm upgrade etcd deploy/helm --reuse-values --set-json 'limits={"prefixes": {"/billing/": {"max-keys": 1}}}'
+refuses 'prefix "/billing/" has max-keys 1' as billing put /billing/receipt two
+prints 500 eval 'as billing tenant list --write-out json | jq ".users[0].limits[\"requests-per-second\"]"'
+as billing del /billing/invoice
 
 documented kubernetes/updating-1
 settled 3

@@ -97,6 +97,16 @@ prints "" etcdctl user list
 checked security/add-a-user-1
 checked security/add-a-user-2
 pasted security/add-a-user-1
+documented tenants/add-a-team-1
+checked tenants/add-a-team-2 1
+prints "Nothing to change" etcdctl tenant apply tenants.yaml
+sign ca billing billing
+as_billing() { ETCDCTL_CERT=billing.crt ETCDCTL_KEY=billing.key etcdctl "$@"; }
+as_billing put /billing/invoice one
+refuses "permission denied" as_billing put /shared/config two
+as_billing tenant list | grep "max-keys 100000" > /dev/null
+as_billing del /billing/invoice
+documented tenants/see-the-limits-and-their-use-1
 as_app() { ETCDCTL_CERT=app.crt ETCDCTL_KEY=app.key etcdctl "$@"; }
 intact m1 m2 m3
 checked monitor/probes-logs-and-metrics-1

@@ -11,6 +11,7 @@ use pb::learners_client::LearnersClient;
 use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
 use pb::request_op::Request as Operation;
+use pb::tenants_client::TenantsClient;
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
 use tonic::transport::Channel;
@@ -34,6 +35,7 @@ pub(crate) const ANY_USER_CALLS: &[&str] = &[
     "MemberList",
     "Status",
     "RevisionAt",
+    "TenantList",
     "Alarm get",
 ];
 
@@ -103,6 +105,10 @@ impl<'c> Calls<'c> {
         results.extend(self.locks().await);
         if etcd_tests::process::server_is_ours() {
             results.extend(self.history().await);
+            results.extend(calls!(self, TenantsClient:
+                "TenantList" tenant_list(pb::TenantListRequest::default()),
+                "TenantLimit" tenant_limit(pb::TenantLimitRequest::default()),
+            ));
         }
         results
     }

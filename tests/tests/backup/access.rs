@@ -5,8 +5,10 @@ use std::path::PathBuf;
 
 use etcd_proto::etcdserverpb::CompactionRequest;
 use etcd_tests::{Etcdctl, Member};
+use serde_json::json;
 
 use super::setup::{Setup, assert_fails, now};
+use crate::tenants::{apply, limits};
 
 fn enable_auth(setup: &Setup) -> Etcdctl {
     let etcdctl = Etcdctl::ours().with_endpoints(&setup.cluster.client_urls());
@@ -93,6 +95,24 @@ fn a_restore_keeps_authentication_on_and_takes_the_newest_users() {
     change(&setup, &etcdctl, "user delete root");
     assert_fails(setup.archive.run(&["restore", "--dry-run", "--to-revision=3"]), &["--old-users"]);
     assert_eq!(readers(&setup, &["--to-revision=3", "--old-users"]), ["ann", "root"]);
+}
+
+#[test]
+fn a_restore_takes_the_limits_that_go_with_its_users() {
+    let setup = Setup::start(1);
+    let member = &setup.cluster.members[0];
+    apply(member, "prefixes: {t/: {max-keys: 1, requests-per-second: 70}}");
+    let revision = setup.upload(1);
+    apply(member, "prefixes: {t/: {max-keys: 2}}");
+    setup.upload(2);
+    let target = format!("--to-revision={revision}");
+    for (flags, keys) in [(&[&*target][..], 2), (&[&target, "--old-users"], 1)] {
+        let home = tempfile::tempdir().expect("a directory");
+        let mut restored = Member::standalone(home.path());
+        setup.archive.restore(&restored, flags).expect("a restore");
+        restored.start_serving();
+        assert_eq!(limits(&restored), json!({"t/": {"requests-per-second": 70, "max-keys": keys}}));
+    }
 }
 
 #[test]

@@ -107,6 +107,11 @@ fn the_snapshot_job_keeps_the_file_with_the_highest_revision() {
 }
 
 #[test]
+fn tenant_apply_sets_what_a_file_names_and_tenant_list_shows_it() {
+    check("tenants", &ClusterConfig::loopback(1).flag("--bcrypt-cost=4"));
+}
+
+#[test]
 fn auth_setup_gives_an_application_exactly_its_prefixes() {
     check("auth_setup", &ClusterConfig::loopback(1).client_tls().flag("--bcrypt-cost=4"));
 }

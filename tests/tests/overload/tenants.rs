@@ -15,6 +15,8 @@ use std::path::Path;
 use tokio::runtime::Runtime;
 use tonic::Code;
 
+const OVER_RATE: &str = "etcdserver: rate limit exceeded, try again later";
+
 fn replace(file: &Path, text: &str) {
     let new = file.with_extension("new");
     std::fs::write(&new, text).and_then(|()| std::fs::rename(new, file)).expect("a file");
@@ -31,7 +33,7 @@ fn compares_and_grants_count_against_a_rate_and_a_guarded_delete_passes() {
     let compare = vec![pb::Compare { key: vec![b'k'; 1_000_000].into(), ..Default::default() }];
     client.txn(pb::TxnRequest { compare, ..txn([put("k", "")]) }).expect("the first txn");
     let refusal = client.grant(0, 60).expect_err("the same host is over its rate");
-    assert_eq!(refusal.message, "etcdserver: rate limit exceeded, try again later");
+    assert_eq!(refusal.message, format!("{OVER_RATE}: this host has bytes-per-second 1000"));
     let delete = pb::DeleteRangeRequest { key: "k".into(), ..Default::default() };
     client.txn(txn([Op::RequestDeleteRange(delete)])).expect("a delete");
 }
@@ -61,7 +63,7 @@ fn a_flag_limits_the_rate_of_every_user() {
     let member = fixture.start(&["--max-user-bytes-per-second=1"]);
     member.client().put("k", &"v".repeat(100_000)).expect("the first put");
     let refusal = member.client().put("k", "").expect_err("the same host is over its rate");
-    assert_eq!(refusal.message, "etcdserver: rate limit exceeded, try again later");
+    assert_eq!(refusal.message, format!("{OVER_RATE}: this host has bytes-per-second 1"));
 }
 
 #[test]
@@ -94,11 +96,14 @@ fn rates_follow_their_file_and_name_who_exceeds_them() {
     replace(&file, "prefixes: {slow/: {bytes-per-second: 1}}");
     let member = fixture.start(&[&format!("--limits-file={}", file.display()), "--bcrypt-cost=4"]);
     let (client, value) = (member.client(), "v".repeat(100_000));
-    let refusal = "Unavailable: etcdserver: rate limit exceeded, try again later";
+    let refusal = |who| format!("Unavailable: {OVER_RATE}: {who} has bytes-per-second 1");
     client.put("slow/1", &value).expect("the first put");
     replace(&file, "prefixes: {slow/: {misspelt: 1}}");
     member.process().wait_for_line("unknown field `misspelt`");
-    assert_eq!(client.put("slow/2", "").expect_err("over the rate").to_string(), refusal);
+    assert_eq!(
+        client.put("slow/2", "").expect_err("over the rate").to_string(),
+        refusal(r#"prefix "slow/""#)
+    );
     client.put("other", "").expect("another prefix");
     assert!(debug_page(&member).contains("Put slow/1"));
 
@@ -110,7 +115,10 @@ fn rates_follow_their_file_and_name_who_exceeds_them() {
     let get = etcd_tests::Call::new("KV/Range")
         .message(&wire::bytes(1, b"slow/1"))
         .header("token", token.as_bytes());
-    assert_eq!([get.clone(), get].map(|get| raw.send(get).to_string()), ["OK", refusal]);
+    assert_eq!(
+        [get.clone(), get].map(|get| raw.send(get).to_string()),
+        ["OK", &refusal(r#"user "root""#)]
+    );
     eventually("a line with the user and the address", || {
         let parts = ["a client has reached a limit", "root", "127.0.0.1:"];
         member
@@ -153,7 +161,7 @@ fn a_list_over_the_rate_of_a_prefix_holds_up_only_what_may_be_large() {
 }
 
 #[test]
-fn a_prefix_quota_waits_for_all_members_and_is_the_same_on_each() {
+fn a_prefix_quota_is_the_same_on_each_member() {
     if !server_is_ours() {
         return;
     }
@@ -172,17 +180,10 @@ fn a_prefix_quota_waits_for_all_members_and_is_the_same_on_each() {
             wait_for_metric(member, "etcd_budget_prefix_bytes{prefix=\"t/\"}", bytes);
         }
     };
+    client.put("t/a", &"v".repeat(197)).expect("no quota is in force");
     cluster.members[follower].stop(Signal::TERM);
     replace(&file, "prefixes: {t/: {max-keys: 3, max-bytes: 100}}");
-    eventually("a leader that waits", || {
-        let mut lines = cluster
-            .members
-            .iter()
-            .filter(|member| member.is_started())
-            .flat_map(|member| member.process().lines());
-        lines.find(|line| line.contains("quotas wait for member"))
-    });
-    client.put("t/a", &"v".repeat(197)).expect("no quota is in force");
+    cluster.members[leader].process().wait_for_line("updated the quotas of prefixes");
     cluster.start_all();
     wait_for_bytes(&cluster, 200.0);
 
@@ -195,7 +196,7 @@ fn a_prefix_quota_waits_for_all_members_and_is_the_same_on_each() {
     let three = || client.txn(txn(["t/1", "t/2", "t/3"].map(|key| put(key, "v"))));
     assert_eq!(
         three().expect_err("too many keys").message,
-        "etcdserver: quota of the key prefix exceeded"
+        r#"etcdserver: quota of the key prefix exceeded: prefix "t/" has max-keys 3"#
     );
     cluster.members[follower].stop(Signal::TERM);
     cluster.start_all();

@@ -1,7 +1,7 @@
 //! Runs a workload on many concurrent clients and measures it.
 
 pub(crate) mod keys;
-mod threads;
+pub(crate) mod threads;
 mod pacing;
 pub(crate) mod request_stats;
 pub(crate) mod workloads;

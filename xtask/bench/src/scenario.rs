@@ -12,6 +12,7 @@ mod life;
 mod sampler;
 pub(crate) mod large_cluster;
 mod shapes;
+mod tenants;
 pub(crate) mod etcd_benchmark;
 
 use std::time::{Duration, Instant};
@@ -74,6 +75,8 @@ pub(crate) enum Scenario {
     Life,
     /// Loads that strain one path: resumed watches, sorted ranges, logins, distance, a restart. Opt-in.
     Shapes,
+    /// Three members: a quiet tenant, alone and beside a noisy one. Opt-in.
+    Tenants,
 }
 
 impl Scenario {
@@ -99,6 +102,7 @@ impl Scenario {
             Scenario::Size => size::run(program, config, progress).await?,
             Scenario::Life => life::run(program, config, progress).await?,
             Scenario::Shapes => shapes::run(program, config).await?.into(),
+            Scenario::Tenants => tenants::run(program, config).await?.into(),
         })
     }
 
@@ -117,6 +121,7 @@ impl Scenario {
                 | Scenario::Size
                 | Scenario::Life
                 | Scenario::Shapes
+                | Scenario::Tenants
         )
     }
 
@@ -135,6 +140,7 @@ impl Scenario {
             Scenario::Size => size::LOADS.to_vec(),
             Scenario::Life => life::LOADS.to_vec(),
             Scenario::Shapes => shapes::loads(),
+            Scenario::Tenants => tenants::loads(),
             Scenario::EtcdsTool => etcd_benchmark::LOADS.to_vec(),
             Scenario::Idle
             | Scenario::Leases
@@ -173,6 +179,7 @@ impl Scenario {
             Scenario::Compaction => fill(config.keys) + config.load_duration() * 2,
             Scenario::Size => fill(config.pods.count) * (8 + 3 * loads),
             Scenario::Life => fill(config.pods.count) * (70 + 15 * loads),
+            Scenario::Tenants => (SETUP_TIME + config.load_duration()) * loads,
             Scenario::Shapes => (fill(config.keys / 2) + config.load_duration()) * loads,
         };
         SETUP_TIME + work

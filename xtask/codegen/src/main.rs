@@ -13,6 +13,7 @@ const ROOTS: &[&str] = &[
     "backuppb/journal.proto",
     "etcdserverpb/learners.proto",
     "etcdserverpb/raft_internal.proto",
+    "etcdserverpb/tenants.proto",
     "etcdserverpb/v2_request.proto",
     "grpc/health/v1/health.proto",
     "historypb/history.proto",

@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use etcd_apply::Views;
-use etcd_auth::TokenKind;
-use etcd_budget::{Budget, Client, Cost, Counted, Pool, Reservation};
+use etcd_auth::{Identity, Right, TokenKind};
+use etcd_budget::{Budget, Client, Cost, Counted, OverRate, Pool, Reservation};
 use etcd_grpc::response_body::Held;
 use etcd_proto::etcdserverpb::LeaseTimeToLiveRequest;
 
@@ -86,14 +86,30 @@ impl Admission {
         }
         let client = self.client(caller);
         let bytes = bytes(&SizeBound { views: &self.views, user: &client.user });
-        match bytes {
-            Some(..=SMALL_BYTES) => Box::pin(self.budget().throttle_small(&client, key)).await?,
-            _ => Box::pin(self.budget().throttle(&client, key)).await?,
-        }
-        Ok(())
+        let waited = match bytes {
+            Some(..=SMALL_BYTES) => Box::pin(self.budget().throttle_small(&client, key)).await,
+            _ => Box::pin(self.budget().throttle(&client, key)).await,
+        };
+        waited.map_err(|over| self.rate_error(client, key, over))
     }
 
-    /// Records a request that has succeeded. Others do not count, or a user without permissions
+    /// Rates are checked before permissions, so this names a prefix only to a user who may use the key.
+    fn rate_error(&self, client: Client, key: &[u8], over: OverRate) -> Error {
+        let (store, OverRate { prefix, limit: (name, value) }) = (self.views.auth.store(), over);
+        let user = Identity { user: client.user, revision: store.revision() };
+        let may = |right| store.check_keys(&user, right, key, b"").is_ok();
+        let cause = match prefix {
+            Some(prefix) if may(Right::Read) || may(Right::Write) => {
+                format!("prefix {prefix:?} has {name} {value}")
+            }
+            Some(_) => "a prefix of the key has a rate".to_owned(),
+            None if user.user.is_empty() => format!("this host has {name} {value}"),
+            None => format!("user {:?} has {name} {value}", user.user),
+        };
+        Error::RateLimited(cause.into())
+    }
+
+    /// Records a request that has succeeded, or that a quota has refused. Others do not count, or a user without permissions
     /// could use up the rate of a prefix.
     pub(crate) fn record_cost(&self, caller: &Caller, method: &str, key: &[u8], bytes: usize) {
         let (budget, sampled) = (self.budget(), sample(bytes));

@@ -25,7 +25,7 @@ impl SizeBound<'_> {
         let identity = Identity { user: self.user.to_owned(), revision };
         self.views.check_range(&identity, &range.key, b"").ok()?;
         let key = KeyRange::new(range.key.clone(), range.range_end.clone());
-        let (_, bytes) = self.views.mvcc.reader().measure(key).ok()?;
+        let bytes = self.views.mvcc.reader().measure(key).ok()?.bytes;
         usize::try_from(bytes).ok()
     }
 

@@ -74,6 +74,10 @@ subjects! { |it, record|
         text(record, "role", &it.role);
         record.add_range("revoke", &it.key, &it.range_end);
     };
+    pb::TenantLimitRequest => {
+        it.prefixes.iter().for_each(|limit| record.add_range("limit", &limit.prefix, &Bytes::new()));
+        text(record, "names", &Vec::from_iter(it.users.iter().map(|user| &*user.name)).join(","));
+    };
     v3lockpb::LockRequest, v3electionpb::CampaignRequest => queue(record, "put", &it.name);
     v3electionpb::LeaderRequest => queue(record, "read", &it.name);
     v3lockpb::UnlockRequest => record.add_range("delete", &it.key, &Bytes::new());
@@ -93,6 +97,7 @@ impl Subject for pb::AuthDisableRequest {}
 impl Subject for pb::AuthStatusRequest {}
 impl Subject for pb::AuthRoleListRequest {}
 impl Subject for pb::AuthUserListRequest {}
+impl Subject for pb::TenantListRequest {}
 impl Subject for healthpb::HealthCheckRequest {}
 impl Subject for healthpb::HealthListRequest {}
 impl Subject for historypb::RevisionAtRequest {}

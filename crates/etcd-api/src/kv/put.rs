@@ -20,6 +20,7 @@ use crate::kv::request_checks::check_put;
 use crate::proposal::cancellation::CountedWrite;
 use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
+use crate::proposal::history_guard::ExcessHistory;
 use crate::proposal::quota::QuotaAlarm;
 use crate::{Error, Limits};
 
@@ -52,6 +53,11 @@ impl PutHandler {
             caller,
             RequestSummary::Put(request),
         );
+        if let Some(excess) = ExcessHistory::of_put(&self.views, &request.key) {
+            return Err(Box::pin(excess.refuse(&self.writer, caller, bytes, deadline))
+                .await
+                .into());
+        }
         self.quota.check_quota(put_cost(request), caller, deadline).await?;
         check_put(request)?;
         if request.ignore_value && needed_values::needs_every_voter(&self.views) {

@@ -38,6 +38,7 @@ use crate::kv::write_paging::WritePaging;
 use crate::proposal::cancellation::{CountedWrite, finish};
 use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
+use crate::proposal::history_guard::ExcessHistory;
 use crate::proposal::quota::QuotaAlarm;
 use crate::{Error, Limits, Metrics};
 
@@ -109,6 +110,11 @@ impl TxnHandler {
         let deadline = caller.deadline(&self.limits);
         let mut stats =
             RequestStats::new(self.limits.slow_request, deadline.started, TXN, caller, summary);
+        if let Some(excess) = request.visit(|txn| ExcessHistory::of_txn(&self.views, txn)) {
+            return Err(Box::pin(excess.refuse(&self.writer, caller, request_bytes, deadline))
+                .await
+                .into());
+        }
         // As in etcd, the quota is checked before the request.
         self.quota.check_quota(request.visit(txn_cost), caller, deadline).await?;
         request.visit(|request| {

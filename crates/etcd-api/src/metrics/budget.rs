@@ -1,8 +1,8 @@
 //! The metrics of the memory budget and of the quotas of prefixes.
 
-use etcd_apply::PrefixUsage;
 use etcd_budget::{Budget, Pool};
 use etcd_metrics::families::Families;
+use etcd_proto::etcdserverpb::{PrefixLimit, PrefixUse};
 
 use crate::components::Components;
 
@@ -29,15 +29,20 @@ pub(super) fn collect(member: &Components, families: &mut Families) {
     let reached =
         budget.limits_reached().into_iter().map(|(limit, count)| (vec![("limit", limit)], count));
     families.counters("etcd_budget_limit_reached_total", "Delays and refusals.", reached);
-    let quotas = member.views.prefix_quotas();
-    let mut by_prefix = |name, help, read: fn(&PrefixUsage) -> i64| {
-        let values = quotas.iter().filter_map(|usage| {
-            Some((vec![("prefix", str::from_utf8(&usage.quota.prefix).ok()?)], read(usage) as f64))
+    let prefixes = member.views.tenants().usage();
+    let mut by_prefix = |name, help, read: fn(&PrefixLimit, &PrefixUse) -> i64| {
+        let values = prefixes.iter().filter_map(|(limit, used)| {
+            Some((vec![("prefix", str::from_utf8(&limit.prefix).ok()?)], read(limit, used) as f64))
         });
         families.gauges(name, help, values);
     };
-    by_prefix("etcd_budget_prefix_keys", "Live keys of a prefix.", |usage| usage.keys);
-    by_prefix("etcd_budget_prefix_bytes", "Live bytes of a prefix.", |usage| usage.bytes);
-    by_prefix("etcd_budget_prefix_max_keys", "The quota of keys.", |usage| usage.quota.max_keys);
-    by_prefix("etcd_budget_prefix_max_bytes", "The quota of bytes.", |usage| usage.quota.max_bytes);
+    by_prefix("etcd_budget_prefix_keys", "Live keys of a prefix.", |_, used| used.keys);
+    by_prefix("etcd_budget_prefix_bytes", "Live bytes of a prefix.", |_, used| used.bytes);
+    by_prefix(
+        "etcd_budget_prefix_history_bytes",
+        "Bytes of a prefix's replaced and deleted values that are not compacted.",
+        |_, used| used.history_bytes,
+    );
+    by_prefix("etcd_budget_prefix_max_keys", "The quota of keys.", |limit, _| limit.max_keys);
+    by_prefix("etcd_budget_prefix_max_bytes", "The quota of bytes.", |limit, _| limit.max_bytes);
 }

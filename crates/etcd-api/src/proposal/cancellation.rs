@@ -26,7 +26,7 @@ pub(crate) struct CountedWrite {
 
 impl CountedWrite {
     /// Proposes the command. If the future is dropped, a task keeps the memory until the answer or
-    /// the deadline, and charges the rates. Otherwise the caller charges them.
+    /// the deadline, and charges the rates. Otherwise the caller charges them, unless a quota refuses the write.
     pub(crate) fn propose(
         self,
         writer: &Arc<ClientWrites>,
@@ -37,9 +37,15 @@ impl CountedWrite {
         let CountedWrite { key, bytes, memory } = self;
         let (budget, client) = (writer.admission.budget().clone(), writer.admission.client(caller));
         let (writer, caller) = (Arc::clone(writer), caller.clone());
+        let charged = key.clone();
         let proposal: BoxFuture<'static, Answer> = Box::pin(async move {
             let _memory = memory;
-            writer.propose_for(&caller, command, &deadline).await
+            let answer = writer.propose_for(&caller, command, &deadline).await;
+            // It has cost every member a log entry, and its permissions were checked first.
+            if let Err(Error::PrefixQuota(_)) = answer {
+                writer.admission.record_cost(&caller, "Refused", &charged, bytes);
+            }
+            answer
         });
         Box::pin(finish(proposal, move |answer: Answer| {
             if answer.is_ok() {

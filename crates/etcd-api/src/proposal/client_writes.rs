@@ -57,7 +57,7 @@ impl ClientWrites {
             command.append_author(&author);
         }
         let reply = self.proposer.propose_encoded(command, deadline, traced).await;
-        if matches!(reply, Ok((Err(etcd_apply::Refusal::PrefixQuota), _))) {
+        if matches!(reply, Ok((Err(etcd_apply::Refusal::PrefixQuota(_)), _))) {
             self.admission.budget().report("prefix-quota", &self.admission.client(caller));
         }
         let answer = reply.and_then(|(reply, ended)| Ok((reply?, ended)));

@@ -35,7 +35,11 @@ impl EncodedCommand {
     /// Encodes a command, which has no header yet.
     pub(crate) fn of(command: &InternalRaftRequest) -> EncodedCommand {
         debug_assert!(command.header.is_none(), "`append_header` appends it");
-        let fields = etcd_nesting::encode(command);
+        EncodedCommand::of_bytes(etcd_nesting::encode(command))
+    }
+
+    /// Takes a command that is encoded already, and has no header.
+    pub(crate) fn of_bytes(fields: Bytes) -> EncodedCommand {
         let fields = fields.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..]));
         EncodedCommand { fields, header_len: None, author_len: 0, paged: None }
     }

@@ -69,6 +69,7 @@ with_header! { etcdserverpb:
     AuthUserGrantRoleResponse AuthUserListResponse AuthUserRevokeRoleResponse
 }
 with_header! { historypb: ChangesResponse RevisionAtResponse ArchivedRangeResponse }
+with_header! { etcdserverpb: TenantLimitResponse TenantListResponse }
 with_header! { v3lockpb: LockResponse UnlockResponse }
 with_header! { v3electionpb: CampaignResponse LeaderResponse ProclaimResponse ResignResponse }
 

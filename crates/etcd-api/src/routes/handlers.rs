@@ -42,6 +42,7 @@ use crate::lease::service::LeaseService;
 use crate::maintenance::health_service::HealthService;
 use crate::maintenance::service::MaintenanceService;
 use crate::routes::encoder::IntoHttp as _;
+use crate::tenants::TenantService;
 use crate::watch::stream::WatchService;
 
 /// The response to a call. It is an error if the request could not be decoded.
@@ -95,6 +96,7 @@ pub(crate) struct Handlers {
     pub(crate) lease: Arc<LeaseService>,
     pub(crate) maintenance: Arc<MaintenanceService>,
     pub(crate) auth: Arc<AuthService>,
+    pub(crate) tenants: TenantService,
     pub(crate) health: Arc<HealthService>,
     pub(crate) lock: Arc<LockService>,
     pub(crate) election: Arc<ElectionService>,
@@ -232,6 +234,8 @@ impl Handlers {
             (Auth, "UserGrantRole") => to!(auth.user_grant_role),
             (Auth, "UserList") => to!(auth.user_list),
             (Auth, "UserRevokeRole") => to!(auth.user_revoke_role),
+            (GrpcService::Tenants, "TenantLimit") => to!(tenants.tenant_limit),
+            (GrpcService::Tenants, "TenantList") => to!(tenants.tenant_list),
             (Health, "Check") => to!(health.check),
             (Health, "List") => to!(health.list),
             (Health, "Watch") => to!(health.watch),

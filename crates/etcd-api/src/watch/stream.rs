@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_apply::{Reply, Views};
-use etcd_budget::{Client, Pool, Reservation};
+use etcd_budget::{Client, Pool, Reservation, WatcherShare};
 use etcd_grpc::client_library::{is_python, status_for_revocation};
 use etcd_grpc::proxy::NO_PROGRESS_PUSH;
 use etcd_grpc::status_compat;
@@ -52,7 +52,7 @@ const WATCHERS_PER_REQUEST: usize = 256;
 const WATCHER_BYTES: usize = 768;
 /// A stream may have this many watchers with short keys even if others have used up their pool.
 const GUARANTEED_WATCHERS: usize = 4;
-/// The reason for which a watcher beyond `--max-watchers` is rejected.
+/// The reason for which a watcher beyond `--max-watchers` or its user's limit is rejected.
 const TOO_MANY_WATCHERS: &str = "etcdserver: too many watchers";
 
 /// What all calls of Watch share.
@@ -98,6 +98,7 @@ pub(crate) struct WatchCall {
     postponed: Option<BoxFuture<'static, WatchRequest>>,
     watchers: BTreeMap<i64, WatchOptions>,
     watcher_memory: Reservation,
+    share: WatcherShare,
     /// The length of the events since the last portion that was recorded.
     unrecorded_bytes: usize,
     /// The steps of a traced call: each lasts as long as its watcher.
@@ -153,6 +154,7 @@ impl WatchCall {
         WatchCall {
             permit: WatchPermit::new(&service.authorizer, &service.limits),
             unrecorded_bytes: 0,
+            share: service.admission.budget().watchers().share(&client.user),
             watcher_memory: service.admission.budget().reservation(Pool::Watchers, client.clone()),
             service,
             caller,
@@ -322,7 +324,8 @@ impl WatchCall {
                 WatchResponse { created: true, ..response }
             }
             Err(reason)
-                if reason == TOO_MANY_WATCHERS && is_python(self.caller.metadata().as_ref()) =>
+                if reason.starts_with(TOO_MANY_WATCHERS)
+                    && is_python(self.caller.metadata().as_ref()) =>
             {
                 self.end = Some(Status::unavailable(reason));
                 return;
@@ -354,6 +357,11 @@ impl WatchCall {
             budget.report(Pool::Watchers.name(), &self.client);
             return Err(TOO_MANY_WATCHERS.to_owned());
         }
+        if let Err(limit) = self.share.add() {
+            budget.report("user-watchers", &self.client);
+            let user = &self.client.user;
+            return Err(format!("{TOO_MANY_WATCHERS}: user {user:?} has max-watchers {limit}"));
+        }
         self.service.admission.record_usage(&self.caller, "Watch", &key, WATCHER_BYTES);
         let has_filter = |kind: FilterType| filters.contains(&(kind as i32));
         let filter = Filter {
@@ -362,7 +370,8 @@ impl WatchCall {
         };
         let range = KeyRange::new(key, range_end);
         let interest = Interest { range, start_revision, filter };
-        self.stream.watch(watch_id, interest).map_err(|error| error.to_string())
+        let created = self.stream.watch(watch_id, interest);
+        created.inspect_err(|_| self.share.remove(1)).map_err(|error| error.to_string())
     }
 
     /// Cancels watchers whose client has lost the permission to read their keys, with the reason
@@ -402,6 +411,7 @@ impl WatchCall {
         let revision = self.stream.cancel(id)?;
         let freed = self.watchers.remove(&id).map_or(0, |options| options.bytes);
         self.watcher_memory.resize(self.watcher_memory.bytes() - freed);
+        self.share.remove(1);
         self.steps.remove(&id);
         self.unserved.remove(&id);
         Some(revision)

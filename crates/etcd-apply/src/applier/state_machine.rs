@@ -14,7 +14,7 @@ use super::{Applier, slow_log};
 use crate::authors::log_clock::LogClock;
 use crate::authors::writer::AuthorWriter;
 use crate::command::Command;
-use crate::kv::prefix_quotas::QuotaTracker;
+use crate::tenants::tracker::QuotaTracker;
 use crate::{Cluster, Error, Reply, leases, outcome};
 
 impl StateMachine for Applier {
@@ -110,7 +110,7 @@ impl StateMachine for Applier {
         self.views.quota.invalidate();
         (self.clock, self.authors) = (LogClock::load(&self.storage)?, AuthorWriter::default());
         self.quotas = QuotaTracker::load(&self.storage, &self.writer.reader())?;
-        self.views.publish_quotas(&self.quotas.0);
+        self.views.tenants().publish(&self.quotas);
         Ok(())
     }
 }

@@ -103,7 +103,7 @@ pub(crate) fn txn(
         let reader = txn.reader();
         let plan = Plan::of(&reader, request)?;
         plan.check(&reader, &|id| txn.has_lease(id))?;
-        if !txn.quotas.0.is_empty() {
+        if !txn.quotas.accounts.is_empty() {
             let mut puts = Vec::new();
             plan.collect_puts(&mut puts);
             txn.quotas.check(&reader, &puts)?;

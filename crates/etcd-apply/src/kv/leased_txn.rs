@@ -6,21 +6,21 @@ use etcd_mvcc::{
 };
 
 use crate::Error;
-use crate::kv::prefix_quotas::QuotaTracker;
+use crate::tenants::tracker::QuotaTracker;
 
 /// Changes keys, and updates which keys each lease has and how much of each quota is used.
 #[derive(Debug)]
 pub(crate) struct LeasedTxn<'a> {
     keys: WriteTxn<'a>,
     leases: &'a mut etcd_lease::LeaseWriter,
-    pub(crate) quotas: &'a mut QuotaTracker,
+    pub(crate) quotas: &'a QuotaTracker,
 }
 
 impl<'a> LeasedTxn<'a> {
     pub(crate) fn new(
         keys: WriteTxn<'a>,
         leases: &'a mut etcd_lease::LeaseWriter,
-        quotas: &'a mut QuotaTracker,
+        quotas: &'a QuotaTracker,
     ) -> LeasedTxn<'a> {
         LeasedTxn { keys, leases, quotas }
     }
@@ -68,13 +68,11 @@ impl<'a> LeasedTxn<'a> {
     /// Puts a key, detaches it from its previous lease and attaches it to the new one. The caller must
     /// have checked that the new lease exists.
     pub(crate) fn put(&mut self, args: PutArgs<'_>) -> Result<PutOutcome, Error> {
-        if !self.quotas.0.is_empty()
-            && let Some(value) = args.value
-        {
+        if self.quotas.covers(args.key) {
             let reader = self.keys.reader();
             // A put that keeps the lease of a missing key is refused below.
             if args.lease != LeaseChange::Keep || reader.state(args.key)?.is_some() {
-                self.quotas.put(&reader, args.key, value)?;
+                self.quotas.put(&reader, args.key, args.value)?;
             }
         }
         let outcome = self.keys.put(args)?;

@@ -1,6 +1,7 @@
 //! One user or prefix of the limits file, as it is written.
 
 use std::fmt;
+use std::path::PathBuf;
 
 use serde::de::{Error, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -19,15 +20,36 @@ pub(crate) struct LimitsEntry {
     pub(crate) max_keys: Option<u64>,
     #[serde(deserialize_with = "size")]
     pub(crate) max_bytes: Option<u64>,
+    #[serde(deserialize_with = "count")]
+    pub(crate) max_watchers: Option<u64>,
+    #[serde(deserialize_with = "prefixes")]
+    pub(crate) read: Option<Vec<String>>,
+    #[serde(deserialize_with = "prefixes")]
+    pub(crate) read_write: Option<Vec<String>>,
+    #[serde(deserialize_with = "path")]
+    pub(crate) password_file: Option<PathBuf>,
     #[serde(rename = "<<")]
     merged: Merged<LimitsEntry>,
 }
 
 impl LimitsEntry {
     /// A limit of this entry, or else of those that are merged into it.
-    pub(crate) fn get(&self, limit: fn(&LimitsEntry) -> Option<u64>) -> Option<u64> {
-        limit(self).or_else(|| self.merged.0.iter().find_map(|entry| entry.get(limit)))
+    pub(crate) fn get<T: Clone>(&self, limit: fn(&LimitsEntry) -> &Option<T>) -> Option<T> {
+        limit(self).clone().or_else(|| self.merged.0.iter().find_map(|entry| entry.get(limit)))
     }
+}
+
+/// An item without text would be the empty prefix, which all keys have.
+fn prefixes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<String>>, D::Error> {
+    let items: Option<_> = Vec::<Option<String>>::deserialize(deserializer)?.into_iter().collect();
+    items
+        .map(Some)
+        .ok_or_else(|| D::Error::custom(r#"an item has no prefix (write "" for all keys)"#))
+}
+
+/// A key without a value must not count as left out, since an empty entry exempts its user.
+fn path<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<PathBuf>, D::Error> {
+    PathBuf::deserialize(deserializer).map(Some)
 }
 
 fn size<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {

@@ -360,7 +360,7 @@ impl Restore<'_> {
         }
         if users != old {
             progress.print(&format!(
-                "users or roles have changed since this state, and the restore takes the newest. {OLD_USERS}"
+                "users, roles or limits have changed since this state, and the restore takes the newest. {OLD_USERS}"
             ));
         }
         Ok(State { moment, users, users_index })

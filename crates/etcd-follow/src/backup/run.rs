@@ -180,7 +180,9 @@ impl Run<'_> {
             return Err(Error::Outdated("the source has lost changes".to_owned()));
         }
         if copy.auth.compare(&self.source).await?.is_some() {
-            return Err(Error::Outdated("users, roles or authentication have changed".to_owned()));
+            return Err(Error::Outdated(
+                "users, roles, limits or authentication have changed".to_owned(),
+            ));
         }
         if copy.converter.revision() >= polled.revision {
             copy.change_leases(&[], &Vec::from_iter(std::mem::take(&mut polled.revoked)))?;

@@ -227,6 +227,17 @@ impl KeyHistory {
         only.into_iter().chain(later.iter().map(|change| change.main))
     }
 
+    /// The length of the records of the puts that a change up to `at` has replaced, and that a compaction at
+    /// `compacted` keeps.
+    pub(crate) fn superseded_bytes(&self, compacted: i64, at: i64) -> u64 {
+        let KeyHistory::Many(changes) = self else { return 0 };
+        let visible = changes.revisions.partition_point(|change| change.main <= at);
+        let replaced =
+            changes.revisions.get(changes.first_kept(compacted)..visible.saturating_sub(1));
+        let lengths = replaced.unwrap_or_default().iter().filter_map(|change| change.len);
+        lengths.map(|len| u64::from(len.get())).sum()
+    }
+
     /// The main revision of the newest change.
     pub(super) fn last_main(&self) -> i64 {
         match self {

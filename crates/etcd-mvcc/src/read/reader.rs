@@ -1,5 +1,6 @@
 //! Reads at one revision: the states of keys, counts, and stored records.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -7,12 +8,23 @@ use etcd_storage::Storage;
 
 use crate::fields::Fields;
 use crate::index::KeyState;
-use crate::read::cursor::Cursor;
+use crate::read::cursor::{Cursor, STEP_KEYS};
 use crate::read::fetch;
 use crate::record::Record;
 use crate::record::pending::{EMPTY, Pending};
 use crate::store::Store;
 use crate::{Error, KeyRange, Revision};
+
+/// The size of some live keys.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Measure {
+    /// Their number.
+    pub keys: u64,
+    /// The length of the keys and their values.
+    pub bytes: u64,
+    /// The length of their records, which also have revisions and leases.
+    pub record_bytes: u64,
+}
 
 /// Reads the store at its current revision, or at an older one that a query names.
 ///
@@ -107,13 +119,12 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The number of live keys in a range, and the length of these keys and their values. It reads only
-    /// the index, unless a key has changed since the reader's revision.
+    /// Measures the live keys of a range. It reads only the index, unless a key has changed since the reader's revision.
     ///
     /// # Errors
     /// As [`Reader::lease`].
-    pub fn measure(&self, range: KeyRange) -> Result<(u64, u64), Error> {
-        let (mut cursor, mut keys, mut bytes) = (Cursor::new(range, self.current), 0, 0);
+    pub fn measure(&self, range: KeyRange) -> Result<Measure, Error> {
+        let (mut cursor, mut sum) = (Cursor::new(range, self.current), Measure::default());
         let mut found = Vec::new();
         while !cursor.is_done() {
             cursor.step(self.store, usize::MAX, |key, state| found.push((key.len(), state)))?;
@@ -122,12 +133,32 @@ impl<'a> Reader<'a> {
                 let (mod_revision, lease) = (revision.main, self.lease(&state)?);
                 let numbers =
                     Record { create_revision, mod_revision, version, lease, ..Record::default() };
-                keys += 1;
-                bytes +=
+                sum.keys += 1;
+                sum.record_bytes += u64::from(record_bytes);
+                sum.bytes +=
                     (key_len + crate::record::value_len(record_bytes, key_len, &numbers)) as u64;
             }
         }
-        Ok((keys, bytes))
+        Ok(sum)
+    }
+
+    /// The length of the records of a range that later changes have replaced, and that are not compacted. It reads
+    /// only the index. A later compaction that runs meanwhile makes the result smaller.
+    pub fn superseded_bytes(&self, range: &KeyRange) -> u64 {
+        let (mut next, mut bytes) = (Some(range.start().to_vec()), 0);
+        while let Some(from) = next.take() {
+            let mut visited = 0;
+            self.store.index.read().walk(range, &from, |key, history| {
+                if visited == STEP_KEYS {
+                    next = Some(key.to_vec());
+                    return ControlFlow::Break(());
+                }
+                visited += 1;
+                bytes += history.superseded_bytes(self.compacted, self.current);
+                ControlFlow::Continue(())
+            });
+        }
+        bytes
     }
 
     /// The value of a key that this reader has found.

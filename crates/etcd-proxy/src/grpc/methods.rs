@@ -62,6 +62,9 @@ mod tests {
             (DescriptorPool::decode(etcd_proto::DESCRIPTORS).unwrap(), BTreeSet::new());
         let of_peers = ["leasepb", "raftpb"];
         let services = pool.services().filter(|it| !of_peers.contains(&it.package_name()));
+        // Limits name whole keys, as permissions do.
+        let limits = ["etcdserverpb.Tenants", "etcdserverpb.LimitsFiles"];
+        let services = services.filter(|it| !limits.contains(&it.full_name()));
         for service in services.filter(|it| !as_in_etcd.contains(&it.full_name())) {
             for method in service.methods() {
                 if [method.input(), method.output()]

@@ -6,7 +6,7 @@ use etcd_bootstrap::{peer_client, peers_file};
 use etcd_config::ServerConfig;
 use etcd_monitors::cluster_version::VersionMonitor;
 use etcd_monitors::corruption::CorruptionChecker;
-use etcd_monitors::limits_file::TenantLimits;
+use etcd_monitors::limits_file::LocalLimits;
 use etcd_monitors::{
     checksum_alarm, clock_drift, disk_space, etcd_peers, kept_data, memory, slow_disk,
 };
@@ -108,11 +108,11 @@ impl Server {
     /// Starts the tasks that need no quorum.
     pub(super) fn start_background_tasks(
         &self,
-        tenant_limits: TenantLimits,
+        limits: LocalLimits,
         process: Process,
     ) -> Result<(), Error> {
         let Server { config, raft, views, dialer, services, tasks, paths, .. } = self;
-        let (id, timeout) = (self.identity.member, self.http.request_timeout);
+        let id = self.identity.member;
         if let Some(retention) = settings::retention(&config.clustering)? {
             tasks.spawn(services.auto_compact(retention));
         }
@@ -129,11 +129,15 @@ impl Server {
         if config.role.read_replica {
             views.serve_as_read_replica();
         }
-        tasks.spawn(tenant_limits.start(raft.clone(), views.clone(), timeout));
+        tasks.spawn(limits.start(&self.http));
+        tasks.spawn(etcd_monitors::prefix_history::monitor(views.clone()));
         let directories = vec![paths.state(), paths.log()];
         tasks.spawn(disk_space::monitor(raft.clone(), views.storage.clone(), directories));
         tasks.spawn(kept_data::monitor(&self.http, paths));
-        tasks.spawn(etcd_monitors::start_files::monitor(&self.http, start_files::list(config)));
+        tasks.spawn(etcd_monitors::start_files::monitor(
+            &self.http,
+            start_files::list(config, views),
+        ));
         tasks.spawn(slow_disk::monitor(raft.clone()));
         tasks.spawn(clock_drift::monitor(raft.clone(), views.clone(), dialer.clone()));
         tasks.spawn(etcd_peers::monitor(&self.http, id, dialer.clone()));

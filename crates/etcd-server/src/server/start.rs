@@ -14,8 +14,9 @@ use etcd_bootstrap::{DataLoader, ETCD_VERSION, LoadedData, check_cluster_version
 use etcd_budget::Budget;
 use etcd_config::{ServerConfig, Url};
 use etcd_gateway::{Access, AppState, Gateway, Profiling};
+use etcd_migration::DataPaths;
 use etcd_monitors::compactor_thread::CompactorThread;
-use etcd_monitors::limits_file::TenantLimits;
+use etcd_monitors::limits_file::LocalLimits;
 use etcd_monitors::{damage, member_metrics, memory};
 use etcd_raft::Raft;
 use etcd_transport::{Dialer, PeerListener};
@@ -39,7 +40,8 @@ pub(crate) struct Bound {
     /// Whether the start waits while another process has locked the data. Only the program's does.
     pub(crate) waits_for_lock: bool,
     parts: Parts,
-    tenant_limits: TenantLimits,
+    /// `None` if only the stored state can tell whether the limits file counts.
+    limits: Option<LocalLimits>,
     dialers: Dialers,
 }
 
@@ -90,21 +92,22 @@ impl Bound {
         process: Process,
         runtime: Option<Arc<OwnRuntime>>,
     ) -> Result<Server, Error> {
-        let Bound { config, listeners, allocator, waits_for_lock, parts, tenant_limits, dialers } =
-            self;
+        let Bound { config, listeners, allocator, waits_for_lock, parts, limits, dialers } = self;
         let load_data = || load(&config, &dialers, &listeners.peers);
         let data = if waits_for_lock {
             etcd_bootstrap::load_when_unlocked(&config.member, load_data).await?
         } else {
             load_data().await?
         };
+        let read_limits = || LocalLimits::read_if_needed(config.limits.clone(), &data.views);
+        let limits = limits.map_or_else(read_limits, Ok)?;
         let is_restart = data.is_restart;
         let dialer = if is_restart { dialers.known } else { dialers.initial };
         let server = start_raft(config, data, parts, dialer, runtime).await?;
         if let Some(allocator) = allocator {
             allocator_metrics::register(&server.http.registry, allocator);
         }
-        server.start_background_tasks(tenant_limits, process)?;
+        server.start_background_tasks(limits, process)?;
         serve(server, listeners, is_restart).await
     }
 }
@@ -122,7 +125,8 @@ pub(crate) async fn bind(config: ServerConfig) -> Result<Bound, Error> {
     start_log::configuration(&config);
     settings::retention(clustering)?;
     let audit = AuditLog::open(&config.audit).map_err(|it| Error::Configuration(it.to_string()))?;
-    let tenant_limits = TenantLimits::read(config.limits.clone())?;
+    let has_state = DataPaths { data_dir: member.data_dir.clone(), wal_dir: None }.state().exists();
+    let limits = (!has_state).then(|| LocalLimits::read(config.limits.clone())).transpose()?;
     memory_lock::lock_if_configured(member)?;
     let profiling = settings::profiling(monitoring, &config.logging);
     if profiling == Profiling::On {
@@ -141,15 +145,7 @@ pub(crate) async fn bind(config: ServerConfig) -> Result<Bound, Error> {
     };
     let known = settings::dialer(member, clustering, tls.dialer);
     let dialers = Dialers { initial: tls::bootstrap_dialer(&known, security, discovery), known };
-    Ok(Bound {
-        config,
-        listeners,
-        allocator: None,
-        waits_for_lock: false,
-        parts,
-        tenant_limits,
-        dialers,
-    })
+    Ok(Bound { config, listeners, allocator: None, waits_for_lock: false, parts, limits, dialers })
 }
 
 async fn load(

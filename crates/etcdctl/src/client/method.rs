@@ -109,6 +109,8 @@ unary! {
     Repeatable "Maintenance/HashKV" HashKvRequest -> HashKvResponse;
     Repeatable "Maintenance/MoveLeader" MoveLeaderRequest -> MoveLeaderResponse;
     AtMostOnce "Maintenance/Downgrade" DowngradeRequest -> DowngradeResponse;
+    Repeatable "Tenants/TenantList" TenantListRequest -> TenantListResponse;
+    Repeatable "Tenants/TenantLimit" TenantLimitRequest -> TenantLimitResponse;
     AtMostOnce "Auth/AuthEnable" AuthEnableRequest -> AuthEnableResponse;
     AtMostOnce "Auth/AuthDisable" AuthDisableRequest -> AuthDisableResponse;
     Repeatable "Auth/AuthStatus" AuthStatusRequest -> AuthStatusResponse;

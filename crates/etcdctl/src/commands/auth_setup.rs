@@ -3,23 +3,23 @@
 
 use std::collections::BTreeMap;
 
-use etcd_cli::{Failure, Flag, Kind, ParsedArgs, printable};
-use etcd_proto::authpb::permission::Type;
-use etcd_proto::authpb::{Permission, UserAddOptions};
+use etcd_cli::{Failure, Flag, Kind, ParsedArgs};
+use etcd_config::LimitsFile;
 use etcd_proto::etcdserverpb as pb;
 
 use super::Command;
+use super::tenant::limits::{self, LimitPlan};
+use super::tenant::rights::{ROOT, Rights, RightsPlan, permissions};
 use crate::Result;
 use crate::arguments::exactly;
 use crate::client::Client;
 use crate::client::config::Credentials;
-use crate::key_range::with_prefix;
+use crate::output::lines;
 use crate::settings::connect;
 use crate::terminal::print;
 
 /// This command owns the roles whose names start so.
 const ROLE_PREFIX: &str = "etcdctl-setup/";
-const ROOT: &str = "root";
 
 pub(super) const SETUP: Command = Command {
     name: "setup",
@@ -40,119 +40,83 @@ pub(super) const SETUP: Command = Command {
             "false",
             "add root with the password of this client, and enable authentication",
         ),
+        Flag::new("limits", Kind::Text, "", "the text of a limits file; other limits stay"),
     ],
     ..Command::EMPTY
 };
-
-/// The permissions of each user.
-type Applications = BTreeMap<String, Vec<Permission>>;
 
 async fn setup(args: &ParsedArgs) -> Result {
     let [] = exactly(args, "auth setup command does not accept any arguments")?;
     let applications = args.is_set("applications").then(|| parse(&args.text("applications")));
     let applications = applications.transpose()?;
+    let file = args.is_set("limits").then(|| parse_limits(&args.text("limits"))).transpose()?;
     let (client, _) = connect(args).await?;
+    let mut limited = Ok(());
+    if let Some(file) = file {
+        let current = limits::current(&client).await?.limits.unwrap_or_default();
+        let plan = LimitPlan::new(&file, current, false);
+        print(lines(plan.lines()))?;
+        // Neither rights nor authentication wait for a missing member.
+        limited = plan.execute(&client).await;
+    }
     if let Some(applications) = applications {
-        delete_other_roles(&client, &applications).await?;
-        for (user, permissions) in applications {
-            let role = format!("{ROLE_PREFIX}{user}");
-            add_user(&client, &user, "", &role).await?;
-            set_permissions(&client, &role, permissions).await?;
-            print(printable(&format!("Role {role} is granted to user {user}")) + "\n")?;
-        }
+        let plan = RightsPlan::new(&client, &applications, Some(ROLE_PREFIX)).await?;
+        print(lines(plan.lines()))?;
+        plan.execute(&client).await?;
     }
-    if !args.is_true("enable") {
-        return Ok(());
+    if args.is_true("enable") {
+        enable(&client).await?;
+        print("Authentication Enabled\n")?;
     }
-    enable(&client).await?;
-    print("Authentication Enabled\n")
+    limited
 }
 
 /// Adds root with the client's password unless it exists, and enables authentication.
 pub(super) async fn enable(client: &Client) -> Result {
-    match &client.config.credentials {
-        Credentials::Password { name, password } if name == ROOT => {
-            add_user(client, ROOT, password, ROOT).await?
-        }
+    let password = match &client.config.credentials {
+        Credentials::Password { name, password } if name == ROOT => Some(password.clone()),
         _ => return Err(Failure::bad_arguments("--enable needs the user root and a password")),
-    }
+    };
+    let (user, role) = (ROOT.to_owned(), Some(ROOT.to_owned()));
+    let root = Rights { user, role, permissions: None, password, replaces_password: false };
+    RightsPlan::new(client, &[root], None).await?.execute(client).await?;
     client.timed().call(pb::AuthEnableRequest {}).await?;
     // An existing root may have another password.
     Client::connect((*client.config).clone()).await.map(drop)
 }
 
-fn parse(json: &str) -> Result<Applications> {
+fn parse(json: &str) -> Result<Vec<Rights>> {
     let invalid = |reason: String| Failure::bad_arguments(format!("--applications: {reason}"));
     let given: BTreeMap<String, BTreeMap<String, Vec<String>>> =
         serde_json::from_str(json).map_err(|error| invalid(error.to_string()))?;
-    let mut applications = Applications::new();
+    let mut applications = Vec::new();
     for (user, mut lists) in given {
         if user.is_empty() || user == ROOT {
             return Err(invalid(format!("no application can be called {user:?}")));
         }
-        let mut prefixes = BTreeMap::new();
-        for (list, kind) in [("read", Type::Read), ("readWrite", Type::Readwrite)] {
-            prefixes.extend(lists.remove(list).into_iter().flatten().map(|prefix| (prefix, kind)));
-        }
+        let [read, read_write] =
+            ["read", "readWrite"].map(|it| lists.remove(it).unwrap_or_default());
         if let Some(unknown) = lists.keys().next() {
             return Err(invalid(format!("{unknown:?} is neither read nor readWrite")));
         }
-        let permissions = prefixes.into_iter().map(|(prefix, kind)| {
-            let (key, range_end) = with_prefix(prefix.as_bytes());
-            Permission { perm_type: kind.into(), key, range_end }
+        applications.push(Rights {
+            role: Some(format!("{ROLE_PREFIX}{user}")),
+            user,
+            permissions: Some(permissions(&read, &read_write)),
+            password: None,
+            replaces_password: false,
         });
-        applications.insert(user, permissions.collect());
     }
     Ok(applications)
 }
 
-/// The users of the roles stay: an administrator may have given them other roles.
-async fn delete_other_roles(client: &Client, applications: &Applications) -> Result {
-    for role in client.timed().call(pb::AuthRoleListRequest {}).await?.roles {
-        if role.strip_prefix(ROLE_PREFIX).is_some_and(|user| !applications.contains_key(user)) {
-            client.timed().call(pb::AuthRoleDeleteRequest { role: role.clone() }).await?;
-            print(format!("Role {} deleted\n", printable(&role)))?;
+fn parse_limits(text: &str) -> Result<LimitsFile> {
+    let invalid = |reason: String| Failure::bad_arguments(format!("--limits: {reason}"));
+    let file = LimitsFile::parse(text).map_err(invalid)?;
+    match file.users.iter().find(|(_, user)| user.has_rights()) {
+        Some((user, _)) => {
+            Err(invalid(format!("the rights of {user:?} belong into --applications")))
         }
+        None => Ok(file),
     }
-    Ok(())
-}
-
-/// Adds what is missing of a user with a role. Without a password it can only use a certificate.
-async fn add_user(client: &Client, user: &str, password: &str, role: &str) -> Result {
-    let (client, user, role) = (client.timed(), user.to_owned(), role.to_owned());
-    if !client.call(pb::AuthRoleListRequest {}).await?.roles.contains(&role) {
-        client.call(pb::AuthRoleAddRequest { name: role.clone() }).await?;
-    }
-    if !client.call(pb::AuthUserListRequest {}).await?.users.contains(&user) {
-        let request = pb::AuthUserAddRequest {
-            name: user.clone(),
-            password: password.to_owned(),
-            options: Some(UserAddOptions { no_password: password.is_empty() }),
-            hashed_password: String::new(),
-        };
-        client.call(request).await?;
-    }
-    if !client.call(pb::AuthUserGetRequest { name: user.clone() }).await?.roles.contains(&role) {
-        client.call(pb::AuthUserGrantRoleRequest { user, role }).await?;
-    }
-    Ok(())
-}
-
-/// Grants before it revokes, so that a running application never loses a key that it keeps.
-async fn set_permissions(client: &Client, role: &str, wanted: Vec<Permission>) -> Result {
-    let current = client.timed().call(pb::AuthRoleGetRequest { role: role.to_owned() }).await?.perm;
-    for permission in wanted.iter().filter(|permission| !current.contains(permission)) {
-        let (name, perm) = (role.to_owned(), Some(permission.clone()));
-        client.timed().call(pb::AuthRoleGrantPermissionRequest { name, perm }).await?;
-    }
-    for Permission { key, range_end, .. } in current {
-        if !wanted.iter().any(|kept| kept.key == key && kept.range_end == range_end) {
-            let role = role.to_owned();
-            client
-                .timed()
-                .call(pb::AuthRoleRevokePermissionRequest { role, key, range_end })
-                .await?;
-        }
-    }
-    Ok(())
 }

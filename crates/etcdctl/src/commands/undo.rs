@@ -236,7 +236,7 @@ pub(super) fn fail_if_left(steps: &[Step], is_left: impl Fn(&Step) -> bool) -> R
     }
 }
 
-fn confirm(args: &ParsedArgs) -> Result {
+pub(super) fn confirm(args: &ParsedArgs) -> Result {
     let place = crate::context::chosen(args).map(|name| format!(" in the context {}", word(name)));
     print_error(&format!("Write these changes{}? [y/N] ", place.unwrap_or_default()));
     match read_line().unwrap_or_default().to_ascii_lowercase().trim_ascii() {

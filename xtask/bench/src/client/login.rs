@@ -19,23 +19,37 @@ const PASSWORD: &str = "benchmark";
 
 /// Adds the user, with access to the keys from `a` up to `z`, and enables authentication.
 pub(crate) async fn require(address: SocketAddr) -> Result<()> {
-    let (mut auth, name) = (auth(&TonicConnection::open(address).await?), || NAME.to_owned());
-    let password = PASSWORD.to_owned();
-    auth.user_add(AuthUserAddRequest { name: name(), password, ..Default::default() }).await?;
-    auth.role_add(AuthRoleAddRequest { name: name() }).await?;
-    let perm_type = permission::Type::Readwrite as i32;
-    let perm = Some(Permission { perm_type, key: "a".into(), range_end: "z".into() });
-    auth.role_grant_permission(AuthRoleGrantPermissionRequest { name: name(), perm }).await?;
-    auth.user_grant_role(AuthUserGrantRoleRequest { user: name(), role: name() }).await?;
-    AdminClient::new(address)?.enable_auth(PASSWORD).await?;
+    add(address, NAME, ["a", "z"].map(str::to_owned)).await?;
+    enable(address).await?;
     // Later, a login that cannot work would look like a member that is still starting.
     connect(address).await.map(drop)
 }
 
-/// Opens a connection whose requests carry a new token of the user.
+/// Adds a user and a role of one name, with access to a range of keys.
+pub(crate) async fn add(address: SocketAddr, user: &str, [key, end]: [String; 2]) -> Result<()> {
+    let (mut auth, name) = (auth(&TonicConnection::open(address).await?), || user.to_owned());
+    let password = PASSWORD.to_owned();
+    auth.user_add(AuthUserAddRequest { name: name(), password, ..Default::default() }).await?;
+    auth.role_add(AuthRoleAddRequest { name: name() }).await?;
+    let perm_type = permission::Type::Readwrite as i32;
+    let perm = Some(Permission { perm_type, key: key.into(), range_end: end.into() });
+    auth.role_grant_permission(AuthRoleGrantPermissionRequest { name: name(), perm }).await?;
+    auth.user_grant_role(AuthUserGrantRoleRequest { user: name(), role: name() }).await?;
+    Ok(())
+}
+
+pub(crate) async fn enable(address: SocketAddr) -> Result<()> {
+    AdminClient::new(address)?.enable_auth(PASSWORD).await
+}
+
+/// Opens a connection whose requests carry a new token of the user of [`require`].
 pub(crate) async fn connect(address: SocketAddr) -> Result<TonicConnection> {
+    connect_as(address, NAME).await
+}
+
+pub(crate) async fn connect_as(address: SocketAddr, user: &str) -> Result<TonicConnection> {
     let connection = TonicConnection::open(address).await?;
-    let request = AuthenticateRequest { name: NAME.to_owned(), password: PASSWORD.to_owned() };
+    let request = AuthenticateRequest { name: user.to_owned(), password: PASSWORD.to_owned() };
     let token = auth(&connection).authenticate(request).await?.into_inner().token;
     Ok(connection.with_token(token.parse()?))
 }

@@ -18,6 +18,7 @@ use crate::client::Client;
 use crate::client::config::{Config, Credentials};
 use crate::client::member_urls::without_shared;
 use crate::client::metrics_urls::MetricsUrls;
+use crate::commands::tenant;
 
 pub(super) struct Survey {
     /// By name.
@@ -25,6 +26,8 @@ pub(super) struct Survey {
     /// Why no endpoint has listed the members. Then `members` has only the endpoints that answer.
     pub(super) list_error: Option<String>,
     pub(super) has_quorum: bool,
+    /// Empty if the cluster does not list them.
+    pub(super) tenants: pb::TenantListResponse,
     /// The endpoints of the command at which nothing has answered.
     pub(super) silent_endpoints: Vec<Endpoint>,
     /// The URLs of members that belong to another cluster than `members`, or lead beside one of those.
@@ -109,6 +112,10 @@ impl Survey {
             members,
             list_error,
             has_quorum,
+            tenants: match has_quorum {
+                true => tenant::limits::current(&client).await.unwrap_or_default(),
+                false => Default::default(),
+            },
             silent_endpoints,
             strangers,
             key_hashes,

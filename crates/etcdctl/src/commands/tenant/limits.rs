@@ -1,0 +1,173 @@
+//! Brings the cluster's limits to those of a file, in one command.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use etcd_cli::Failure;
+use etcd_config::{LimitsFile, PrefixLimits, UserLimits};
+use etcd_proto::etcdserverpb::{
+    PrefixLimit, TenantLimitRequest, TenantLimits, TenantListRequest, TenantListResponse,
+    UserLimit, UserRates,
+};
+use tonic::Code;
+
+use crate::Result;
+use crate::client::Client;
+use crate::client::error::Error;
+use crate::output::word;
+
+/// Whether a file has a limit, or exempts a user.
+pub(super) fn names_any(file: &LimitsFile) -> bool {
+    file.users.values().any(|it| it.has_rates() || it.max_watchers.is_some())
+        || file.prefixes.values().any(|it| *it != PrefixLimits::default())
+}
+
+/// A server without the service has no limits to compare with. It fails only when they are set.
+pub(crate) async fn current(client: &Client) -> Result<TenantListResponse> {
+    match client.timed().call(TenantListRequest::default()).await {
+        Err(Error::Status(Code::Unimplemented, _)) => Ok(TenantListResponse::default()),
+        list => Ok(list?),
+    }
+}
+
+pub(super) fn explain(error: Error) -> String {
+    match error {
+        Error::Status(Code::Unimplemented, _) => {
+            "the endpoint runs etcd or an earlier release, which has no tenants".to_owned()
+        }
+        error => error.to_string(),
+    }
+}
+
+/// The limits by their names in the file, without those that are off.
+pub(super) fn of_prefix(it: &PrefixLimit) -> Vec<(&'static str, u64)> {
+    let all = [
+        ("requests-per-second", it.requests_per_second),
+        ("bytes-per-second", it.bytes_per_second),
+        ("max-keys", it.max_keys.unsigned_abs()),
+        ("max-bytes", it.max_bytes.unsigned_abs()),
+    ];
+    all.into_iter().filter(|(_, value)| *value > 0).collect()
+}
+
+pub(super) fn of_user(it: &UserLimit) -> Vec<(&'static str, u64)> {
+    let rates = it.rates.unwrap_or_default();
+    let all = [
+        ("requests-per-second", rates.requests_per_second),
+        ("bytes-per-second", rates.bytes_per_second),
+        ("max-watchers", it.max_watchers),
+    ];
+    all.into_iter().filter(|(_, value)| *value > 0).collect()
+}
+
+pub(super) fn is_exempt(user: &UserLimit) -> bool {
+    user.rates == Some(UserRates::default())
+}
+
+/// The entries that change.
+#[derive(Default)]
+pub(crate) struct LimitPlan {
+    request: TenantLimitRequest,
+    lines: Vec<String>,
+    /// Whether a limit goes because the file lacks it.
+    prunes: bool,
+}
+
+impl LimitPlan {
+    /// A limit that the file leaves out stays, unless it `prunes`.
+    pub(crate) fn new(file: &LimitsFile, current: TenantLimits, prunes: bool) -> LimitPlan {
+        let mut plan = LimitPlan::default();
+        // The first change sends all that the file names, since other members may have other files.
+        let is_first = !current.is_replicated && names_any(file);
+        let users = BTreeMap::from_iter(current.users.into_iter().map(|it| (it.name.clone(), it)));
+        for name in BTreeSet::from_iter(file.users.keys().chain(users.keys())) {
+            let none = UserLimit { name: name.clone(), ..UserLimit::default() };
+            let (old, entry) = (users.get(name).unwrap_or(&none), file.users.get(name));
+            let new = with_user(if prunes { &none } else { old }, entry);
+            plan.prunes |= new != with_user(old, entry);
+            plan.compare(&format!("user {}", word(name)), &of_user(old), &of_user(&new));
+            if is_exempt(old) != is_exempt(&new) {
+                let change = if is_exempt(old) { "end the exemption" } else { "exempt" };
+                plan.lines.push(format!("user {}: {change} from all rates", word(name)));
+            }
+            if new != *old || is_first && entry.is_some() && new != none {
+                plan.request.users.push(new);
+            }
+        }
+        let named =
+            BTreeMap::from_iter(file.prefixes.iter().map(|(name, it)| (name.as_bytes(), it)));
+        let prefixes = BTreeMap::from_iter(current.prefixes.iter().map(|it| (&it.prefix[..], it)));
+        for prefix in BTreeSet::from_iter(named.keys().chain(prefixes.keys())) {
+            let none = PrefixLimit { prefix: prefix.to_vec().into(), ..PrefixLimit::default() };
+            let (old, entry) =
+                (*prefixes.get(prefix).unwrap_or(&&none), named.get(prefix).copied());
+            let new = with_prefix(if prunes { &none } else { old }, entry);
+            plan.prunes |= new != with_prefix(old, entry);
+            plan.compare(&format!("prefix {}", word(prefix)), &of_prefix(old), &of_prefix(&new));
+            if new != *old || is_first && entry.is_some() && new != none {
+                plan.request.prefixes.push(new);
+            }
+        }
+        if !current.is_replicated && plan.request != TenantLimitRequest::default() {
+            let line = "cluster: store all limits, also those of --limits-file, and ignore that flag from now on";
+            plan.lines.insert(0, line.to_owned());
+        }
+        plan
+    }
+
+    fn compare(&mut self, subject: &str, old: &[(&str, u64)], new: &[(&str, u64)]) {
+        let value = |all: &[(&str, u64)], name| all.iter().find(|it| it.0 == name).map(|it| it.1);
+        for name in BTreeSet::from_iter(old.iter().chain(new).map(|it| it.0)) {
+            self.lines.push(match (value(old, name), value(new, name)) {
+                (None, Some(new)) => format!("{subject}: set {name} to {new}"),
+                (Some(old), None) => format!("{subject}: remove {name} of {old}"),
+                (Some(old), Some(new)) if old != new => {
+                    format!("{subject}: change {name} from {old} to {new}")
+                }
+                _ => continue,
+            });
+        }
+    }
+
+    pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
+        self.lines.iter().cloned()
+    }
+
+    pub(super) fn prunes(&self) -> bool {
+        self.prunes
+    }
+
+    pub(crate) async fn execute(self, client: &Client) -> Result {
+        if self.request == TenantLimitRequest::default() {
+            return Ok(());
+        }
+        client.timed().call(self.request).await.map(drop).map_err(|error| {
+            Failure::error(format!(
+                "the rights are set, but setting the limits failed: {}",
+                explain(error)
+            ))
+        })
+    }
+}
+
+fn with_user(old: &UserLimit, entry: Option<&UserLimits>) -> UserLimit {
+    let Some(entry) = entry else { return old.clone() };
+    let rates = old.rates.unwrap_or_default();
+    let rates = entry.has_rates().then(|| UserRates {
+        requests_per_second: entry.requests_per_second.unwrap_or(rates.requests_per_second),
+        bytes_per_second: entry.bytes_per_second.unwrap_or(rates.bytes_per_second),
+    });
+    let max_watchers = entry.max_watchers.unwrap_or(old.max_watchers);
+    UserLimit { name: old.name.clone(), rates: rates.or(old.rates), max_watchers }
+}
+
+fn with_prefix(old: &PrefixLimit, entry: Option<&PrefixLimits>) -> PrefixLimit {
+    let Some(entry) = entry else { return old.clone() };
+    let signed = |limit| i64::try_from(limit).unwrap_or(i64::MAX);
+    PrefixLimit {
+        prefix: old.prefix.clone(),
+        max_keys: entry.max_keys.map_or(old.max_keys, signed),
+        max_bytes: entry.max_bytes.map_or(old.max_bytes, signed),
+        requests_per_second: entry.requests_per_second.unwrap_or(old.requests_per_second),
+        bytes_per_second: entry.bytes_per_second.unwrap_or(old.bytes_per_second),
+    }
+}

@@ -1,0 +1,96 @@
+//! Prints the tenants as two tables, or as JSON.
+
+use std::collections::BTreeMap;
+
+use etcd_cli::{Failure, Format, printable_json, size, table};
+use etcd_proto::authpb::Permission;
+use etcd_proto::etcdserverpb::{PrefixLimit, PrefixUse, TenantListRequest, TenantUser, UserLimit};
+use serde_json::{Value, json};
+
+use super::{limits, rights};
+use crate::Result;
+use crate::client::Client;
+use crate::output::{Printer, word};
+use crate::terminal::print;
+
+pub(super) async fn print_all(client: &Client, printer: Printer) -> Result {
+    if matches!(printer.format, Format::Fields | Format::Protobuf) {
+        return Err(Failure::unsupported("tenant list prints only tables or JSON"));
+    }
+    let list = client.timed().call(TenantListRequest::default()).await;
+    let list = list.map_err(|error| Failure::error(limits::explain(error)))?;
+    let (all, none) = (list.limits.unwrap_or_default(), UserLimit::default());
+    let limited = BTreeMap::from_iter(all.users.iter().map(|it| (&it.name, it)));
+    let users = list.users.iter().map(|it| (it, *limited.get(&it.name).unwrap_or(&&none)));
+    let used = BTreeMap::from_iter(list.prefixes.iter().map(|it| (&it.prefix, it)));
+    let prefixes = all.prefixes.iter().map(|it| (it, used.get(&it.prefix).copied()));
+    if printer.format == Format::Json {
+        let json = json!({
+            "replicated": all.is_replicated,
+            "users": Vec::from_iter(users.map(user_json)),
+            "prefixes": Vec::from_iter(prefixes.map(prefix_json)),
+        });
+        return print(printable_json(&json.to_string()) + "\n");
+    }
+    print(table(&["user", "rights", "limits", "watchers"], &Vec::from_iter(users.map(user_row))))?;
+    let names = ["prefix", "limits", "keys", "bytes", "history"];
+    print(table(&names, &Vec::from_iter(prefixes.map(prefix_row))))
+}
+
+fn limit_texts(limits: Vec<(&str, u64)>) -> Vec<String> {
+    let text = |(name, value): (&str, u64)| match name.contains("bytes") {
+        true => format!("{name} {}", size(value)),
+        false => format!("{name} {value}"),
+    };
+    limits.into_iter().map(text).collect()
+}
+
+fn user_row((user, limit): (&TenantUser, &UserLimit)) -> Vec<String> {
+    let rights = match user.is_root {
+        true => "root".to_owned(),
+        false => Vec::from_iter(user.permissions.iter().map(rights::describe)).join(", "),
+    };
+    let mut limits = limit_texts(limits::of_user(limit));
+    limits.extend(limits::is_exempt(limit).then(|| "exempt from all rates".to_owned()));
+    vec![word(&user.name), rights, limits.join(", "), user.watchers.to_string()]
+}
+
+fn prefix_row((limit, used): (&PrefixLimit, Option<&PrefixUse>)) -> Vec<String> {
+    let bytes = |bytes: i64| size(bytes.unsigned_abs());
+    let used = used.map(|it| [it.keys.to_string(), bytes(it.bytes), bytes(it.history_bytes)]);
+    let limits = limit_texts(limits::of_prefix(limit)).join(", ");
+    [word(&limit.prefix), limits].into_iter().chain(used.unwrap_or_default()).collect()
+}
+
+fn limits_json(limits: Vec<(&str, u64)>) -> Value {
+    limits.into_iter().collect()
+}
+
+fn user_json((user, limit): (&TenantUser, &UserLimit)) -> Value {
+    json!({
+        "name": user.name,
+        "root": user.is_root,
+        "rights": Vec::from_iter(user.permissions.iter().map(permission_json)),
+        "limits": limits_json(limits::of_user(limit)),
+        "exempt": limits::is_exempt(limit),
+        "watchers": user.watchers,
+    })
+}
+
+fn permission_json(it: &Permission) -> Value {
+    let (kind, text) = (rights::kind(it), String::from_utf8_lossy);
+    match rights::prefix(it) {
+        Some(prefix) => json!({"kind": kind, "prefix": text(prefix)}),
+        None => json!({"kind": kind, "key": text(&it.key), "range-end": text(&it.range_end)}),
+    }
+}
+
+fn prefix_json((limit, used): (&PrefixLimit, Option<&PrefixUse>)) -> Value {
+    json!({
+        "prefix": String::from_utf8_lossy(&limit.prefix),
+        "limits": limits_json(limits::of_prefix(limit)),
+        "keys": used.map(|it| it.keys),
+        "bytes": used.map(|it| it.bytes),
+        "history-bytes": used.map(|it| it.history_bytes),
+    })
+}
