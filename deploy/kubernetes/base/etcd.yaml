@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set insecure=true`. Checksum: a81a069858bc3f4b
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set insecure=true`. Checksum: 391f7f15789c7809
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true,snapshots.enabled=true --show-only templates/snapshots.yaml`. Checksum: 7ca74cd3c41e0240
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true,snapshots.enabled=true --show-only templates/snapshots.yaml`. Checksum: d62cf7bbc10d4788
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true`. Checksum: 71cec275699e76a1
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true`. Checksum: 3a2326c7bb2fb6a8
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
