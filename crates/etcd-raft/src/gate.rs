@@ -110,6 +110,8 @@ struct State {
     contacts: Addresses,
     /// The members whose latest stream had no handshake that this release accepts.
     too_old: BTreeSet<u64>,
+    /// What the state needs that release 0.1.7 lacks, if anything.
+    new_feature: Option<&'static str>,
     /// The members whose handshake was accepted; `None` unless this one [waits for all founders](founding).
     answered: Option<BTreeSet<u64>>,
     /// The members of the log whose latest handshake shows another history, each with the time of that handshake.
@@ -301,20 +303,31 @@ impl Gate {
         id: MemberId,
         metadata: &MetadataMap,
     ) -> Result<Handshake, Status> {
-        let too_old = &mut self.state.lock().too_old;
-        if let Some(handshake) = Handshake::read(metadata) {
-            too_old.remove(&id.0);
-            return Ok(handshake);
-        }
-        let reason = format!(
-            "member {id} runs a release before 0.1.7, or a proxy drops the header {}: such a cluster cannot be upgraded \
-             one member at a time, so stop all members, and start them with this release",
-            handshake::HEADER
-        );
+        let State { too_old, new_feature, .. } = &mut *self.state.lock();
+        let reason = match (Handshake::read(metadata), new_feature) {
+            (Some(handshake), Some(feature))
+                if handshake.protocol == handshake::OLDEST_PROTOCOL =>
+            {
+                format!("member {id} runs release 0.1.7, which lacks {feature}: upgrade it")
+            }
+            (Some(handshake), _) => {
+                too_old.remove(&id.0);
+                return Ok(handshake);
+            }
+            (None, _) => format!(
+                "member {id} runs a release before 0.1.7, or a proxy drops the header {}: such a cluster cannot be upgraded \
+                 one member at a time, so stop all members, and start them with this release",
+                handshake::HEADER
+            ),
+        };
         if too_old.len() < MAX_CONTACTS && too_old.insert(id.0) {
             tracing::error!(remote_peer_id = %id, "{reason}");
         }
         Err(Status::failed_precondition(reason))
+    }
+
+    pub(crate) fn require(&self, feature: &'static str) {
+        self.state.lock().new_feature = Some(feature);
     }
 
     /// Whether [`Gate::read_handshake`] has refused this member the last time.

@@ -74,6 +74,35 @@ fn alerts_fire_for_the_metrics_of_other_faults() {
     });
 }
 
+#[test]
+fn alerts_fire_for_a_full_prefix_for_its_history_and_for_a_full_store() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let members = [fixture.start(&["--quota-backend-bytes=8388608", "--unsafe-no-fsync"])];
+    crate::tenants::apply(&members[0], "prefixes: {t/: {max-keys: 2}}");
+    let (client, value) = (members[0].client(), "v".repeat(100_000));
+    let series = [
+        "etcd_budget_prefix_",
+        "etcd_mvcc_db_",
+        "etcd_server_quota",
+        "etcd_debugging_server_alarms",
+    ];
+    let firing =
+        || Vec::from_iter(firing_alerts_named("Etcd(Prefix.*|NoSpace)", &series, &members));
+    for _ in 0..20 {
+        client.put("t/a", &value).expect("a put");
+    }
+    assert_eq!(firing(), [""; 0]);
+    client.put("t/b", "").expect("the last key");
+    assert_eq!(firing(), ["EtcdPrefixNearlyFull"]);
+    (0..100).find(|_| client.put("t/a", &value).is_err()).expect("a refusal");
+    assert_eq!(firing(), ["EtcdPrefixHistoryFillsStore", "EtcdPrefixNearlyFull"]);
+    (0..100).find(|_| client.put("other", &value).is_err()).expect("a refusal");
+    assert_eq!(firing()[0], "EtcdNoSpace");
+}
+
 /// The alert `EtcdCallsFail` would count them.
 #[test]
 fn the_doctor_cancels_no_call() {

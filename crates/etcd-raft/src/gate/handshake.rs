@@ -11,7 +11,7 @@ pub(crate) const HEADER: &str = "x-raft-handshake-bin";
 /// The protocol between members that this release speaks. A release raises it when it needs to know what others can do.
 pub(crate) const PROTOCOL: u32 = 2;
 /// The oldest protocol that this release works with. It is that of 0.1.7, whose handshake has no number.
-const OLDEST_PROTOCOL: u32 = 1;
+pub(super) const OLDEST_PROTOCOL: u32 = 1;
 
 /// Sent with the request and with the response.
 #[derive(Debug, Clone, Serialize, Deserialize)]
