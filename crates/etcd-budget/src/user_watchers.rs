@@ -42,6 +42,12 @@ pub struct WatcherShare {
 }
 
 impl WatcherShare {
+    /// Whether the user has reached its limit.
+    pub fn is_full(&self) -> bool {
+        let Counts { limits, open } = &*self.all.0.lock();
+        limits.get(&self.user).is_some_and(|limit| open.get(&self.user) >= Some(limit))
+    }
+
     /// Counts one more watcher.
     ///
     /// # Errors

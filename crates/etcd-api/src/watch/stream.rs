@@ -94,7 +94,7 @@ pub(crate) struct WatchCall {
     /// `None` when the client has closed its side. Its watchers go on.
     requests: Option<Streaming<WatchRequest>>,
     requests_since_yield: usize,
-    /// Returns a request that found no memory, when it is time for its second try. Later requests wait for it.
+    /// Returns a request that found no room, when it is time for its second try. Later requests wait for it.
     postponed: Option<BoxFuture<'static, WatchRequest>>,
     watchers: BTreeMap<i64, WatchOptions>,
     watcher_memory: Reservation,
@@ -205,7 +205,7 @@ impl WatchCall {
         tokio::select! {
             request = next_request(&mut self.requests), if takes_requests =>
             match self.count_failure(request)? {
-                Some(request) if self.lacks_memory(&request) => self.postpone(request),
+                Some(request) if self.lacks_memory(&request) || self.exceeds_share(&request) => self.postpone(request),
                 Some(request) => self.execute(request).await,
                 None => self.requests = None,
             },
@@ -240,6 +240,12 @@ impl WatchCall {
         let is_guaranteed = self.watchers.len() < GUARANTEED_WATCHERS
             && create.key.len() + create.range_end.len() < WATCHER_BYTES;
         !is_guaranteed && self.service.admission.budget().is_full(Pool::Watchers)
+    }
+
+    /// Such a request waits before it is refused, or a user at its limit could keep the member busy with more.
+    fn exceeds_share(&self, request: &WatchRequest) -> bool {
+        matches!(request.request_union, Some(RequestUnion::CreateRequest(_)))
+            && self.share.is_full()
     }
 
     /// The delay is random, so the first streams that end make room for the others.
