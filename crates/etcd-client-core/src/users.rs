@@ -24,7 +24,7 @@ pub async fn enable(client: &Client) -> Result {
 }
 
 /// Adds what is missing of a user with a role. Without a password it can only use a certificate.
-pub async fn add_user(client: &Client, user: &str, password: &str, role: &str) -> Result {
+async fn add_user(client: &Client, user: &str, password: &str, role: &str) -> Result {
     let (client, user, role) = (client.timed(), user.to_owned(), role.to_owned());
     if !client.call(pb::AuthRoleListRequest {}).await?.roles.contains(&role) {
         client.call(pb::AuthRoleAddRequest { name: role.clone() }).await?;

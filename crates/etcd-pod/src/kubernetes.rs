@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::time::Duration;
-use std::{env, fmt, fs};
+use std::{env, fmt};
 
 use bytes::Bytes;
 use chrono::{SecondsFormat, Utc};

@@ -1,8 +1,8 @@
 //! Asks the release's pods about themselves and their cluster. Only a change of the members needs a login.
 
+use std::env;
 use std::path::PathBuf;
 use std::time::Duration;
-use std::env;
 
 use etcd_cli::Failure;
 use etcd_client_core::Client;

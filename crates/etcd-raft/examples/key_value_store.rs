@@ -86,7 +86,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// A first start, a restart and a start after the loss of the data are all the same.
+/// A first start and a restart are the same. So is a start after the loss of the data, as all peers have seen a founder run.
 async fn start(id: MemberId, url: &str, founders: &[String]) -> Result<(Raft<()>, Storage)> {
     // With a CA, the listener takes only peers that have a certificate from it.
     let tls = Tls {

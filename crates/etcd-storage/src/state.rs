@@ -245,7 +245,11 @@ impl Storage {
             let reason = format!("a revision's key is too long: {len} bytes");
             return Err(Error::Io { path, reason });
         }
-        if let Some(attached) = self.take_attached() {
+        let refuse = |reason: &str| Error::Io {
+            path: generation.path.display().to_string(),
+            reason: reason.to_owned(),
+        };
+        if let Some(attached) = self.take_attached().map_err(refuse)? {
             batch.add_missing_puts(&attached);
         }
         match generation.commit(batch)? {

@@ -4,7 +4,7 @@ use bytes::{BufMut, Bytes};
 use etcd_proto::historypb::Author;
 use prost::encoding::{WireType, decode_key, decode_varint, message};
 
-/// `InternalRaftRequest` does not have it, as programs construct that with all its fields.
+/// The number of `CommandAdditions::author`.
 const AUTHOR: u32 = 10_101;
 
 /// Appends the author to an encoded command. No other field may follow.

@@ -137,8 +137,7 @@ impl LeaderWatch {
             view.committed = Position::of(metrics.local_committed).index;
         });
         View {
-            may_campaign: gate.status().may_campaign()
-                && !gate.awaits_founders(view.voters.iter().copied()),
+            may_campaign: gate.status().may_campaign() && !self.awaits_founders(&view),
             is_joining: gate.status() == MemberStatus::Joining,
             is_behind: gate.is_behind(),
             awaits_vote: peers.awaits_vote(),
@@ -174,6 +173,10 @@ impl LeaderWatch {
             // No event signals that a quorum has confirmed this member.
             tokio::time::sleep(ELECTION_POLL_INTERVAL).await;
         }
+    }
+
+    pub(crate) fn awaits_founders(&self, view: &View) -> bool {
+        self.shared.peers.gate().awaits_founders(view.voters.iter().copied())
     }
 
     /// The id of [`LeaderWatch::current`].

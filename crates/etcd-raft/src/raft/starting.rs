@@ -19,6 +19,7 @@ use crate::leader::task::{self, adapter};
 use crate::leader::watch::LeaderWatch;
 use crate::log::divergence::purge_if_diverged;
 use crate::log::records::{VOTE, last_of, membership_operation, purged_of, vote_operations, write};
+use crate::log::status_record::is_recovering;
 use crate::log::store::{LogStore, LogView};
 use crate::member_change::auto_promotion;
 use crate::member_change::member_log;
@@ -177,6 +178,19 @@ pub(super) async fn prepare_log(
             options.log.path().display(),
             own.member,
             own.cluster
+        )));
+    }
+    let log = &options.log;
+    if stored.is_none()
+        && applied.index > 0
+        && last_of(log)?.is_none()
+        && log.mark(VOTE).is_none()
+        && !is_recovering(log)?
+    {
+        return Err(Error::Damaged(format!(
+            "the state reaches entry {}, but {} has no log: the member has lost its votes and its last entries",
+            applied.index,
+            log.path().display()
         )));
     }
     if own.member == MemberId(0) {

@@ -19,6 +19,7 @@ enum Habit {
     NeverSaves,
     /// It commits nothing for a batch that changes nothing.
     SkipsIdleBatches,
+    CommitsTwice,
 }
 
 /// Counts the commands `count`, and replies with the number.
@@ -49,6 +50,7 @@ impl StateMachine for Counter {
             Habit::SkipsIdleBatches if count == before => return Ok(replies),
             Habit::Saves | Habit::SkipsIdleBatches => applied.save(&mut batch),
             Habit::NeverSaves => {}
+            Habit::CommitsTwice => self.0.commit(Batch::new())?,
         }
         self.0.commit(batch)?;
         assert_eq!(Applied::load(&self.0)?.position, applied.position, "one commit has both");
@@ -73,7 +75,9 @@ async fn count(directory: &Path, identity: Identity, habit: Habit) -> Result<u8,
     options.bootstrap =
         Some(Membership::of_voters([(OWN.member, "http://127.0.0.1:0".to_owned())]));
     let raft = Raft::start_with_dialer(options, Counter(storage.clone(), habit), dialer).await?;
-    raft.propose("count".into(), default_deadline()).await.expect("applied");
+    if raft.propose("count".into(), default_deadline()).await.is_err() {
+        return Err(raft.failed().await);
+    }
     let count = raft.propose("read".into(), default_deadline()).await.expect("applied");
     raft.shutdown().await;
     storage.flush()?;
@@ -106,4 +110,20 @@ async fn a_directory_belongs_to_the_first_member_that_starts_on_it() {
         assert!(error.to_string().contains("log of member 1 in cluster 7"), "{error}");
     }
     assert_eq!(count(home.path(), OWN, Habit::Saves).await.expect("a start"), 2);
+}
+
+#[tokio::test]
+async fn a_second_commit_in_one_apply_stops_the_member() {
+    let home = tempfile::tempdir().expect("a directory");
+    let error =
+        count(home.path(), OWN, Habit::CommitsTwice).await.expect_err("a crash would lose it");
+    assert!(error.to_string().contains("in one batch"), "{error}");
+}
+
+#[tokio::test]
+async fn a_state_without_its_log_is_damaged() {
+    let home = tempfile::tempdir().expect("a directory");
+    count(home.path(), OWN, Habit::Saves).await.expect("a start");
+    std::fs::remove_dir_all(home.path().join("log")).expect("a log");
+    assert!(matches!(count(home.path(), OWN, Habit::Saves).await, Err(Error::Damaged(_))));
 }

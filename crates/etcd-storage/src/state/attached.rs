@@ -7,8 +7,9 @@ use super::{Storage, StorageInternals};
 use crate::{Batch, Error};
 
 thread_local! {
-    /// What the next commit of this thread to that state includes. Other threads commit other changes meanwhile.
-    static ATTACHED: RefCell<Option<(Storage, Batch)>> = const { RefCell::new(None) };
+    /// What the next commit of this thread to that state includes; `None` once it has. Other threads commit
+    /// other changes meanwhile.
+    static ATTACHED: RefCell<Option<(Storage, Option<Batch>)>> = const { RefCell::new(None) };
 }
 
 /// Drops the attached changes, also after a panic.
@@ -21,7 +22,7 @@ impl Drop for Detach {
 }
 
 impl StorageInternals<'_> {
-    /// Runs `work`, whose first commit on this thread includes the puts of `attached`. If it succeeds without such a
+    /// Runs `work`, whose only commit on this thread includes the puts of `attached`. If it succeeds without such a
     /// commit, they are committed alone.
     ///
     /// # Errors
@@ -31,19 +32,24 @@ impl StorageInternals<'_> {
         attached: Batch,
         work: impl FnOnce() -> Result<T, E>,
     ) -> Result<T, E> {
-        ATTACHED.set(Some((Storage::clone(self), attached)));
+        ATTACHED.set(Some((Storage::clone(self), Some(attached))));
         let _detach = Detach;
         let result = work()?;
-        if let Some(attached) = self.take_attached() {
-            self.commit(attached)?;
+        if ATTACHED.with_borrow(|attached| matches!(attached, Some((_, Some(_))))) {
+            self.commit(Batch::new())?;
         }
         Ok(result)
     }
 }
 
 impl Storage {
-    pub(super) fn take_attached(&self) -> Option<Batch> {
-        let is_own = |(to, _): &mut (Storage, Batch)| Arc::ptr_eq(&to.shared, &self.shared);
-        ATTACHED.with_borrow_mut(|attached| attached.take_if(is_own)).map(|(_, batch)| batch)
+    /// Fails for a second commit. The first has marked all of the work as done, so a crash would lose this one.
+    pub(super) fn take_attached(&self) -> Result<Option<Batch>, &'static str> {
+        ATTACHED.with_borrow_mut(|attached| match attached {
+            Some((to, batch)) if Arc::ptr_eq(&to.shared, &self.shared) => {
+                batch.take().map(Some).ok_or("`apply` must commit all its changes in one batch")
+            }
+            _ => Ok(None),
+        })
     }
 }

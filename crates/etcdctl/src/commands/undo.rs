@@ -243,7 +243,7 @@ pub(super) fn fail_if_left(steps: &[Step], is_left: impl Fn(&Step) -> bool) -> R
     }
 }
 
-fn confirm(args: &ParsedArgs) -> Result {
+pub(super) fn confirm(args: &ParsedArgs) -> Result {
     let place = crate::context::chosen(args).map(|name| match args.is_set("endpoints") {
         true => format!(" at {}", word(args.list("endpoints").join(","))),
         false => format!(" in the context {}", word(name)),

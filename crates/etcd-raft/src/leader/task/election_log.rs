@@ -82,6 +82,13 @@ fn log_no_quorum(leader: &LeaderWatch, term: u64, duration: Duration) {
     let view = leader.view();
     let unreachable = view.other_voters().filter(|(_, peer)| peer.connected_since.is_none());
     let unreachable: Vec<_> = unreachable.map(|(id, _)| MemberId(id).to_string()).collect();
+    if leader.awaits_founders(&view) {
+        return tracing::warn!(
+            ?duration,
+            ?unreachable,
+            "no leader: a new cluster waits for all its founders"
+        );
+    }
     tracing::warn!(
         local_member_id = %MemberId(view.id), term, ?duration, voters = view.voters.len(), ?unreachable,
         "no leader: quorum is not active; writes and linearizable reads fail"
