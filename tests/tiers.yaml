@@ -194,6 +194,7 @@
     - "tls::pem_forms::a_key_is_read_whatever_its_label"
     - "tls::pem_forms::an_encrypted_key_is_named_as_such"
     - "tls::rates::"
+    - "etcdctl::scenarios::clients_counts_each_user_and_names_a_silent_member"
     - "tls::refusals::curl_learns_that_its_certificate_is_missing"
     - "tls::tools::"
 

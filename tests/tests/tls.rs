@@ -16,5 +16,6 @@ mod refusals;
 mod dialing;
 mod rates;
 mod expiry;
+mod connected_clients;
 mod names;
 mod pem_forms;

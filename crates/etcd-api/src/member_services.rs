@@ -15,6 +15,7 @@ use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::response_header::ResponseHeaders;
+use crate::client_list::ClientsService;
 use crate::cluster::ClusterServices;
 use crate::components::Components;
 use crate::concurrency::ConcurrencyServices;
@@ -77,6 +78,7 @@ impl MemberServices {
             maintenance: maintenance.service,
             health: maintenance.health_service,
             auth: auth::service(member),
+            clients: ClientsService::new(components.clone(), options.ports),
             lock: concurrency.lock.clone(),
             election: concurrency.election.clone(),
         };

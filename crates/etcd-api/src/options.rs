@@ -7,8 +7,8 @@ use etcd_audit::AuditLog;
 use etcd_spans::Spans;
 
 use crate::{
-    Archive, Authentication, Defragmenting, Health, Leases, Limits, Metrics, Reconfiguration,
-    Stopping,
+    Archive, Authentication, Defragmenting, Health, Leases, Limits, Metrics, Ports,
+    Reconfiguration, Stopping,
 };
 
 /// The options of [`MemberServices`](crate::MemberServices).
@@ -31,6 +31,8 @@ pub struct ApiOptions {
     /// Whether all responses have a header, and headers name the leader; by default they do.
     /// Otherwise responses have exactly the headers of etcd 3.7.
     pub extended_headers: bool,
+    /// What the listeners know of the clients; by default nothing.
+    pub ports: Ports,
     /// Signals that the member stops.
     pub stopping: Stopping,
     /// Traces requests.
@@ -66,6 +68,7 @@ impl ApiOptions {
             limits: Limits::default(),
             health: Health::new(Defragmenting::Serving),
             extended_headers: true,
+            ports: Ports::default(),
             stopping: Stopping::default(),
             spans: None,
             audit: None,

@@ -16,6 +16,7 @@ mod file_owner;
 mod lock_wait;
 pub mod peer_client;
 pub mod peers_file;
+pub mod tls;
 mod data_directory;
 mod discovery;
 mod dns_discovery;

@@ -1,6 +1,7 @@
 //! The table of gRPC methods: their names, their RPC types, and from when etcd exports their
 //! metrics.
 
+use etcd_proto::clientspb::clients_server;
 use etcd_proto::etcdserverpb::{
     auth_server, cluster_server, kv_server, learners_server, lease_server, maintenance_server,
     watch_server,
@@ -17,12 +18,14 @@ pub const PUT: &str = "/etcdserverpb.KV/Put";
 pub const DELETE_RANGE: &str = "/etcdserverpb.KV/DeleteRange";
 /// The path of Txn.
 pub const TXN: &str = "/etcdserverpb.KV/Txn";
+/// The path of ClientList.
+pub const CLIENT_LIST: &str = "/clientspb.Clients/ClientList";
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 
 /// The methods that a learner serves. It serves a range only if that is serializable, which the
 /// service checks.
-pub const LEARNER_METHODS: &[&str] = &[STATUS, SNAPSHOT, RANGE];
+pub const LEARNER_METHODS: &[&str] = &[STATUS, SNAPSHOT, RANGE, CLIENT_LIST];
 
 /// How many messages a method takes and returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,6 +62,7 @@ pub enum GrpcService {
     Maintenance,
     Auth,
     Health,
+    Clients,
     Lock,
     Election,
     History,
@@ -66,7 +70,7 @@ pub enum GrpcService {
 }
 
 impl GrpcService {
-    const ALL: [GrpcService; 11] = [
+    const ALL: [GrpcService; 12] = [
         GrpcService::Kv,
         GrpcService::Watch,
         GrpcService::Lease,
@@ -75,6 +79,7 @@ impl GrpcService {
         GrpcService::Maintenance,
         GrpcService::Auth,
         GrpcService::Health,
+        GrpcService::Clients,
         GrpcService::Lock,
         GrpcService::Election,
         GrpcService::History,
@@ -91,6 +96,7 @@ impl GrpcService {
             GrpcService::Maintenance => maintenance_server::SERVICE_NAME,
             GrpcService::Auth => auth_server::SERVICE_NAME,
             GrpcService::Health => "grpc.health.v1.Health",
+            GrpcService::Clients => clients_server::SERVICE_NAME,
             GrpcService::Lock => lock_server::SERVICE_NAME,
             GrpcService::Election => election_server::SERVICE_NAME,
             GrpcService::History => history_server::SERVICE_NAME,
@@ -168,6 +174,7 @@ pub(crate) const ALL: &[Methods] = &[
     from_start(GrpcService::Health, RpcType::Unary, &["Check", "List"]),
     from_start(GrpcService::Health, RpcType::ServerStream, &["Watch"]),
     from_first_call(GrpcService::Learners, RpcType::Unary, &["MemberAddAutoPromote"]),
+    from_first_call(GrpcService::Clients, RpcType::Unary, &["ClientList"]),
     from_first_call(GrpcService::Lock, RpcType::Unary, &["Lock", "Unlock"]),
     from_first_call(
         GrpcService::Election,

@@ -65,6 +65,11 @@ pub mod backuppb {
     include!("gen/backuppb.rs");
 }
 
+/// Who is connected to a member.
+pub mod clientspb {
+    include!("gen/clientspb.rs");
+}
+
 /// Leases as they are stored.
 pub mod leasepb {
     include!("gen/leasepb.rs");

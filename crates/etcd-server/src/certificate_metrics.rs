@@ -1,9 +1,9 @@
-//! Exposes when the certificates of this member expire.
+//! Exposes when the certificates of this member expire, and how many handshakes it has refused.
 
 use etcd_transport::{ClientTls, ServerTls};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{IntGaugeVec, Opts, Registry};
+use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
 
 use crate::tls::TlsConfigs;
 
@@ -12,6 +12,8 @@ pub(crate) struct CertificateMetrics {
     peer: Option<ServerTls>,
     dialer: ClientTls,
     expiry: IntGaugeVec,
+    /// It only describes the metric. The listeners have the counts.
+    refusals: IntCounterVec,
 }
 
 impl CertificateMetrics {
@@ -25,6 +27,7 @@ impl CertificateMetrics {
             peer: tls.peer.clone(),
             dialer: tls.dialer.clone(),
             expiry: IntGaugeVec::new(options, &["file"]).expect("the names are valid"),
+            refusals: refusals(),
         }
     }
 
@@ -35,7 +38,7 @@ impl CertificateMetrics {
 
 impl Collector for CertificateMetrics {
     fn desc(&self) -> Vec<&Desc> {
-        self.expiry.desc()
+        [self.expiry.desc(), self.refusals.desc()].concat()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
@@ -53,6 +56,20 @@ impl Collector for CertificateMetrics {
                 self.expiry.with_label_values(&[file]).set(seconds);
             }
         }
-        self.expiry.collect()
+        let refusals = refusals();
+        for (listener, tls) in [("client", &self.client), ("peer", &self.peer)] {
+            if let Some(tls) = tls {
+                refusals.with_label_values(&[listener]).inc_by(tls.refused_handshakes());
+            }
+        }
+        [self.expiry.collect(), refusals.collect()].concat()
     }
+}
+
+fn refusals() -> IntCounterVec {
+    let options = Opts::new(
+        "etcd_tls_refused_handshakes_total",
+        "TLS handshakes that have failed at a listener, apart from mere disconnects.",
+    );
+    IntCounterVec::new(options, &["listener"]).expect("the names are valid")
 }

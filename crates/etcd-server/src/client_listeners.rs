@@ -7,7 +7,7 @@ use axum::Router;
 use etcd_api::Services;
 use etcd_budget::Budget;
 use etcd_config::{Member, Monitoring, Url};
-use etcd_transport::{ClientListener, ListenOptions, RequestHandler, ServerTls};
+use etcd_transport::{ClientListener, Ledger, ListenOptions, RequestHandler, ServerTls};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -31,6 +31,7 @@ impl ClientListeners {
         member: &Member,
         monitoring: &Monitoring,
         tls: Option<ServerTls>,
+        ledger: &Ledger,
     ) -> Result<ClientListeners, Error> {
         let (main, http) = (&member.listen_client_urls, &member.listen_client_http_urls);
         if let Some(url) = main.iter().find(|url| http.contains(url)) {
@@ -41,8 +42,12 @@ impl ClientListeners {
         }
         let max = limits::max_connections()?;
         let options = |urls, connections| options(member, urls, tls.clone(), connections);
-        let main = ClientListener::bind(options(main, max.clients))?;
-        let http = (!http.is_empty()).then(|| ClientListener::bind(options(http, max.clients)));
+        let bind = |urls| {
+            ClientListener::bind(options(urls, max.clients))
+                .map(|it| it.with_ledger(ledger.clone()))
+        };
+        let main = bind(main)?;
+        let http = (!http.is_empty()).then(|| bind(http));
         let http = http.transpose()?.map(|http| http.sharing_limits_with(&main));
         let metrics = &monitoring.listen_metrics_urls;
         // As in etcd, only this listener compares a client's address with the names in its certificate.

@@ -1,17 +1,18 @@
 //! Lists the files that a start reads, each kind with the function that reads it then.
 
-use etcd_config::{AuthToken, ServerConfig, TlsSettings};
+use etcd_bootstrap::tls;
+use etcd_config::{AuthToken, Security, ServerConfig};
 use etcd_monitors::limits_file::TenantLimits;
 use etcd_monitors::start_files::StartFiles;
 use etcd_transport::Tls;
 
+use crate::authentication;
 use crate::backup::MemberBackup;
-use crate::{authentication, tls};
 
 pub(crate) fn list(config: &ServerConfig) -> Vec<StartFiles> {
     let mut all = vec![limits(config), jwt(config), backup_key(config)];
     all.extend(client_tls(config));
-    all.extend(peer_tls(&config.security.peer));
+    all.extend(peer_tls(&config.security));
     all
 }
 
@@ -42,7 +43,7 @@ fn backup_key(config: &ServerConfig) -> StartFiles {
 
 fn client_tls(config: &ServerConfig) -> Option<StartFiles> {
     let given = &config.security.client;
-    let files = without_revocations(given);
+    let files = without_revocations(tls::client_settings(&config.security));
     let paths = [&given.cert_file, &given.key_file, &given.trusted_ca_file];
     (given.cert_file.is_some() && tls::is_used_for_clients(config)).then(|| {
         StartFiles::new("client-tls", paths.into_iter().flatten().cloned(), move || {
@@ -52,12 +53,11 @@ fn client_tls(config: &ServerConfig) -> Option<StartFiles> {
 }
 
 /// A generated certificate replaces all files, and a start generates it again if it is gone.
-fn peer_tls(given: &TlsSettings) -> Option<StartFiles> {
-    let files = match (&given.cert_file, given.auto_tls) {
-        (Some(_), _) => without_revocations(given),
-        (None, true) => return None,
-        (None, false) => Tls { trusted_ca_file: given.trusted_ca_file.clone(), ..Tls::default() },
-    };
+fn peer_tls(security: &Security) -> Option<StartFiles> {
+    if security.peer.auto_tls && security.peer.cert_file.is_none() {
+        return None;
+    }
+    let files = without_revocations(tls::peer_settings(security));
     let Tls { cert_file, key_file, client_cert_file, client_key_file, trusted_ca_file, .. } =
         files.clone();
     let paths = [cert_file, key_file, client_cert_file, client_key_file, trusted_ca_file];
@@ -70,6 +70,6 @@ fn peer_tls(given: &TlsSettings) -> Option<StartFiles> {
 }
 
 /// A member starts without its revocation list.
-fn without_revocations(given: &TlsSettings) -> Tls {
-    Tls { crl_file: None, ..tls::given_files(given) }
+fn without_revocations(tls: Tls) -> Tls {
+    Tls { crl_file: None, ..tls }
 }

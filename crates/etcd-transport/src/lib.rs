@@ -7,6 +7,7 @@
 //!   requests share one task, and responses that are ready together leave in one write.
 //! - [`Connection`] is an extension of every request: the remote address, the listen URL, and the
 //!   names in the client's certificate.
+//! - A [`Ledger`] counts what the clients of a listener do, by connection and user.
 //! - [`Dialer`] makes a lazy gRPC channel to one member's URLs, and single HTTP requests,
 //!   directly or through [`Proxies`].
 //! - [`RelayListener`] and [`SharedConnection`] are the connections of the gateway and the gRPC proxy.
@@ -19,8 +20,10 @@
 mod error;
 mod address;
 mod lookup;
-mod connection;
+mod remote;
 mod tls;
+mod ledger;
+mod connection;
 mod socket;
 mod admission;
 mod http2;
@@ -31,17 +34,22 @@ mod relay;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 
-pub use connection::{Connection, Remote, TlsInfo};
+pub use connection::Connection;
 pub use dial::proxies::Proxies;
 pub use dial::shared_connection::{Keepalive, SharedConnection};
 pub use dial::{DialOptions, Dialer};
 pub use error::Error;
 pub use http2::read_ahead::read_ahead;
+pub use ledger::row::{ClientRow, Counts, Source};
+pub use ledger::{CountedWatcher, Ledger, Usage, UserSlot};
 pub use listener::handshake::SanCheck;
 pub use listener::mux::{RequestHandler, ResponseFuture};
 pub use listener::options::ListenOptions;
 pub use listener::{ClientListener, PeerListener};
 pub use relay::{Inbound, Outbound, RelayListener};
+pub use remote::Remote;
+pub use tls::certificate::{CertificateSummary, Chain, TlsInfo};
+pub use tls::client_check::ClientCheck;
 pub use tls::expiry::Expiry;
 pub use tls::pem::pem_certificates;
 pub use tls::settings::{ServerVerification, Tls, TlsVersion};

@@ -1,5 +1,6 @@
 //! The client and peer listeners. They bind their addresses first and start serving later.
 
+mod counted_stream;
 mod half_close;
 mod header_timer;
 pub(crate) mod mux;
@@ -25,7 +26,7 @@ use crate::listener::options::ListenOptions;
 use crate::listener::rejected_connections::Role;
 use crate::listener::serve::{Limits, Listener};
 use crate::socket::bind::{Acceptor, PortSharing};
-use crate::{Error, ServerTls};
+use crate::{Error, Ledger, ServerTls};
 
 /// Listens for clients. Dropping it frees its addresses.
 pub struct ClientListener(Bound);
@@ -62,6 +63,13 @@ impl ClientListener {
     #[must_use]
     pub fn with_budget(mut self, budget: Budget) -> ClientListener {
         self.0.limits.admission = Admission::new(budget, Pool::Connections);
+        self
+    }
+
+    /// Counts what the clients do. The services count the calls, with [`Connection::usage`](crate::Connection::usage).
+    #[must_use]
+    pub fn with_ledger(mut self, ledger: Ledger) -> ClientListener {
+        self.0.limits.ledger = Some(ledger);
         self
     }
 

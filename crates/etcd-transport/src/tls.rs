@@ -9,6 +9,7 @@ mod files;
 pub(crate) mod expiry;
 mod revocation;
 pub(crate) mod verify;
+pub(crate) mod client_check;
 mod ciphers;
 pub(crate) mod settings;
 mod rustls_config;
@@ -17,15 +18,18 @@ mod self_signed;
 pub(crate) mod san_check;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use futures_util::future::OptionFuture;
 use rustls::ServerConfig;
 
 use crate::Error;
+use crate::tls::client_check::ClientCheck;
 use crate::tls::expiry::Expiry;
 use crate::tls::files::Paths;
 use crate::tls::reloading::ReloadingConfig;
 use crate::tls::revocation::RevocationList;
-use crate::tls::rustls_config::ClientConfigs;
+use crate::tls::rustls_config::{ClientConfigs, ListenerConfig};
 use crate::tls::settings::Tls;
 
 /// The TLS configuration of a listener. It is cheap to clone.
@@ -36,7 +40,8 @@ use crate::tls::settings::Tls;
 /// rejected, as in etcd.
 #[derive(Clone)]
 pub struct ServerTls {
-    config: Arc<ReloadingConfig<ServerConfig>>,
+    config: Arc<ReloadingConfig<ListenerConfig>>,
+    refused_handshakes: Arc<AtomicU64>,
     revocation: Option<Arc<RevocationList>>,
 }
 
@@ -68,7 +73,8 @@ impl Tls {
         }
         let crl_file = self.crl_file.clone();
         let config = ReloadingConfig::start(self, paths, rustls_config::server)?;
-        Ok(ServerTls { config, revocation: crl_file.as_deref().map(RevocationList::new) })
+        let revocation = crl_file.as_deref().map(RevocationList::new);
+        Ok(ServerTls { config, refused_handshakes: Arc::default(), revocation })
     }
 
     /// Loads and validates the configuration of a dialer. The dialer presents `client_cert_file` if
@@ -92,9 +98,29 @@ impl ServerTls {
         Expiry::of(&self.config.contents())
     }
 
+    /// What the next handshake will demand of a client's certificates.
+    pub async fn client_check(&self) -> ClientCheck {
+        self.check_of(&*self.config.current().await).await
+    }
+
+    /// How many handshakes have failed, apart from those whose client only disconnected.
+    pub fn refused_handshakes(&self) -> u64 {
+        self.refused_handshakes.load(Relaxed)
+    }
+
+    pub(crate) fn count_refusal(&self) {
+        self.refused_handshakes.fetch_add(1, Relaxed);
+    }
+
+    async fn check_of(&self, config: &ListenerConfig) -> ClientCheck {
+        let revoked =
+            OptionFuture::from(self.revocation.as_ref().map(RevocationList::current)).await;
+        ClientCheck { verifier: config.verifier.clone(), revoked }
+    }
+
     /// The configuration for one handshake.
     pub(crate) async fn current(&self) -> Arc<ServerConfig> {
-        self.config.current().await
+        Arc::clone(&self.config.current().await.config)
     }
 
     pub(crate) fn revocation(&self) -> Option<&Arc<RevocationList>> {

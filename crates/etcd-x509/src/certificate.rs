@@ -91,6 +91,16 @@ impl Certificate {
         &self.subject.der
     }
 
+    /// The issuer's common name.
+    pub fn issuer_common_name(&self) -> Option<&str> {
+        self.issuer.common_name.as_deref()
+    }
+
+    /// The start of its validity, in seconds since the Unix epoch.
+    pub fn not_before(&self) -> i64 {
+        *self.validity.start()
+    }
+
     /// The end of its validity, in seconds since the Unix epoch.
     pub fn not_after(&self) -> i64 {
         *self.validity.end()

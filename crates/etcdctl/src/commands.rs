@@ -19,6 +19,7 @@ mod import;
 mod lease;
 mod replace;
 mod member;
+mod clients;
 mod doctor;
 mod alarm;
 mod endpoint;
@@ -26,6 +27,7 @@ mod downgrade;
 mod etcdutl;
 mod snapshot;
 mod mirror;
+mod lock_queue;
 mod concurrency;
 mod role;
 mod user;
@@ -87,6 +89,7 @@ const ROOT: Command = Command {
         role::ROLE,
         check::CHECK,
         COMPLETION,
+        clients::CLIENTS,
         doctor::DOCTOR,
         downgrade::DOWNGRADE,
         OPTIONS,

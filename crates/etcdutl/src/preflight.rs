@@ -8,11 +8,12 @@ use std::time::Instant;
 
 use chrono::{DateTime, Utc};
 use etcd_auth::{Jwt, JwtOptions};
+use etcd_bootstrap::tls::{Generate, is_used_for_clients, open_client, open_peer};
 use etcd_cli::{Failure, ParsedArgs, size};
 use etcd_config::{Action, AuthToken, LogOutput, ServerConfig, TlsSettings, Url, WarningLevel};
 use etcd_membership::PeerUrls;
 use etcd_migration::{DataPaths, Inspection};
-use etcd_transport::Tls;
+use etcd_transport::{Expiry, ServerTls};
 
 use crate::debian;
 use crate::settings::invocation::Invocation;
@@ -32,6 +33,8 @@ struct Checks {
     has_failed: bool,
     /// The absolute path, once the settings are accepted.
     data_dir: Option<PathBuf>,
+    /// Whether it is enabled in the data.
+    has_authentication: bool,
 }
 
 /// Prints one line for each check, and fails if any does.
@@ -61,12 +64,7 @@ fn check(parsed: &ParsedArgs, invocation: &Invocation, unit: Option<&Unit>) -> C
         checks.add("user", unit.impersonate());
     }
     if let Some(config) = checks.flags(invocation) {
-        let ServerConfig { member, security, .. } = &config;
-        checks.client_certificates(&config);
-        checks.add(
-            "peer certificates",
-            certificates(&config, &security.peer, &member.listen_peer_urls),
-        );
+        let listeners = checks.client_certificates(&config).zip(checks.peer_certificates(&config));
         checks.add("tokens", tokens(&config));
         checks.backup_key(&config.backup);
         match unit {
@@ -77,6 +75,14 @@ fn check(parsed: &ParsedArgs, invocation: &Invocation, unit: Option<&Unit>) -> C
             None => {}
         }
         checks.data(&config);
+        if checks.has_authentication
+            && listeners.is_some_and(|(client, peer)| peers_trust_clients(&client, &peer))
+        {
+            checks.note(
+                "the peer port trusts the certificate of every client, so any client can read and change all \
+                 data despite its roles: give peers a CA of their own, or set --peer-cert-allowed-cn",
+            );
+        }
     }
     checks
 }
@@ -113,18 +119,34 @@ impl Checks {
     }
 
     /// As in etcd, files that no listener needs do not keep the member from starting.
-    fn client_certificates(&mut self, config: &ServerConfig) {
+    fn client_certificates(&mut self, config: &ServerConfig) -> Option<ServerTls> {
         let ServerConfig { member, security, monitoring, .. } = config;
         let lists = [&member.listen_client_urls, &member.listen_client_http_urls];
-        let mut urls = lists.into_iter().flatten().chain(&monitoring.listen_metrics_urls);
-        match certificates(config, &security.client, &member.listen_client_urls) {
-            Err(reason) if !urls.any(|url| url.scheme().is_tls()) => {
+        let urls = lists.into_iter().flatten().chain(&monitoring.listen_metrics_urls);
+        let opened = open_client(config, Generate::No).map_err(|error| error.to_string());
+        let outcome = opened.clone().and_then(|listener| {
+            certificates(&security.client, urls, listener.iter().map(ServerTls::expiry))
+        });
+        match outcome {
+            Err(reason) if !is_used_for_clients(config) => {
                 self.note(&format!(
                     "no client URL uses TLS, so this does not matter yet: {reason}"
                 ));
             }
             outcome => self.add("client certificates", outcome),
         }
+        opened.ok()?.filter(|_| is_used_for_clients(config))
+    }
+
+    fn peer_certificates(&mut self, config: &ServerConfig) -> Option<ServerTls> {
+        let urls = &config.member.listen_peer_urls;
+        let opened = open_peer(config, Generate::No).map_err(|error| error.to_string());
+        let outcome = opened.clone().and_then(|(listener, dialer)| {
+            let expiries = listener.iter().map(ServerTls::expiry).chain([dialer.expiry()]);
+            certificates(&config.security.peer, urls.iter(), expiries)
+        });
+        self.add("peer certificates", outcome);
+        opened.ok()?.0.filter(|_| urls.iter().any(|url| url.scheme().is_tls()))
     }
 
     /// A member starts without one, so this fails no check.
@@ -150,6 +172,7 @@ impl Checks {
             Err(error) => return self.add("data", Err(error.to_string())),
         };
         let Inspection { ref cluster_version, members, database_bytes, log_bytes, .. } = found;
+        self.has_authentication = found.has_authentication;
         let bytes = database_bytes + log_bytes;
         let seconds = started.elapsed().as_secs() + bytes.div_ceil(IMPORT_BYTES_PER_SECOND);
         let version = cluster_version.as_deref().unwrap_or("unknown");
@@ -253,47 +276,28 @@ fn quota(found: &Inspection, quota_bytes: i64) -> Result<String, String> {
     })
 }
 
-fn certificates(
-    config: &ServerConfig,
+/// Fails if a URL lacks a certificate, or if the first one has expired.
+fn certificates<'u>(
     given: &TlsSettings,
-    urls: &[Url],
+    mut urls: impl Iterator<Item = &'u Url>,
+    expiries: impl Iterator<Item = Expiry>,
 ) -> Result<String, String> {
-    if given.cert_file.is_none() && given.key_file.is_none() {
-        return match urls.iter().find(|url| url.scheme().is_tls() && !given.auto_tls) {
-            Some(url) => Err(format!("{} needs a certificate and a key", url.as_str())),
-            None => Ok("no files are needed".to_owned()),
-        };
+    if let Some(url) = urls.find(|url| url.scheme().is_tls() && !given.is_enabled()) {
+        return Err(format!("{} needs a certificate and a key", url.as_str()));
     }
-    let TlsSettings {
-        cert_file,
-        key_file,
-        client_cert_file,
-        client_key_file,
-        trusted_ca_file,
-        crl_file,
-        client_cert_auth,
-        ..
-    } = given.clone();
-    let cipher_suites = config.security.cipher_suites.clone();
-    let tls = Tls {
-        cert_file,
-        key_file,
-        client_cert_file,
-        client_key_file,
-        trusted_ca_file,
-        crl_file,
-        client_cert_auth,
-        cipher_suites,
-        ..Tls::default()
-    };
-    let server = tls.clone().server().map_err(|error| error.to_string())?.expiry();
-    let client = tls.client().map_err(|error| error.to_string())?.expiry();
-    let end = [server.certificate, client.certificate].into_iter().flatten().min();
+    let end = expiries.filter_map(|it| it.certificate).min();
     match end.and_then(|seconds| DateTime::from_timestamp(seconds, 0)) {
         Some(end) if end < Utc::now() => Err(format!("expired at {end}: renew them")),
         Some(end) => Ok(format!("valid until {end}")),
-        None => Ok("readable".to_owned()),
+        None => Ok("no files are needed".to_owned()),
     }
+}
+
+/// Whether the peer port accepts every certificate that the client port accepts.
+fn peers_trust_clients(client: &ServerTls, peer: &ServerTls) -> bool {
+    let check = async { peer.client_check().await.covers(&client.client_check().await) };
+    let runtime = tokio::runtime::Builder::new_current_thread().build();
+    runtime.is_ok_and(|runtime| runtime.block_on(check))
 }
 
 fn tokens(config: &ServerConfig) -> Result<String, String> {

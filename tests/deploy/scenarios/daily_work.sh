@@ -18,8 +18,7 @@ grep --fixed-strings -- '+ host=db1' differences
 etcdctl lock deploy > held &
 eventually test -s held
 documented daily-work/find-a-lock-s-holder-1 > holder
-grep "127.0.0.1:.*, PUT, $(head --lines 1 held)" holder
-grep remaining holder
+grep "^holds, $(head --lines 1 held), .*, 127.0.0.1:" holder
 
 documented daily-work/a-server-for-tests-1 > tested
 grep --line-regexp OK tested

@@ -1,6 +1,8 @@
 //! Calls every RPC, either with a given token or anonymously.
 
 use bytes::Bytes;
+use etcd_proto::clientspb::ClientListRequest;
+use etcd_proto::clientspb::clients_client::ClientsClient;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::historypb::history_client::HistoryClient;
 use etcd_proto::{historypb, v3electionpb, v3lockpb};
@@ -103,6 +105,9 @@ impl<'c> Calls<'c> {
         results.extend(self.locks().await);
         if etcd_tests::process::server_is_ours() {
             results.extend(self.history().await);
+            results.extend(
+                calls!(self, ClientsClient: "ClientList" client_list(ClientListRequest::default())),
+            );
         }
         results
     }

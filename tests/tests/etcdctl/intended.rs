@@ -26,6 +26,11 @@ pub(crate) fn as_recorded(arguments: &[&str], output: Output) -> Output {
             let stdout = one_table(&String::from_utf8_lossy(&output.stdout)).into_bytes();
             Output { stdout, ..output }
         }
+        ["lock", "l", "--ttl=soon", ..] => {
+            let usage = String::from_utf8_lossy(&output.stderr);
+            let lines = usage.split_inclusive('\n').filter(|line| !line.contains(" --list "));
+            Output { stderr: lines.collect::<String>().into_bytes(), ..output }
+        }
         _ => output,
     }
 }

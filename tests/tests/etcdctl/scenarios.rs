@@ -41,6 +41,16 @@ fn a_terminal_gets_progress_bars_and_no_passwords() {
 }
 
 #[test]
+fn clients_counts_each_user_and_names_a_silent_member() {
+    check("clients", &ClusterConfig::loopback(3).flag("--bcrypt-cost=4"));
+}
+
+#[test]
+fn the_list_of_a_lock_shows_its_queue_and_the_authors_that_the_caller_may_see() {
+    check("lock_list", &ClusterConfig::loopback(1).flag("--bcrypt-cost=4"));
+}
+
+#[test]
 fn top_shows_members_requests_and_prefixes() {
     check("top", &ClusterConfig::loopback(1));
 }

@@ -3,10 +3,11 @@
 use crate::takeover::mount_points::Mount;
 use crate::takeover::rejection;
 use etcd_proto::etcdserverpb as pb;
+use etcd_test_certificates::Authority;
 use etcd_tests::operator::{assert_fails, assert_refuses, command, etcdutl, succeed};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::eventually;
-use etcd_tests::{Cluster, ClusterConfig, Member, Signal, ports};
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Member, Signal, ports};
 use rand::distr::{Alphanumeric, SampleString};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
@@ -255,4 +256,40 @@ fn a_wal_volume_of_another_user_is_refused() {
     assert_fails(&mut as_user, "member/wal: the import must write there");
     assert_refuses(member, None, "the import must write there");
     assert_not_imported(member);
+}
+
+#[test]
+fn preflight_judges_tls_as_the_member_does_and_warns_of_one_ca_for_clients_and_peers() {
+    if !server_is_ours() {
+        return;
+    }
+    const WARNING: &str = "the peer port trusts the certificate of every client";
+    for has_users in [false, true] {
+        let mut cluster = stopped_etcd(1, |cluster| {
+            let etcdctl = Etcdctl::ours().with_endpoints(&[&cluster.members[0].client_url]);
+            if has_users {
+                etcdctl.succeed(&["user", "add", "root", "--no-password"]);
+                etcdctl.succeed(&["auth", "enable"]);
+            }
+        });
+        let authority = Authority::new(cluster.home.path(), "ca");
+        let (own, member) = (authority.issue("member", &[]), &mut cluster.members[0]);
+        for (prefix, urls) in [("--", "--listen-client-urls"), ("--peer-", "--listen-peer-urls")] {
+            member.set_flag(urls, &format!("https://127.0.0.1:{}", ports::free()));
+            for (flag, file) in
+                [("cert", &own.certificate), ("key", &own.key), ("trusted-ca", &authority.file())]
+            {
+                member.set_flag(&format!("{prefix}{flag}-file"), &file.display().to_string());
+            }
+        }
+        assert_eq!(succeed(&mut preflight(member)).contains(WARNING), has_users);
+        let names = "--peer-cert-allowed-cn=member";
+        assert!(!succeed(preflight(member).arg(names)).contains(WARNING));
+        for (flags, reason) in [
+            (&[names, "--peer-cert-allowed-hostname=a"][..], "mutually exclusive"),
+            (&["--cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384"], "HTTP/2-required"),
+        ] {
+            assert_fails(preflight(member).args(flags), reason);
+        }
+    }
 }

@@ -11,6 +11,7 @@ use prost_types::FileDescriptorSet;
 /// The files that no other file imports. The rest are compiled as their imports.
 const ROOTS: &[&str] = &[
     "backuppb/journal.proto",
+    "clientspb/clients.proto",
     "etcdserverpb/learners.proto",
     "etcdserverpb/raft_internal.proto",
     "etcdserverpb/v2_request.proto",

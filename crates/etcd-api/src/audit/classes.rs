@@ -10,7 +10,7 @@ pub(crate) fn class_of(service: GrpcService, method: &str) -> Class {
         | (GrpcService::Kv, "Range" | "RangeStream")
         | (GrpcService::Lease, "LeaseKeepAlive" | "LeaseLeases" | "LeaseTimeToLive")
         | (GrpcService::Election, "Leader" | "Observe")
-        | (_, "MemberList" | "Status" | "AuthStatus") => Class::Read,
+        | (_, "ClientList" | "MemberList" | "Status" | "AuthStatus") => Class::Read,
         (GrpcService::Lease | GrpcService::Lock | GrpcService::Election, _)
         | (GrpcService::Kv, "Put" | "DeleteRange" | "Txn") => Class::Write,
         (GrpcService::Auth, "Authenticate") => Class::Login,

@@ -93,6 +93,7 @@ impl Subject for pb::AuthDisableRequest {}
 impl Subject for pb::AuthStatusRequest {}
 impl Subject for pb::AuthRoleListRequest {}
 impl Subject for pb::AuthUserListRequest {}
+impl Subject for etcd_proto::clientspb::ClientListRequest {}
 impl Subject for healthpb::HealthCheckRequest {}
 impl Subject for healthpb::HealthListRequest {}
 impl Subject for historypb::RevisionAtRequest {}

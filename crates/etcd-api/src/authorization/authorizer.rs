@@ -40,7 +40,10 @@ impl Authorizer {
                 TokenKind::Simple => Box::pin(self.identify_simple(token, deadline)).await,
                 TokenKind::Jwt(jwt) => jwt.verify(token).map_err(Error::from),
             };
-            let identity = identity.inspect(|it| caller.audit(|call| call.note_user(&it.user)));
+            let identity = identity.inspect(|it| {
+                caller.count_for(&it.user);
+                caller.audit(|call| call.note_user(&it.user));
+            });
             return identity.inspect_err(|error| auth_log::refused_token(caller, token, error));
         }
         if self.authentication.by_certificate()

@@ -8,12 +8,13 @@ use etcd_grpc::deadline::Deadline;
 use etcd_grpc::header_lookup::find_header;
 use etcd_proto::historypb::Author;
 use etcd_spans::{Attribute, Request as TracedRequest, Step};
-use etcd_transport::{Connection, Remote, TlsInfo};
+use etcd_transport::{Connection, CountedWatcher, Remote, TlsInfo};
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::{Extensions, Request};
 
 use crate::Limits;
 use crate::audit::audited_call::AuditedCall;
+use crate::call::usage::{self, TokenCall};
 
 /// The metadata with the token of gRPC clients.
 const TOKEN: &str = "token";
@@ -25,6 +26,11 @@ const BEARER: &str = "Bearer ";
 const GATEWAY_ACCEPT: &str = "grpcgateway-accept";
 /// The most bytes of a name in an author. Authors do not count against the quota.
 const AUTHOR_NAME_BYTES: usize = 256;
+
+/// Whether a request has a token, valid or not.
+pub(crate) fn has_token(headers: &http::HeaderMap) -> bool {
+    [TOKEN, AUTHORIZATION].into_iter().any(|name| find_header(headers, name).is_some())
+}
 
 /// A request without its message. It is not `Debug`, since it has the token.
 #[derive(Clone)]
@@ -93,6 +99,25 @@ impl Caller {
         if let Some(call) = self.extensions.get::<Arc<AuditedCall>>() {
             note(call);
         }
+    }
+
+    /// Counts the call for the user that its token has proved.
+    pub(crate) fn count_for(&self, user: &str) {
+        if let Some(call) = self.extensions.get::<Arc<TokenCall>>() {
+            call.count_for(user);
+        }
+    }
+
+    /// Counts a lease that the caller was granted.
+    pub(crate) fn count_lease(&self) {
+        if let Some((usage, user)) = usage::of_call(&self.extensions) {
+            usage.count_lease(user);
+        }
+    }
+
+    /// Counts a watcher of the caller until the result is dropped.
+    pub(crate) fn count_watcher(&self) -> Option<CountedWatcher> {
+        usage::of_call(&self.extensions).map(|(usage, user)| usage.count_watcher(user))
     }
 
     /// The connection that the request came over; `None` for one from the JSON gateway.

@@ -70,6 +70,7 @@ impl LeaseService {
         let CommandResponse::LeaseGrant(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };
+        caller.count_lease();
         self.admission.record_cost(caller, "LeaseGrant", b"", 0);
         response.header = self.headers.complete_header(response.header);
         Ok(response)

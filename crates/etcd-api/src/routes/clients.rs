@@ -24,8 +24,9 @@ use futures_util::{FutureExt as _, TryFutureExt as _};
 use tonic::Status;
 use tower_service::Service;
 
-use crate::call::caller::Caller;
+use crate::call::caller::{Caller, has_token};
 use crate::call::require_leader::requires_leader;
+use crate::call::usage;
 use crate::components::Components;
 use crate::routes::audit_guard::AuditGuard;
 use crate::routes::handlers::{Handled, Handlers};
@@ -71,6 +72,8 @@ where
     }
 
     fn call(&mut self, mut request: Request<B>) -> ResponseFuture {
+        let has_token = self.0.handlers.admission.is_auth_enabled() && has_token(request.headers());
+        usage::count_call(request.extensions_mut(), has_token);
         let guard = self.0.audit.as_ref().and_then(|log| {
             let method = self.0.metrics.calls.method(request.uri().path())?;
             Some(AuditGuard::begin(log, &self.0.handlers.admission, method, &mut request))

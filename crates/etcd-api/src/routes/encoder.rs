@@ -10,7 +10,7 @@ use etcd_grpc::unary_fast_path::{check_len, respond_in_frames};
 use etcd_nesting::Deep;
 use etcd_proto::grpc_framing::{PREFIX_BYTES, put_prefix};
 use etcd_proto::healthpb::{HealthCheckResponse, HealthListResponse};
-use etcd_proto::{etcdserverpb, historypb, v3electionpb, v3lockpb};
+use etcd_proto::{clientspb, etcdserverpb, historypb, v3electionpb, v3lockpb};
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use prost::Message as _;
@@ -69,6 +69,7 @@ with_header! { etcdserverpb:
     AuthUserGrantRoleResponse AuthUserListResponse AuthUserRevokeRoleResponse
 }
 with_header! { historypb: ChangesResponse RevisionAtResponse ArchivedRangeResponse }
+with_header! { clientspb: ClientListResponse }
 with_header! { v3lockpb: LockResponse UnlockResponse }
 with_header! { v3electionpb: CampaignResponse LeaderResponse ProclaimResponse ResignResponse }
 

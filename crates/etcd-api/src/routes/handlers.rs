@@ -28,6 +28,7 @@ use crate::auth::service::AuthService;
 use crate::call::caller::Caller;
 use crate::call::request_stats::log_slow;
 use crate::call::response_header::ResponseHeaders;
+use crate::client_list::ClientsService;
 use crate::cluster::service::ClusterService;
 use crate::concurrency::election::ElectionService;
 use crate::concurrency::lock::LockService;
@@ -95,6 +96,7 @@ pub(crate) struct Handlers {
     pub(crate) lease: Arc<LeaseService>,
     pub(crate) maintenance: Arc<MaintenanceService>,
     pub(crate) auth: Arc<AuthService>,
+    pub(crate) clients: ClientsService,
     pub(crate) health: Arc<HealthService>,
     pub(crate) lock: Arc<LockService>,
     pub(crate) election: Arc<ElectionService>,
@@ -232,6 +234,7 @@ impl Handlers {
             (Auth, "UserGrantRole") => to!(auth.user_grant_role),
             (Auth, "UserList") => to!(auth.user_list),
             (Auth, "UserRevokeRole") => to!(auth.user_revoke_role),
+            (GrpcService::Clients, _) => to!(clients.client_list),
             (Health, "Check") => to!(health.check),
             (Health, "List") => to!(health.list),
             (Health, "Watch") => to!(health.watch),

@@ -15,11 +15,12 @@ use crate::{Error, Metrics, Stopping};
 
 /// What a member serves while its data may be wrong: all that an operator needs to look, to save a snapshot and to
 /// recover.
-const DISPUTED_SERVICES: [&str; 4] = [
+const DISPUTED_SERVICES: [&str; 5] = [
     "/etcdserverpb.Maintenance/",
     "/etcdserverpb.Cluster/",
     "/etcdserverpb.Auth/Authenticate",
     "/grpc.health.",
+    methods::CLIENT_LIST,
 ];
 
 /// What decides whether this member serves a call.

@@ -20,6 +20,7 @@ use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use etcd_raft::RaftInternals;
 use etcd_spans::LongStep;
+use etcd_transport::CountedWatcher;
 use etcd_watch::{Created, Filter, Interest, Notification, WatchStream};
 use futures_util::future::{BoxFuture, OptionFuture};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
@@ -126,6 +127,8 @@ struct WatchOptions {
     progress: Progress,
     /// Its part of the memory of the call's watchers.
     bytes: usize,
+    /// Set once the watcher exists.
+    _counted: Option<CountedWatcher>,
 }
 
 /// Whether a watcher gets progress notifications.
@@ -308,13 +311,15 @@ impl WatchCall {
             fragments: request.fragment,
             progress: if request.progress_notify { Progress::Due } else { Progress::Unwanted },
             bytes: WATCHER_BYTES + request.key.len() + request.range_end.len(),
+            _counted: None,
         };
         let start = request.start_revision;
         let response = match self.create_watcher(request).await {
             Ok(Created { id, revision }) => {
                 self.unserved.extend((1..=revision).contains(&start).then_some((id, start)));
                 self.watcher_memory.resize(self.watcher_memory.bytes() + options.bytes);
-                self.watchers.insert(id, options);
+                self.watchers
+                    .insert(id, WatchOptions { _counted: self.caller.count_watcher(), ..options });
                 let traced = self.caller.traced().zip(attributes);
                 let step = traced.map(|(call, attributes)| call.long_step("watch", attributes));
                 self.steps.extend(step.map(|step| (id, step)));

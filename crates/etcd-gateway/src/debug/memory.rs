@@ -55,8 +55,12 @@ fn write_clients(page: &mut String, budget: &Budget) -> fmt::Result {
             writeln!(page, "{:12}  {:>16}  {client}", bytes >> 10, pool.name())?;
         }
     }
+    writeln!(page, "\nThe tables below sample small requests. `etcdctl clients` counts all.")?;
     for (title, rows) in budget.usage().top(ROWS) {
-        writeln!(page, "\n         KiB      requests  {title} of the last five minutes")?;
+        writeln!(
+            page,
+            "\n         KiB      requests  {title} of the last five minutes, estimated"
+        )?;
         for (name, Cost { requests, bytes }) in rows {
             let name = if name.is_empty() { "(none)" } else { &name };
             writeln!(page, "{:12}  {requests:12}  {name}", bytes >> 10)?;

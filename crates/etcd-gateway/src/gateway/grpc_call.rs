@@ -52,6 +52,9 @@ pub(crate) async fn call(
     if let Some(tls) = metadata.tls {
         request.extensions_mut().insert(tls);
     }
+    if let Some(usage) = metadata.usage {
+        request.extensions_mut().insert(usage);
+    }
     let headers = request.headers_mut();
     *headers = metadata.headers;
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));

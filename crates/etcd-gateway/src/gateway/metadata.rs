@@ -7,7 +7,7 @@ use axum::http::request::Parts;
 use base64::Engine;
 use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD};
 use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
-use etcd_transport::{Connection, Remote, TlsInfo};
+use etcd_transport::{Connection, Remote, TlsInfo, Usage};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 
 use crate::gateway::error::GatewayError;
@@ -59,6 +59,8 @@ pub(crate) struct Metadata {
     pub(crate) remote: Option<Remote>,
     /// The client's certificate, for the budget. It grants no right.
     pub(crate) tls: Option<Arc<TlsInfo>>,
+    /// The counters of the client's connection.
+    pub(crate) usage: Option<Usage>,
 }
 
 /// The timeout of a call, as a duration and as a `grpc-timeout` value.
@@ -77,6 +79,7 @@ pub(crate) fn incoming(parts: &Parts) -> Result<Metadata, GatewayError> {
         accepts_trailers: String::from_utf8_lossy(accepted).to_lowercase().contains("trailers"),
         remote: remote(parts),
         tls: parts.extensions.get::<Connection>().and_then(|connection| connection.tls.clone()),
+        usage: parts.extensions.get().and_then(Connection::usage).cloned(),
     };
     for (name, value) in &parts.headers {
         if *name == header::AUTHORIZATION {

@@ -1,8 +1,10 @@
 //! Tells whether the directory of an etcd can be imported, while that etcd may run.
 
 use etcd_proto::CHECKSUM_ALARM_ID;
+use etcd_storage::Table;
 use rustix::fs::Access;
 
+use crate::AuthState;
 use crate::database::Database;
 use crate::directory::guard;
 use crate::directory::staging;
@@ -28,6 +30,8 @@ pub struct Inspection {
     pub peer_urls: Vec<String>,
     /// Whether the data have the alarm `CORRUPT` that this server raises when the members' checksums differ.
     pub has_checksum_alarm: bool,
+    /// Whether authentication is enabled in the database.
+    pub has_authentication: bool,
     usage: Usage,
     paths: DataPaths,
 }
@@ -59,6 +63,7 @@ impl Inspection {
             let cluster = etcd.last_cluster()?;
             let own = cluster.members.get(etcd.identity().member);
             let alarms = etcd.database.alarms()?;
+            let auth = AuthState::read(|key| etcd.database.get(Table::Auth, key).ok()?);
             Ok(Inspection {
                 cluster_version: cluster.version.clone(),
                 members: cluster.members.len(),
@@ -66,6 +71,7 @@ impl Inspection {
                 log_bytes: etcd.check_entries()?,
                 peer_urls: own.map(|member| member.peer_urls.clone()).unwrap_or_default(),
                 has_checksum_alarm: alarms.iter().any(|it| it.member_id == CHECKSUM_ALARM_ID),
+                has_authentication: auth.is_enabled,
                 usage: Usage::new(&etcd.database, database_bytes)?,
                 paths: paths.clone(),
             })

@@ -8,7 +8,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use etcd_api::{Authentication, MemberServices, Metrics};
+use etcd_api::{Authentication, MemberServices, Metrics, Ports};
 use etcd_audit::AuditLog;
 use etcd_bootstrap::{DataLoader, ETCD_VERSION, LoadedData, check_cluster_version};
 use etcd_budget::Budget;
@@ -55,6 +55,7 @@ struct Parts {
     authentication: Authentication,
     certificate_metrics: CertificateMetrics,
     profiling: Profiling,
+    ports: Ports,
 }
 
 struct Dialers {
@@ -132,12 +133,14 @@ pub(crate) async fn bind(config: ServerConfig) -> Result<Bound, Error> {
     let authentication = Authentication::new(options).with_authors(config.audit.record_authors);
     let tls = tls::open(&config)?;
     let certificate_metrics = CertificateMetrics::new(&tls);
-    let parts = Parts { backup, audit, authentication, certificate_metrics, profiling };
+    let ports = tls::ports(&config, &tls);
+    let ledger = ports.ledger.clone();
+    let parts = Parts { backup, audit, authentication, certificate_metrics, profiling, ports };
 
     start_log::binding(member);
     let listeners = Listeners {
         peers: PeerListener::bind(settings::peer_options(member, tls.peer), tls.san_check)?,
-        clients: ClientListeners::bind(member, monitoring, tls.client)?,
+        clients: ClientListeners::bind(member, monitoring, tls.client, &ledger)?,
     };
     let known = settings::dialer(member, clustering, tls.dialer);
     let dialers = Dialers { initial: tls::bootstrap_dialer(&known, security, discovery), known };
@@ -179,7 +182,7 @@ async fn start_raft(
     runtime: Option<Arc<OwnRuntime>>,
 ) -> Result<Server, Error> {
     let LoadedData { identity, initial_members, log, applier, views, paths, founders, .. } = data;
-    let Parts { mut backup, audit, authentication, certificate_metrics, profiling } = parts;
+    let Parts { mut backup, audit, authentication, certificate_metrics, profiling, ports } = parts;
     let Tracers { spans, recent } = spans::start(&config.tracing, &config.logging);
     let mut options = settings::raft_options(&config, identity, initial_members, log, &dialer);
     options.hooks.on_applied = spans.as_ref().map(spans::record_applies);
@@ -200,6 +203,7 @@ async fn start_raft(
     (options.spans, options.audit, options.archive) =
         (spans.clone(), audit.clone(), backup.history());
     options.compaction_samples = Some(paths.member().join("compaction"));
+    options.ports = ports;
     let stopping = options.stopping.clone();
     let services = MemberServices::new(identity, raft.clone(), views.clone(), options);
 

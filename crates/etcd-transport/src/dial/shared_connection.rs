@@ -113,7 +113,7 @@ impl ClientTls {
     /// user of every call without a token.
     pub async fn common_name(&self) -> Option<String> {
         let presented = self.current().await.http2.client_auth_cert_resolver.resolve(&[], &[])?;
-        let identity = certificate::identity(presented.cert.first()?).ok()?;
+        let identity = certificate::identity(presented.cert.get(..1)?).ok()?;
         identity.common_name.filter(|name| !name.is_empty())
     }
 }

@@ -9,13 +9,13 @@ use tokio::time::timeout;
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use crate::ServerTls;
-use crate::connection::{Connection, Remote, TlsInfo};
 use crate::error::EOF;
 use crate::socket::Socket;
 use crate::tls::certificate;
 use crate::tls::failure;
 use crate::tls::san_check;
+use crate::{Connection, Remote, TlsInfo};
+use crate::{Ledger, ServerTls};
 
 /// The first byte of a TLS connection: a handshake record (RFC 8446, 5.1). No HTTP request starts
 /// with it.
@@ -87,6 +87,7 @@ pub(crate) async fn establish(
     socket: Socket,
     remote: Remote,
     policy: &AcceptPolicy,
+    ledger: Option<&Ledger>,
 ) -> Result<Established, Rejection> {
     let (url, tls) = match (&policy.plain, &policy.tls) {
         (Some(url), None) => (url, None),
@@ -102,14 +103,17 @@ pub(crate) async fn establish(
     };
     let listener = Arc::clone(url);
     let Some(tls) = tls else {
-        return Ok(Established::Plain(socket, Connection::new(remote, listener, None)));
+        return Ok(Established::Plain(socket, Connection::new(remote, listener, None, ledger)));
     };
     let limit = policy.handshake_timeout;
     let handshake = timeout(limit, accept_tls(socket, remote, tls, policy.san_check)).await;
     let (stream, identity) = handshake.unwrap_or_else(|_| {
         Err(Rejection::new(format!("TLS handshake took longer than {limit:?}")))
     })?;
-    Ok(Established::Tls(Box::new(stream), Connection::new(remote, listener, Some(identity))))
+    Ok(Established::Tls(
+        Box::new(stream),
+        Connection::new(remote, listener, Some(identity), ledger),
+    ))
 }
 
 async fn accept_tls(
@@ -138,16 +142,13 @@ async fn accept_tls(
     let stream = failure::explained(accept).await;
     let stream = stream.map_err(|reason| Rejection { socket, ..reject(reason, None) })?;
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-    let identity = match chain.first() {
-        Some(leaf) => certificate::identity(leaf).map_err(|reason| reject(reason, None))?,
-        None => TlsInfo::default(),
-    };
+    let identity = certificate::identity(chain).map_err(|reason| reject(reason, None))?;
     let verified = async {
         if let (SanCheck::Verify, Some(ip)) = (san_check, remote.ip()) {
             san_check::check(&identity, ip).await?;
         }
-        match tls.revocation() {
-            Some(revocation) => revocation.check(chain).await,
+        match tls.revocation().zip(identity.chain.as_ref()) {
+            Some((revocation, chain)) => revocation.current().await.check(chain),
             None => Ok(()),
         }
     };

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, warn};
 
-use crate::connection::Remote;
+use crate::Remote;
 use crate::listener::handshake::Rejection;
 
 /// The rate of all lines of a listener.

@@ -20,13 +20,13 @@ use tokio_util::task::TaskTracker;
 
 use crate::admission::write_timeout::WriteTimeout;
 use crate::admission::{Account, Admission};
-use crate::connection::{Connection, Remote};
 use crate::error::with_sources;
 use crate::http2::connection_driver::{ConnectionDriver, NewRequests};
 use crate::http2::flow_control::{CONNECTION_WINDOW, STREAM_WINDOW};
 use crate::http2::h2_compat::h2_compat;
 use crate::http2::preface_timeout::PrefaceTimeout;
 use crate::http2::time_slice::{Scheduler, TimeSlice};
+use crate::listener::counted_stream::CountedStream;
 use crate::listener::half_close::HalfClose;
 use crate::listener::handshake::{AcceptPolicy, Established, Rejection, establish};
 use crate::listener::handshake_limiter::HandshakeLimiter;
@@ -37,6 +37,7 @@ use crate::listener::rejected_connections::{RejectedConnections, Role};
 use crate::socket::Socket;
 use crate::socket::bind::Acceptor;
 use crate::socket::coalescing_writer::coalesce;
+use crate::{Connection, Ledger, Remote};
 
 /// The largest accepted HTTP/2 frame. Large messages need fewer frames than with the default of 16
 /// KiB.
@@ -88,6 +89,7 @@ pub(crate) struct Limits {
     pub(crate) disconnect: CancellationToken,
     pub(crate) sockets: Sockets,
     pub(crate) admission: Arc<Admission>,
+    pub(crate) ledger: Option<Ledger>,
 }
 
 impl Limits {
@@ -106,6 +108,7 @@ impl Limits {
                 handshakes: HandshakeLimiter::new(options.max_handshakes),
             },
             admission: Admission::new(Budget::default(), Pool::Connections),
+            ledger: None,
         }
     }
 
@@ -315,7 +318,7 @@ async fn serve_connection(
         tokio::select! {
             biased;
             () = shared.shutdown.cancelled() => return,
-            established = establish(socket, remote, policy) => established,
+            established = establish(socket, remote, policy, shared.limits.ledger.as_ref()) => established,
             () = account.evicted() => return,
             reason = handshake.evicted() => Err(Rejection::new(reason)),
         }
@@ -329,6 +332,9 @@ async fn serve_connection(
         }
         Ok(Established::Closed) => {}
         Err(rejection) => {
+            if let Some((_, tls)) = policy.tls.as_ref().filter(|_| !rejection.is_disconnect()) {
+                tls.count_refusal();
+            }
             if let Some(log_count) = shared.rejected.log(remote, &rejection) {
                 let shutdown = shared.shutdown.clone();
                 shared.tasks.spawn(async move { shutdown.run_until_cancelled(log_count).await });
@@ -360,6 +366,7 @@ async fn serve_http<S>(
 {
     account.set_connection(connection.clone(), shared.limits.max_streams());
     let stream = WriteTimeout::new(stream, socket_of, Arc::clone(&account));
+    let stream = CountedStream { stream, usage: connection.usage().cloned() };
     let limit = shared.limits.header_read_timeout;
     let stream = PrefaceTimeout::new(stream, limit, permit);
     if let Some(upgrade) = serve_requests(stream, &connection, shared, &account).await

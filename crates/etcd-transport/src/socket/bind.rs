@@ -11,7 +11,7 @@ use rustix::net::sockopt;
 use tokio::net::{TcpListener, TcpSocket, UnixListener};
 
 use crate::Error;
-use crate::connection::Remote;
+use crate::Remote;
 use crate::socket::{Socket, canonical};
 
 /// How many connections may wait to be accepted; the kernel lowers it to `somaxconn`.

@@ -24,6 +24,13 @@ pub(crate) async fn explained<T>(
     REFUSAL.scope(Cell::new(None), async { handshake.await.map_err(explain) }).await
 }
 
+/// Runs a verifier outside a handshake. The error is the reason for its refusal.
+pub(crate) fn explain(verify: impl FnOnce() -> Result<(), rustls::Error>) -> Result<(), String> {
+    let reason =
+        |error: rustls::Error| REFUSAL.with(Cell::take).unwrap_or_else(|| error.to_string());
+    REFUSAL.sync_scope(Cell::new(None), || verify().map_err(reason))
+}
+
 /// The error with which a verifier ends the handshake. [`explained`] then returns `reason`.
 pub(crate) fn refuse(alert: CertificateError, reason: &str) -> rustls::Error {
     let reason = reason.chars().filter(|c| !c.is_control()).take(MAX_REASON).collect();

@@ -9,10 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use rustls::pki_types::CertificateDer;
 
 use crate::error;
-use crate::tls::certificate;
+use crate::tls::certificate::{self, Chain};
 use crate::tls::file_version::FileVersion;
 use crate::tls::pem;
 
@@ -23,7 +22,7 @@ pub(crate) struct RevocationList {
 }
 
 /// The contents of one version of the file.
-struct LoadedList {
+pub(crate) struct LoadedList {
     version: FileVersion,
     /// The revoked serial numbers, or why they cannot be read.
     serials: Result<HashSet<Vec<u8>>, String>,
@@ -40,26 +39,8 @@ impl RevocationList {
         Arc::new(RevocationList { file: file.to_owned(), latest: ArcSwap::from_pointee(loaded) })
     }
 
-    /// Checks that no certificate of a client's chain is revoked.
-    pub(crate) async fn check(
-        self: &Arc<Self>,
-        chain: &[CertificateDer<'_>],
-    ) -> Result<(), String> {
-        if chain.is_empty() {
-            return Ok(());
-        }
-        let loaded = self.current().await;
-        let revoked = loaded.serials.as_ref().map_err(Clone::clone)?;
-        for certificate in chain {
-            let serial = certificate::serial_number(certificate)?;
-            if revoked.contains(&serial) {
-                return Err(format!("transport: certificate serial {} revoked", hex(&serial)));
-            }
-        }
-        Ok(())
-    }
-
-    async fn current(self: &Arc<Self>) -> Arc<LoadedList> {
+    /// The list as its file has it now.
+    pub(crate) async fn current(self: &Arc<Self>) -> Arc<LoadedList> {
         let latest = self.latest.load_full();
         if FileVersion::of(&self.file).is_same(latest.version) {
             return latest;
@@ -82,6 +63,18 @@ impl RevocationList {
 }
 
 impl LoadedList {
+    /// Checks that no certificate of a client's chain is revoked.
+    pub(crate) fn check(&self, chain: &Chain) -> Result<(), String> {
+        let revoked = self.serials.as_ref().map_err(Clone::clone)?;
+        for certificate in &*chain.0 {
+            let serial = certificate::serial_number(certificate)?;
+            if revoked.contains(&serial) {
+                return Err(format!("transport: certificate serial {} revoked", hex(&serial)));
+            }
+        }
+        Ok(())
+    }
+
     fn read(file: &Path) -> LoadedList {
         let version = FileVersion::of(file);
         let serials = match std::fs::read(file) {

@@ -8,7 +8,6 @@ use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::ServerName;
 use rustls::server::NoServerSessionStorage;
-use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, ServerConfig};
 
@@ -58,6 +57,13 @@ impl ClientConfigs {
     }
 }
 
+/// A listener's configuration, and what goes with it until a file changes.
+pub(crate) struct ListenerConfig {
+    pub(crate) config: Arc<ServerConfig>,
+    /// `None` if clients need no certificate.
+    pub(crate) verifier: Option<Arc<Verifier>>,
+}
+
 /// A listener's configuration.
 ///
 /// Sessions are never resumed, so every connection presents its certificate, and an expired or
@@ -66,7 +72,7 @@ pub(crate) fn server(
     settings: &Tls,
     paths: &Paths,
     contents: &FileContents,
-) -> Result<ServerConfig, Error> {
+) -> Result<ListenerConfig, Error> {
     let provider = settings.provider()?;
     let identity = paths
         .certified_key(contents, &provider)?
@@ -74,16 +80,18 @@ pub(crate) fn server(
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&settings.versions()?)
         .map_err(settings_error)?;
-    let builder = if settings.client_cert_auth || settings.trusted_ca_file.is_some() {
-        builder.with_client_cert_verifier(client_verifier(settings, paths, contents, &provider)?)
-    } else {
-        builder.with_no_client_auth()
+    let verifier = (settings.client_cert_auth || settings.trusted_ca_file.is_some())
+        .then(|| client_verifier(settings, paths, contents, &provider))
+        .transpose()?;
+    let builder = match verifier.clone() {
+        Some(verifier) => builder.with_client_cert_verifier(verifier),
+        None => builder.with_no_client_auth(),
     };
     let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
     config.alpn_protocols = vec![HTTP2.to_vec(), HTTP1.to_vec()];
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
-    Ok(config)
+    Ok(ListenerConfig { config: Arc::new(config), verifier })
 }
 
 /// A dialer's configurations.
@@ -120,7 +128,7 @@ fn client_verifier(
     paths: &Paths,
     contents: &FileContents,
     provider: &CryptoProvider,
-) -> Result<Arc<dyn ClientCertVerifier>, Error> {
+) -> Result<Arc<Verifier>, Error> {
     let trusted = paths.trusted(contents)?;
     // Load the trusted certificates now, so that no handshake has to read the system roots.
     trusted.certificates();

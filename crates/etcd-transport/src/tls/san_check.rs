@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use crate::connection::TlsInfo;
 use crate::lookup;
+use crate::tls::certificate::TlsInfo;
 
 /// Checks the names of a peer's certificate by etcd's rule. The IP addresses decide if one of them
 /// matches or there are no DNS names. Otherwise a DNS name must match one of the names of the

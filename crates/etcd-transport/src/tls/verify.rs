@@ -15,7 +15,8 @@ use rustls::{
 };
 use webpki::RawPublicKeyEntity;
 
-use crate::tls::failure::refuse;
+use crate::tls::certificate::Chain;
+use crate::tls::failure::{explain, refuse};
 use crate::tls::trust_store::TrustStore;
 
 /// An error for which rustls sends the alert `bad_certificate`.
@@ -54,6 +55,24 @@ pub(crate) struct Verifier {
 }
 
 impl Verifier {
+    /// Checks the certificates of an earlier handshake as a new one would at `now`.
+    pub(crate) fn verify_again(&self, chain: &Chain, now: UnixTime) -> Result<(), String> {
+        let (leaf, intermediates) = chain.0.split_first().ok_or("no certificate")?;
+        explain(|| self.verify_client_cert(leaf, intermediates, now).map(drop))
+    }
+
+    /// Whether this accepts every certificate that the CAs of `other` issue.
+    pub(crate) fn covers(&self, other: &Verifier) -> bool {
+        let AllowedNames { common_names, hostnames } = &self.allowed_names;
+        let (own, others) = (self.trusted.certificates(), other.trusted.certificates());
+        let now = i64::try_from(UnixTime::now().as_secs()).unwrap_or(i64::MAX);
+        let is_trusted = |ca: &Certificate| {
+            own.iter().any(|it| it.subject() == ca.subject() && it.public_key() == ca.public_key())
+                || verify_chain(ca, others, own, Role::Client, now).is_ok()
+        };
+        common_names.is_empty() && hostnames.is_empty() && others.iter().all(is_trusted)
+    }
+
     fn verify(
         &self,
         leaf: &Certificate,

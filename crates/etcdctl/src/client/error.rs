@@ -37,6 +37,11 @@ impl Error {
         message.strip_prefix("etcdserver: ") == Some(text)
     }
 
+    /// Whether the server lacks the method, as etcd lacks this server's own.
+    pub(crate) fn is_unknown_method(&self) -> bool {
+        matches!(self, Error::Status(Code::Unimplemented, _))
+    }
+
     /// Whether the member cannot read a value that the call needs.
     pub(crate) fn is_damage(&self) -> bool {
         matches!(self, Error::Status(Code::Unknown, text) if text.contains(" is damaged: "))

@@ -1,7 +1,7 @@
 //! The gRPC methods, and which of them may be retried.
 
 use etcd_proto::etcdserverpb as pb;
-use etcd_proto::historypb;
+use etcd_proto::{clientspb, historypb};
 use prost::Message;
 
 #[derive(Debug, Clone, Copy)]
@@ -18,7 +18,8 @@ impl Method {
         } else if self.path == pb::MemberListRequest::METHOD.path {
             pb::MemberListRequest::decode(request).is_ok_and(|list| list.linearizable)
         } else {
-            self.path != pb::StatusRequest::METHOD.path
+            ![pb::StatusRequest::METHOD.path, clientspb::ClientListRequest::METHOD.path]
+                .contains(&self.path)
         }
     }
 }
@@ -60,6 +61,11 @@ pub(super) const QUORUM_PROBE: Method =
 pub(crate) trait Unary: Message {
     const METHOD: Method;
     type Response: Message + Default;
+}
+
+impl Unary for clientspb::ClientListRequest {
+    const METHOD: Method = Method { path: "/clientspb.Clients/ClientList", kind: Kind::Repeatable };
+    type Response = clientspb::ClientListResponse;
 }
 
 impl Unary for historypb::ChangesRequest {

@@ -6,7 +6,7 @@ use etcd_proto::etcdserverpb::range_request::SortOrder;
 use etcd_proto::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader, WatchCreateRequest};
 use etcd_proto::mvccpb::event::EventType;
 
-use super::{CONCURRENCY, Command};
+use super::{CONCURRENCY, Command, lock_queue};
 use crate::Result;
 use crate::child;
 use crate::client::Client;
@@ -23,7 +23,10 @@ pub(super) const LOCK: Command = Command {
     about: "Acquires a named lock",
     group: CONCURRENCY,
     action: run!(lock),
-    flags: &[Flag::new("ttl", Kind::Int, "10", "timeout for session")],
+    flags: &[
+        Flag::new("list", Kind::Bool, "false", "show the holder and the queue, without joining it"),
+        Flag::new("ttl", Kind::Int, "10", "timeout for session"),
+    ],
     ..Command::EMPTY
 };
 
@@ -43,7 +46,13 @@ async fn lock(args: &ParsedArgs) -> Result {
             "lock takes a lock name argument and an optional command to execute",
         ));
     };
+    if args.is_true("list") && !command.is_empty() {
+        return Err(Failure::bad_arguments("lock --list takes only the name of the lock"));
+    }
     let (client, printer) = connect(args).await?;
+    if args.is_true("list") {
+        return lock_queue::list(&client, printer, name).await;
+    }
     let ttl = Some(args.int("ttl")).filter(|&ttl| ttl > 0).unwrap_or(DEFAULT_TTL_SECONDS);
     let mut session = Session::start(&client, name, ttl).await?;
     let mut interrupted = interruption()?;

@@ -9,6 +9,7 @@ mod key_differences;
 mod finding;
 mod different_data;
 mod upkeep;
+mod clients;
 mod backup;
 mod availability;
 mod report;
@@ -68,6 +69,7 @@ async fn doctor(args: &ParsedArgs) -> Result {
     // Any other advice could hit the wrong cluster.
     if survey.strangers.is_empty() {
         findings.extend(upkeep::check(&survey, args.uint("max-history")));
+        findings.extend(clients::check(&survey));
         findings.extend(backup::check(&survey, args.duration("max-backup-lag")));
     }
     print(render(&survey, &findings))?;

@@ -1,8 +1,9 @@
-//! The command `top`: a live view of members, requests and prefixes.
+//! The command `top`: a live view of members, requests, users and prefixes.
 
 mod histogram;
 mod keyboard;
 mod layout;
+mod users;
 mod members;
 mod prefixes;
 
@@ -42,7 +43,12 @@ pub(super) const TOP: Command = Command {
         Flag::new("iterations", Kind::Uint, "0", "exit after this many updates").shorthand('n'),
         MetricsUrls::FLAG,
         Flag::new("prefix", Kind::Text, "", "count only the keys with this prefix"),
-        Flag::new("rows", Kind::Uint, "5", "number of request types and of prefixes to show"),
+        Flag::new(
+            "rows",
+            Kind::Uint,
+            "5",
+            "number of request types, of users and of prefixes to show",
+        ),
     ],
     ..Command::EMPTY
 };
@@ -83,10 +89,12 @@ async fn top(args: &ParsedArgs) -> Result {
             members.sample(&client, &metrics_urls, interval).await;
             if printer.format == Format::Json {
                 let mut update = members.json(rows);
+                update["users"] = members.users(rows).json();
                 update["prefixes"] = prefixes.borrow().json();
                 print(printable_json(&update.to_string()) + "\n")?;
             } else {
-                print(format!("{clear}{}{}", members.render(rows), prefixes.borrow().render()))?;
+                let (users, prefixes) = (members.users(rows).render(), prefixes.borrow().render());
+                print(format!("{clear}{}{users}{prefixes}", members.render(rows)))?;
             }
         }
         Ok(())

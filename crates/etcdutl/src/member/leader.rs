@@ -1,12 +1,11 @@
 //! Asks the peers whether the cluster that a command would leave still serves.
 
 use std::convert::Infallible;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use etcd_cli::{Failure, ParsedArgs, shell_word};
 use etcd_membership::{ClusterId, Member};
-use etcd_transport::{DialOptions, Dialer, ServerVerification, Tls};
+use etcd_transport::{DialOptions, Dialer, Tls};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
@@ -135,19 +134,12 @@ async fn members_at(dialer: &Dialer, url: &str) -> Option<(ClusterId, Vec<Member
 }
 
 fn dialer(settings: &Settings) -> Dialer {
-    let peer = &settings.config.security.peer;
-    let path = |file: &Option<PathBuf>| file.as_ref().map(|it| settings.directory().join(it));
-    let tls = match peer.auto_tls && peer.cert_file.is_none() {
-        true => Tls { server_verification: ServerVerification::Skip, ..Tls::default() },
-        false => Tls {
-            cert_file: path(&peer.cert_file),
-            key_file: path(&peer.key_file),
-            client_cert_file: path(&peer.client_cert_file),
-            client_key_file: path(&peer.client_key_file),
-            trusted_ca_file: path(&peer.trusted_ca_file),
-            ..Tls::default()
-        },
-    };
+    let mut tls = etcd_bootstrap::tls::peer_settings(&settings.config.security);
+    let Tls { cert_file, key_file, client_cert_file, client_key_file, trusted_ca_file, .. } =
+        &mut tls;
+    for file in [cert_file, key_file, client_cert_file, client_key_file, trusted_ca_file] {
+        *file = file.take().map(|it| settings.directory().join(it));
+    }
     let tls = tls.client().inspect_err(|error| {
         print_error(&format!("cannot ask peers with TLS whether they still serve: {error}\n"));
     });

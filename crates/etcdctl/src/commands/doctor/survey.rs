@@ -5,6 +5,7 @@ use std::slice;
 use std::time::Duration;
 
 use etcd_cli::Failure;
+use etcd_proto::clientspb::{ClientListRequest, ClientListResponse};
 use etcd_proto::etcdserverpb as pb;
 use futures_util::future::{join_all, select_ok};
 
@@ -40,6 +41,8 @@ pub(super) struct Member {
     pub(super) record: pb::Member,
     pub(super) first: Sample,
     pub(super) last: Sample,
+    /// `None` if it does not tell this user, or cannot.
+    pub(super) clients: Option<ClientListResponse>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -318,6 +321,16 @@ async fn rival_leaders(client: &Client, members: &[Member]) -> Vec<String> {
     if urls.len() < 2 { Vec::new() } else { urls }
 }
 
+/// Lists the clients of a member that has answered.
+async fn clients(
+    client: &Client,
+    record: &pb::Member,
+    look: &Sample,
+) -> Option<ClientListResponse> {
+    look.status.as_ref()?;
+    client.at(&record.client_urls).ok()?.timed().call(ClientListRequest::default()).await.ok()
+}
+
 async fn look_twice(
     client: &Client,
     records: Vec<pb::Member>,
@@ -360,9 +373,10 @@ async fn look_twice(
     join_all(firsts.into_iter().map(async |(record, first)| match first.id() {
         Some(_) => {
             let limit = if first.status.is_some() { full } else { full.min(SECOND_TRY) };
-            Member { last: look(&record, limit).await, first, record }
+            let last = look(&record, limit).await;
+            Member { clients: clients(client, &record, &last).await, last, first, record }
         }
-        None => Member { record, first: Sample::default(), last: first },
+        None => Member { record, first: Sample::default(), last: first, clients: None },
     }))
     .await
 }

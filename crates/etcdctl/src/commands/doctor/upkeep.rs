@@ -15,7 +15,7 @@ pub(super) const DAY_SECONDS: f64 = 86_400.0;
 /// These three are the limits of the chart's alerts.
 const QUOTA_SHARE: f64 = 0.85;
 const SYNC_SECONDS: f64 = 0.25;
-const CERTIFICATE_DAYS: f64 = 21.0;
+pub(super) const CERTIFICATE_DAYS: f64 = 21.0;
 /// Beyond these two a member logs a warning.
 const WRITE_SECONDS: f64 = 1.0;
 const DRIFT_SECONDS: f64 = 1.0;

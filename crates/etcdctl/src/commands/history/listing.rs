@@ -135,7 +135,7 @@ pub(crate) fn diff(printer: Printer, event: &Event) -> Result<String> {
 }
 
 /// The cells that the events of a revision share.
-fn describe(change: &Change) -> [String; 4] {
+pub(crate) fn describe(change: &Change) -> [String; 4] {
     let author = change.author.clone().unwrap_or_default();
     let name = |name: &str| (!name.is_empty()).then(|| word(name));
     let lease = |id, end| (id != 0).then(|| format!("(lease {} {end})", lease_id(id)));

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 use super::histogram::{Histogram, Window};
 use super::layout::table;
+use super::users::{UserCounts, Users};
 use crate::Result;
 use crate::client::Client;
 use crate::client::config::Config;
@@ -43,6 +44,7 @@ struct Member {
     status: Option<StatusResponse>,
     previous: Option<(Instant, Metrics)>,
     latest: Option<(Instant, Metrics)>,
+    users: UserCounts,
     /// Why the status or the latest metrics are missing.
     error: Option<String>,
 }
@@ -126,6 +128,10 @@ impl Members {
         )
     }
 
+    pub(super) fn users(&self, rows: usize) -> Users {
+        Users::busiest(self.by_id.values().map(|member| &member.users), rows)
+    }
+
     /// The same as [`Members::render`], with exact numbers.
     pub(super) fn json(&self, rows: usize) -> Value {
         let requests = self.slowest(rows).into_iter().map(|(name, latencies)| {
@@ -167,6 +173,7 @@ impl Member {
         metrics_urls: &MetricsUrls,
     ) -> Result {
         (self.status, self.previous) = (None, self.latest.take());
+        self.users.advance();
         let check = |found: Option<u64>| match found.filter(|found| *found != id) {
             Some(other) => Err(Failure::error(format!("member {other:x} answers at its URL"))),
             None => Ok(()),
@@ -182,6 +189,7 @@ impl Member {
         });
         let ((status, client), _) = select_ok(statuses).await?;
         self.status = Some(status);
+        self.users.sample(client).await;
         let url = metrics_urls.of(&self.name, &client.config.endpoints[0]);
         let metrics = Metrics::fetch(config, &url).await?;
         check(metrics.member_id())?;
