@@ -11,6 +11,7 @@ use etcd_membership::{
 use etcd_raft::{Identity, Membership, RaftMember};
 use etcd_srv::wait_for_names;
 use etcd_transport::Dialer;
+use tokio::sync::watch;
 
 use crate::blocking::blocking;
 use crate::data_directory::{Bootstrapped, FirstStart};
@@ -33,12 +34,14 @@ pub(crate) async fn bootstrap(
     dialer: &Dialer,
     max_learners: usize,
     member_directory: &Path,
+    asks_founders: &watch::Sender<bool>,
 ) -> Result<Bootstrapped, Error> {
     if discovery.discovery_endpoints.is_empty() {
         let initial = initial_cluster(name, clustering, discovery).await?;
         return match clustering.initial_cluster_state {
             InitialClusterState::New => {
-                create_cluster(name, clustering, &initial, dialer, member_directory).await
+                create_cluster(name, clustering, &initial, dialer, member_directory, asks_founders)
+                    .await
             }
             InitialClusterState::Existing => join(name, &initial, dialer, max_learners).await,
         };
@@ -80,6 +83,7 @@ async fn create_cluster(
     initial: &InitialCluster,
     dialer: &Dialer,
     member_directory: &Path,
+    asks_founders: &watch::Sender<bool>,
 ) -> Result<Bootstrapped, Error> {
     let advertised = clustering.initial_advertise_peer_urls.iter().map(|url| url.as_str());
     let advertised = PeerUrls::parse(advertised)?;
@@ -93,10 +97,13 @@ async fn create_cluster(
     let membership = initial_members(&members);
     let founders = Founders::new(identity, Some(&membership), dialer, member_directory);
     let others: Vec<&Member> = members.iter().filter(|member| member.id != local.id).collect();
-    // Members that start together do not answer each other yet, so all requests share one wait.
-    let ((), clusters) = tokio::try_join!(peer_client::ensure_no_etcd(dialer, &others), async {
+    asks_founders.send_replace(!others.is_empty());
+    // A peer may be silent, so all requests share one wait.
+    let answers = tokio::try_join!(peer_client::ensure_no_etcd(dialer, &others), async {
         Ok(founders.wait_for_other_cluster().await)
-    })?;
+    });
+    asks_founders.send_replace(false);
+    let ((), clusters) = answers?;
     ensure_not_bootstrapped(identity, clusters)?;
     Ok(Bootstrapped { identity, first_start: FirstStart::Found(membership) })
 }

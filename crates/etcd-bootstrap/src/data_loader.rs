@@ -12,6 +12,7 @@ use etcd_raft::{Identity, Membership};
 use etcd_storage::{Log, StorageOptions};
 use etcd_transport::Dialer;
 use futures_util::future::BoxFuture;
+use tokio::sync::watch;
 
 use crate::blocking::blocking;
 use crate::data_directory::{
@@ -36,6 +37,7 @@ pub struct DataLoader<'c> {
     max_learners: usize,
     force_new_cluster: bool,
     budget: Budget,
+    asks_founders: watch::Sender<bool>,
 }
 
 /// The data of a member.
@@ -80,7 +82,15 @@ impl<'c> DataLoader<'c> {
             max_learners: tuning.max_learners,
             force_new_cluster: unsafe_flags.force_new_cluster,
             budget,
+            asks_founders: watch::Sender::new(false),
         }
+    }
+
+    /// True while [`DataLoader::load`] has found no data, and asks the other initial members whether they serve a
+    /// cluster. They may be asking the same, so the peer port should refuse their requests meanwhile. At other times a
+    /// request should wait: the answer of a member with data keeps them from founding a second cluster.
+    pub fn asks_founders(&self) -> watch::Receiver<bool> {
+        self.asks_founders.subscribe()
     }
 
     /// Converts a copy of etcd's data, if the directory has any. Finish that import before [`DataLoader::load`].
@@ -222,8 +232,16 @@ impl<'c> DataLoader<'c> {
                 let dialer = self.bootstrap_dialer;
                 let directory = self.location.paths.member();
                 let name = &member.name;
-                bootstrap::bootstrap(name, clustering, discovery, dialer, max_learners, &directory)
-                    .await?
+                bootstrap::bootstrap(
+                    name,
+                    clustering,
+                    discovery,
+                    dialer,
+                    max_learners,
+                    &directory,
+                    &self.asks_founders,
+                )
+                .await?
             }
         };
         data.set_identity(&bootstrapped).await?;

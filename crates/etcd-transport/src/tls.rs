@@ -10,6 +10,7 @@ pub(crate) mod expiry;
 mod revocation;
 pub(crate) mod verify;
 pub(crate) mod client_check;
+pub(crate) mod sessions;
 mod ciphers;
 pub(crate) mod settings;
 mod rustls_config;
@@ -22,6 +23,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use futures_util::future::OptionFuture;
 use rustls::ServerConfig;
+use rustls::pki_types::UnixTime;
 
 use crate::Error;
 use crate::tls::client_check::ClientCheck;
@@ -30,6 +32,7 @@ use crate::tls::files::Paths;
 use crate::tls::reloading::ReloadingConfig;
 use crate::tls::revocation::RevocationList;
 use crate::tls::rustls_config::{ClientConfigs, ListenerConfig};
+use crate::tls::sessions::HandshakeSessions;
 use crate::tls::settings::Tls;
 
 /// The TLS configuration of a listener. It is cheap to clone.
@@ -118,9 +121,14 @@ impl ServerTls {
         ClientCheck { verifier: config.verifier.clone(), revoked }
     }
 
-    /// The configuration for one handshake.
-    pub(crate) async fn current(&self) -> Arc<ServerConfig> {
-        Arc::clone(&self.config.current().await.config)
+    /// The configuration for one handshake, and its sessions.
+    pub(crate) async fn current(&self) -> (Arc<ServerConfig>, Arc<HandshakeSessions>) {
+        let current = self.config.current().await;
+        let (sessions, check) = (Arc::clone(&current.sessions), self.check_of(&current).await);
+        let sessions = Arc::new(HandshakeSessions::new(sessions, check, UnixTime::now()));
+        let mut config = ServerConfig::clone(&current.config);
+        config.session_storage = sessions.clone();
+        (Arc::new(config), sessions)
     }
 
     pub(crate) fn revocation(&self) -> Option<&Arc<RevocationList>> {

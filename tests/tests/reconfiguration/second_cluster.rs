@@ -4,7 +4,7 @@ use super::membership;
 use super::recovery::{self};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::eventually;
-use etcd_tests::{Cluster, Member, Signal, growth};
+use etcd_tests::{Cluster, Member, Signal, growth, http_client};
 
 const REFUSAL: &str = "refusing to found a second cluster";
 
@@ -31,6 +31,18 @@ fn two_clusters() -> Cluster {
     cluster.members[0].process().pause();
     cluster.start_all();
     cluster
+}
+
+#[test]
+fn a_new_member_lets_no_peer_wait_while_it_asks_the_others() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = lone_cluster();
+    // It keeps asking for as long as the other cluster serves.
+    start_refusing(&mut cluster.members[1..2]);
+    let url = format!("{}/members", cluster.members[1].peer_url);
+    assert_eq!(http_client::request("GET", &url, &[]).map(|it| it.status), Some(503));
 }
 
 #[test]

@@ -4,14 +4,17 @@ use etcd_raft::Position;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
+use crate::lease::fast_lane::{FastLane, InLane};
+
 /// The channel of a caller. It gets the term in which this member leads and the commit index, or `None` if
 /// no quorum confirms that this member leads.
 pub(crate) type Waiter = oneshot::Sender<Option<Position>>;
 
-/// The callers that wait for the next confirmation. One is requested at a time.
+/// The callers that wait for the next confirmation. They share one request at a time.
 #[derive(Default)]
 pub(crate) struct Confirmations {
     state: Mutex<State>,
+    lane: FastLane,
 }
 
 #[derive(Default)]
@@ -21,6 +24,12 @@ struct State {
 }
 
 impl Confirmations {
+    /// Lets a caller request a confirmation for itself, if no other is being requested.
+    pub(crate) fn alone(&self) -> Option<InLane<'_>> {
+        let is_idle = !self.state.lock().is_requesting;
+        is_idle.then(|| self.lane.enter())?
+    }
+
     /// Adds a caller. Returns whether it has to start the task that requests confirmations.
     pub(crate) fn push(&self) -> (oneshot::Receiver<Option<Position>>, bool) {
         let (sender, confirmation) = oneshot::channel();
@@ -42,6 +51,18 @@ impl Confirmations {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_lone_caller_asks_by_itself() {
+        let confirmations = Confirmations::default();
+        let first = confirmations.alone().expect("nobody else asks");
+        assert!(confirmations.alone().is_none());
+        assert!(confirmations.push().1, "the second caller does not wait for the first");
+        drop(first);
+        assert!(confirmations.alone().is_none(), "the task is running");
+        while !confirmations.take().is_empty() {}
+        assert!(confirmations.alone().is_some());
+    }
 
     #[test]
     fn callers_that_come_during_a_request_share_the_next_one() {

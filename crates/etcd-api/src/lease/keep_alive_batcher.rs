@@ -6,6 +6,8 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use crate::lease::fast_lane::{FastLane, InLane};
+
 /// The most renewals in a batch. It limits the renewals of a round trip, which may take 100 ms.
 const BATCH_SIZE: usize = 8192;
 /// The most batches in flight, so that a single renewal need not wait for the response to another one.
@@ -22,6 +24,16 @@ pub(crate) enum BatchedRenewal {
     Failed,
 }
 
+impl BatchedRenewal {
+    /// The leader returns zero for a lease that it has not renewed.
+    pub(crate) fn with_ttl(ttl_seconds: i64) -> BatchedRenewal {
+        match ttl_seconds {
+            1.. => BatchedRenewal::Renewed(ttl_seconds),
+            _ => BatchedRenewal::SendAlone,
+        }
+    }
+}
+
 /// A renewal that waits for its batch.
 pub(crate) struct PendingRenewal {
     pub(crate) id: i64,
@@ -33,6 +45,7 @@ pub(crate) struct PendingRenewal {
 #[derive(Default)]
 pub(crate) struct KeepAliveBatcher {
     state: Mutex<State>,
+    lane: FastLane,
 }
 
 #[derive(Default)]
@@ -51,6 +64,12 @@ pub(crate) enum SenderTask {
 }
 
 impl KeepAliveBatcher {
+    /// Lets a caller send its renewal by itself, if no other is on its way.
+    pub(crate) fn alone(&self) -> Option<InLane<'_>> {
+        let is_idle = self.state.lock().senders == 0;
+        is_idle.then(|| self.lane.enter())?
+    }
+
     /// Queues a renewal.
     pub(crate) fn push(
         &self,

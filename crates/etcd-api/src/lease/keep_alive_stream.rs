@@ -141,9 +141,11 @@ impl KeepAliveStream {
     }
 
     fn begin_renewal(&mut self, id: i64) {
-        let shared = self.shared.clone();
-        self.renewals
-            .push(async move { Ok(renew(&shared.keep_alives, &shared.caller, id).await?) }.boxed());
+        let (shared, is_lone) = (self.shared.clone(), self.renewals.is_empty());
+        self.renewals.push(
+            async move { Ok(renew(&shared.keep_alives, &shared.caller, id, is_lone).await?) }
+                .boxed(),
+        );
     }
 
     fn take(&mut self, received: Result<Option<LeaseKeepAliveRequest>, Status>) {
@@ -178,6 +180,7 @@ async fn renew(
     keep_alives: &KeepAliveHandler,
     caller: &Caller,
     id: i64,
+    is_lone: bool,
 ) -> Result<LeaseKeepAliveResponse, Error> {
     let _step = caller.step("lease_renew", || span_attributes::lease(id));
     // The revision is read before the renewal. Clients rely on the keys of the lease having existed at the
@@ -192,6 +195,9 @@ async fn renew(
         // Boxed, so that renewals without authentication allocate less.
         Box::pin(keep_alives.authorizer.permit(caller, deadline, check)).await?;
     }
-    let ttl = keep_alives.renewer.renew_lease(id).await?;
+    let ttl = match is_lone {
+        true => keep_alives.renewer.renew_lone_lease(id).await?,
+        false => keep_alives.renewer.renew_lease(id).await?,
+    };
     Ok(LeaseKeepAliveResponse { header, id, ttl })
 }

@@ -88,8 +88,9 @@ impl LeaseLeader {
         let confirmed = || self.raft.leader_confirmed().filter(|_| self.raft.status().term == term);
         tokio::select! {
             biased;
-            is_confirmed = self.is_confirmed(term) => is_confirmed,
+            // The only voter is its own quorum, so for it this is ready at once.
             () = earlier_round(confirmed, self.leases.election_timeout()) => true,
+            is_confirmed = self.is_confirmed(term) => is_confirmed,
         }
     }
 
@@ -107,6 +108,9 @@ impl LeaseLeader {
     }
 
     async fn confirm_leader(self: &Arc<Self>) -> Option<Position> {
+        if let Some(_lane) = self.confirmations.alone() {
+            return self.raft.confirm_leader().await;
+        }
         let (confirmation, must_start) = self.confirmations.push();
         if must_start {
             // This needs its own task, because other callers wait for it and may outlive this

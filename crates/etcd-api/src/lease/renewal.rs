@@ -34,7 +34,28 @@ impl Renewer {
     /// lease.
     pub(crate) async fn renew_lease(self: &Arc<Self>, id: i64) -> Result<i64, Error> {
         let deadline = Instant::now() + self.limits.request_timeout;
-        match self.renew_lease_batched(id, deadline).await {
+        let batched = self.renew_lease_batched(id, deadline).await;
+        self.complete(id, batched, deadline).await
+    }
+
+    /// Like [`Renewer::renew_lease`], for the only renewal of a stream. It may run in the caller's task, so the caller
+    /// must keep polling it. A stream does not do that while its earlier responses wait for the client.
+    pub(crate) async fn renew_lone_lease(self: &Arc<Self>, id: i64) -> Result<i64, Error> {
+        let Some(lane) = self.batcher.alone() else { return self.renew_lease(id).await };
+        let deadline = Instant::now() + self.limits.request_timeout;
+        let ttls = Box::pin(self.renew_batch(vec![id], deadline)).await;
+        drop(lane);
+        let batched = ttls.map_or(BatchedRenewal::Failed, |it| BatchedRenewal::with_ttl(it[0]));
+        self.complete(id, batched, deadline).await
+    }
+
+    async fn complete(
+        self: &Arc<Self>,
+        id: i64,
+        batched: BatchedRenewal,
+        deadline: Instant,
+    ) -> Result<i64, Error> {
+        match batched {
             BatchedRenewal::Renewed(ttl_seconds) => Ok(ttl_seconds),
             // Boxed, since this future takes kilobytes, and few renewals need it.
             batched => Box::pin(self.retry_renewal(id, batched, deadline)).await,
@@ -195,10 +216,7 @@ async fn send_batches(renewer: Arc<Renewer>) {
         };
         for (renewal, ttl_seconds) in batch.into_iter().zip(ttls.unwrap_or_default()) {
             // The caller may have gone.
-            let _ = renewal.response.send(match ttl_seconds {
-                1.. => BatchedRenewal::Renewed(ttl_seconds),
-                _ => BatchedRenewal::SendAlone,
-            });
+            let _ = renewal.response.send(BatchedRenewal::with_ttl(ttl_seconds));
         }
     }
 }

@@ -41,6 +41,11 @@ impl Alarms {
         self.active.iter().map(|&(alarm, member_id)| AlarmMember { member_id, alarm })
     }
 
+    /// The active alarms of one type, or all for the type `NONE`.
+    pub fn list(&self, alarm: i32) -> Vec<AlarmMember> {
+        self.iter().filter(|it| alarm == AlarmType::None as i32 || it.alarm == alarm).collect()
+    }
+
     /// Whether any member has an alarm of this type.
     pub fn has(&self, alarm: AlarmType) -> bool {
         self.active.range((alarm as i32, 0)..=(alarm as i32, u64::MAX)).next().is_some()
@@ -56,9 +61,7 @@ impl Alarms {
         let is_none = request.alarm == AlarmType::None as i32;
         let (name, from) = (request.alarm().as_str_name(), MemberId(request.member_id));
         match AlarmAction::try_from(request.action) {
-            Ok(AlarmAction::Get) => {
-                self.iter().filter(|active| is_none || active.alarm == request.alarm).collect()
-            }
+            Ok(AlarmAction::Get) => self.list(request.alarm),
             Ok(AlarmAction::Activate) if !is_none => {
                 if self.active.insert((alarm.alarm, alarm.member_id)) {
                     tracing::warn!(alarm = name, %from, "alarm raised");

@@ -5,9 +5,12 @@
 //! 3. [`start_raft`] starts the consensus, and builds the services on it.
 //! 4. [`serve`] serves peers, waits for a quorum, and then serves clients.
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use axum::Router;
+use axum::http::StatusCode;
 use etcd_api::{Authentication, MemberServices, Metrics, Ports};
 use etcd_audit::AuditLog;
 use etcd_bootstrap::{DataLoader, ETCD_VERSION, LoadedData, check_cluster_version};
@@ -19,6 +22,7 @@ use etcd_monitors::limits_file::TenantLimits;
 use etcd_monitors::{damage, member_metrics, memory};
 use etcd_raft::Raft;
 use etcd_transport::{Dialer, PeerListener};
+use tokio::sync::watch;
 
 use super::Server;
 use super::background::Process;
@@ -167,11 +171,27 @@ async fn load(
     if let Some(import) = loader.prepare_import().await? {
         peers.serve_during(import.routes(), import.finish()).await?;
     }
-    let data = loader.load().await?;
+    let data = tokio::select! {
+        data = loader.load() => data?,
+        never = refuse_peers_while(loader.asks_founders(), peers) => match never {},
+    };
     settings::configure_state(config, &data.views);
     start_log::loaded(config, &data);
     check_cluster_version(data.views.cluster().version_number())?;
     Ok(data)
+}
+
+/// Tells peers at once that this member has no cluster yet. Members that start together would otherwise each wait out
+/// a timeout at the others' bound ports.
+async fn refuse_peers_while(
+    mut is_true: watch::Receiver<bool>,
+    peers: &PeerListener,
+) -> Infallible {
+    let routes = Router::new().fallback(async || StatusCode::SERVICE_UNAVAILABLE);
+    while is_true.wait_for(|it| *it).await.is_ok() {
+        peers.serve_during(routes.clone(), async { drop(is_true.wait_for(|it| !it).await) }).await;
+    }
+    std::future::pending().await
 }
 
 async fn start_raft(

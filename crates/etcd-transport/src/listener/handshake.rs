@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::TryFutureExt as _;
+use rustls::HandshakeKind;
 use rustls::server::Acceptor;
 use tokio::time::timeout;
 use tokio_rustls::LazyConfigAcceptor;
@@ -133,7 +134,7 @@ async fn accept_tls(
         certificate,
         socket: None,
     };
-    let config = tls.current().await;
+    let (config, sessions) = tls.current().await;
     let mut socket = None;
     let accept = Box::pin(start.into_stream(config).into_fallible()).map_err(|(error, refused)| {
         socket = Some(refused);
@@ -153,7 +154,11 @@ async fn accept_tls(
         }
     };
     match verified.await {
-        Ok(()) => Ok((stream, identity)),
+        Ok(()) => {
+            let is_resumed = stream.get_ref().1.handshake_kind() == Some(HandshakeKind::Resumed);
+            sessions.keep(identity.chain.clone(), is_resumed);
+            Ok((stream, identity))
+        }
         Err(reason) => Err(reject(reason, Some(Box::new(identity)))),
     }
 }

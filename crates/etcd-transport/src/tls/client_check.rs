@@ -1,6 +1,5 @@
 //! Checks the certificates of a client again, after its handshake.
 
-use std::fmt;
 use std::sync::Arc;
 
 use rustls::pki_types::UnixTime;
@@ -10,6 +9,7 @@ use crate::tls::revocation::LoadedList;
 use crate::tls::verify::Verifier;
 
 /// What a listener demands of certificates, by its files at one moment.
+#[derive(Clone)]
 pub struct ClientCheck {
     pub(super) verifier: Option<Arc<Verifier>>,
     pub(super) revoked: Option<Arc<LoadedList>>,
@@ -30,11 +30,5 @@ impl ClientCheck {
     pub(super) fn check_at(&self, chain: &Chain, now: UnixTime) -> Result<(), String> {
         self.verifier.as_ref().map_or(Ok(()), |verifier| verifier.verify_again(chain, now))?;
         self.revoked.as_ref().map_or(Ok(()), |list| list.check(chain))
-    }
-}
-
-impl fmt::Debug for ClientCheck {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClientCheck").finish_non_exhaustive()
     }
 }

@@ -13,6 +13,7 @@ use rustls::{ClientConfig, ServerConfig};
 
 use crate::Error;
 use crate::tls::files::{FileContents, Paths};
+use crate::tls::sessions::Sessions;
 use crate::tls::settings::{ServerVerification, Tls};
 use crate::tls::verify::{AnyServer, ServerVerifier, Verifier};
 
@@ -60,14 +61,13 @@ impl ClientConfigs {
 /// A listener's configuration, and what goes with it until a file changes.
 pub(crate) struct ListenerConfig {
     pub(crate) config: Arc<ServerConfig>,
+    /// A changed file ends them all.
+    pub(crate) sessions: Arc<Sessions>,
     /// `None` if clients need no certificate.
     pub(crate) verifier: Option<Arc<Verifier>>,
 }
 
 /// A listener's configuration.
-///
-/// Sessions are never resumed, so every connection presents its certificate, and an expired or
-/// revoked one is rejected. Connections are long-lived, so full handshakes cost little.
 pub(crate) fn server(
     settings: &Tls,
     paths: &Paths,
@@ -89,9 +89,10 @@ pub(crate) fn server(
     };
     let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
     config.alpn_protocols = vec![HTTP2.to_vec(), HTTP1.to_vec()];
+    // Each handshake sets its own.
     config.session_storage = Arc::new(NoServerSessionStorage {});
-    config.send_tls13_tickets = 0;
-    Ok(ListenerConfig { config: Arc::new(config), verifier })
+    config.send_tls13_tickets = 1;
+    Ok(ListenerConfig { config: Arc::new(config), sessions: Arc::default(), verifier })
 }
 
 /// A dialer's configurations.

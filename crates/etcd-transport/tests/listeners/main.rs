@@ -12,6 +12,7 @@ mod tls_errors;
 mod identity;
 mod http2_limits;
 mod ports;
+mod resumption;
 mod revocation;
 mod rotation;
 mod shutdown;

@@ -71,7 +71,8 @@ async fn get(args: &ParsedArgs) -> Result {
         let printer = check_format(args, printer)?;
         return match printer.format {
             Format::Table => print(printer.pair_table(&response.kvs)),
-            _ => printer.print(&response, printer.pairs(&response.kvs)),
+            Format::Simple => print(printer.pairs(&response.kvs)),
+            _ => printer.print(&response, ""),
         };
     }
     let mut stream = client.timed().open(RANGE_STREAM, &request).await?;

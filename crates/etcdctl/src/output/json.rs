@@ -9,6 +9,11 @@ use super::endpoint::{Health, Reply};
 
 pub(crate) trait Json {
     fn json(&self) -> String;
+
+    /// Appends the same. Types that can be large write in place, so that each level does not copy them again.
+    fn append_json(&self, out: &mut String) {
+        *out += &self.json();
+    }
 }
 
 /// The fields of an object, each with a comma before it.
@@ -21,11 +26,9 @@ impl Object {
     }
 
     /// Adds a field unless it has the zero value.
-    pub(super) fn optional(self, name: &str, value: &dyn Json) -> Object {
-        match value.json().as_str() {
-            "0" | "false" | "null" | "\"\"" => self,
-            json => self.raw(name, json),
-        }
+    pub(super) fn optional(mut self, name: &str, value: &dyn Json) -> Object {
+        append_optional(&mut self.0, name, value);
+        self
     }
 
     fn raw(mut self, name: &str, json: &str) -> Object {
@@ -73,8 +76,54 @@ pub(crate) fn hex_members(
         .json()
 }
 
+/// Appends a comma and a field, unless it has the zero value.
+fn append_optional(out: &mut String, name: &str, value: &dyn Json) {
+    let start = out.len();
+    out.extend([",\"", name, "\":"]);
+    let value_start = out.len();
+    value.append_json(out);
+    if matches!(&out[value_start..], "0" | "false" | "null" | "\"\"") {
+        out.truncate(start);
+    }
+}
+
+/// Appends an object without its empty fields.
+fn append_object(out: &mut String, fields: &[(&str, &dyn Json)]) {
+    let start = out.len();
+    fields.iter().for_each(|(name, value)| append_optional(out, name, *value));
+    // The brace takes the place of the first comma.
+    out.replace_range(start..out.len().min(start + 1), "{");
+    out.push('}');
+}
+
+fn append_array(out: &mut String, items: &[impl Json]) {
+    out.push('[');
+    for (index, item) in items.iter().enumerate() {
+        out.push_str(if index == 0 { "" } else { "," });
+        item.append_json(out);
+    }
+    out.push(']');
+}
+
 fn array(items: &[impl Json]) -> String {
-    format!("[{}]", items.iter().map(Json::json).collect::<Vec<_>>().join(","))
+    let mut out = String::new();
+    append_array(&mut out, items);
+    out
+}
+
+/// Implements [`Json`] for a type that writes in place.
+macro_rules! in_place {
+    (|$self:ident, $out:ident| $append:expr) => {
+        fn json(&self) -> String {
+            let mut out = String::new();
+            self.append_json(&mut out);
+            out
+        }
+
+        fn append_json(&$self, $out: &mut String) {
+            $append
+        }
+    };
 }
 
 impl Json for Object {
@@ -94,21 +143,25 @@ impl Json for String {
 }
 
 impl Json for Bytes {
-    fn json(&self) -> String {
-        format!("\"{}\"", BASE64_STANDARD.encode(self))
-    }
+    in_place!(|self, out| {
+        out.push('"');
+        *out += &BASE64_STANDARD.encode(self);
+        out.push('"');
+    });
 }
 
 impl<T: Json> Json for Option<T> {
-    fn json(&self) -> String {
-        self.as_ref().map_or_else(|| "null".to_owned(), T::json)
-    }
+    in_place!(|self, out| match self {
+        Some(value) => value.append_json(out),
+        None => out.push_str("null"),
+    });
 }
 
 impl<T: Json> Json for Vec<T> {
-    fn json(&self) -> String {
-        if self.is_empty() { "null".to_owned() } else { array(self) }
-    }
+    in_place!(|self, out| match self.is_empty() {
+        true => out.push_str("null"),
+        false => append_array(out, self),
+    });
 }
 
 macro_rules! scalars {
@@ -127,10 +180,9 @@ scalars!(bool, i32, u32, i64, u64);
 macro_rules! messages {
     ($($type:ty { $($field:ident $($name:literal)?),* })*) => {$(
         impl Json for $type {
-            fn json(&self) -> String {
-                Object::default()$(.optional([$($name,)? stringify!($field)][0], &self.$field))*
-                    .json()
-            }
+            in_place!(|self, out| {
+                append_object(out, &[$(([$($name,)? stringify!($field)][0], &self.$field)),*])
+            });
         }
     )*};
 }

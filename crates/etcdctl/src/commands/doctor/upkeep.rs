@@ -68,7 +68,7 @@ pub(super) fn refusal(survey: &Survey) -> Option<&'static str> {
     }
 }
 
-/// The ids in the alarms of a kind. They come from the statuses, since a list of the alarms is an entry of the log.
+/// The ids in the alarms of a kind. They come from the statuses, since a list of the alarms needs a quorum.
 fn alarms(survey: &Survey, kind: &str) -> BTreeSet<u64> {
     let errors = survey.members.iter().flat_map(|it| &it.last.status).flat_map(|it| &it.errors);
     let id = |text: &str| text.strip_prefix("memberID:")?.split_whitespace().next()?.parse().ok();
