@@ -1,7 +1,7 @@
 //! The gRPC methods, and which of them may be retried.
 
 use etcd_proto::etcdserverpb as pb;
-use etcd_proto::historypb;
+use etcd_proto::{clientspb, historypb};
 use prost::Message;
 
 /// A path, and the rule for repeating a call.
@@ -28,7 +28,8 @@ impl Method {
         } else if self.path == pb::MemberListRequest::METHOD.path {
             pb::MemberListRequest::decode(request).is_ok_and(|list| list.linearizable)
         } else {
-            self.path != pb::StatusRequest::METHOD.path
+            ![pb::StatusRequest::METHOD.path, clientspb::ClientListRequest::METHOD.path]
+                .contains(&self.path)
         }
     }
 }
@@ -79,6 +80,11 @@ pub trait Unary: Message {
     const METHOD: Method;
     /// What it returns.
     type Response: Message + Default;
+}
+
+impl Unary for clientspb::ClientListRequest {
+    const METHOD: Method = Method { path: "/clientspb.Clients/ClientList", kind: Kind::Repeatable };
+    type Response = clientspb::ClientListResponse;
 }
 
 impl Unary for historypb::ChangesRequest {

@@ -1,5 +1,6 @@
 //! Data to list, and clients that count the bytes of a response without keeping them.
 
+use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine as _};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::grpc_framing::{MessageReader, with_prefix};
@@ -17,6 +18,11 @@ use tokio::net::TcpStream;
 use tokio_tungstenite::client_async_with_config;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tonic::{Code, Status};
+
+/// Without one, a member refuses a peer before it reads a message.
+const HANDSHAKE: &str = r#"{"record": {"status": "Active", "history": {"origin": "Bootstrap"}}, "is_leader": false,
+    "last": {"term": 0, "index": 0}, "urls": [], "receiver_ran": false, "binds_terms": true, "knows_roles": true,
+    "incarnation": 7}"#;
 
 pub(crate) const REFUSAL: &str = "etcdserver: memory budget exhausted, try again later";
 
@@ -115,6 +121,7 @@ impl Call {
         Call::http(&member.peer_url, path, with_prefix(&message.encode_to_vec()))
             .with_metadata("x-etcd-cluster-id", format!("{:x}", header.cluster_id))
             .with_metadata("x-raft-to", format!("{:x}", header.member_id))
+            .with_metadata("x-raft-handshake-bin", BASE64_STANDARD_NO_PAD.encode(HANDSHAKE))
     }
 
     pub(crate) fn with_metadata(mut self, name: &'static str, value: String) -> Call {

@@ -28,6 +28,7 @@ use crate::auth::service::AuthService;
 use crate::call::caller::Caller;
 use crate::call::request_stats::log_slow;
 use crate::call::response_header::ResponseHeaders;
+use crate::client_list::ClientsService;
 use crate::cluster::service::ClusterService;
 use crate::concurrency::election::ElectionService;
 use crate::concurrency::lock::LockService;
@@ -97,6 +98,7 @@ pub(crate) struct Handlers {
     pub(crate) maintenance: Arc<MaintenanceService>,
     pub(crate) auth: Arc<AuthService>,
     pub(crate) tenants: TenantService,
+    pub(crate) clients: ClientsService,
     pub(crate) health: Arc<HealthService>,
     pub(crate) lock: Arc<LockService>,
     pub(crate) election: Arc<ElectionService>,
@@ -236,6 +238,7 @@ impl Handlers {
             (Auth, "UserRevokeRole") => to!(auth.user_revoke_role),
             (GrpcService::Tenants, "TenantLimit") => to!(tenants.tenant_limit),
             (GrpcService::Tenants, "TenantList") => to!(tenants.tenant_list),
+            (GrpcService::Clients, _) => to!(clients.client_list),
             (Health, "Check") => to!(health.check),
             (Health, "List") => to!(health.list),
             (Health, "Watch") => to!(health.watch),

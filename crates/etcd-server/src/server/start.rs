@@ -5,10 +5,13 @@
 //! 3. [`start_raft`] starts the consensus, and builds the services on it.
 //! 4. [`serve`] serves peers, waits for a quorum, and then serves clients.
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use etcd_api::{Authentication, MemberServices, Metrics};
+use axum::Router;
+use axum::http::StatusCode;
+use etcd_api::{Authentication, MemberServices, Metrics, Ports};
 use etcd_audit::AuditLog;
 use etcd_bootstrap::{DataLoader, ETCD_VERSION, LoadedData, check_cluster_version};
 use etcd_budget::Budget;
@@ -20,6 +23,7 @@ use etcd_monitors::limits_file::LocalLimits;
 use etcd_monitors::{damage, member_metrics, memory};
 use etcd_raft::Raft;
 use etcd_transport::{Dialer, PeerListener};
+use tokio::sync::watch;
 
 use super::Server;
 use super::background::Process;
@@ -57,6 +61,7 @@ struct Parts {
     authentication: Authentication,
     certificate_metrics: CertificateMetrics,
     profiling: Profiling,
+    ports: Ports,
 }
 
 struct Dialers {
@@ -136,12 +141,14 @@ pub(crate) async fn bind(config: ServerConfig) -> Result<Bound, Error> {
     let authentication = Authentication::new(options).with_authors(config.audit.record_authors);
     let tls = tls::open(&config)?;
     let certificate_metrics = CertificateMetrics::new(&tls);
-    let parts = Parts { backup, audit, authentication, certificate_metrics, profiling };
+    let ports = tls::ports(&config, &tls);
+    let ledger = ports.ledger.clone();
+    let parts = Parts { backup, audit, authentication, certificate_metrics, profiling, ports };
 
     start_log::binding(member);
     let listeners = Listeners {
         peers: PeerListener::bind(settings::peer_options(member, tls.peer), tls.san_check)?,
-        clients: ClientListeners::bind(member, monitoring, tls.client)?,
+        clients: ClientListeners::bind(member, monitoring, tls.client, &ledger)?,
     };
     let known = settings::dialer(member, clustering, tls.dialer);
     let dialers = Dialers { initial: tls::bootstrap_dialer(&known, security, discovery), known };
@@ -160,11 +167,27 @@ async fn load(
     if let Some(import) = loader.prepare_import().await? {
         peers.serve_during(import.routes(), import.finish()).await?;
     }
-    let data = loader.load().await?;
+    let data = tokio::select! {
+        data = loader.load() => data?,
+        never = refuse_peers_while(loader.asks_founders(), peers) => match never {},
+    };
     settings::configure_state(config, &data.views);
     start_log::loaded(config, &data);
     check_cluster_version(data.views.cluster().version_number())?;
     Ok(data)
+}
+
+/// Tells peers at once that this member has no cluster yet. Members that start together would otherwise each wait out
+/// a timeout at the others' bound ports.
+async fn refuse_peers_while(
+    mut is_true: watch::Receiver<bool>,
+    peers: &PeerListener,
+) -> Infallible {
+    let routes = Router::new().fallback(async || StatusCode::SERVICE_UNAVAILABLE);
+    while is_true.wait_for(|it| *it).await.is_ok() {
+        peers.serve_during(routes.clone(), async { drop(is_true.wait_for(|it| !it).await) }).await;
+    }
+    std::future::pending().await
 }
 
 async fn start_raft(
@@ -175,7 +198,7 @@ async fn start_raft(
     runtime: Option<Arc<OwnRuntime>>,
 ) -> Result<Server, Error> {
     let LoadedData { identity, initial_members, log, applier, views, paths, founders, .. } = data;
-    let Parts { mut backup, audit, authentication, certificate_metrics, profiling } = parts;
+    let Parts { mut backup, audit, authentication, certificate_metrics, profiling, ports } = parts;
     let Tracers { spans, recent } = spans::start(&config.tracing, &config.logging);
     let mut options = settings::raft_options(&config, identity, initial_members, log, &dialer);
     options.hooks.on_applied = spans.as_ref().map(spans::record_applies);
@@ -196,6 +219,7 @@ async fn start_raft(
     (options.spans, options.audit, options.archive) =
         (spans.clone(), audit.clone(), backup.history());
     options.compaction_samples = Some(paths.member().join("compaction"));
+    options.ports = ports;
     let stopping = options.stopping.clone();
     let services = MemberServices::new(identity, raft.clone(), views.clone(), options);
 

@@ -10,6 +10,7 @@ mod finding;
 mod different_data;
 mod upkeep;
 mod tenants;
+mod clients;
 mod backup;
 mod availability;
 mod report;
@@ -70,6 +71,7 @@ async fn doctor(args: &ParsedArgs) -> Result {
     if survey.strangers.is_empty() {
         findings.extend(upkeep::check(&survey, args.uint("max-history")));
         findings.extend(tenants::check(&survey, &findings));
+        findings.extend(clients::check(&survey));
         findings.extend(backup::check(&survey, args.duration("max-backup-lag")));
     }
     print(render(&survey, &findings))?;

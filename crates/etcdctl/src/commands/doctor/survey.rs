@@ -9,6 +9,7 @@ use etcd_client_core::Client;
 use etcd_client_core::config::{Config, Credentials};
 use etcd_client_core::member_urls::without_shared;
 use etcd_client_core::metrics_urls::MetricsUrls;
+use etcd_proto::clientspb::{ClientListRequest, ClientListResponse};
 use etcd_proto::etcdserverpb as pb;
 use futures_util::future::{join_all, select_ok};
 
@@ -43,6 +44,8 @@ pub(super) struct Member {
     pub(super) record: pb::Member,
     pub(super) first: Sample,
     pub(super) last: Sample,
+    /// `None` if it does not tell this user, or cannot.
+    pub(super) clients: Option<ClientListResponse>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -325,6 +328,16 @@ async fn rival_leaders(client: &Client, members: &[Member]) -> Vec<String> {
     if urls.len() < 2 { Vec::new() } else { urls }
 }
 
+/// Lists the clients of a member that has answered.
+async fn clients(
+    client: &Client,
+    record: &pb::Member,
+    look: &Sample,
+) -> Option<ClientListResponse> {
+    look.status.as_ref()?;
+    client.at(&record.client_urls).ok()?.timed().call(ClientListRequest::default()).await.ok()
+}
+
 async fn look_twice(
     client: &Client,
     records: Vec<pb::Member>,
@@ -367,9 +380,10 @@ async fn look_twice(
     join_all(firsts.into_iter().map(async |(record, first)| match first.id() {
         Some(_) => {
             let limit = if first.status.is_some() { full } else { full.min(SECOND_TRY) };
-            Member { last: look(&record, limit).await, first, record }
+            let last = look(&record, limit).await;
+            Member { clients: clients(client, &record, &last).await, last, first, record }
         }
-        None => Member { record, first: Sample::default(), last: first },
+        None => Member { record, first: Sample::default(), last: first, clients: None },
     }))
     .await
 }

@@ -15,7 +15,7 @@ pub(super) const DAY_SECONDS: f64 = 86_400.0;
 /// These three are the limits of the chart's alerts.
 const QUOTA_SHARE: f64 = 0.85;
 const SYNC_SECONDS: f64 = 0.25;
-const CERTIFICATE_DAYS: f64 = 21.0;
+pub(super) const CERTIFICATE_DAYS: f64 = 21.0;
 /// Beyond these two a member logs a warning.
 const WRITE_SECONDS: f64 = 1.0;
 const DRIFT_SECONDS: f64 = 1.0;
@@ -68,7 +68,7 @@ pub(super) fn refusal(survey: &Survey) -> Option<&'static str> {
     }
 }
 
-/// The ids in the alarms of a kind. They come from the statuses, since a list of the alarms is an entry of the log.
+/// The ids in the alarms of a kind. They come from the statuses, since a list of the alarms needs a quorum.
 fn alarms(survey: &Survey, kind: &str) -> BTreeSet<u64> {
     let errors = survey.members.iter().flat_map(|it| &it.last.status).flat_map(|it| &it.errors);
     let id = |text: &str| text.strip_prefix("memberID:")?.split_whitespace().next()?.parse().ok();
