@@ -31,7 +31,7 @@ pub async fn connect(url: &str) -> Channel {
 }
 
 /// Opens the streams of `clients` clients, each on its own connection. Only the response headers
-/// are read.
+/// are read. The observers end with the runtime.
 #[expect(clippy::missing_panics_doc, reason = "a panic fails the test")]
 pub async fn open(url: &str, clients: usize) -> Vec<Streams> {
     let end = format!("{PREFIX}~");
@@ -49,10 +49,11 @@ pub async fn open(url: &str, clients: usize) -> Vec<Streams> {
         let mut leases = LeaseClient::new(channel.clone());
         let mut maintenance = MaintenanceClient::new(channel.clone());
         let mut election = ElectionClient::new(channel);
+        // Its headers would come with its first message.
+        tokio::spawn(async move { election.observe(observed).await });
         opened.push(vec![
             Box::new(watcher.watch(watch).await.expect("a stream")) as Box<dyn Any + Send>,
             Box::new(leases.lease_keep_alive(renewals).await.expect("a stream")),
-            Box::new(election.observe(observed).await.expect("a stream")),
             Box::new(range.range_stream(all).await.expect("a stream")),
             Box::new(maintenance.snapshot(pb::SnapshotRequest {}).await.expect("a stream")),
         ]);

@@ -261,6 +261,10 @@ fn start_clients(
         all.rotate_left(1);
     }
     tokio::spawn(watch_client::run(all.clone(), Progress::Requested, history()));
+    // It cannot tell a repeated event from early progress, so it would misname a planted defect.
+    if options.defect.is_none() {
+        tokio::spawn(watch_client::run(all.clone(), Progress::RequestedWithoutPuts, history()));
+    }
     compactor.spawn(kv_client::compact(all, history()));
     (clients, compactor)
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use etcd_proto::etcdserverpb as pb;
 use futures_util::stream::{self, StreamExt as _};
+use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
 use tokio::time::{sleep, timeout};
 
@@ -25,16 +26,18 @@ const STAY: Duration = Duration::from_millis(700);
 pub(super) enum Progress {
     Requested,
     NotRequested,
+    /// It asks, and watches only deletions. A member pushes progress only past revisions without an event.
+    RequestedWithoutPuts,
 }
 
 /// Watches until it is cancelled, and resumes at the next member after each stream. With one member
 /// it keeps a stream as long as the member does, so a stream that hangs is noticed at the end.
 pub(super) async fn run(members: Vec<Proxy>, progress: Progress, history: SharedHistory) {
-    let watcher = {
+    let watcher = (progress != Progress::RequestedWithoutPuts).then(|| {
         let watchers = &mut history.lock().watchers;
         watchers.push(FIRST_REVISION);
         watchers.len() - 1
-    };
+    });
     let stay = if members.len() == 1 { Duration::MAX } else { STAY };
     for proxy in members.iter().cycle() {
         if let Ok(checked) = timeout(stay, watch(proxy, watcher, progress, &history)).await {
@@ -44,22 +47,24 @@ pub(super) async fn run(members: Vec<Proxy>, progress: Progress, history: Shared
     }
 }
 
+/// `watcher` is its number in the history, if it must get every revision.
 async fn watch(
     proxy: &Proxy,
-    watcher: usize,
+    watcher: Option<usize>,
     progress: Progress,
     history: &SharedHistory,
 ) -> Result<(), Violation> {
     let create = RequestUnion::CreateRequest(pb::WatchCreateRequest {
         key: "\0".into(),
         range_end: "\0".into(),
-        start_revision: history.lock().watchers[watcher],
+        start_revision: watcher.map_or(0, |watcher| history.lock().watchers[watcher]),
+        filters: Vec::from_iter(watcher.is_none().then_some(FilterType::Noput.into())),
         progress_notify: progress == Progress::Requested,
         ..Default::default()
     });
     let later = stream::repeat(progress).then(|progress| async move {
         match progress {
-            Progress::Requested => sleep(PROGRESS_INTERVAL).await,
+            Progress::Requested | Progress::RequestedWithoutPuts => sleep(PROGRESS_INTERVAL).await,
             Progress::NotRequested => std::future::pending().await,
         }
         RequestUnion::ProgressRequest(pb::WatchProgressRequest {})
@@ -72,8 +77,12 @@ async fn watch(
     let Ok(mut responses) = proxy.watch(requests).await else { return Ok(()) };
     let mut reached = 0;
     while let Some(response) = responses.next().await {
+        let mut events = response.events.iter().flat_map(|event| &event.kv);
+        let is_overtaken = watcher.is_none() && events.any(|kv| kv.mod_revision <= reached);
+        Property::WatchProgress
+            .require(!is_overtaken, || format!("after revision {reached} comes {response:?}"))?;
         check_progress_never_falls(&mut reached, &response)?;
-        record(&mut history.lock(), watcher, &response)?;
+        watcher.map_or(Ok(()), |watcher| record(&mut history.lock(), watcher, &response))?;
         if response.canceled {
             break;
         }
