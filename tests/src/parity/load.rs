@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use bytes::Bytes;
 use etcd_proto::CHECKSUM_ALARM_ID;
+use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb as pb;
 use pb::alarm_request::AlarmAction;
 use pb::request_op::Request;
@@ -36,8 +38,10 @@ const WAIT_TIMEOUT: Duration = Duration::from_millis(50);
 const PAUSE: Duration = Duration::from_millis(10);
 /// Less than the minimum of any member.
 const SHORT_TTL_SECONDS: i64 = 1;
+/// Go sorts up to twelve items in a stable way.
+const SHARING_PERMISSIONS: usize = 24;
 
-/// Two clients. One sends the generated sequences, and the other one puts keys with short leases.
+/// Two clients. One sends the generated sequences. The other one puts keys with short leases, and changes permissions.
 pub struct Load {
     progress: Arc<Progress>,
     thread: JoinHandle<Acknowledged>,
@@ -213,6 +217,32 @@ impl Sender {
             let put = pb::PutRequest { key, lease: lease.id, ..Default::default() };
             if self.call(member, token.as_deref(), &Operation::Put(put)).await.error().is_none() {
                 progress.leased_puts.fetch_add(1, Relaxed);
+            }
+            self.change_permission(member, token.as_deref(), number).await;
+        }
+    }
+
+    /// Changes the type of a permission in a large role. It shares its start key, so etcd's order of them is arbitrary.
+    async fn change_permission(&mut self, member: usize, token: Option<&str>, number: usize) {
+        let (role, slot) = ("shared".to_owned(), number * 7 % SHARING_PERMISSIONS);
+        let key = Bytes::from(format!("shared/{}", slot % 3));
+        let range_end = Bytes::from(format!("shared/end{slot}"));
+        let perm_type = (number / SHARING_PERMISSIONS % 3) as i32;
+        let perm = Some(Permission { perm_type, key: key.clone(), range_end: range_end.clone() });
+        for call in [
+            Call::RoleAdd(pb::AuthRoleAddRequest { name: role.clone() }),
+            Call::RoleRevokePermission(pb::AuthRoleRevokePermissionRequest {
+                role: role.clone(),
+                key,
+                range_end,
+            }),
+            Call::RoleGrantPermission(pb::AuthRoleGrantPermissionRequest { name: role, perm }),
+        ] {
+            let result = self.call(member, token, &Operation::Call(call)).await;
+            if !is_done(&result)
+                && result.error().is_some_and(|it| !it.message.contains("not granted"))
+            {
+                return;
             }
         }
     }
