@@ -185,11 +185,8 @@ fn put(setup: &Setup) -> i64 {
     revision
 }
 
-#[test]
-fn a_leader_with_another_clock_is_a_jump() {
-    let (setup, clocks) = start_three([-3600; 3]);
-    let good = put(&setup);
-    let time = now();
+/// Corrects the clock of a follower, and returns that member once it has compared it with the leader's.
+fn with_right_clock(setup: &Setup, clocks: &[WallClock]) -> usize {
     let leader = setup.cluster.leader();
     let next = (leader + 1) % 3;
     clocks[next].set_offset(0);
@@ -197,6 +194,16 @@ fn a_leader_with_another_clock_is_a_jump() {
     let id = format!("{:x}", setup.cluster.members[leader].id());
     let has_probed = |line: &String| line.contains("high clock drift") && line.contains(&id);
     eventually("a probe", || member.process().lines().iter().any(has_probed).then_some(()));
+    next
+}
+
+#[test]
+fn a_leader_with_another_clock_is_a_jump() {
+    let (setup, clocks) = start_three([-3600; 3]);
+    let good = put(&setup);
+    let time = now();
+    let next = with_right_clock(&setup, &clocks);
+    let member = &setup.cluster.members[next];
     let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
     assert!(etcdctl.succeed(&["history", "key0", "--since=30m"]).starts_with("2,"));
     lead(&setup, next);
@@ -207,15 +214,14 @@ fn a_leader_with_another_clock_is_a_jump() {
 #[test]
 fn an_idle_new_leader_records_a_jump() {
     let (setup, clocks) = start_three([-3600; 3]);
-    let next = (setup.cluster.leader() + 1) % 3;
     put(&setup);
-    lead(&setup, next);
+    let next = with_right_clock(&setup, &clocks);
     let client = setup.cluster.members[next].client();
-    let applied = || client.status().expect("a status").raft_applied_index;
-    // The read waits for the leader's first entry.
     eventually("a read", || client.get_prefix("key").ok());
-    let before = applied();
-    clocks[next].set_offset(0);
+    let applied = || client.status().expect("a status").raft_applied_index;
+    // A leader begins with an entry of its own.
+    let before = applied() + 1;
+    lead(&setup, next);
     eventually("the record of the jump", || (applied() >= before + 2).then_some(()));
 }
 

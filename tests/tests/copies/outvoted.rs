@@ -76,6 +76,8 @@ fn a_leader_that_has_restarted_marks_the_uploads_of_an_outvoted_one() {
     falsify(&cluster.members[0]);
     let odd = cluster.members[0].start_serving();
     lead_with_first(&cluster);
+    // Until then, the former leader may still upload its own result of the txn.
+    cluster.members[0].process().wait_for_line("uploading changes to the backup archive");
     let revision = odd.txn(copy_value()).expect("a txn").header.expect("a header").revision;
     archive.wait_for(revision);
     let seen = |it: &Client| it.get("seen", Serializable).expect("a read").expect("the key").value;
