@@ -94,6 +94,44 @@ fn a_write_that_a_quota_refuses_counts_against_the_rate() {
 }
 
 #[test]
+fn a_small_txn_that_copies_large_values_does_not_fill_the_store() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--quota-backend-bytes=16777216", "--unsafe-no-fsync"]);
+    apply(&member, "prefixes: {t/: {max-bytes: 7MB}}");
+    let client = member.client();
+    let touch = |number| {
+        let key = format!("t/{number}");
+        client.put(&key, &"v".repeat(120_000)).expect("within its quota");
+        let put = pb::PutRequest { key: key.into(), ignore_value: true, ..Default::default() };
+        pb::RequestOp { request: Some(Request::RequestPut(put)) }
+    };
+    let touch_all = pb::TxnRequest { success: (0..50).map(touch).collect(), ..Default::default() };
+    client.txn(touch_all.clone()).expect("the store has room for one copy");
+    let refusal = client.txn(touch_all).expect_err("no room for another");
+    assert!(refusal.message.contains("nearly full"), "{refusal}");
+    client.put("other", "").expect("no alarm");
+}
+
+#[test]
+fn the_first_apply_prunes_what_only_another_members_file_has() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(2).flag("--unsafe-no-fsync"));
+    let file = cluster.home.path().join("limits.yaml");
+    std::fs::write(&file, "prefixes: {slow/: {bytes-per-second: 1}}").expect("a file");
+    cluster.members[1].set_flag("--limits-file", &file.display().to_string());
+    cluster.start_all();
+    let prune = ["tenant", "apply", "-", "--prune", "--yes"];
+    let applied = etcdctl(&cluster.members[0]).run(&prune, "prefixes: {new/: {max-keys: 1}}");
+    assert!(applied.status.success(), "{applied:?}");
+    assert_eq!(limits(&cluster.members[0]), json!({"new/": {"max-keys": 1}}));
+}
+
+#[test]
 fn a_tenant_whose_history_fills_the_store_stops_only_itself() {
     if !server_is_ours() {
         return;

@@ -69,8 +69,9 @@ impl Quota {
     }
 
     /// Whether nine tenths of the quota are used.
-    pub fn is_nearly_full(&self) -> bool {
-        self.max_history_bytes().is_some_and(|tenth| !self.has_room(tenth))
+    /// `more_bytes` count as stored.
+    pub fn is_nearly_full(&self, more_bytes: u64) -> bool {
+        self.max_history_bytes().is_some_and(|tenth| !self.has_room(tenth + more_bytes))
     }
 
     /// Completes once a command was applied that exceeds the quota while no NOSPACE alarm was active.

@@ -79,7 +79,7 @@ fn check(parsed: &ParsedArgs, invocation: &Invocation, unit: Option<&Unit>) -> C
             && listeners.is_some_and(|(client, peer)| peers_trust_clients(&client, &peer))
         {
             checks.note(
-                "the peer port trusts the certificate of every client, so any client can read and change all \
+                "the peer port trusts a CA of the clients, so those clients can read and change all \
                  data despite its roles: give peers a CA of their own, or set --peer-cert-allowed-cn",
             );
         }
@@ -296,7 +296,7 @@ fn certificates<'u>(
     }
 }
 
-/// Whether the peer port accepts every certificate that the client port accepts.
+/// Whether the peer port accepts all certificates of a CA of the clients.
 fn peers_trust_clients(client: &ServerTls, peer: &ServerTls) -> bool {
     let check = async { peer.client_check().await.covers(&client.client_check().await) };
     let runtime = tokio::runtime::Builder::new_current_thread().build();

@@ -30,6 +30,8 @@ etcdctl user add root:secret
 etcdctl auth enable
 status=$(root auth status)
 [[ $(root tenant apply teams/all.yaml) = 'Nothing to change' && $(root auth status) = "$status" ]]
+[[ $(apply 'users: {shop: {read: [/shared/]}}') = 'Nothing to change' ]]
+[[ $(apply 'users: {shop: {requests-per-second: 0}}' --dry-run) != *exempt* ]]
 prints 'cannot get one' fails apply 'users: {mail: {password-file: teams/shop.password}}'
 
 shop put /shop/a 1

@@ -263,7 +263,7 @@ fn preflight_judges_tls_as_the_member_does_and_warns_of_one_ca_for_clients_and_p
     if !server_is_ours() {
         return;
     }
-    const WARNING: &str = "the peer port trusts the certificate of every client";
+    const WARNING: &str = "the peer port trusts a CA of the clients";
     for has_users in [false, true] {
         let mut cluster = stopped_etcd(1, |cluster| {
             let etcdctl = Etcdctl::ours().with_endpoints(&[&cluster.members[0].client_url]);

@@ -53,7 +53,7 @@ impl PutHandler {
             caller,
             RequestSummary::Put(request),
         );
-        if let Some(excess) = ExcessHistory::of_put(&self.views, &request.key) {
+        if let Some(excess) = ExcessHistory::of_put(&self.views, request) {
             return Err(Box::pin(excess.refuse(&self.writer, caller, bytes, deadline))
                 .await
                 .into());

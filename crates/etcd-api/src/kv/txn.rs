@@ -110,7 +110,7 @@ impl TxnHandler {
         let deadline = caller.deadline(&self.limits);
         let mut stats =
             RequestStats::new(self.limits.slow_request, deadline.started, TXN, caller, summary);
-        if let Some(excess) = request.visit(|txn| ExcessHistory::of_txn(&self.views, txn)) {
+        if let Some(excess) = request.visit(|txn| ExcessHistory::of_txn(&self.views, txn, &mut 0)) {
             return Err(Box::pin(excess.refuse(&self.writer, caller, request_bytes, deadline))
                 .await
                 .into());

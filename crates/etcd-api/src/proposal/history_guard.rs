@@ -6,7 +6,7 @@ use etcd_apply::Views;
 use etcd_auth::Right;
 use etcd_grpc::deadline::Deadline;
 use etcd_proto::etcdserverpb::request_op::Request;
-use etcd_proto::etcdserverpb::{PrefixUse, TxnRequest};
+use etcd_proto::etcdserverpb::{PrefixUse, PutRequest, TxnRequest};
 
 use crate::Error;
 use crate::call::caller::Caller;
@@ -20,20 +20,36 @@ pub(crate) struct ExcessHistory {
 }
 
 impl ExcessHistory {
-    pub(crate) fn of_put(views: &Views, key: &Bytes) -> Option<Box<ExcessHistory>> {
-        let (usage, max_bytes) = (views.tenants().usage_of(key)?, views.quota.max_history_bytes()?);
-        (usage.history_bytes.unsigned_abs() > max_bytes && views.quota.is_nearly_full())
-            .then(|| Box::new(ExcessHistory { key: key.clone(), usage, max_bytes }))
+    pub(crate) fn of_put(views: &Views, put: &PutRequest) -> Option<Box<ExcessHistory>> {
+        ExcessHistory::after(views, put, &mut 0)
+    }
+
+    /// A put that keeps its value stores that again, so a small request can add much. `copied` sums those bytes.
+    fn after(views: &Views, put: &PutRequest, copied: &mut u64) -> Option<Box<ExcessHistory>> {
+        let (usage, max_bytes) =
+            (views.tenants().usage_of(&put.key)?, views.quota.max_history_bytes()?);
+        if put.ignore_value
+            && let Ok(Some(state)) = views.mvcc.reader().state(&put.key)
+        {
+            *copied += u64::from(state.record_bytes);
+        }
+        (usage.history_bytes.unsigned_abs() + *copied > max_bytes
+            && views.quota.is_nearly_full(*copied))
+        .then(|| Box::new(ExcessHistory { key: put.key.clone(), usage, max_bytes }))
     }
 
     /// Looks at both branches, as the store's quota does.
-    pub(crate) fn of_txn(views: &Views, txn: &TxnRequest) -> Option<Box<ExcessHistory>> {
+    pub(crate) fn of_txn(
+        views: &Views,
+        txn: &TxnRequest,
+        copied: &mut u64,
+    ) -> Option<Box<ExcessHistory>> {
         if !views.tenants().has_prefixes() {
             return None;
         }
         txn.success.iter().chain(&txn.failure).find_map(|operation| match &operation.request {
-            Some(Request::RequestPut(put)) => ExcessHistory::of_put(views, &put.key),
-            Some(Request::RequestTxn(nested)) => ExcessHistory::of_txn(views, nested),
+            Some(Request::RequestPut(put)) => ExcessHistory::after(views, put, copied),
+            Some(Request::RequestTxn(nested)) => ExcessHistory::of_txn(views, nested, copied),
             _ => None,
         })
     }

@@ -18,7 +18,7 @@ pub struct KeyState {
     /// in their records.
     pub(crate) lease: Option<i64>,
     /// The length of the last put's record.
-    pub(crate) record_bytes: u32,
+    pub record_bytes: u32,
 }
 
 /// A change of a key.

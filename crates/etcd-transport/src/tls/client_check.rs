@@ -22,7 +22,7 @@ impl ClientCheck {
         self.check_at(chain, UnixTime::now()).err()
     }
 
-    /// Whether this listener demands certificates, and accepts each one that the CAs of `other` issue.
+    /// Whether this listener demands certificates, and accepts each one that one CA of `other` issues.
     pub fn covers(&self, other: &ClientCheck) -> bool {
         self.verifier.as_ref().zip(other.verifier.as_ref()).is_some_and(|(own, it)| own.covers(it))
     }

@@ -61,7 +61,7 @@ impl Verifier {
         explain(|| self.verify_client_cert(leaf, intermediates, now).map(drop))
     }
 
-    /// Whether this accepts every certificate that the CAs of `other` issue.
+    /// Whether this accepts every certificate that one CA of `other` issues.
     pub(crate) fn covers(&self, other: &Verifier) -> bool {
         let AllowedNames { common_names, hostnames } = &self.allowed_names;
         let (own, others) = (self.trusted.certificates(), other.trusted.certificates());
@@ -70,7 +70,7 @@ impl Verifier {
             own.iter().any(|it| it.subject() == ca.subject() && it.public_key() == ca.public_key())
                 || verify_chain(ca, others, own, Role::Client, now).is_ok()
         };
-        common_names.is_empty() && hostnames.is_empty() && others.iter().all(is_trusted)
+        common_names.is_empty() && hostnames.is_empty() && others.iter().any(is_trusted)
     }
 
     fn verify(

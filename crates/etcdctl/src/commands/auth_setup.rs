@@ -84,6 +84,7 @@ fn parse(json: &str) -> Result<Vec<Rights>> {
             return Err(invalid(format!("{unknown:?} is neither read nor readWrite")));
         }
         applications.push(Rights {
+            unnamed: None,
             role: Some(format!("{ROLE_PREFIX}{user}")),
             user,
             permissions: Some(permissions(&read, &read_write)),

@@ -101,9 +101,20 @@ async fn apply(args: &ParsedArgs) -> Result {
         super::undo::confirm(args)?;
     }
     // A new tenant has its limits before its rights. But rights do not wait for a missing member.
+    let is_first = limits.is_first();
     let limited = limits.execute(&client).await;
     rights.execute(&client).await?;
     limited?;
+    if is_first {
+        // Only now does this member show what the files of the others had.
+        let all = limits::current(&client).await?.limits.unwrap_or_default();
+        let rest = LimitPlan::new(&file.limits, all, prunes);
+        print(lines(rest.lines()))?;
+        if asks && rest.prunes() {
+            super::undo::confirm(args)?;
+        }
+        rest.execute(&client).await?;
+    }
     print("Applied\n")
 }
 

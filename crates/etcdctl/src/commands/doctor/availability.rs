@@ -64,8 +64,8 @@ fn too_old(survey: &Survey, member: &Member) -> Option<Finding> {
     let predicate = format!("runs a release that is too old for {witness}");
     Some(
         Finding::about(member, "too-old", &predicate)
-            .note("Such a cluster cannot be upgraded one member at a time. Stop all members, and start them with the new release.")
             .note("If it runs 0.1.7, upgrade only that member: the limits of `etcdctl tenant apply` need a later release.")
+            .note("From an earlier release, a cluster cannot be upgraded one member at a time. Stop all members, and start them with the new one.")
             .note("If its release is not old, a proxy between the members drops the header x-raft-handshake-bin."),
     )
 }

@@ -61,7 +61,7 @@ fn names<'c>(clients: impl Iterator<Item = (&'c Client, &'c Certificate)>) -> Op
 fn peer_port(members: Vec<&Member>) -> Option<Finding> {
     let names = members.into_iter().map(Member::name).reduce(|all, it| format!("{all}, {it}"))?;
     let message = format!(
-        "the peer port of {names} trusts the certificate of every client, so any client can read and change all \
+        "the peer port of {names} trusts a CA of the clients, so those clients can read and change all \
          data despite its roles"
     );
     Some(Finding::new("peer-trusts-clients", message).note(

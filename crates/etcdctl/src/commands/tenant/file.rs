@@ -8,6 +8,7 @@ use encoding_rs_io::DecodeReaderBytesBuilder;
 use etcd_client_core::log::log;
 use etcd_client_core::users::ROOT;
 use etcd_config::{LimitsFile, UserLimits};
+use etcd_proto::authpb::permission::Type;
 use etcd_proto::etcdserverpb::TenantUser;
 
 use super::rights::{Rights, permissions};
@@ -77,6 +78,7 @@ fn rights(
         user: user.to_owned(),
         role: read.or(read_write).map(|_| format!("{role_prefix}{user}")),
         permissions: Some(permissions(read.unwrap_or_default(), read_write.unwrap_or_default())),
+        unnamed: read.map_or(Some(Type::Read), |_| read_write.is_none().then_some(Type::Readwrite)),
         password: password.transpose()?,
         replaces_password: true,
     })

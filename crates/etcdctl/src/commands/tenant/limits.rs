@@ -32,7 +32,7 @@ pub(crate) async fn current(client: &Client) -> Result<TenantListResponse> {
 pub(super) fn explain(error: Error) -> String {
     match error {
         Error::Status(Code::Unimplemented, _) => {
-            "the endpoint runs etcd or an earlier release, which has no tenants".to_owned()
+            "the endpoint runs etcd or release 0.1.7, which has no tenants".to_owned()
         }
         error => error.to_string(),
     }
@@ -70,6 +70,8 @@ pub(crate) struct LimitPlan {
     lines: Vec<String>,
     /// Whether a limit goes because the file lacks it.
     prunes: bool,
+    /// Whether it makes the limits replicated.
+    is_first: bool,
 }
 
 impl LimitPlan {
@@ -89,6 +91,16 @@ impl LimitPlan {
                 let change = if is_exempt(old) { "end the exemption" } else { "exempt" };
                 plan.lines.push(format!("user {}: {change} from all rates", word(name)));
             }
+            if old.rates.is_none()
+                && new
+                    .rates
+                    .is_some_and(|it| (it.requests_per_second == 0) != (it.bytes_per_second == 0))
+            {
+                plan.lines.push(format!(
+                    "user {}: replace both rates of the flags --max-user-*",
+                    word(name)
+                ));
+            }
             if new != *old || is_first && entry.is_some() && new != none {
                 plan.request.users.push(new);
             }
@@ -107,7 +119,8 @@ impl LimitPlan {
                 plan.request.prefixes.push(new);
             }
         }
-        if !current.is_replicated && plan.request != TenantLimitRequest::default() {
+        plan.is_first = !current.is_replicated && plan.request != TenantLimitRequest::default();
+        if plan.is_first {
             let line = "cluster: store all limits, also those of --limits-file, and ignore that flag from now on";
             plan.lines.insert(0, line.to_owned());
         }
@@ -130,6 +143,10 @@ impl LimitPlan {
 
     pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
         self.lines.iter().cloned()
+    }
+
+    pub(super) fn is_first(&self) -> bool {
+        self.is_first
     }
 
     pub(super) fn prunes(&self) -> bool {
@@ -157,7 +174,10 @@ fn with_user(old: &UserLimit, entry: Option<&UserLimits>) -> UserLimit {
         bytes_per_second: entry.bytes_per_second.unwrap_or(rates.bytes_per_second),
     });
     let max_watchers = entry.max_watchers.unwrap_or(old.max_watchers);
-    UserLimit { name: old.name.clone(), rates: rates.or(old.rates), max_watchers }
+    // The removal of a user's last rate is no exemption.
+    let exempts = [entry.requests_per_second, entry.bytes_per_second] == [Some(0); 2];
+    let rates = rates.map_or(old.rates, |it| (exempts || it != UserRates::default()).then_some(it));
+    UserLimit { name: old.name.clone(), rates, max_watchers }
 }
 
 fn with_prefix(old: &PrefixLimit, entry: Option<&PrefixLimits>) -> PrefixLimit {

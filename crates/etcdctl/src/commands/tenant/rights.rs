@@ -22,6 +22,8 @@ pub(crate) struct Rights {
     pub(crate) role: Option<String>,
     /// Exactly those of the role. With `None` they stay.
     pub(crate) permissions: Option<Vec<Permission>>,
+    /// The kind of permission that the file leaves out. Those stay, unless the plan prunes.
+    pub(crate) unnamed: Option<Type>,
     /// A user that is added without one can only use a certificate.
     pub(crate) password: Option<String>,
     /// Whether an existing user gets the password too.
@@ -129,7 +131,8 @@ impl RightsPlan {
         let others = roles.iter().filter(|role| !kept.contains(role));
         let others = others.filter(|role| pruned.is_some_and(|prefix| role.starts_with(prefix)));
         let mut steps = Vec::from_iter(others.map(|role| vec![Step::DeleteRole(role.clone())]));
-        let plans = stream::iter(wanted).map(|it| plan_user(client, it, &users, &roles));
+        let plans =
+            stream::iter(wanted).map(|it| plan_user(client, it, pruned.is_some(), &users, &roles));
         steps.extend(plans.buffered(USERS_AT_ONCE).try_collect::<Vec<_>>().await?);
         Ok(RightsPlan(steps))
     }
@@ -139,7 +142,7 @@ impl RightsPlan {
     }
 
     pub(super) fn prunes(&self) -> bool {
-        self.0.iter().flatten().any(|step| matches!(step, Step::DeleteRole(_)))
+        self.0.iter().flatten().any(|step| matches!(step, Step::DeleteRole(_) | Step::Revoke(..)))
     }
 
     pub(crate) async fn execute(self, client: &Client) -> Result {
@@ -156,6 +159,7 @@ impl RightsPlan {
 async fn plan_user(
     client: &Client,
     wanted: &Rights,
+    prunes: bool,
     users: &BTreeSet<String>,
     roles: &BTreeSet<String>,
 ) -> Result<Vec<Step>> {
@@ -196,6 +200,7 @@ async fn plan_user(
     current.retain(|it| {
         !permissions.iter().any(|kept| kept.key == it.key && kept.range_end == it.range_end)
     });
+    current.retain(|it| prunes || wanted.unnamed != Some(it.perm_type()));
     current.dedup_by(|one, next| one.key == next.key && one.range_end == next.range_end);
     steps.extend(current.into_iter().map(|it| Step::Revoke(role.clone(), it)));
     if !held.contains(role) {
