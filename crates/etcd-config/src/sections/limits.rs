@@ -76,6 +76,6 @@ pub(crate) const FLAGS: &[Flag] = &[
         "limits-file",
         Kind::Text,
         "",
-        "YAML file with rates and quotas of users and key prefixes; reloaded when it changes, and ignored once etcdctl tenant apply has set limits.",
+        "YAML file with limits of users and prefixes; reloaded until etcdctl tenant apply sets limits.",
     ),
 ];
