@@ -45,6 +45,7 @@ fn without_top(text: &str) -> String {
             !line.ends_with("or to copy\n") && !line.ends_with("them with the cluster\n")
         })
         .filter(|line| !line.ends_with("the biggest prefixes, live\n"))
+        .filter(|line| !line.ends_with("teams that share the cluster\n"))
         .filter(|line| !line.ends_with("each client does\n") && !line.ends_with("joining it\n"))
         .collect()
 }
