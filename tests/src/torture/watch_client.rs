@@ -59,7 +59,7 @@ async fn watch(
         range_end: "\0".into(),
         start_revision: watcher.map_or(0, |watcher| history.lock().watchers[watcher]),
         filters: Vec::from_iter(watcher.is_none().then_some(FilterType::Noput.into())),
-        progress_notify: progress == Progress::Requested,
+        progress_notify: progress != Progress::NotRequested,
         ..Default::default()
     });
     let later = stream::repeat(progress).then(|progress| async move {
