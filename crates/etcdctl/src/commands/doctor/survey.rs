@@ -111,14 +111,12 @@ impl Survey {
             members.iter().filter_map(|it| Some((&it.record, it.last.status.as_ref()?)));
         let key_hashes = key_hashes::take(&client, &Vec::from_iter(answering)).await;
         let key_differences = KeyDifferences::default();
+        let tenants = if has_quorum { tenants(&client, &members).await } else { None };
         let survey = Survey {
             members,
             list_error,
             has_quorum,
-            tenants: match has_quorum {
-                true => tenant::limits::current(&client).await.unwrap_or_default(),
-                false => Default::default(),
-            },
+            tenants: tenants.unwrap_or_default(),
             silent_endpoints,
             strangers,
             key_hashes,
@@ -326,6 +324,15 @@ async fn rival_leaders(client: &Client, members: &[Member]) -> Vec<String> {
     });
     let urls: Vec<_> = join_all(still_leading).await.into_iter().flatten().collect();
     if urls.len() < 2 { Vec::new() } else { urls }
+}
+
+/// Asks one voter. A client of several endpoints would probe them all, and cancel the slower calls.
+async fn tenants(client: &Client, members: &[Member]) -> Option<pb::TenantListResponse> {
+    let leads =
+        |it: &&Member| it.last.status.as_ref().is_some_and(|status| status.leader == it.record.id);
+    let answers = |it: &&Member| it.last.status.is_some() && !it.record.is_learner;
+    let member = members.iter().find(leads).or_else(|| members.iter().find(answers))?;
+    tenant::limits::current(&client.at(&member.record.client_urls).ok()?).await.ok()
 }
 
 /// Lists the clients of a member that has answered.
