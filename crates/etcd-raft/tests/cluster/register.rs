@@ -215,8 +215,8 @@ impl Cluster {
 
     pub(crate) async fn start_in(&self, number: usize, path: &Path, cluster: ClusterId) -> Member {
         let storage =
-            Storage::open(&path.join("state"), StorageOptions::default()).expect("a state");
-        let log = Log::open(&path.join("log"), &LogOptions::default()).expect("a log");
+            once_free(|| Storage::open(&path.join("state"), StorageOptions::default())).await;
+        let log = once_free(|| Log::open(&path.join("log"), &LogOptions::default())).await;
         let id = MemberId(number as u64 + 1);
         let dialer = Dialer::new(DialOptions::default());
         let mut options = Options::new(id, cluster, log, &dialer);
@@ -250,6 +250,19 @@ impl Cluster {
             members.push(self.start(number).await);
         }
         members
+    }
+}
+
+/// Opens a directory. The tasks of a member that was just stopped may still hold it.
+async fn once_free<T>(open: impl Fn() -> Result<T, etcd_storage::Error>) -> T {
+    let deadline = default_deadline();
+    loop {
+        match open() {
+            Err(etcd_storage::Error::InUse { .. }) if Instant::now() < deadline => {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            opened => return opened.expect("a directory"),
+        }
     }
 }
 
