@@ -127,7 +127,7 @@ impl Arguments {
                 notes.push(format!("The API server is that of {version}."));
             }
             let runs = self.runs.map_or(scenario.default_runs(), usize::from);
-            if scenario == Scenario::Shapes {
+            if matches!(scenario, Scenario::Shapes | Scenario::Interfaces) {
                 // A load that fails then loses no figures of the others.
                 for load in scenario.loads().into_iter().filter(|load| config.selects(load)) {
                     schedule.add(scenario, runs, programs, &config.with_only(load));

@@ -56,6 +56,15 @@ pub(crate) struct Setup {
     pub(crate) flags: Vec<String>,
     /// The time from one member to another and back.
     pub(crate) round_trip: Option<Duration>,
+    /// The client ports take TLS too, with the certificates that `flags` name.
+    pub(crate) also_tls: bool,
+}
+
+/// One of the program's own proxies.
+#[derive(Clone, Copy)]
+pub(crate) enum Proxy {
+    Grpc,
+    Tcp,
 }
 
 /// Running members. They are killed and their files removed when it is dropped.
@@ -106,7 +115,7 @@ impl Cluster {
         scratch: &Path,
         setup: Setup,
     ) -> Result<Cluster> {
-        let Setup { tracing, flags, round_trip } = setup;
+        let Setup { tracing, flags, round_trip, also_tls } = setup;
         fs::create_dir_all(scratch)?;
         let directory = TempDir::with_prefix_in("bench-", scratch)?;
         let ports = free_ports(size * 3)?;
@@ -130,10 +139,11 @@ impl Cluster {
             let client = address(index);
             let (data, log) =
                 (directory.path().join(format!("m{index}")), directory.path().join("log"));
+            let secure = if also_tls { format!(",https://{client}") } else { String::new() };
             let mut arguments = vec![
                 format!("--name=m{index}"),
                 format!("--data-dir={}", data.display()),
-                format!("--listen-client-urls=http://{client}"),
+                format!("--listen-client-urls=http://{client}{secure}"),
                 format!("--advertise-client-urls=http://{client}"),
                 format!("--listen-peer-urls=http://{}", address(size + index)),
                 format!("--initial-advertise-peer-urls={peer}"),
@@ -252,18 +262,27 @@ impl Cluster {
         Ok(self.members[0].data.join("fixtures/client/cert.pem"))
     }
 
-    /// Starts the program's `grpc-proxy`, and returns its address. Its CPU time counts as the members'.
-    pub(crate) async fn start_proxy(&mut self) -> Result<SocketAddr> {
+    /// Starts a proxy for these members, and returns its address. Its CPU time counts as the members'.
+    pub(crate) async fn start_proxy(
+        &mut self,
+        kind: Proxy,
+        members: &[SocketAddr],
+    ) -> Result<SocketAddr> {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_ports(1)?[0]));
-        let members: Vec<_> = self.addresses().iter().map(SocketAddr::to_string).collect();
-        let arguments = [
-            "grpc-proxy".to_owned(),
-            "start".to_owned(),
+        let members: Vec<_> = members.iter().map(SocketAddr::to_string).collect();
+        let mut arguments = match kind {
+            Proxy::Tcp => vec!["gateway".to_owned(), "start".to_owned()],
+            Proxy::Grpc => vec![
+                "grpc-proxy".to_owned(),
+                "start".to_owned(),
+                format!("--advertise-client-url={address}"),
+                format!("--data-dir={}", self.directory.path().join("proxy").display()),
+            ],
+        };
+        arguments.extend([
             format!("--endpoints={}", members.join(",")),
             format!("--listen-addr={address}"),
-            format!("--advertise-client-url={address}"),
-            format!("--data-dir={}", self.directory.path().join("proxy").display()),
-        ];
+        ]);
         let log = self.directory.path().join("proxy.log");
         let proxy = self.proxy.insert(spawn(Command::new(&self.program.path), &arguments, &log)?);
         let deadline = Instant::now() + PROXY_TIMEOUT;

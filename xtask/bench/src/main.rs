@@ -126,9 +126,9 @@ fn show(results: &Results, baseline: Option<&Results>, arguments: &Arguments) ->
     // The targets are relative to etcd, not to another build.
     let targets =
         report::table::targets(results).filter(|_| !arguments.compare).map(|(_, table)| table);
-    for table in
-        targets.chain([report::table::all_loads(results)]).chain(report::table::others(results))
-    {
+    let all_loads = Some(report::table::all_loads(results)).filter(|table| !table.is_empty());
+    let tables = [all_loads, report::table::others(results), report::interfaces::table(results)];
+    for table in targets.chain(tables.into_iter().flatten()) {
         writeln!(out, "\n{table}")?;
     }
     if let Some(baseline) = baseline {

@@ -4,6 +4,7 @@ mod targets;
 pub(crate) mod results;
 mod baseline;
 pub(crate) mod table;
+pub(crate) mod interfaces;
 mod paired_test;
 pub(crate) mod verdict;
 
@@ -60,8 +61,8 @@ fn page(results: &Results) -> Result<String> {
         writeln!(page, "\n## {title}\n\n{targets}")?;
     }
     writeln!(page, "\n## Everything\n\n{}", table::all_loads(results))?;
-    if let Some(others) = table::others(results) {
-        writeln!(page, "\n{others}")?;
+    for table in table::others(results).into_iter().chain(interfaces::table(results)) {
+        writeln!(page, "\n{table}")?;
     }
     if !results.notes.is_empty() {
         writeln!(page, "\n## Not measured\n")?;

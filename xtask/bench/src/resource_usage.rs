@@ -1,13 +1,14 @@
-//! Reads the CPU time, disk writes and memory of processes from `/proc`.
+//! Reads the CPU time, disk writes and memory of processes.
 
 use std::fs;
 use std::ops::Sub;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
-
-/// Where the user and system times are among the fields of `stat` after the command name.
-const OWN_TIMES: usize = 11;
-const CHILDREN_TIMES: usize = 13;
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike as _;
+use nix::time::clock_getcpuclockid;
+use nix::unistd::Pid;
 
 /// The total resource usage of some processes since they started.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
@@ -24,7 +25,7 @@ impl Usage {
     }
 
     pub(crate) fn of_all(processes: impl IntoIterator<Item = u32>) -> Result<Usage> {
-        let seconds = processes.into_iter().map(|process| cpu_seconds(process, OWN_TIMES));
+        let seconds = processes.into_iter().map(cpu_seconds);
         Ok(Usage { cpu_seconds: seconds.sum::<Result<_>>()?, written_bytes: written_bytes()? })
     }
 
@@ -59,16 +60,14 @@ fn written_bytes() -> Result<u64> {
 
 /// The CPU time of the children of this process that have ended.
 pub(crate) fn children_cpu_seconds() -> Result<f64> {
-    cpu_seconds(std::process::id(), CHILDREN_TIMES)
+    let usage = getrusage(UsageWho::RUSAGE_CHILDREN)?;
+    Ok((usage.user_time() + usage.system_time()).num_microseconds() as f64 / 1e6)
 }
 
-fn cpu_seconds(process: u32, first_field: usize) -> Result<f64> {
-    let stat = read(process, "stat")?;
-    // The command name is in parentheses.
-    let fields = stat.rsplit(") ").next().unwrap_or_default();
-    let ticks = fields.split_whitespace().skip(first_field).take(2).map(str::parse::<u64>);
-    let ticks: u64 = ticks.sum::<Result<_, _>>().context("reading a process's times")?;
-    Ok(ticks as f64 / rustix::param::clock_ticks_per_second() as f64)
+fn cpu_seconds(process: u32) -> Result<f64> {
+    let time =
+        clock_getcpuclockid(Pid::from_raw(process.try_into()?)).and_then(|clock| clock.now());
+    Ok(Duration::from(time.context("reading a process's time")?).as_secs_f64())
 }
 
 /// Bytes of memory that the process has resident.

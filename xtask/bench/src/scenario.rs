@@ -13,6 +13,7 @@ mod sampler;
 pub(crate) mod large_cluster;
 mod shapes;
 mod tenants;
+pub(crate) mod interfaces;
 pub(crate) mod etcd_benchmark;
 
 use std::time::{Duration, Instant};
@@ -77,6 +78,8 @@ pub(crate) enum Scenario {
     Shapes,
     /// Three members: a quiet tenant, alone and beside a noisy one. Opt-in.
     Tenants,
+    /// One call through each interface, from one client and from many, at two sizes. Opt-in.
+    Interfaces,
 }
 
 impl Scenario {
@@ -102,6 +105,7 @@ impl Scenario {
             Scenario::Size => size::run(program, config, progress).await?,
             Scenario::Life => life::run(program, config, progress).await?,
             Scenario::Shapes => shapes::run(program, config).await?.into(),
+            Scenario::Interfaces => interfaces::run(program, config).await?,
             Scenario::Tenants => tenants::run(program, config).await?.into(),
         })
     }
@@ -122,6 +126,7 @@ impl Scenario {
                 | Scenario::Life
                 | Scenario::Shapes
                 | Scenario::Tenants
+                | Scenario::Interfaces
         )
     }
 
@@ -141,6 +146,7 @@ impl Scenario {
             Scenario::Life => life::LOADS.to_vec(),
             Scenario::Shapes => shapes::loads(),
             Scenario::Tenants => tenants::loads(),
+            Scenario::Interfaces => interfaces::loads(),
             Scenario::EtcdsTool => etcd_benchmark::LOADS.to_vec(),
             Scenario::Idle
             | Scenario::Leases
@@ -179,6 +185,7 @@ impl Scenario {
             Scenario::Compaction => fill(config.keys) + config.load_duration() * 2,
             Scenario::Size => fill(config.pods.count) * (8 + 3 * loads),
             Scenario::Life => fill(config.pods.count) * (70 + 15 * loads),
+            Scenario::Interfaces => config.load_duration() / 5 * loads,
             Scenario::Tenants => (SETUP_TIME + config.load_duration()) * loads,
             Scenario::Shapes => (fill(config.keys / 2) + config.load_duration()) * loads,
         };

@@ -12,11 +12,12 @@ use hyper::body::Incoming;
 use hyper::client::conn::http2::{SendRequest, handshake};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::Value;
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::crypto::aws_lc_rs::default_provider;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+
+use crate::client::tonic_connection::dial;
 
 /// One connection.
 pub(crate) struct KubernetesClient {
@@ -31,8 +32,7 @@ impl KubernetesClient {
         trusted: CertificateDer<'static>,
         token: &str,
     ) -> Result<KubernetesClient> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
+        let stream = dial(address).await?;
         let mut roots = RootCertStore::empty();
         roots.add(trusted)?;
         let mut tls = ClientConfig::builder_with_provider(Arc::new(default_provider()))

@@ -1,6 +1,7 @@
 //! An ordinary user, whose permissions the members must check.
 
 use std::net::SocketAddr;
+use std::path::Path;
 
 use anyhow::Result;
 use etcd_proto::authpb::{Permission, permission};
@@ -14,7 +15,7 @@ use crate::client::admin_client::AdminClient;
 use crate::client::tonic_connection::TonicConnection;
 
 /// The name of the user and of its role.
-const NAME: &str = "app";
+pub(crate) const NAME: &str = "app";
 const PASSWORD: &str = "benchmark";
 
 /// Adds the user, with access to the keys from `a` up to `z`, and enables authentication.
@@ -36,6 +37,13 @@ pub(crate) async fn add(address: SocketAddr, user: &str, [key, end]: [String; 2]
     auth.role_grant_permission(AuthRoleGrantPermissionRequest { name: name(), perm }).await?;
     auth.user_grant_role(AuthUserGrantRoleRequest { user: name(), role: name() }).await?;
     Ok(())
+}
+
+/// Writes a signing key to `file`, and returns the flag with which members issue JWTs.
+pub(crate) fn jwt_flag(file: &Path) -> Result<String> {
+    let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+    std::fs::write(file, pair.serialize_pem())?;
+    Ok(format!("--auth-token=jwt,priv-key={},sign-method=ES256", file.display()))
 }
 
 pub(crate) async fn enable(address: SocketAddr) -> Result<()> {

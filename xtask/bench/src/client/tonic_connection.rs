@@ -12,12 +12,20 @@ use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper::header::HeaderValue;
 use hyper::{Request, Response, Uri};
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tonic::body::Body;
 use tower_service::Service;
 
 /// The receive window. It is large so that flow control does not throttle big ranges.
 const WINDOW_BYTES: u32 = 8 << 20;
+
+/// Opens a connection that sends each write at once.
+pub(crate) async fn dial(address: SocketAddr) -> Result<TcpStream> {
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
 
 /// A connection; clones share it.
 #[derive(Clone)]
@@ -29,8 +37,13 @@ pub(crate) struct TonicConnection {
 
 impl TonicConnection {
     pub(crate) async fn open(address: SocketAddr) -> Result<TonicConnection> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
+        TonicConnection::over(dial(address).await?, format!("http://{address}").parse()?).await
+    }
+
+    pub(crate) async fn over(
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        origin: Uri,
+    ) -> Result<TonicConnection> {
         let (sender, connection) = Builder::new(TokioExecutor::new())
             .initial_stream_window_size(WINDOW_BYTES)
             .initial_connection_window_size(WINDOW_BYTES)
@@ -40,7 +53,7 @@ impl TonicConnection {
             // Senders get the error when the connection closes.
             let _ = connection.await;
         });
-        Ok(TonicConnection { sender, origin: format!("http://{address}").parse()?, token: None })
+        Ok(TonicConnection { sender, origin, token: None })
     }
 
     /// Sends this token of a login with each request.

@@ -6,6 +6,7 @@ use crate::figures::{Ratio, Spread};
 use crate::report::baseline::{Change, changes};
 use crate::report::results::Results;
 use crate::report::targets::{GROUPS, Target, has_target};
+use crate::scenario::interfaces;
 
 /// The figures in the table of all loads, with their column titles.
 const COLUMNS: [(&str, &str); 11] = [
@@ -112,7 +113,7 @@ fn is_extra_figure(results: &Results, load: &str, figure: &str) -> bool {
     let mut spreads =
         (0..results.programs.len()).filter_map(|program| results.spread(program, load, figure));
     match figure {
-        "keys" | "nodes" | "rate" => false,
+        "keys" | "nodes" | "rate" | interfaces::CPU | interfaces::WAIT => false,
         "failed" => spreads.any(|spread| spread.greatest > 0.0),
         // For most loads this figure is proportional to the request rate.
         "moved/s" => has_target(load, figure),

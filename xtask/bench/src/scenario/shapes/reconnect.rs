@@ -50,10 +50,7 @@ pub(super) async fn restart(stage: Stage<'_>, tokens: Tokens) -> Result<Figures>
     let mut flags = vec!["--bcrypt-cost=4".to_owned()];
     let signing_key = NamedTempFile::new()?;
     if tokens == Tokens::Jwt {
-        let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
-        std::fs::write(&signing_key, pair.serialize_pem())?;
-        let path = signing_key.path().display();
-        flags.push(format!("--auth-token=jwt,priv-key={path},sign-method=ES256"));
+        flags.push(login::jwt_flag(signing_key.path())?);
     }
     let mut cluster = stage.start(3, Setup { flags, ..Setup::default() }).await?;
     let history = Arc::new(stage.quiet_history(&cluster).await?);

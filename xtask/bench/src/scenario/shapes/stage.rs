@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use indicatif::ProgressBar;
 
-use crate::cluster::{Cluster, Setup};
+use crate::cluster::{Cluster, Proxy, Setup};
 use crate::load::fill::fill;
 use crate::load::history::History;
 use crate::load::keys::Order;
@@ -62,7 +62,7 @@ impl Stage<'_> {
     pub(super) async fn open(self, cluster: &mut Cluster) -> Result<Vec<SocketAddr>> {
         Ok(match self.route {
             Route::Direct => cluster.addresses(),
-            Route::Proxy => vec![cluster.start_proxy().await?],
+            Route::Proxy => vec![cluster.start_proxy(Proxy::Grpc, &cluster.addresses()).await?],
         })
     }
 }
