@@ -170,11 +170,16 @@ impl SelectedChanges {
         self.count as usize
     }
 
+    /// All changes of the revision, if the watcher gets each.
+    pub(crate) fn whole(&self) -> Option<&[Change]> {
+        Some(&*self.changes.list).filter(|list| list.len() == self.count())
+    }
+
     /// The changes in order, as slices.
     pub(crate) fn runs(&self) -> impl Iterator<Item = &[Change]> {
         let (list, span) = (&self.changes.list, self.span.start as usize..self.span.end as usize);
         let (mut first, mut others) = (0..list.len(), Vec::new());
-        if self.count() < list.len() {
+        if self.whole().is_none() {
             let runs = self.changes.key_order().runs(span);
             let mut runs = runs.filter(|run| self.filter.accepts(list[run.start].kind));
             first = runs.next().unwrap_or_default();

@@ -1,5 +1,7 @@
 //! What a stream reports to its client.
 
+use either::Either;
+
 use crate::changes::{Change, SelectedChanges};
 
 /// An item of a [`WatchStream`](crate::WatchStream).
@@ -61,7 +63,13 @@ impl Changed {
 
     /// The changes, in order. `skip` does not visit each that it passes.
     pub fn iter(&self) -> impl Iterator<Item = &Change> {
-        self.parts().iter().flat_map(SelectedChanges::runs).flatten()
+        // Most responses have one whole revision. The general iterator is large, and would cost each a tenth more.
+        if let [part] = self.parts()
+            && let Some(changes) = part.whole()
+        {
+            return Either::Left(changes.iter());
+        }
+        Either::Right(Box::new(self.parts().iter().flat_map(SelectedChanges::runs).flatten()))
     }
 
     fn parts(&self) -> &[SelectedChanges] {

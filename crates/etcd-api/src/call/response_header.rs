@@ -20,7 +20,7 @@ const HEADER_KEY: u8 = 0x0a;
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct Header {
     pub(crate) fields: ResponseHeader,
-    leader: Option<u64>,
+    pub(crate) leader: Option<u64>,
 }
 
 /// Makes the headers of responses.
@@ -52,10 +52,12 @@ impl ResponseHeaders {
 
     /// Adds the leader that this member knows.
     pub(crate) fn with_leader(&self, fields: ResponseHeader) -> Header {
-        Header {
-            fields,
-            leader: self.raft.leader().filter(|_| self.is_extended).map(|leader| leader.0),
-        }
+        Header { fields, leader: self.leader() }
+    }
+
+    /// The leader that headers name. The lookup reads the clock and the state of the other members.
+    pub(crate) fn leader(&self) -> Option<u64> {
+        self.is_extended.then(|| self.raft.leader())?.map(|leader| leader.0)
     }
 
     /// The header of a response that has none in etcd 3.7.

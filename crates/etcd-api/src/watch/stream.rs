@@ -22,8 +22,8 @@ use etcd_raft::RaftInternals;
 use etcd_spans::LongStep;
 use etcd_transport::CountedWatcher;
 use etcd_watch::{Created, Filter, Interest, Notification, WatchStream};
-use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, OptionFuture};
+use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use tonic::{Status, Streaming};
 
@@ -80,14 +80,16 @@ impl WatchService {
     ) -> WatchFrames {
         let (caller, requests) = Caller::split(request);
         if let Err(error) = check_readable(&self.raft, &caller) {
-            return WatchFrames::new(Box::pin(futures_util::stream::iter([Err(error.into())])));
+            return WatchFrames::new(Box::pin(stream::iter([Err(error.into())])));
         }
         let cancellation =
             Cancellation::new(&self.stopping, &self.raft, caller.metadata().as_ref());
-        // Boxed, since `try_unfold` moves it with every response.
+        // Boxed, since `try_unfold` moves it each time.
         let watch = Box::new(WatchCall::new(self.clone(), caller, requests, cancellation));
-        let next = async |mut watch: Box<WatchCall>| Ok(Some((watch.next().await?, watch)));
-        WatchFrames::new(Box::pin(futures_util::stream::try_unfold(watch, next)))
+        let next = async |mut watch: Box<WatchCall>| {
+            Ok::<_, Status>(Some((stream::iter(watch.next().await?).map(Ok), watch)))
+        };
+        WatchFrames::new(Box::pin(stream::try_unfold(watch, next).try_flatten()))
     }
 }
 
@@ -114,7 +116,7 @@ pub(crate) struct WatchCall {
     /// The steps of a traced call: each lasts as long as its watcher.
     steps: HashMap<i64, LongStep>,
     /// Responses to send.
-    responses: VecDeque<EncodedWatchResponse>,
+    responses: Vec<EncodedWatchResponse>,
     /// A long response, which follows `responses` and precedes all else.
     paged: Option<Box<ReservedEvents>>,
     progress: Interval,
@@ -178,7 +180,7 @@ impl WatchCall {
             postponed: None,
             watchers: BTreeMap::new(),
             steps: HashMap::new(),
-            responses: VecDeque::new(),
+            responses: Vec::new(),
             paged: None,
             progress,
             due: VecDeque::new(),
@@ -188,16 +190,16 @@ impl WatchCall {
         }
     }
 
-    /// The next response, or the status that ends the call.
-    pub(crate) async fn next(&mut self) -> Result<EncodedWatchResponse, Status> {
+    /// The next responses, or the status that ends the call.
+    pub(crate) async fn next(&mut self) -> Result<Vec<EncodedWatchResponse>, Status> {
         loop {
-            if let Some(response) = self.responses.pop_front() {
-                return Ok(response);
+            if !self.responses.is_empty() {
+                return Ok(std::mem::take(&mut self.responses));
             }
             if let Some(paged) = self.paged.take() {
                 let part;
                 (part, self.paged) = Box::pin(paged.next()).await?;
-                return Ok(EncodedWatchResponse::Part(part));
+                return Ok(vec![EncodedWatchResponse::Part(part)]);
             }
             let step = match &self.end {
                 None => self.step().await,
@@ -463,16 +465,16 @@ impl WatchCall {
 
     /// Responds to a notification, and to those that are ready after it.
     async fn respond_to_all(&mut self, first: Notification) -> Result<(), Status> {
-        let started = Stopwatch::start();
-        self.respond(first).await?;
+        let (started, leader) = (Stopwatch::start(), self.service.headers.leader());
+        self.respond(first, leader).await?;
         // The next response may wait for the memory that this one holds until it is sent.
         while self.responses.len() < RESPONSES_AT_ONCE
             && self.paged.is_none()
             && self.end.is_none()
-            && !self.responses.back().is_some_and(EncodedWatchResponse::has_reservation)
+            && !self.responses.last().is_some_and(EncodedWatchResponse::has_reservation)
         {
             let Some(next) = self.stream.next_ready() else { break };
-            self.respond(next).await?;
+            self.respond(next, leader).await?;
         }
         self.record_response_time(started.elapsed());
         Ok(())
@@ -491,13 +493,17 @@ impl WatchCall {
         }
     }
 
-    async fn respond(&mut self, notification: Notification) -> Result<(), Status> {
+    async fn respond(
+        &mut self,
+        notification: Notification,
+        leader: Option<u64>,
+    ) -> Result<(), Status> {
         self.reauthorize().await;
         let id = notification.watcher();
         match notification {
             Notification::Changed(changed) => {
                 self.record_usage(&changed);
-                self.respond_with_events(changed).await?;
+                self.respond_with_events(changed, leader).await?;
             }
             Notification::Compacted { id, .. } | Notification::Progress { id: Some(id), .. }
                 if !self.watchers.contains_key(&id) => {}
@@ -525,7 +531,7 @@ impl WatchCall {
 
     fn send(&mut self, response: WatchResponse) {
         let header = self.service.headers.with_leader(response.header.unwrap_or_default());
-        self.responses.push_back(EncodedWatchResponse::message(header, response));
+        self.responses.push(EncodedWatchResponse::message(header, response));
     }
 
     fn tick(&mut self) {

@@ -15,7 +15,7 @@ impl WatchCall {
     pub(super) async fn serve_before_end(&mut self) -> Result<(), Status> {
         let next = self.stream.next_history(|id| self.unserved.contains_key(&id)).await;
         match next.map_err(unreadable)? {
-            Some(notification) => self.respond(notification).await?,
+            Some(notification) => self.respond(notification, self.service.headers.leader()).await?,
             // The history has nothing for the remaining watchers.
             None => self.unserved.clear(),
         }

@@ -11,6 +11,7 @@ use tonic::Status;
 
 use super::{Progress, WatchCall, WatchOptions};
 use crate::admission::accounting::SMALL_BYTES;
+use crate::call::response_header::Header;
 use crate::watch::encoder::{EncodedWatchResponse, PrevKvs};
 use crate::watch::paged_events::{ReservedEvents, Wanted};
 
@@ -41,26 +42,26 @@ impl WatchCall {
         }
     }
 
-    pub(super) async fn respond_with_events(&mut self, changed: Changed) -> Result<(), Status> {
+    pub(super) async fn respond_with_events(
+        &mut self,
+        changed: Changed,
+        leader: Option<u64>,
+    ) -> Result<(), Status> {
         let (id, revision) = (changed.id, changed.revision);
         let Some(options) = self.watchers.get_mut(&id) else { return Ok(()) };
         if options.progress == Progress::Due {
             options.progress = Progress::Elided;
         }
-        let header = self.service.headers.with_leader(self.service.headers.header(revision));
+        let header = Header { fields: self.service.headers.header(revision), leader };
         let WatchOptions { previous, fragments: fragmented, .. } = *options;
         // Such a response has nothing to read or to split, and the hub has counted its memory.
         if !previous && (!fragmented || changed.count() == 1) {
-            self.responses.push_back(EncodedWatchResponse::Changed(header, changed, None));
+            self.responses.push(EncodedWatchResponse::Changed(header, changed, None));
             return Ok(());
         }
         let mvcc = previous.then_some(&self.service.views.mvcc);
         if let Some(prev_kvs) = self.inline_prev_kvs(&changed, mvcc) {
-            self.responses.push_back(EncodedWatchResponse::Changed(
-                header,
-                changed,
-                Some(prev_kvs),
-            ));
+            self.responses.push(EncodedWatchResponse::Changed(header, changed, Some(prev_kvs)));
             return Ok(());
         }
         let max_bytes = fragmented.then(|| self.service.limits.max_message_bytes());
