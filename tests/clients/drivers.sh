@@ -90,9 +90,10 @@ lint() {
     (cd python && ruff check && ruff format --diff && mypy .)
     once analyze_libraries
     dialyzer --plt libraries.plt -Wno_unknown -Wunmatched_returns --quiet driver.beam
-    cd "$sources/../go/3.5.0"
-    gofmt -d . | diff /dev/null -
-    go vet ./...
+    for module in 3.5.0 raft; do
+        gofmt -d "$sources/../go/$module" | diff /dev/null -
+        go -C "$sources/../go/$module" vet ./...
+    done
 }
 
 case "${*:2}" in

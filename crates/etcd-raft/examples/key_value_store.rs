@@ -87,7 +87,11 @@ pub(crate) async fn run(arguments: &[String]) -> Result<()> {
 }
 
 /// A first start and a restart are the same. So is a start after the loss of the data, as all peers have seen a founder run.
-async fn start(id: MemberId, url: &str, founders: &[String]) -> Result<(Raft<()>, Storage)> {
+pub(crate) async fn start(
+    id: MemberId,
+    url: &str,
+    founders: &[String],
+) -> Result<(Raft<()>, Storage)> {
     // With a CA, the listener takes only peers that have a certificate from it.
     let tls = Tls {
         cert_file: Some(format!("{id}.pem").into()),
@@ -118,7 +122,7 @@ async fn start(id: MemberId, url: &str, founders: &[String]) -> Result<(Raft<()>
 }
 
 /// Any member takes any command.
-async fn execute(raft: &Raft<()>, storage: &Storage, line: &str) -> Result<String> {
+pub(crate) async fn execute(raft: &Raft<()>, storage: &Storage, line: &str) -> Result<String> {
     let deadline = Instant::now() + TIMEOUT;
     match line.splitn(3, ' ').collect::<Vec<_>>()[..] {
         ["put", key, value] => raft.propose(format!("{key} {value}").into(), deadline).await?,
