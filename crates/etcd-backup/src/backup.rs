@@ -1,6 +1,7 @@
 //! The continuous backup of one member.
 
 use std::collections::VecDeque;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -21,11 +22,12 @@ use crate::backoff::Backoff;
 use crate::catalog::Catalog;
 use crate::format::keys::NO_KEY;
 use crate::format::state::{retention_micros, retention_text};
+use crate::known_timeline::KnownTimeline;
 use crate::read::damage::Damage;
 use crate::read::time_search::{plans_for_time, state_at};
 use crate::read::timeline::LISTINGS;
 use crate::read::{history, range};
-use crate::source::{Consensus, Source, Standalone};
+use crate::source::{Source, Standalone};
 use crate::status::Status;
 use crate::write::changes::{find_head, upload_changes};
 use crate::write::context::{Context, Head, Schedule};
@@ -55,16 +57,18 @@ pub struct Backup {
 }
 
 impl Backup {
-    /// The backup of a member. It uploads while that member leads.
+    /// The backup of a member. It uploads while that member leads. In the small file `timeline_file` it remembers
+    /// its timeline, to notice if that is deleted.
     pub fn of_member<R: Send + 'static>(
         archive: Archive,
         schedule: Schedule,
         cluster_id: u64,
         journal: Journal,
         raft: RaftInternals<R>,
+        timeline_file: PathBuf,
     ) -> Backup {
-        let consensus: Box<dyn Consensus> = Box::new(raft);
-        Backup::new(archive, schedule, Source::new(cluster_id, journal, consensus))
+        let source = Source::new(cluster_id, journal, Box::new(raft));
+        Backup::new(archive, schedule, source, Some(KnownTimeline::load(timeline_file)))
     }
 
     /// The backup of a copy that this process keeps of a cluster.
@@ -75,16 +79,22 @@ impl Backup {
         journal: Journal,
     ) -> Backup {
         let consensus = Box::new(Standalone::default());
-        Backup::new(archive, schedule, Source::new(cluster_id, journal, consensus))
+        Backup::new(archive, schedule, Source::new(cluster_id, journal, consensus), None)
     }
 
-    fn new(archive: Archive, schedule: Schedule, source: Source) -> Backup {
+    fn new(
+        archive: Archive,
+        schedule: Schedule,
+        source: Source,
+        known_timeline: Option<KnownTimeline>,
+    ) -> Backup {
         let status = Arc::new(Status::new(schedule.interval));
         let context = Context {
             archive,
             source,
             schedule,
             status,
+            known_timeline,
             upload_now: Notify::new(),
             is_stopping: false.into(),
             has_origin_grown: false.into(),

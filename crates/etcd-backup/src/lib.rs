@@ -17,6 +17,7 @@ mod authentication;
 mod backoff;
 mod catalog;
 mod losses;
+mod known_timeline;
 mod bucket;
 mod archive;
 mod read;

@@ -63,7 +63,7 @@ impl Standby<'_> {
         } else {
             status.set_behind(since, end.map(|end| instant_of(end.complete_micros())));
         }
-        status.adopt(&catalog, last.as_ref());
+        self.context.adopt(&catalog, last.as_ref()).await;
         if let Some(last) = last {
             last.authenticate(&archive.keys)?;
             if is_reached {

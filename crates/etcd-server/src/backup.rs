@@ -2,6 +2,7 @@
 
 mod archived_history;
 
+use std::path::Path;
 use std::sync::Arc;
 
 use etcd_apply::Applier;
@@ -39,10 +40,12 @@ impl MemberBackup {
         applier
     }
 
-    pub(crate) fn connect(mut self, state: &AppState) -> MemberBackup {
+    /// `member` is the directory of that name in the data directory.
+    pub(crate) fn connect(mut self, state: &AppState, member: &Path) -> MemberBackup {
         if let Some(((archive, schedule), journal)) = self.archive.take().zip(self.journal.take()) {
             let (cluster, raft) = (state.cluster.0, state.raft.clone());
-            let backup = Backup::of_member(archive, schedule, cluster, journal, raft);
+            let file = member.join("backup-timeline");
+            let backup = Backup::of_member(archive, schedule, cluster, journal, raft, file);
             self.backup.insert(backup).register(&state.registry);
         }
         self

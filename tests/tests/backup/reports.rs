@@ -198,3 +198,29 @@ fn a_follower_remembers_what_a_restarted_leader_has_not_seen() {
     setup.elect(0);
     setup.wait_for_metric("etcd_backup_gap_timestamp_seconds", 1.0);
 }
+
+#[test]
+fn an_archive_that_is_deleted_while_no_member_runs_is_reported() {
+    let mut setup = Setup::start(1);
+    let restart = |setup: &mut Setup| {
+        setup.cluster.start_all();
+        setup.upload(1);
+        setup.metric("etcd_backup_gap_timestamp_seconds") > 0.0
+    };
+    setup.member().kill();
+    assert!(!restart(&mut setup), "the archive is intact");
+    setup.member().kill();
+    let url = setup.member().flag("--backup-url").to_owned();
+    setup.directory.set_file_name("moved");
+    fs::create_dir(&setup.directory).expect("a directory");
+    setup.member().set_flag("--backup-url", &url.replace("/archive", "/moved"));
+    assert!(!restart(&mut setup), "a new URL begins empty");
+
+    setup.member().kill();
+    setup.cause(Fault::EmptiedBucket, 0);
+    for _ in 0..2 {
+        assert!(restart(&mut setup));
+        assert!(setup.findings().iter().any(|kind| kind == "backup-gap"));
+        setup.member().kill();
+    }
+}

@@ -55,7 +55,7 @@ pub(crate) async fn find_head(context: &Arc<Context>) -> Result<(Head, Catalog),
         Some(Ok(end)) if is_continuable => Some(end),
         Some(Ok(_)) | None => None,
     };
-    status.adopt(&catalog, last.as_ref());
+    context.adopt(&catalog, last.as_ref()).await;
     let earlier = last.as_ref().map_or(0, |it| it.state.differing_chain);
     status.timeline.lock().differing_chain = if differs { catalog.tail().chain } else { earlier };
     if differs {
@@ -92,6 +92,7 @@ pub(crate) async fn find_head(context: &Arc<Context>) -> Result<(Head, Catalog),
         },
     };
     let (timeline, revision) = (name.timeline, head.point().revision);
+    context.note_timeline(timeline).await;
     tracing::info!(%timeline, revision, "uploading changes to the backup archive");
     Ok((head, catalog))
 }

@@ -8,11 +8,14 @@ use etcd_proto::backuppb::{ChainEnd, Header, Point};
 use tokio::sync::Notify;
 
 use crate::backoff::Backoff;
+use crate::catalog::Catalog;
 use crate::format::builder::{ObjectBuilder, Sealed};
 use crate::format::name::{Name, Sequence};
+use crate::format::object::Object;
+use crate::known_timeline::KnownTimeline;
 use crate::source::Source;
 use crate::status::Status;
-use crate::{Archive, Error};
+use crate::{Archive, Error, TimelineId};
 
 /// How often an archive is written, and how long it is kept.
 #[derive(Debug, Clone, Copy)]
@@ -38,6 +41,8 @@ pub(crate) struct Context {
     pub(crate) source: Source,
     pub(crate) schedule: Schedule,
     pub(crate) status: Arc<Status>,
+    /// `None` for a copy, which keeps no file between its starts.
+    pub(crate) known_timeline: Option<KnownTimeline>,
     /// Ends the pause between two uploads.
     pub(crate) upload_now: Notify,
     /// Asks for a last heartbeat.
@@ -69,6 +74,26 @@ impl Head {
 }
 
 impl Context {
+    /// Adopts the timeline that was found for this state, and reports what it has lost.
+    pub(crate) async fn adopt(&self, catalog: &Catalog, last: Option<&Object>) {
+        let (place, is_empty) =
+            ((self.archive.bucket.id, catalog.timeline), catalog.objects.is_empty());
+        if self.known_timeline.as_ref().is_some_and(|known| known.is_gone(place, is_empty)) {
+            self.status.report_loss();
+        }
+        self.status.adopt(catalog, last);
+        if !is_empty {
+            self.note_timeline(catalog.timeline).await;
+        }
+    }
+
+    /// Notes a timeline that has an object.
+    pub(crate) async fn note_timeline(&self, timeline: TimelineId) {
+        if let Some(known) = &self.known_timeline {
+            known.note((self.archive.bucket.id, timeline)).await;
+        }
+    }
+
     pub(crate) fn seal(
         &self,
         builder: ObjectBuilder,

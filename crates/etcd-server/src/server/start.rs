@@ -212,7 +212,7 @@ async fn start_raft(
     let mut http =
         AppState::new(identity.cluster, raft.clone(), views.clone(), timeout, ETCD_VERSION);
     (http.recent, http.profiling) = (recent, profiling);
-    let backup = backup.connect(&http);
+    let backup = backup.connect(&http, &paths.member());
     let metrics = Metrics::new(&http.registry, settings::detail(&config.monitoring));
     let mut options =
         settings::api_options(&config, identity, &dialer, authentication.clone(), metrics);
