@@ -147,7 +147,7 @@
     - "proxies::reads::large_messages_are_refused_and_streams_pass"
     - "proxies::tls::auto_tls_generates_a_certificate_in_the_data_directory"
     - "proxies::tls::each_side_has_its_own_certificates_and_the_proxy_is_no_user"
-    - "proxies::users::a_cached_read_is_served_only_to_its_token_and_no_secret_is_logged"
+    - "proxies::users::a_member_checks_each_read_with_a_token_and_no_secret_is_logged"
     - "proxies::users::a_client_that_would_not_report_a_revoked_watcher_"
     - "proxies::users::a_watch_is_shared_only_by_one_token_and_ends_with_its_permission"
     - "quota::any_put_over_quota_raises_the_alarm_unless_its_token_is_invalid"

@@ -5,7 +5,6 @@ use super::setup::{grpc_proxy, proxy_metric, single, wait_for_watchers};
 use super::watch_stream::WatchStream;
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, RangeRequest};
-use etcd_tests::wait::eventually;
 use etcd_tests::{Call, Cluster, Etcdctl, Member, Outcome, RawClient};
 use prost::Message as _;
 use tonic::Code;
@@ -52,24 +51,25 @@ fn code(outcome: Outcome) -> Code {
 }
 
 #[test]
-fn a_cached_read_is_served_only_to_its_token_and_no_secret_is_logged() {
+fn a_member_checks_each_read_with_a_token_and_no_secret_is_logged() {
     let cluster = single();
     let (proxy, [_, ann, bob]) = with_users(&cluster);
     let raw = RawClient::connect(&proxy.client_url);
     let request = RangeRequest { key: "k".into(), serializable: true, ..Default::default() };
     let call = || Call::new("/etcdserverpb.KV/Range").message(&request.encode_to_vec());
     let read = |header, token: &str| code(raw.send(call().header(header, token.as_bytes())));
-    eventually("a hit", || {
+    for _ in 0..10 {
         assert_eq!(read("authorization", &ann), Code::Ok);
         assert_eq!(read("authorization", &bob), Code::PermissionDenied);
         assert_eq!(read("token", &bob), Code::PermissionDenied);
         assert_eq!(code(raw.send(call())), Code::InvalidArgument);
         assert_eq!(read("token", &ann), Code::Ok);
-        (proxy_metric(&proxy, "cache_hits") > 0.0).then_some(())
-    });
-    as_root(&proxy, "user revoke-role ann reader");
+    }
+    as_root(&cluster.members[0], "user revoke-role ann reader");
     assert_eq!(read("token", &ann), Code::PermissionDenied);
-    proxy.process().wait_for_line("UserRevokeRole");
+    assert_eq!(proxy_metric(&proxy, "cache_hits"), 0.0);
+    as_root(&proxy, "user grant-role ann reader");
+    proxy.process().wait_for_line("UserGrantRole");
     let log = proxy.process().lines().concat();
     assert!(
         log.contains(r#"{\"name\":\"ann\"}"#) && !log.contains(PASSWORD) && !log.contains(&ann)

@@ -23,6 +23,10 @@ impl Caller {
         Caller { token, requires_leader }
     }
 
+    pub(crate) fn has_token(&self) -> bool {
+        self.token.is_some()
+    }
+
     pub(crate) fn token_bytes(&self) -> usize {
         self.token.as_ref().map_or(0, HeaderValue::len)
     }

@@ -10,7 +10,7 @@ use crate::grpc::caller::Caller;
 use crate::grpc::key_range::KeyRange;
 
 /// How long a response is served, from the start of its read. This bounds the effect of what the
-/// proxy does not see: writes of other clients, expired leases and tokens, revoked permissions.
+/// proxy does not see: writes of other clients, expired leases, the start of authentication.
 const MAX_AGE: Duration = Duration::from_secs(1);
 /// As in etcd.
 const MAX_ENTRIES: usize = 2048;
@@ -58,7 +58,11 @@ impl Cache {
     }
 
     /// Makes an entry for a read that is about to start, unless there is one or the cache is full.
+    /// A read with a token gets none: only a member knows whether that still has its permission.
     pub(crate) fn reserve(&mut self, key: &Key, now: Instant) -> Option<Ticket> {
+        if key.0.has_token() {
+            return None;
+        }
         if let Some(entry) = self.entries.get(key).filter(|entry| entry.is_fresh(now)) {
             return Some(entry.ticket);
         }
@@ -67,7 +71,7 @@ impl Cache {
             self.invalidate(&[], now);
         }
         let (caller, mut request) = key.clone();
-        let bytes = caller.token_bytes() + request.key.len() + request.range_end.len();
+        let bytes = request.key.len() + request.range_end.len();
         if self.len() == MAX_ENTRIES || self.bytes + bytes > MAX_BYTES {
             return None;
         }
