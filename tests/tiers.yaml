@@ -224,6 +224,7 @@
   tests:
     - "torture::"
     - "hosts::as_root::"
+    - "audit::the_line_of_an_acknowledged_put_survives_a_power_cut"
     - "durability::acknowledged_puts_survive_power_failures"
     - "etcd-tests::disks::volatile_disk::"
 

@@ -8,10 +8,13 @@ use std::time::{Duration, Instant};
 use etcd_proto::etcdserverpb::{self as pb, request_op::Request};
 use etcd_tests::process::{server_is_ours, server_program};
 use etcd_tests::wait::{PATIENCE, eventually};
-use etcd_tests::{Client, Member, Scrape, Signal, http_client};
+use etcd_tests::{Client, Member, Scrape, Signal, VolatileDisk, http_client};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+
+/// After this time a member takes the file for stalled, and responds without the line.
+const STALL_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The complete lines of a log.
 pub(crate) fn lines(path: &Path) -> Vec<Value> {
@@ -79,8 +82,6 @@ fn grpc_and_json_are_logged_alike_and_reads_only_by_prefix() {
 
 #[test]
 fn a_line_is_in_the_file_before_its_response() {
-    /// After this time a member takes the file for stalled, and responds without the line.
-    const STALL_TIMEOUT: Duration = Duration::from_millis(250);
     let Some((_home, mut member, path)) = prepare() else { return };
     member.set_flag("--unsafe-no-fsync", "true");
     let client = member.start_serving();
@@ -94,6 +95,25 @@ fn a_line_is_in_the_file_before_its_response() {
             assert!(last_written.elapsed() >= STALL_TIMEOUT, "revision {revision} has no line");
         }
     }
+}
+
+#[test]
+fn the_line_of_an_acknowledged_put_survives_a_power_cut() {
+    let Some((home, mut member, _)) = prepare() else { return };
+    let disk = VolatileDisk::under(&mut member, home.path());
+    let path = member.data_dir.with_file_name("audit.log");
+    member.set_flag("--audit-log", &path.display().to_string());
+    // Only the first put of a process cannot meet a stall that began before it.
+    let revision = eventually("a first put without a stall", || {
+        let (client, started) = (member.start_serving(), Instant::now());
+        let revision = client.put("k", "v").expect("a put");
+        let is_in_time = started.elapsed() < STALL_TIMEOUT;
+        member.kill();
+        is_in_time.then_some(revision)
+    });
+    disk.cut_power();
+    disk.restore_power();
+    assert!(lines(&path).iter().any(|line| line["revision"] == revision));
 }
 
 #[test]

@@ -24,17 +24,17 @@ pub struct AuditLog {
 }
 
 impl AuditLog {
-    /// Opens the log; `None` if none is configured.
+    /// Opens the log; `None` if none is configured. With `is_durable`, a file is synced after each batch of lines.
     ///
     /// # Errors
     /// The flags are invalid, or the file cannot be opened.
-    pub fn open(flags: &Audit) -> Result<Option<Arc<AuditLog>>, Error> {
+    pub fn open(flags: &Audit, is_durable: bool) -> Result<Option<Arc<AuditLog>>, Error> {
         let policy = Policy::new(&flags.audit_events, &flags.audit_prefixes)?;
         let Some(path) = &flags.audit_log else {
             return if policy.has_prefixes() { Err(Error::NoFile) } else { Ok(None) };
         };
         let failed = |error| Error::Open(path.clone(), error);
-        let writer = AuditWriter::new(Output::open(path, flags).map_err(failed)?);
+        let writer = AuditWriter::new(Output::open(path, flags, is_durable).map_err(failed)?);
         let queue = Arc::default();
         let (thread, lines) = (std::thread::Builder::new(), Arc::downgrade(&queue));
         thread.name("audit".to_owned()).spawn(move || writer.run(&lines)).map_err(failed)?;
@@ -53,7 +53,7 @@ impl AuditLog {
         }
     }
 
-    /// Completes when the queued lines are written, so that they survive a kill of the process. It gives up once a
+    /// Completes when the queued lines are written and synced. It gives up once a
     /// write has taken 250 ms, and does not wait at all while that write lasts. It needs tokio's timers.
     pub async fn written(&self) {
         self.queue.written().await;

@@ -34,20 +34,22 @@ impl AuditWriter {
                 let end = rest.get(WRITE_BYTES..).and_then(|beyond| beyond.find('\n'));
                 let part;
                 (part, rest) = rest.split_at(end.map_or(rest.len(), |end| WRITE_BYTES + end + 1));
-                if !self.write(part) {
+                if !self.write(part, rest.is_empty()) {
                     queue.dropped.add(part.lines().count() as u64);
                 }
             }
             let dropped = queue.dropped.get();
-            if dropped > self.reported && self.write(&line::of_dropped(dropped - self.reported)) {
+            if dropped > self.reported
+                && self.write(&line::of_dropped(dropped - self.reported), true)
+            {
                 self.reported = dropped;
             }
         }
     }
 
-    /// Returns whether the lines were written.
-    fn write(&mut self, lines: &str) -> bool {
-        let written = self.try_write(lines);
+    /// Returns whether the lines were written. The last write of a batch flushes all of it.
+    fn write(&mut self, lines: &str, is_last: bool) -> bool {
+        let written = self.try_write(lines, is_last);
         match (&written, self.has_failed) {
             (Err(error), false) => tracing::error!(%error, "cannot write the audit log"),
             (Ok(()), true) => tracing::info!("the audit log is written again"),
@@ -57,13 +59,13 @@ impl AuditWriter {
         written.is_ok()
     }
 
-    fn try_write(&mut self, lines: &str) -> io::Result<()> {
+    fn try_write(&mut self, lines: &str, is_last: bool) -> io::Result<()> {
         let file = self.output.current()?;
         if std::mem::replace(&mut self.is_torn, true) {
             file.write_all(b"\n")?;
         }
         file.write_all(lines.as_bytes())?;
         self.is_torn = false;
-        Ok(())
+        if is_last { file.flush() } else { Ok(()) }
     }
 }

@@ -28,6 +28,9 @@ pub struct RotatingFile {
     len: u64,
     max_len: u64,
     backups: Arc<Backups>,
+    is_durable: bool,
+    /// The directory was not synced since the file was opened.
+    is_name_new: bool,
 }
 
 impl RotatingFile {
@@ -41,14 +44,20 @@ impl RotatingFile {
         let len = file.metadata()?.len();
         let backups = Backups::new(path, rotation);
         backups.start_cleanup()?;
-        Ok(RotatingFile { file, len, max_len: max_size.saturating_mul(1 << 20), backups })
+        let max_len = max_size.saturating_mul(1 << 20);
+        Ok(RotatingFile { file, len, max_len, backups, is_durable: false, is_name_new: true })
+    }
+
+    /// Lets `flush` sync the file, so that the lines so far survive a power cut.
+    pub fn set_durable(&mut self, is_durable: bool) {
+        self.is_durable = is_durable;
     }
 
     /// Creates the file anew if another program has moved or deleted it, and notices if it was truncated.
     pub fn reopen_if_moved(&mut self) -> io::Result<()> {
         let (open, named) = (self.file.metadata()?, fs::metadata(&self.backups.path));
         if !named.is_ok_and(|named| (named.dev(), named.ino()) == (open.dev(), open.ino())) {
-            self.file = create_with_directory(&self.backups.path)?;
+            self.reopen()?;
         }
         self.len = self.file.metadata()?.len();
         Ok(())
@@ -59,9 +68,17 @@ impl RotatingFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             renamed => renamed?,
         }
-        self.file = create_with_directory(&self.backups.path)?;
+        self.reopen()?;
         self.len = 0;
         self.backups.start_cleanup()
+    }
+
+    fn reopen(&mut self) -> io::Result<()> {
+        // A file that cannot be synced must still be replaced.
+        let _ = self.flush();
+        self.file = create_with_directory(&self.backups.path)?;
+        self.is_name_new = true;
+        Ok(())
     }
 }
 
@@ -79,7 +96,18 @@ impl Write for RotatingFile {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.file.flush()
+        if !self.is_durable {
+            return Ok(());
+        }
+        if std::mem::take(&mut self.is_name_new) {
+            // The directory may be unreadable. Most file systems sync a new name with its file anyway.
+            let _ = File::open(self.backups.directory()).and_then(|it| it.sync_all());
+        }
+        match self.file.sync_data() {
+            // A pipe or a device has nothing to sync.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
+            synced => synced,
+        }
     }
 }
 
@@ -167,13 +195,13 @@ impl Backups {
         Ok(())
     }
 
+    fn directory(&self) -> &Path {
+        self.path.parent().filter(|it| *it != Path::new("")).unwrap_or(Path::new("."))
+    }
+
     fn list(&self) -> io::Result<Vec<Backup>> {
-        let directory = match self.path.parent() {
-            Some(directory) if directory != Path::new("") => directory,
-            _ => Path::new("."),
-        };
         let mut files = Vec::new();
-        for entry in fs::read_dir(directory)? {
+        for entry in fs::read_dir(self.directory())? {
             let path = entry?.path();
             if let Some((rotated_at, is_compressed)) = self.parse_name(&path) {
                 files.push(Backup { path, rotated_at, is_compressed });

@@ -129,7 +129,8 @@ pub(crate) async fn bind(config: ServerConfig) -> Result<Bound, Error> {
     let backup = MemberBackup::open(&config.backup)?;
     start_log::configuration(&config);
     settings::retention(clustering)?;
-    let audit = AuditLog::open(&config.audit).map_err(|it| Error::Configuration(it.to_string()))?;
+    let audit = AuditLog::open(&config.audit, !config.unsafe_flags.unsafe_no_fsync);
+    let audit = audit.map_err(|it| Error::Configuration(it.to_string()))?;
     let has_state = DataPaths { data_dir: member.data_dir.clone(), wal_dir: None }.state().exists();
     let limits = (!has_state).then(|| LocalLimits::read(config.limits.clone())).transpose()?;
     memory_lock::lock_if_configured(member)?;
