@@ -45,8 +45,8 @@ pub struct Exported {
 /// host, and until then every server refuses the new directory.
 ///
 /// # Errors
-/// The data are in use or corrupt, `target` is not empty, or `member` is unknown. No partial output
-/// is left in `target`.
+/// The data are in use or corrupt, their member has lost data and has not caught up, `target` is not empty, or
+/// `member` is unknown. No partial output is left in `target`.
 pub fn export(paths: &DataPaths, target: &Path, member: Option<&str>) -> Result<Exported, Error> {
     export_for(paths, target, member, None)
 }
@@ -74,6 +74,9 @@ pub fn export_for(
         files::remove(&unfinished)?;
         files::create(&unfinished)?;
         let mut copy = WorkingCopy::of(paths, &lock, &unfinished)?;
+        if etcd_raft::is_recovering(&copy.log)? {
+            return Err(refusal::without_data(paths, copy.identity.member));
+        }
         copy.apply_all()?;
         let (position, members) = (copy.views.applied(), copy.views.cluster().members.clone());
         let identity = identity_of(member, copy.identity, &members)?;

@@ -209,6 +209,24 @@ fn the_original_files_use_no_term_again_and_the_reserve_is_freed() {
     }
 }
 
+#[test]
+fn a_forgotten_to_original_is_not_reported_as_made_up_for() {
+    let fixture = Fixture::new();
+    let mut member = lone_member(&fixture);
+    for is_forgotten in [true, false, true] {
+        for server in [Some(Release::V3_7), None] {
+            serve(&mut member, server).put("k", "v").expect("a put");
+            member.kill();
+        }
+        let words = "rollback --to-original";
+        succeed(&mut etcdutl(if is_forgotten { "rollback" } else { words }, &member));
+        match is_forgotten {
+            true => assert_fails(&mut etcdutl(words, &member), "still has the later writes"),
+            false => drop(succeed(&mut etcdutl(words, &member))),
+        }
+    }
+}
+
 /// Where names cannot be exchanged, as on NFS, a crash may leave neither the guard nor the database.
 #[test]
 fn an_etcd_that_starts_in_the_last_step_of_a_rollback_costs_no_key() {

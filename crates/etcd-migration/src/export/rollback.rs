@@ -12,11 +12,10 @@ use etcd_raft::{HardState, Position};
 use serde::{Deserialize, Serialize};
 
 use crate::directory::etcd_version::ORIGIN;
-use crate::directory::exported_wal;
 use crate::directory::guard::{self, ROLLBACK};
 use crate::directory::member_lock::MemberLock;
 use crate::directory::paths::{BACKUP_SUFFIX, DATABASE};
-use crate::directory::staging;
+use crate::directory::{exported_wal, format, staging};
 use crate::export::etcd_member::EtcdMember;
 use crate::export::working_copy::WorkingCopy;
 use crate::export::{refusal, uncommitted};
@@ -25,6 +24,8 @@ use crate::{DataPaths, Error, EtcdVersion, files};
 
 const UNFINISHED: &str = "rollback.tmp";
 const PLAN: &str = "plan";
+/// With a number, the suffix of the files that a rollback sets aside.
+const KEPT: &str = ".rollback-";
 /// A rollback raises the term of etcd's original WAL by this, which is more elections than a
 /// cluster ever holds. Otherwise etcd would reuse terms, and its entries could be confused with
 /// those of a member that has kept the later writes. The term is not taken from this server's log,
@@ -66,7 +67,7 @@ pub struct RollbackPlan {
 ///
 /// # Errors
 /// The data are in use or damaged, the log ends with entries that etcd cannot take, or the disk has
-/// no room for two more copies of the data.
+/// no room for two more copies of the data. With `to_original`, also if it was rolled back without that.
 pub fn rollback(
     paths: &DataPaths,
     options: &RollbackOptions,
@@ -78,6 +79,9 @@ pub fn rollback(
     }
     staging::recover(paths)?;
     if paths.has_etcd_database()? && !files::exists(&paths.state())? {
+        if options.to_original {
+            ensure_not_converted(paths)?;
+        }
         return Ok(None);
     }
     let lock = MemberLock::take(paths, options.lock_timeout)?;
@@ -147,7 +151,7 @@ fn prepare(
     let (revision, last_entry) = converted.map(|(it, last)| (it, (last.term, last.index))).unzip();
     let taken = [paths.member(), paths.etcd_wal(), paths.etcd_snap()].map(|it| files::names(&it));
     let taken = taken.into_iter().collect::<Result<Vec<_>, _>>()?.concat();
-    let mut suffixes = (1..=taken.len() + 1).map(|number| format!(".rollback-{number}"));
+    let mut suffixes = (1..=taken.len() + 1).map(|number| format!("{KEPT}{number}"));
     let suffix = suffixes.find(|suffix| !taken.iter().any(|name| name.ends_with(suffix)));
     let suffix = suffix.expect("there are more suffixes than names");
     let version = version.map(|version| version.to_string());
@@ -170,6 +174,20 @@ fn ensure_originals(paths: &DataPaths) -> Result<(), Error> {
     let reason = "etcd's original files are missing: give the --wal-dir that the member had, or \
                   leave --to-original out on all members. A member that has joined after the move \
                   has none: leave it stopped, and add it to etcd anew";
+    Err(Error::data(&paths.data_dir, reason))
+}
+
+/// Fails if the last rollback has kept the later writes. Only such a one sets etcd's original files aside.
+fn ensure_not_converted(paths: &DataPaths) -> Result<(), Error> {
+    let names = [files::names(&paths.member())?, files::names(&paths.etcd_snap())?].concat();
+    let numbers = names.iter().filter_map(|it| it.rsplit_once(KEPT)?.1.parse::<usize>().ok());
+    let Some(last) = numbers.max() else { return Ok(()) };
+    if !names.iter().any(|name| name.ends_with(&format!("{BACKUP_SUFFIX}{KEPT}{last}"))) {
+        return Ok(());
+    }
+    let reason = "its last rollback was without --to-original, so it still has the later writes. If \
+                  the other members have dropped those, do not start this one, since it can bring \
+                  them back: remove it from the cluster, and add it anew";
     Err(Error::data(&paths.data_dir, reason))
 }
 
@@ -284,7 +302,7 @@ fn restore_names(directory: &Path) -> Result<(), Error> {
 /// Renames all that would be in the way of a later import.
 fn set_aside(paths: &DataPaths, plan: &RollbackPlan) -> Result<(), Error> {
     let names =
-        ["state", "log", "peers", "compaction", "damaged", ORIGIN, crate::directory::format::FILE];
+        ["state", "log", "peers", "compaction", "backup-timeline", "damaged", ORIGIN, format::FILE];
     let mut unused = Vec::from(names.map(|name| paths.member().join(name)));
     if let Some(wal_dir) = &paths.wal_dir {
         unused.extend(paths.log_files()?.iter().map(|name| wal_dir.join(name)));

@@ -6,6 +6,7 @@ use etcd_membership::MemberId;
 use etcd_migration::{DataPaths, export};
 use etcd_proto::raftpb::ConfChangeType;
 use etcd_raft::Position;
+use etcd_storage::{Log, LogOptions};
 
 use crate::etcd_builder::{CLUSTER, EtcdBuilder, MEMBER, TERM, import, keys, member, open};
 
@@ -68,4 +69,17 @@ fn a_non_empty_target_is_rejected() {
         export(&paths, target.path(), None).expect_err("not empty").to_string().contains("empty")
     );
     assert_eq!(fs::read_dir(target.path()).expect("readable").count(), 1);
+}
+
+#[test]
+fn a_member_that_knows_that_it_lacks_writes_is_not_exported() {
+    let (_etcd, paths) = imported();
+    let log = Log::open(&paths.log(), &LogOptions::default()).expect("the log");
+    log.write(etcd_raft::mark_rejoining(&[])).expect("written");
+    drop(log);
+    let target = tempfile::tempdir().expect("a temporary directory");
+    for member in [None, Some("12")] {
+        let error = export(&paths, target.path(), member).expect_err("it has lost data");
+        assert!(error.to_string().contains("from another member"), "{error}");
+    }
 }
