@@ -94,6 +94,52 @@ fn a_write_that_a_quota_refuses_counts_against_the_rate() {
 }
 
 #[test]
+fn a_put_that_keeps_its_value_counts_with_that_value() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&[]);
+    let client = member.client();
+    for key in ["put/a", "txn/a"] {
+        client.put(key, &"v".repeat(1_000_000)).expect("no rate yet");
+    }
+    apply(&member, "prefixes: {put/: {bytes-per-second: 1000}, txn/: {bytes-per-second: 1000}}");
+    let touch = |key: &'static str| pb::PutRequest {
+        key: key.into(),
+        ignore_value: true,
+        ..Default::default()
+    };
+    let txn = |requests: Vec<Request>| pb::TxnRequest {
+        success: requests.into_iter().map(|it| pb::RequestOp { request: Some(it) }).collect(),
+        ..Default::default()
+    };
+    etcdctl(&member).succeed(&["put", "put/a", "--ignore-value"]);
+    let first = Request::RequestPut(pb::PutRequest { ignore_value: false, ..touch("txn/b") });
+    let failure = txn(vec![Request::RequestPut(touch("txn/a"))]).success;
+    client.txn(pb::TxnRequest { failure, ..txn(vec![first.clone()]) }).expect("a small write");
+    let nested = Request::RequestTxn(txn(vec![Request::RequestPut(touch("txn/a"))]));
+    client.txn(txn(vec![first, nested])).expect("the branch that was not taken has cost nothing");
+    for key in ["put/c", "txn/c"] {
+        let refusal = client.put(key, "").expect_err("the rate is used up").message;
+        assert!(refusal.ends_with("has bytes-per-second 1000"), "{refusal}");
+    }
+}
+
+#[test]
+fn the_list_has_the_rates_of_the_flags() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member =
+        fixture.start(&["--max-user-requests-per-second=700", "--max-user-bytes-per-second=0"]);
+    assert_eq!(list(&member)["default-rates"], json!({"requests-per-second": 700}));
+    let table = etcdctl(&member).succeed(&["tenant", "list"]);
+    assert!(table.contains("this member's: requests-per-second 700\n"), "{table}");
+}
+
+#[test]
 fn a_small_txn_that_copies_large_values_does_not_fill_the_store() {
     if !server_is_ours() {
         return;

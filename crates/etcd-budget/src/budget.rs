@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use crate::fair_queue::FairQueue;
 use crate::holders::{Holders, largest};
 use crate::limit_log::LimitLog;
-use crate::rate_limits::{Buckets, Traffic};
+use crate::rate_limits::{Buckets, Rate, Traffic};
 use crate::readers::Readers;
 use crate::{Client, Cost, Error, Holder, OverRate, Pool, RateLimits, Usage, UserWatchers};
 
@@ -292,6 +292,11 @@ impl Budget {
         if *buckets.limits() != limits {
             *buckets = Buckets::new(limits);
         }
+    }
+
+    /// The rate of each user that has none of its own.
+    pub fn default_rate(&self) -> Rate {
+        self.0.buckets.lock().limits().default
     }
 
     /// The watchers of each user.

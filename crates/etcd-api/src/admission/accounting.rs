@@ -7,7 +7,8 @@ use etcd_apply::Views;
 use etcd_auth::{Identity, Right, TokenKind};
 use etcd_budget::{Budget, Client, Cost, Counted, OverRate, Pool, Reservation};
 use etcd_grpc::response_body::Held;
-use etcd_proto::etcdserverpb::LeaseTimeToLiveRequest;
+use etcd_proto::etcdserverpb::request_op::Request;
+use etcd_proto::etcdserverpb::{LeaseTimeToLiveRequest, PutRequest, RequestOp, TxnRequest};
 
 use crate::admission::size_bound::SizeBound;
 use crate::call::caller::Caller;
@@ -107,6 +108,25 @@ impl Admission {
             None => format!("user {:?} has {name} {value}", user.user),
         };
         Error::RateLimited(cause.into())
+    }
+
+    /// The bytes that a put stores again because it keeps its value. They count against the rates, like those of its request.
+    pub(crate) fn kept_bytes(&self, put: &PutRequest) -> usize {
+        let state = put.ignore_value.then(|| self.views.mvcc.reader().state(&put.key));
+        state.and_then(Result::ok).flatten().map_or(0, |state| state.record_bytes as usize)
+    }
+
+    /// Like [`Admission::kept_bytes`], for the branches `success` and `failure`. A nested txn counts with its larger one.
+    pub(crate) fn kept_bytes_of_txn(&self, txn: &TxnRequest) -> (usize, usize) {
+        let of_operation = |operation: &RequestOp| match &operation.request {
+            Some(Request::RequestPut(put)) => self.kept_bytes(put),
+            Some(Request::RequestTxn(nested)) => {
+                let (success, failure) = self.kept_bytes_of_txn(nested);
+                success.max(failure)
+            }
+            _ => 0,
+        };
+        (txn.success.iter().map(of_operation).sum(), txn.failure.iter().map(of_operation).sum())
     }
 
     /// Records a request that has succeeded, or that a quota has refused. Others do not count, or a user without permissions

@@ -67,6 +67,7 @@ impl PutHandler {
         }
         let _step = caller.step("put", || span_attributes::put(request));
         let command = EncodedCommand::put(request);
+        let bytes = bytes + self.admission.kept_bytes(request);
         let (answer, ended) = if memory.is_some() || self.admission.budget().has_low_rate() {
             let write = CountedWrite { key: request.key.clone(), bytes, memory };
             write.propose(&self.writer, caller, command, deadline).await?

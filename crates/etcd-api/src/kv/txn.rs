@@ -52,6 +52,15 @@ struct ExecutedTxn {
     bytes: usize,
 }
 
+struct TxnSizes {
+    /// Those of the request.
+    bytes: usize,
+    /// Those of the values that its puts may keep.
+    kept_bytes: usize,
+    /// The memory of a large request; zero for a small one.
+    decoded_bytes: usize,
+}
+
 /// Serves Txn.
 #[derive(Clone)]
 pub(crate) struct TxnHandler {
@@ -122,21 +131,25 @@ impl TxnHandler {
             check_overlaps(request)
         })?;
         let _step = caller.step("txn", || request.visit(span_attributes::txn));
+        let (kept_on_success, kept_on_failure) =
+            request.visit(|txn| self.admission.kept_bytes_of_txn(txn));
         let (ExecutedTxn { mut result, succeeded, bytes }, ended) = match is_read_only(&request) {
             true => self.read_txn(caller, request, deadline).await?,
             false => {
                 // Its comparisons and its results would come from this member's data.
                 check_readable(&self.raft, caller)?;
                 let decoded_bytes = memory.as_ref().map_or(0, Reservation::bytes);
-                self.write_txn(caller, request, &key, request_bytes, decoded_bytes, deadline)
-                    .await?
+                let kept_bytes = kept_on_success.max(kept_on_failure);
+                let sizes = TxnSizes { bytes: request_bytes, kept_bytes, decoded_bytes };
+                self.write_txn(caller, request, &key, sizes, deadline).await?
             }
         };
         if !succeeded {
             stats.txn_failed();
         }
         stats.responded(ended, || ResponseSize { count: 0, bytes });
-        result.record_cost(&self.admission, caller, "Txn", &key, request_bytes, bytes);
+        let written = request_bytes + if succeeded { kept_on_success } else { kept_on_failure };
+        result.record_cost(&self.admission, caller, "Txn", &key, written, bytes);
         Ok(result)
     }
 
@@ -145,8 +158,7 @@ impl TxnHandler {
         caller: &Caller,
         request: Deep<TxnRequest>,
         key: &Bytes,
-        bytes: usize,
-        decoded_bytes: usize,
+        TxnSizes { bytes, kept_bytes, decoded_bytes }: TxnSizes,
         mut deadline: Deadline,
     ) -> Result<(ExecutedTxn, Instant), Error> {
         self.value_check.check_needed_values(caller, &request, deadline).await?;
@@ -164,7 +176,7 @@ impl TxnHandler {
         if proposal.is_some() {
             deadline = caller.deadline(&self.limits);
         }
-        let mut command = EncodedCommand::txn(request);
+        let (mut command, bytes) = (EncodedCommand::txn(request), bytes + kept_bytes);
         command.paged = paging.as_ref().map(|(results, _)| results.clone());
         let (answer, ended) = if proposal.is_some() || self.admission.budget().has_low_rate() {
             let write = CountedWrite { key: key.clone(), bytes, memory: proposal };

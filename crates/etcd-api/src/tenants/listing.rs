@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use etcd_apply::Views;
 use etcd_auth::{ROOT, Store};
 use etcd_mvcc::KeyRange;
-use etcd_proto::etcdserverpb::{TenantListResponse, TenantUser};
+use etcd_proto::etcdserverpb::{TenantListResponse, TenantUser, UserRates};
 
 /// Lists all, or only what applies to one user: its own entry, and the prefixes in which it may use a key. May block.
 pub(super) fn list(views: &Views, only: Option<&str>, limits_only: bool) -> TenantListResponse {
@@ -27,6 +27,9 @@ pub(super) fn list(views: &Views, only: Option<&str>, limits_only: bool) -> Tena
         let prefixes = views.tenants().usage().into_iter().map(|(_, used)| used);
         list.prefixes = prefixes.filter(|used| is_shown(&used.prefix)).collect();
         list.max_history_bytes = views.quota.max_history_bytes().unwrap_or(0);
+        let rate = views.budget().default_rate();
+        list.default_rates =
+            Some(UserRates { requests_per_second: rate.requests, bytes_per_second: rate.bytes });
         list.users = own.map(|own| vec![own]).unwrap_or_else(|| {
             let limited = limits.users.iter().map(|it| it.name.clone());
             let names = BTreeSet::from_iter(limited.chain(store.user_names()));

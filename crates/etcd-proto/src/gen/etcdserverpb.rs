@@ -6145,6 +6145,9 @@ pub struct TenantListResponse {
     /// A prefix with more history takes no puts while this member's store is nearly full. Zero if the store has no quota.
     #[prost(uint64, tag = "5")]
     pub max_history_bytes: u64,
+    /// This member's rates for each user that has none of its own, and for each host without a user.
+    #[prost(message, optional, tag = "6")]
+    pub default_rates: ::core::option::Option<UserRates>,
 }
 /// The rights of a user, and its use of this member.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -24,15 +24,21 @@ pub(super) async fn print_all(client: &Client, printer: Printer) -> Result {
     let users = list.users.iter().map(|it| (it, *limited.get(&it.name).unwrap_or(&&none)));
     let used = BTreeMap::from_iter(list.prefixes.iter().map(|it| (&it.prefix, it)));
     let prefixes = all.prefixes.iter().map(|it| (it, used.get(&it.prefix).copied()));
+    let defaults = limits::of_user(&UserLimit { rates: list.default_rates, ..none.clone() });
     if printer.format == Format::Json {
         let json = json!({
             "replicated": all.is_replicated,
+            "default-rates": limits_json(defaults),
             "users": Vec::from_iter(users.map(user_json)),
             "prefixes": Vec::from_iter(prefixes.map(prefix_json)),
         });
         return print(printable_json(&json.to_string()) + "\n");
     }
     print(table(&["user", "rights", "limits", "watchers"], &Vec::from_iter(users.map(user_row))))?;
+    if !defaults.is_empty() {
+        let rates = limit_texts(defaults).join(", ");
+        print(format!("Users without a rate of their own have this member's: {rates}\n"))?;
+    }
     let names = ["prefix", "limits", "keys", "bytes", "history"];
     print(table(&names, &Vec::from_iter(prefixes.map(prefix_row))))
 }
