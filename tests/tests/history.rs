@@ -209,7 +209,7 @@ fn a_plain_etcd_gets_keys_back_from_its_snapshot() {
     let output = etcdctl.succeed(&["undo", "--prefix", "k/", &source, "--yes"]);
     assert!(contents(&client) == before);
     assert_eq!(client.get_prefix("o").expect("a range"), []);
-    let (_, reverse) = output.split_once("To undo this: etcdctl").expect("a command");
+    let (_, reverse) = output.split_once(" etcdctl ").expect("a command");
     etcdctl.succeed(&reverse.split_whitespace().chain(["--yes"]).collect::<Vec<_>>());
     assert!(contents(&client).is_empty());
     assert!(etcdctl.fail(&["history", "k"]).contains("no history service"));

@@ -97,6 +97,11 @@ undo_of out
 etcdctl compaction 8
 prints '^Error: .*revision 6 is compacted.*exit 1' fails etcdctl export --prefix p/ --rev 6
 
+# The way back reaches the same cluster, whichever the shell names by then.
+ETCDCTL_ENDPOINTS=$URL0 etcdctl import <(echo '{"key": "once", "value": "v"}') --yes >out
+ETCDCTL_ENDPOINTS=$DEAD undo_of out
+[ -z "$(etcdctl get once)" ]
+
 # A tenant needs only its prefix, and the prompt for its password stays out of a file.
 etcdctl user add root:secret
 etcdctl user add ann:secret
