@@ -5,6 +5,7 @@
 
 use std::ops::ControlFlow;
 
+use bytes::Bytes;
 use crc32c::crc32c_append;
 use etcd_mvcc::{LiveChecksum, Mvcc};
 use etcd_proto::authpb::{Role, User};
@@ -80,7 +81,10 @@ fn visit_row(table: Table, key: &[u8], value: Option<&[u8]>, mut visit: impl FnM
         Table::AuthUsers => {
             add(User::decode(value).unwrap_or_default().roles.join("\0").as_bytes())
         }
-        Table::AuthRoles => add(&rights(&Role::decode(value).unwrap_or_default())),
+        // Decoded from a slice, each key would be allocated.
+        Table::AuthRoles => {
+            add(&rights(&Role::decode(Bytes::copy_from_slice(value)).unwrap_or_default()))
+        }
         Table::Auth if key == AUTH_REVISION.as_bytes() => {}
         _ => add(value),
     }

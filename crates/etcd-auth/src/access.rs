@@ -1,7 +1,5 @@
 //! The keys that a user may read and write, by the permissions of all its roles.
 
-use std::collections::BTreeMap;
-
 use etcd_proto::authpb::permission::Type;
 use etcd_proto::authpb::{Permission, Role};
 
@@ -80,16 +78,21 @@ impl Keys {
     }
 }
 
-/// The start and the end of each range of a role, and whether the role may read and write it. The result does not
-/// depend on the order of the permissions, nor on how many of them share a range.
-pub fn rights_by_range(role: &Role) -> BTreeMap<[&[u8]; 2], [bool; 2]> {
-    let mut ranges = BTreeMap::<_, [bool; 2]>::new();
-    for permission in &role.key_permission {
-        let range = [&permission.key[..], &permission.range_end[..]];
-        let [may_read, may_write] = ranges.entry(range).or_default();
-        *may_read |= grants(permission, Right::Read);
-        *may_write |= grants(permission, Right::Write);
-    }
+/// The start and the end of each range of a role, sorted, and whether the role may read and write it. The result does
+/// not depend on the order of the permissions, nor on how many of them share a range.
+pub fn rights_by_range(role: &Role) -> Vec<([&[u8]; 2], [bool; 2])> {
+    let mut ranges = Vec::from_iter(role.key_permission.iter().map(|it| {
+        ([&it.key[..], &it.range_end[..]], [grants(it, Right::Read), grants(it, Right::Write)])
+    }));
+    // They are sorted by their start already, so this takes about one comparison for each.
+    ranges.sort();
+    ranges.dedup_by(|(range, [may_read, may_write]), (first, rights)| {
+        let is_same = range == first;
+        if is_same {
+            *rights = [rights[0] || *may_read, rights[1] || *may_write];
+        }
+        is_same
+    });
     ranges
 }
 

@@ -91,9 +91,9 @@ impl Store {
     /// stores depends on their order, which can differ between the members of a cluster that came from etcd.
     pub fn grant_depends_on_order(&self, role: &str, permission: &Permission) -> bool {
         let Ok(role) = self.role(role) else { return false };
-        let mut sharing = role.key_permission.iter().filter(|held| held.key == permission.key);
+        let mut sharing = starting_at(role, &permission.key).iter();
         is_valid_range(&permission.key, &permission.range_end)
-            && sharing.clone().count() > 1
+            && sharing.len() > 1
             && sharing.any(|held| {
                 held.range_end == permission.range_end && held.perm_type != permission.perm_type
             })
@@ -103,10 +103,9 @@ impl Store {
     /// it had both, its users would have the rights of both.
     pub fn has_granted(&self, role: &str, permission: &Permission) -> bool {
         let Ok(role) = self.role(role) else { return false };
-        let is_on_range =
-            |held: &&Permission| has_range(held, &permission.key, &permission.range_end);
-        let mut on_range = role.key_permission.iter().filter(is_on_range);
-        role.key_permission.contains(permission) && !on_range.any(|held| exceeds(held, permission))
+        let sharing = starting_at(role, &permission.key);
+        let mut on_range = sharing.iter().filter(|held| held.range_end == permission.range_end);
+        sharing.contains(permission) && !on_range.any(|held| exceeds(held, permission))
     }
 
     /// Revokes a permission from a role.
@@ -177,6 +176,12 @@ impl Store {
 /// Whether a permission can have this range: it must have a key and must not be empty.
 fn is_valid_range(key: &[u8], range_end: &[u8]) -> bool {
     !key.is_empty() && (range_end.is_empty() || range_end == [0] || key < range_end)
+}
+
+/// The permissions with this start key. Those of a role are sorted by it.
+fn starting_at<'r>(role: &'r Role, key: &[u8]) -> &'r [Permission] {
+    let rest = &role.key_permission[role.key_permission.partition_point(|held| held.key < *key)..];
+    &rest[..rest.partition_point(|held| held.key == key)]
 }
 
 fn has_range(permission: &Permission, key: &[u8], range_end: &[u8]) -> bool {
