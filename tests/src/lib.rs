@@ -7,6 +7,7 @@
 //! - [`growth`] grows a cluster from one member; [`data_directory`] copies, restores and damages data.
 //! - [`Client`] is a blocking gRPC client; [`Etcdctl`] and [`Etcdutl`] run etcd's own tools.
 //! - [`random`] provides random numbers from a fixed or given seed; [`tier`] says which programs a test may use.
+//! - [`preloaded`] compiles the libraries that tests preload.
 //! - [`revision_files`] lists the files of a member's store.
 //! - [`SmallDisk`] can be filled, [`StalledDisk`] blocks syncs, [`VolatileDisk`] simulates a power failure, and
 //!   [`FaultyDisk`](disks::faulty_disk::FaultyDisk) fails one chosen call.
@@ -38,6 +39,7 @@
 pub mod wait;
 pub mod random;
 pub mod tier;
+pub mod preloaded;
 pub mod ports;
 pub mod process;
 pub mod certificates;

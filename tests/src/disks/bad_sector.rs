@@ -3,9 +3,8 @@
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use crate::Member;
+use crate::{Member, preloaded};
 
 /// The file `$BAD_SECTOR` has an inode and an offset, if a sector is bad.
 const FAILING_READ: &str = r#"
@@ -48,9 +47,7 @@ impl BadSector {
         let setting = home.join("bad-sector");
         let [source, library] = ["c", "so"].map(|extension| setting.with_extension(extension));
         fs::write(&source, FAILING_READ).expect("the directory is writable");
-        let status =
-            Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).status();
-        assert!(status.expect("cc is installed").success());
+        preloaded::compile(&source, &library, &[]);
         for (name, path) in [("LD_PRELOAD", &library), ("BAD_SECTOR", &setting)] {
             member.environment.push((name.to_owned(), path.display().to_string()));
         }

@@ -2,9 +2,8 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use crate::Member;
+use crate::{Member, preloaded};
 
 /// An `LD_PRELOAD` replacement for `fdatasync`. It blocks while the file `$HELD_BY` exists, and
 /// signals that by creating `$HELD_BY.waiting`.
@@ -43,10 +42,7 @@ impl StalledDisk {
         let (source, library) = (home.join("held_disk.c"), home.join("held_disk.so"));
         if !library.exists() {
             fs::write(&source, BLOCKING_SYNC).expect("the directory is writable");
-            let mut compiler = Command::new("cc");
-            compiler.args(["-shared", "-fPIC", "-o"]).args([&library, &source]);
-            let status = compiler.status().expect("cc is installed, which the build needs too");
-            assert!(status.success(), "the preload library does not compile");
+            preloaded::compile(&source, &library, &[]);
         }
         let flag_file = home.join(format!("{}.held", member.name));
         let text = |path: &Path| path.to_str().expect("a path in UTF-8").to_owned();

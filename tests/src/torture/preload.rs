@@ -2,10 +2,9 @@
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
-use std::process::Command;
 
 use super::defect::Defect;
-use crate::Cluster;
+use crate::{Cluster, preloaded};
 
 const SOURCE: &str = r#"
 #define _GNU_SOURCE
@@ -64,9 +63,7 @@ pub fn install(cluster: &mut Cluster, defect: Option<Defect>) -> Vec<WallClock> 
         Some(Defect::LeakedFile) => Some("-DLEAKED_FILE"),
         _ => None,
     };
-    let mut compiler = Command::new("cc");
-    compiler.args(define).args(["-shared", "-fPIC", "-o"]).args([&library, &source]);
-    assert!(compiler.status().expect("a C compiler").success(), "the library compiles");
+    preloaded::compile(&source, &library, define.as_slice());
     let mut clocks = Vec::new();
     for member in &mut cluster.members {
         let path = home.join(format!("{}.clock", member.name));

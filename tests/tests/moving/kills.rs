@@ -1,9 +1,7 @@
 //! Kills a program at a chosen step of its work on the files.
 
-use etcd_tests::Fixture;
-use etcd_tests::operator::succeed;
+use etcd_tests::{Fixture, preloaded};
 use std::path::Path;
-use std::process::Command;
 
 /// A preloaded library that counts renames, from 1.
 pub(crate) struct Kills {
@@ -21,7 +19,7 @@ impl Kills {
     pub(crate) fn build_in(directory: &Path) -> Kills {
         let library = directory.join("kill.so").display().to_string();
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/moving/kill_at_rename.c");
-        succeed(Command::new("cc").args(["-shared", "-fPIC", "-o", &library, source]));
+        preloaded::compile(Path::new(source), Path::new(&library), &[]);
         Kills { library }
     }
 
