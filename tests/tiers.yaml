@@ -1,7 +1,38 @@
 # The tests that `cargo xtask test` cannot run on every machine, or in its time. A name stands for all
 # tests that begin with it. A test runs in the highest tier that lists it, and else in the base tier.
 # Where a group's probe fails, the run leaves its tests out and says so. A group that is `only_slow`
-# fetches no programs.
+# fetches no programs. Static programs cannot run the tests of a group that `preloads`.
+
+- tier: base
+  needs: programs that load a library of the test
+  preloads: true
+  tests:
+    - "backup::careful_buckets::"
+    - "backup::clocks::"
+    - "backup::maintenance::a_wrong_clock_expires_nothing"
+    - "backup::targets::an_idle_cluster_is_told_from_a_backup_that_has_ended"
+    - "disk::local_damage::a_delete_under_a_prefix_quota_reads_no_value"
+    - "disk::local_damage::a_lost_value_fails_only_its_requests"
+    - "disk::local_damage::a_member_with_a_bad_sector"
+    - "disk::local_damage::damage_of_a_compacted_value"
+    - "disk::local_damage::read_errors_that_pass"
+    - "doctor::upkeep::a_sync_that_hangs"
+    - "doctor::upkeep::the_one_wrong_clock"
+    - "in_place::kills::"
+    - "moving::as_root::no_slip_of_root"
+    - "moving::directories::an_etcd_that_starts_amid_an_import"
+    - "moving::exports::the_source_starts_and_is_exported_again"
+    - "moving::guide::one_slip_in_each_procedure"
+    - "moving::live::a_log_that_has_come_into_the_wal_dir"
+    - "moving::live::the_same_command_lifts_the_fence"
+    - "moving::rollback::a_rollback_to_the_wrong_version"
+    - "moving::rollback::an_etcd_that_starts_in_the_last_step"
+    - "moving::slips::"
+    - "operations::outages::a_clock_that_jumps"
+    - "operations::outages::a_sync_that_hangs"
+    - "reads::reads_do_not_wait_for_stalled_disks"
+    - "slowness::stalled_disk::"
+    - "torture::"
 
 - tier: base
   needs: access to /dev/fuse

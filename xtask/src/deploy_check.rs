@@ -16,7 +16,7 @@ mod kubernetes_programs;
 mod systemd_hosts;
 mod chart;
 mod command_blocks;
-pub(crate) mod scenarios;
+mod scenarios;
 pub(crate) mod packages;
 
 use std::fs;
@@ -55,15 +55,6 @@ pub(crate) struct Options {
     /// Only write the manifests in deploy/kubernetes from the Helm chart.
     #[arg(long, conflicts_with = "control_plane")]
     pub(crate) render: bool,
-    /// With `--render`: only check that the manifests are what Helm renders.
-    #[arg(long, requires = "render")]
-    check: bool,
-    /// Write the names of the blocks of commands that the scenarios have covered to this file.
-    #[arg(long, value_name = "FILE", requires = "scenario", hide = true)]
-    save_coverage: Option<PathBuf>,
-    /// Only check that the files of `--save-coverage` here, one for each scenario, cover the manual.
-    #[arg(long, value_name = "DIRECTORY", exclusive = true, hide = true)]
-    check_coverage: Option<PathBuf>,
 }
 
 /// All kustomizations that users can apply, relative to `deploy/`.
@@ -88,11 +79,7 @@ struct RunContext {
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     if options.render {
         let helm = kubernetes_programs::helm(checkout)?;
-        let work = if options.check { chart::check_output } else { chart::write_manifests };
-        return work(&checkout.root.join("deploy"), &helm);
-    }
-    if let Some(directory) = &options.check_coverage {
-        return scenarios::check_saved_coverage(&checkout.root, directory);
+        return chart::write_manifests(&checkout.root.join("deploy"), &helm);
     }
     require_root()?;
     if options.control_plane {
@@ -126,9 +113,6 @@ fn on_kubernetes(checkout: &Checkout, options: &Options, timings: &mut Timings) 
     let server = timings.part("server", || server(checkout, options))?;
     let image = timings.part("image", || Image::provide(checkout, &scratch, &server, options))?;
     scenarios::run(checkout, &image, &scratch, &options.scenario, timings)?;
-    if let Some(file) = &options.save_coverage {
-        scenarios::save_coverage(&scratch, file)?;
-    }
     clear(&scratch)
 }
 

@@ -2,28 +2,30 @@
 
 mod file_tree;
 mod elf;
+mod inputs;
 mod pgo;
 mod programs;
 mod manuals;
 mod sbom;
+mod chart;
 mod release;
+pub(crate) mod origin;
 pub(crate) mod debian;
 pub(crate) mod oci;
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result};
 
 use crate::checkout::Checkout;
-use crate::subprocess::output;
+use crate::subprocess::{output, run_checked};
 use file_tree::FileTree;
 use programs::Programs;
 use release::Release;
 
-/// In the target directory. `--only-programs` fills it with a directory for each architecture.
-pub(crate) const KEPT_PROGRAMS: &str = "dist-programs";
+const CHECKSUMS: &str = "SHA256SUMS";
 
 /// Options of `dist`.
 #[derive(clap::Args)]
@@ -35,27 +37,19 @@ pub(crate) struct Options {
     /// Build without profile-guided optimization: in half the time, but the server is slower.
     #[arg(long, conflicts_with = "programs")]
     no_pgo: bool,
-    /// Make no packages, and put the stripped programs into target/dist-programs, for a later `--programs`.
-    #[arg(long, conflicts_with = "programs")]
-    only_programs: bool,
 }
 
 /// Builds and packages the programs. Replaces the previous release only when all is done.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
-    let directories = match options.programs.is_empty() {
+    let (directories, method) = match options.programs.is_empty() {
         true => programs::build(checkout, !options.no_pgo)?,
-        false => options.programs.clone(),
+        false => (options.programs.clone(), "Programs that were given with --programs"),
     };
     // The modes in the packages must not depend on who makes them.
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
     let work = FileTree::create(checkout.target.join("dist-work"))?;
     let builds = directories.iter().map(|directory| Programs::strip(directory, &work));
     let builds = builds.collect::<Result<Vec<_>>>()?;
-    if options.only_programs {
-        let kept = FileTree::create(checkout.target.join(KEPT_PROGRAMS))?;
-        builds.iter().try_for_each(|programs| programs.keep(&kept))?;
-        return fs::remove_dir_all(&work.root).context("removing the intermediate files");
-    }
     let native = builds.iter().find(|programs| programs.target.is_host).context(
         "the version and the man pages come from running the programs: \
          also pass --programs for this machine's architecture",
@@ -75,10 +69,33 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
         debian::package(&release, programs, &documents, &out)?;
         oci::image(&release, programs, &documents, &out.subtree(&format!("{name}.oci"))?)?;
     }
+    chart::package(&checkout.root, release.time, &work, &out)?;
+    out.write(origin::FILE, origin::text(&checkout.root, method))?;
     let sums = output(Command::new("sha256sum").args(out.files()?).current_dir(&out.root))?;
-    out.write("SHA256SUMS", sums)?;
+    out.write(CHECKSUMS, sums)?;
     let dist = FileTree::create(checkout.target.join("dist"))?;
     fs::rename(&out.root, &dist.root)?;
     dist.entries()?.iter().for_each(|name| say!("{}", dist.root.join(name).display()));
     fs::remove_dir_all(&work.root).context("removing the intermediate files")
+}
+
+/// Checks the files in the directory `dist` against their checksums, and returns those.
+pub(crate) fn verify_checksums(dist: &Path) -> Result<String> {
+    let checksums = fs::read_to_string(dist.join(CHECKSUMS));
+    let checksums = checksums.context("there is no release yet; `cargo xtask dist` makes one")?;
+    run_checked(Command::new("sha256sum").args(["--check", CHECKSUMS]).current_dir(dist))?;
+    Ok(checksums)
+}
+
+/// Returns the package in `dist` that has this extension and this machine's architecture.
+pub(crate) fn find(dist: &Path, extension: &str) -> Result<PathBuf> {
+    let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+    find_by_end(dist, &format!("{architecture}.{extension}"))
+}
+
+/// Returns the file in `dist` whose name ends so.
+pub(crate) fn find_by_end(dist: &Path, end: &str) -> Result<PathBuf> {
+    let mut paths = fs::read_dir(dist)?.flatten().map(|entry| entry.path());
+    let found = paths.find(|path| path.to_string_lossy().ends_with(end));
+    found.with_context(|| format!("{} has no *{end}", dist.display()))
 }

@@ -1,5 +1,5 @@
 //! Says what a command leaves out because this machine cannot run it. The command may still succeed, but
-//! `release` does not count that as a pass.
+//! `release` and `nightly` do not count that as a pass.
 
 use std::fmt;
 use std::fs::OpenOptions;
@@ -29,9 +29,4 @@ pub(crate) fn note(text: &str) -> Result<()> {
     let file = OpenOptions::new().create(true).append(true).open(path);
     let line = text.lines().next().unwrap_or_default();
     file.and_then(|mut file| writeln!(file, "{line}")).context("noting what is left out")
-}
-
-/// Whether the command is a part of `release`.
-pub(crate) fn is_recorded() -> bool {
-    std::env::var_os(VARIABLE).is_some()
 }

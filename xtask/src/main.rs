@@ -6,6 +6,7 @@ extern crate xtask_launcher;
 mod process_stat;
 mod subprocess;
 mod left_out;
+mod fetch;
 mod native_config;
 mod cargo;
 mod target;
@@ -106,9 +107,9 @@ enum Command {
     },
     /// Fuzz requests and parsers.
     Fuzz(fuzz::Options),
-    /// Check that the documented programs of the last release still work: before each release.
+    /// Check that the documented programs of the last release still work.
     Compatibility,
-    /// Upgrade a cluster under load from the last release, and roll it back: before each release.
+    /// Upgrade a cluster under load from the last release, and roll it back.
     Upgrade(upgrade::Options),
     /// Fetch and run Kubernetes' storage tests, etcd's robustness suite, and the tests of two clients.
     Suites(suites::Options),
@@ -120,10 +121,15 @@ enum Command {
         #[arg(long)]
         server: Option<std::path::PathBuf>,
     },
-    /// Build, check and package a release; it can be stopped and continued. Needs root.
-    Release(release::Options),
-    /// Make the packages: an archive, a Debian package, an OCI image and a bill of materials.
+    /// Make the packages: an archive, a Debian package, an OCI image, the chart and a bill of materials.
     Dist(dist::Options),
+    /// Check the packages that `dist` made, and write a report beside them; needs root.
+    Release,
+    /// Run tonight's share of the checks that `release` and the tiers leave out; needs root.
+    Nightly {
+        /// The night's number, from 1. By default the date chooses it.
+        night: Option<usize>,
+    },
     /// Install and run what `dist` made, the package in a fresh Debian.
     DistCheck(deploy_check::packages::Options),
     /// Run the README's two commands in a fresh Debian, as an ordinary user; needs root.
@@ -165,7 +171,8 @@ fn run(command: Command) -> Result<()> {
         Command::Suites(options) => suites::run(&checkout, &options),
         Command::DeployCheck(options) => deploy_check::run(&checkout, &options),
         Command::ManualCheck { server } => deploy_check::run_manual(&checkout, server),
-        Command::Release(options) => release::run(&checkout, &options),
+        Command::Release => release::run(&checkout),
+        Command::Nightly { night } => release::run_nightly(&checkout, night),
         Command::Dist(options) => dist::run(&checkout, &options),
         Command::DistCheck(options) => deploy_check::packages::run(&checkout, &options),
         Command::ReadmeCheck(debian) => readme_check::run(&checkout, &debian),

@@ -9,12 +9,12 @@ mod report;
 mod disturbance;
 mod scheduler;
 mod features;
-pub(crate) mod checks;
+mod checks;
 
 use std::env;
 use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
-use std::path::Path;
+use std::path::{self, Path, PathBuf};
 use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -52,6 +52,10 @@ pub(crate) struct Options {
     /// the hosts and routines of `sweep`, `upgrade`, `compatibility`, and the `suites` of Kubernetes and etcd.
     #[arg(long)]
     full: bool,
+    /// Run only the tests on clusters, with this packaged etcd-server and the tools beside it. Static programs
+    /// ignore preloaded libraries, so the tests that need one are left out.
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["quick", "extended", "full"])]
+    server: Option<PathBuf>,
     /// Run only this check of the sources, and no tests.
     #[arg(long, exclusive = true, value_parser = PossibleValuesParser::new(checks::names()))]
     check: Option<String>,
@@ -83,7 +87,17 @@ impl Options {
             suite.starts_with("xtask")
                 || suite.starts_with("etcd") && !suite.starts_with("etcdctl::")
         };
-        self.suites.is_empty() || self.suites.iter().any(is_package)
+        self.server.is_none() && (self.suites.is_empty() || self.suites.iter().any(is_package))
+    }
+
+    /// The harness would take the tools of the `dev` build for those that are missing.
+    fn server(&self) -> Result<Option<PathBuf>> {
+        let Some(server) = &self.server else { return Ok(None) };
+        ensure!(server.ends_with("etcd-server"), "the server's file must be named etcd-server");
+        for program in ["etcd-server", "etcdctl", "etcdutl"].map(|it| server.with_file_name(it)) {
+            ensure!(program.is_file(), "there is no {}", program.display());
+        }
+        Ok(Some(path::absolute(server)?))
     }
 
     fn names(&self, test: &str) -> bool {
@@ -100,7 +114,7 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
         rocksdb::provide(checkout)?;
         return checks::run_one(checkout, name);
     }
-    let plan = Plan::read(checkout, options.tiers())?;
+    let plan = Plan::read(checkout, options.tiers(), options.server()?)?;
     if options.suites.is_empty() {
         plan.print_unmet_needs();
     }
@@ -109,11 +123,6 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
         xtask_launcher::host::provide(&["test", "--extended"])?;
     }
     Timings::run_and_report(|timings| parts(checkout, options, plan, timings))
-}
-
-/// Returns what this machine lacks for the tests whose names start so.
-pub(crate) fn unmet_need(checkout: &Checkout, name: &str) -> Result<Option<String>> {
-    Ok(Plan::read(checkout, Tier::Base..=Tier::Full)?.unmet_need(name).map(str::to_owned))
 }
 
 fn parts(
@@ -194,7 +203,7 @@ fn seed(options: &Options) -> Result<Option<String>> {
 }
 
 /// The commands of xtask that the full tier adds. Those that need root run only where the tests of
-/// torture can. `release` has a part for each.
+/// torture can.
 fn nightly(plan: &mut Plan) -> Vec<&'static str> {
     let mut commands = vec![
         "torture",

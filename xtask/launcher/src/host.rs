@@ -88,7 +88,7 @@ const GO_COMMANDS: &[&str] = &[
     "deploy-check",
 ];
 
-/// The packages that commands need beside [`BASE`]. Each part of `release` is a command of its own.
+/// The packages that commands need beside [`BASE`]. Each part of `release` and `nightly` is a command of its own.
 const PACKAGES: &[(&str, &[&[Prerequisite]])] = &[
     ("test --extended", &[CLUSTER_TESTS, MANUAL, NODE, &[PYTHON]]),
     ("test --full", &[CLUSTER_TESTS, MANUAL, NODE, SUITES, &[QEMU]]),

@@ -10,8 +10,11 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use sha1::{Digest, Sha1};
 
+use super::kubernetes_programs;
 use super::subprocess::output;
 use super::yaml_documents::Documents;
+use crate::checkout::Checkout;
+use crate::left_out::{self, Unable};
 
 const RENDER: &str = "`cargo xtask deploy-check --render`";
 /// Each manifest, relative to `deploy/`, with its arguments of `helm template`.
@@ -35,14 +38,27 @@ const MANIFESTS: [(&str, &str); 5] = [
 
 pub(crate) fn write_manifests(deploy: &Path, helm: &Path) -> Result<()> {
     for (file, arguments) in MANIFESTS {
-        fs::write(deploy.join(file), render(deploy, helm, arguments)?).context(file)?;
+        fs::write(deploy.join(file), render(deploy, &deploy.join("helm"), helm, arguments)?)
+            .context(file)?;
     }
     Ok(())
 }
 
 /// Fails unless the manifests equal Helm's output.
 pub(crate) fn check_output(deploy: &Path, helm: &Path) -> Result<()> {
-    compare(deploy, |arguments, _| render(deploy, helm, arguments))
+    compare(deploy, |arguments, _| render(deploy, &deploy.join("helm"), helm, arguments))
+}
+
+/// Fails unless the manifests equal Helm's output for this archive of the chart.
+pub(super) fn check_archive(checkout: &Checkout, archive: &Path) -> Result<()> {
+    let helm = match kubernetes_programs::helm(checkout) {
+        Err(error) if error.is::<Unable>() => {
+            return left_out::note("the chart. Install micromamba, which fetches Helm");
+        }
+        helm => helm?,
+    };
+    let deploy = checkout.root.join("deploy");
+    compare(&deploy, |arguments, _| render(&deploy, archive, &helm, arguments))
 }
 
 /// Fails if the chart or a manifest was edited after the last rendering.
@@ -81,11 +97,9 @@ fn compare(deploy: &Path, expected: impl Fn(&str, &str) -> Result<String>) -> Re
     Ok(())
 }
 
-fn render(deploy: &Path, helm: &Path, arguments: &str) -> Result<String> {
+fn render(deploy: &Path, chart: &Path, helm: &Path, arguments: &str) -> Result<String> {
     let mut template = Command::new(helm);
-    template
-        .args(["template", "--namespace", "etcd", "--skip-tests", "etcd"])
-        .arg(deploy.join("helm"));
+    template.args(["template", "--namespace", "etcd", "--skip-tests", "etcd"]).arg(chart);
     let text = output(template.args(arguments.split_whitespace()))?;
     // Helm's versions differ in the empty lines between documents.
     let body: String = text.split_inclusive('\n').filter(|line| *line != "\n").collect();

@@ -1,15 +1,14 @@
 //! Fetches the programs of a Kubernetes node into the target directory. No service is installed.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 use super::clear;
 use super::subprocess::run_checked;
 use crate::checkout::Checkout;
-use crate::left_out::Unable;
+use crate::fetch;
 
 /// Packages of conda-forge.
 const HELM: &[&str] = &["kubernetes-helm=4.2.0"];
@@ -56,7 +55,7 @@ pub(crate) fn build_envtest_check(checkout: &Checkout, bin: &Path) -> Result<()>
 }
 
 fn debian(checkout: &Checkout, name: &str, packages: &[&str]) -> Result<PathBuf> {
-    fetch_once(checkout, name, packages, |prefix| {
+    fetch::once(prefix(checkout, name), packages, |prefix| {
         clear(prefix)?;
         packages.iter().try_for_each(|package| {
             run_checked(
@@ -69,36 +68,10 @@ fn debian(checkout: &Checkout, name: &str, packages: &[&str]) -> Result<PathBuf>
 }
 
 fn conda(checkout: &Checkout, name: &str, packages: &[&str]) -> Result<PathBuf> {
-    fetch_once(checkout, name, packages, |prefix| {
-        run_checked(Command::new("micromamba").arg("--version"))
-            .context(Unable("Kubernetes and Helm need micromamba"))?;
-        let mut create = Command::new("micromamba");
-        create.args(["create", "--yes", "--channel=conda-forge", "--prefix"]).arg(prefix);
-        run_checked(create.args(packages))
-    })
+    fetch::conda(prefix(checkout, name), packages)
 }
 
-/// Returns a directory that `fetch` has filled. It does so again if `packages` change.
-pub(super) fn fetch_once(
-    checkout: &Checkout,
-    name: &str,
-    packages: &[&str],
-    fetch: impl FnOnce(&Path) -> Result<()>,
-) -> Result<PathBuf> {
-    let parent = checkout.target.join("deploy-check/node");
-    fs::create_dir_all(&parent)?;
-    let prefix = parent.join(name);
-    let lock = fs::File::create(prefix.with_extension("lock"))?;
-    lock.lock()?;
-    let marker = prefix.join("fetched");
-    let wanted = packages.join(", ");
-    if !fs::read_to_string(&marker).is_ok_and(|fetched| fetched == wanted) {
-        say!("Fetching {wanted}");
-        if prefix.exists() {
-            fs::remove_dir_all(&prefix)?;
-        }
-        fetch(&prefix)?;
-        fs::write(marker, wanted)?;
-    }
-    Ok(prefix)
+/// Returns the directory for the packages with this name.
+pub(super) fn prefix(checkout: &Checkout, name: &str) -> PathBuf {
+    checkout.target.join("deploy-check/node").join(name)
 }

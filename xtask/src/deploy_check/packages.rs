@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -15,10 +15,11 @@ use super::network::Network;
 use super::notify_socket::NotifySocket;
 use super::sandbox::{LaunchSpec, Role, SandboxedProcess};
 use super::systemd_unit::{Unit, environment};
-use super::{clear, scenarios};
+use super::{chart, clear, scenarios};
 use crate::checkout::Checkout;
 use crate::debootstrap::Debootstrap;
 use crate::dist::oci::IMAGE_PATH;
+use crate::dist::{find, find_by_end, verify_checksums};
 use crate::subprocess::{output, run_checked};
 use crate::timings::Timings;
 
@@ -36,13 +37,11 @@ pub(crate) struct Options {
     without_debootstrap: bool,
 }
 
-/// Checks the archive, the image and the Debian package.
+/// Checks the archive, the image, the chart and the Debian package.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     ensure!(rustix::process::geteuid().is_root(), "debootstrap needs root: run this with sudo");
     let dist = checkout.target.join("dist");
-    let has_release = dist.join("SHA256SUMS").is_file();
-    ensure!(has_release, "there is no release yet; `cargo xtask dist` makes one");
-    run_checked(Command::new("sha256sum").args(["--check", "SHA256SUMS"]).current_dir(&dist))?;
+    verify_checksums(&dist)?;
     let scratch = checkout.target.join("dist-check");
     clear(&scratch)?;
     let network = Network::new(&[Ipv4Addr::new(192, 0, 2, 1)])?;
@@ -53,6 +52,7 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     Timings::run_and_report(|timings| {
         timings.part("archive", || archive(&find(&dist, "tar.gz")?, &system("archive")))?;
         timings.part("image", || image(&find(&dist, "oci")?, &system("bundle/rootfs")))?;
+        timings.part("chart", || chart::check_archive(checkout, &find_by_end(&dist, ".tgz")?))?;
         // The page names the files for amd64.
         if cfg!(target_arch = "x86_64") {
             timings.part("commands", || {
@@ -68,14 +68,6 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
         timings.part("package", || package(&find(&dist, "deb")?, &system("debian")))
     })?;
     fs::remove_dir_all(&scratch).context("removing the installed systems")
-}
-
-fn find(dist: &Path, extension: &str) -> Result<PathBuf> {
-    let architecture = output(Command::new("dpkg").arg("--print-architecture"))?;
-    let end = format!("{}.{extension}", architecture.trim());
-    let mut paths = fs::read_dir(dist)?.flatten().map(|entry| entry.path());
-    let found = paths.find(|path| path.to_string_lossy().ends_with(&end));
-    found.with_context(|| format!("{} has no *{end}", dist.display()))
 }
 
 /// Unpacks the archive into an empty root, where a member must run and be found by its name.

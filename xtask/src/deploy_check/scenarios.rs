@@ -84,22 +84,6 @@ pub(crate) fn run(
     Ok(())
 }
 
-/// Keeps what the scenarios that have run in `directory` have covered.
-pub(super) fn save_coverage(directory: &Path, file: &Path) -> Result<()> {
-    file.parent().map_or(Ok(()), fs::create_dir_all)?;
-    fs::copy(directory.join(COVERED), file).context("saving the coverage")?;
-    Ok(())
-}
-
-/// Checks the files of [`save_coverage`], which have the names of their scenarios.
-pub(super) fn check_saved_coverage(root: &Path, directory: &Path) -> Result<()> {
-    let read = |name: &String| {
-        fs::read_to_string(directory.join(name)).with_context(|| format!("{name} has not run"))
-    };
-    let covered = names(root)?.iter().map(read).collect::<Result<String>>()?;
-    check_coverage(&root.join("deploy"), &covered)
-}
-
 fn check_coverage(deploy: &Path, covered: &str) -> Result<()> {
     let mut names = Vec::from_iter(blocks(deploy)?.into_keys());
     names.retain(|name| !covered.lines().any(|line| line == name));
@@ -108,7 +92,7 @@ fn check_coverage(deploy: &Path, covered: &str) -> Result<()> {
 }
 
 /// Returns the scenarios of `deploy-check --control-plane`.
-pub(crate) fn names(root: &Path) -> Result<Vec<String>> {
+fn names(root: &Path) -> Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(root.join("tests/deploy/scenarios"))? {
         names.extend(entry?.file_name().to_string_lossy().strip_suffix(".sh").map(str::to_owned));
@@ -270,23 +254,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_saved_coverage_needs_each_scenario_and_each_block() {
-        let root = tempfile::tempdir().unwrap();
-        let write = |name: &str, text: &str| {
-            let file = root.path().join(name);
-            fs::create_dir_all(file.parent().unwrap()).unwrap();
-            fs::write(file, text).unwrap();
-        };
-        let check = || check_saved_coverage(root.path(), &root.path().join("saved"));
-        write("deploy/manual/guide.md", "# A\n```sh\none\n```\n```sh\ntwo\n```\n");
-        write("tests/deploy/scenarios/first.sh", "");
-        write("tests/deploy/scenarios/second.sh", "");
-        write("saved/first", "guide/a-1\n");
-        write("saved/removed", "guide/a-2\n");
-        assert_eq!(check().unwrap_err().to_string(), "second has not run");
-        write("saved/second", "");
-        assert!(check().unwrap_err().to_string().ends_with(r#"["guide/a-2"]"#));
-        write("saved/second", "guide/a-2\n");
-        check().unwrap();
+    fn each_block_of_the_manual_must_be_covered() {
+        let deploy = tempfile::tempdir().unwrap();
+        fs::create_dir(deploy.path().join("manual")).unwrap();
+        let page = "# A\n```sh\none\n```\n```sh\ntwo\n```\n";
+        fs::write(deploy.path().join("manual/guide.md"), page).unwrap();
+        let check = |covered| check_coverage(deploy.path(), covered);
+        assert!(check("guide/a-1\n").unwrap_err().to_string().ends_with(r#"["guide/a-2"]"#));
+        check("guide/a-1\nguide/a-2\n").unwrap();
     }
 }

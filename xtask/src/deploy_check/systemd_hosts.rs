@@ -5,12 +5,12 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use super::kubernetes_programs::fetch_once;
+use super::kubernetes_programs::prefix;
 use super::subprocess::run_checked;
 use crate::checkout::Checkout;
 use crate::debootstrap::Debootstrap;
 use crate::dist::debian;
-use crate::left_out;
+use crate::{fetch, left_out};
 
 const PACKAGES: &[&str] = &["systemd", "etcd-server", "etcd-client"];
 /// The names of the roots, and their suites.
@@ -28,7 +28,7 @@ pub(super) fn provide(checkout: &Checkout, programs: &Path, directory: &Path) ->
     }
     for (name, suite) in ROOTS {
         let install = |root: &Path| Debootstrap::of(suite).install(root, PACKAGES);
-        let root = fetch_once(checkout, name, PACKAGES, install)?;
+        let root = fetch::once(prefix(checkout, name), PACKAGES, install)?;
         // The hosts write only to overlays.
         run_checked(Command::new("cp").args(["--archive", "--link"]).arg(root).arg(directory))?;
     }

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 
 use super::file_tree::FileTree;
-use crate::bench;
 use crate::checkout::Checkout;
+use crate::left_out::Unable;
 use crate::subprocess::{output, run_checked};
+use crate::{bench, fetch};
 
 /// The benchmark's arguments for each run. The scenarios `requests`, `ordinary-day` and `kubernetes` are left out, so
 /// that they can measure the result. The last run also has a backup and an audit log.
@@ -35,22 +36,33 @@ pub(super) fn use_flags(profile: &Path) -> [String; 2] {
 pub(super) struct Profdata(PathBuf);
 
 impl Profdata {
-    /// Looks in the toolchain and on the search path, and then asks rustup for it.
-    pub(super) fn find() -> Result<Option<Profdata>> {
-        let rustc = |argument| output(Command::new("rustc").arg(argument));
-        let (compiler, libraries) = (rustc("-vV")?, rustc("--print=target-libdir")?);
+    /// Looks in the toolchain and on the search path, and else fetches conda-forge's. `compiler` is the output of
+    /// `rustc -vV`. Without micromamba there may be none.
+    pub(super) fn provide(checkout: &Checkout, compiler: &str) -> Result<Option<Profdata>> {
+        let major = llvm_major(compiler).context("rustc names no version of LLVM")?;
+        let libraries = output(Command::new("rustc").arg("--print=target-libdir"))?;
         let bundled = Path::new(libraries.trim()).with_file_name("bin/llvm-profdata");
         let fits = |path: &PathBuf| {
             let version = output(Command::new(path).args(["merge", "--version"]));
-            version.is_ok_and(|version| llvm_major(&version) == llvm_major(&compiler))
+            version.is_ok_and(|version| llvm_major(&version) == Some(major))
         };
-        let found =
-            [bundled.clone(), "llvm-profdata".into()].into_iter().find(fits).or_else(|| {
-                run_checked(Command::new("rustup").args(["component", "add", "llvm-tools"]))
-                    .ok()?;
-                Some(bundled).filter(fits)
-            });
-        Ok(found.map(Profdata))
+        let names = ["llvm-profdata".into(), format!("llvm-profdata-{major}").into()];
+        if let Some(path) = [bundled].into_iter().chain(names).find(fits) {
+            return Ok(Some(Profdata(path)));
+        }
+        match fetch::conda(checkout.target.join("llvm"), &[&format!("llvm-tools={major}")]) {
+            Err(error) if error.is::<Unable>() => {
+                say!(
+                    "No profile-guided optimization: that needs micromamba, or the llvm-profdata of LLVM {major}"
+                );
+                Ok(None)
+            }
+            prefix => {
+                let path = prefix?.join("bin/llvm-profdata");
+                ensure!(fits(&path), "{} does not run, or is not of LLVM {major}", path.display());
+                Ok(Some(Profdata(path)))
+            }
+        }
     }
 
     /// Puts load on an instrumented server, and returns the path of its profile.

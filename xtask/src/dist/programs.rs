@@ -1,6 +1,7 @@
 //! Builds and strips the three programs of a release.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -9,11 +10,12 @@ use serde_json::json;
 
 use super::elf::Elf;
 use super::file_tree::FileTree;
+use super::inputs;
 use super::pgo::{self, Profdata};
 use crate::checkout::Checkout;
 use crate::subprocess::{output, run_checked};
 use crate::target::Target;
-use crate::{cargo, left_out, rocksdb};
+use crate::{cargo, rocksdb};
 
 /// Cargo's packages, each with a binary of its name.
 pub(super) const PACKAGES: [&str; 3] = ["etcd-server", "etcdctl", "etcdutl"];
@@ -62,13 +64,6 @@ impl Programs {
         Ok(Programs { target, architecture, files })
     }
 
-    /// Copies the programs to a directory of `tree` that [`Programs::strip`] accepts.
-    pub(super) fn keep(&self, tree: &FileTree) -> Result<()> {
-        PACKAGES.into_iter().zip(NAMES).try_for_each(|(package, name)| {
-            tree.copy(&self.files.path(name), &format!("{}/{package}", self.architecture))
-        })
-    }
-
     /// Runs a command line such as `etcdctl get --help`, and returns what it prints.
     pub(super) fn output(&self, line: &str) -> Result<String> {
         let mut words = line.split(' ');
@@ -77,8 +72,9 @@ impl Programs {
     }
 }
 
-/// Builds for this machine, and for arm64 if it can. Returns the directories of the programs.
-pub(super) fn build(checkout: &Checkout, use_pgo: bool) -> Result<Vec<PathBuf>> {
+/// Builds for this machine, and for arm64 if it can, unless the last build had the same inputs. Returns the
+/// directories of the programs, and a line that says how they were built.
+pub(super) fn build(checkout: &Checkout, use_pgo: bool) -> Result<(Vec<PathBuf>, &'static str)> {
     for name in ["RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS"] {
         ensure!(
             std::env::var_os(name).is_none(),
@@ -86,39 +82,67 @@ pub(super) fn build(checkout: &Checkout, use_pgo: bool) -> Result<Vec<PathBuf>> 
         );
     }
     rocksdb::provide(checkout)?;
-    let (built, usual) = (build_for_host(checkout, use_pgo)?, checkout.target.join("release"));
+    let compiler = output(Command::new("rustc").arg("-vV"))?;
+    let profdata = if use_pgo { Profdata::provide(checkout, &compiler)? } else { None };
+    let host = Target::host()?;
+    let native = keep(checkout, &host, &format!("{compiler}{}", profdata.is_some()), || {
+        build_for_host(checkout, &host, profdata.as_ref())
+    })?;
     // The manual installs them from there. A file that is already there is a link to one of cargo's.
-    let files = PACKAGES.map(|package| built.join(package));
-    run_checked(Command::new("cp").arg("--remove-destination").args(files).arg(&usual))?;
-    let mut directories = vec![usual];
+    copy_programs(&native, &checkout.target.join("release"))?;
+    let mut directories = vec![native];
     let arm = Target::linux("aarch64");
-    if arm.is_host {
-        return Ok(directories);
-    }
-    if has_cross_compilers(&arm) {
-        directories.push(compile(checkout, &arm, &[])?);
-    } else {
+    if !arm.is_host && has_cross_compilers(&arm) {
+        directories.push(keep(checkout, &arm, &compiler, || compile(checkout, &arm, &[]))?);
+    } else if !arm.is_host {
         say!("No arm64: that needs {} and `rustup target add {}`", arm.tool("g++"), arm.triple);
     }
-    Ok(directories)
+    let method = match profdata {
+        Some(_) => "Programs with profile-guided optimization for the builder's architecture",
+        None => "Programs without profile-guided optimization",
+    };
+    Ok((directories, method))
 }
 
-fn build_for_host(checkout: &Checkout, use_pgo: bool) -> Result<PathBuf> {
-    let host = Target::host()?;
-    if !use_pgo {
-        return compile(checkout, &host, &[]);
+/// Returns a directory with the programs that `build` has made from these sources and settings, now or earlier.
+fn keep(
+    checkout: &Checkout,
+    target: &Target,
+    settings: &str,
+    build: impl FnOnce() -> Result<PathBuf>,
+) -> Result<PathBuf> {
+    let kept = checkout.target.join("dist-programs").join(&target.triple);
+    let (marker, digest) = (kept.join("inputs"), inputs::digest(&checkout.root, settings)?);
+    if fs::read_to_string(&marker).is_ok_and(|earlier| earlier == digest) {
+        say!("The programs' sources are unchanged: packaging those in {}", kept.display());
+        return Ok(kept);
     }
-    let Some(profdata) = Profdata::find()? else {
-        left_out::note("profile-guided optimization. It needs the llvm-profdata of rustc's LLVM")?;
-        ensure!(!left_out::is_recorded(), left_out::Unable("a release has no plain build"));
-        return compile(checkout, &host, &[]);
-    };
+    let built = build()?;
+    copy_programs(&built, &FileTree::create(kept.clone())?.root)?;
+    let is_unchanged = inputs::digest(&checkout.root, settings)? == digest;
+    ensure!(is_unchanged, "the programs' sources have changed during the build: run this again");
+    fs::write(marker, digest)?;
+    Ok(kept)
+}
+
+fn copy_programs(from: &Path, to: &Path) -> Result<()> {
+    fs::create_dir_all(to)?;
+    let files = PACKAGES.map(|package| from.join(package));
+    run_checked(Command::new("cp").arg("--remove-destination").args(files).arg(to))
+}
+
+fn build_for_host(
+    checkout: &Checkout,
+    host: &Target,
+    profdata: Option<&Profdata>,
+) -> Result<PathBuf> {
+    let Some(profdata) = profdata else { return compile(checkout, host, &[]) };
     // Unlike RUSTFLAGS, this adds to the flags of `.cargo/config.toml`.
     let config = |flags| format!("--config=target.{}.rustflags={flags}", host.triple);
     let instrumented =
-        compile(checkout, &host, &[&config(json!(pgo::GENERATE_FLAGS)), "--bin=etcd-server"])?;
+        compile(checkout, host, &[&config(json!(pgo::GENERATE_FLAGS)), "--bin=etcd-server"])?;
     let profile = profdata.train(checkout, &instrumented.join("etcd-server"))?;
-    compile(checkout, &host, &[&config(json!(pgo::use_flags(&profile)))])
+    compile(checkout, host, &[&config(json!(pgo::use_flags(&profile)))])
 }
 
 /// Returns the directory of the programs. The packages are the same for each build, since their features go into the
@@ -150,4 +174,34 @@ fn has_cross_compilers(target: &Target) -> bool {
     let arguments = ["--print=target-libdir", "--target", &target.triple];
     output(Command::new("rustc").args(arguments)).is_ok_and(|path| Path::new(path.trim()).is_dir())
         && run_checked(Command::new(target.tool("g++")).arg("--version")).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_programs_are_built_again_only_for_other_inputs() {
+        let directory = tempfile::tempdir().unwrap();
+        let tree = FileTree::create(directory.path().join("root")).unwrap();
+        inputs::PATHS.iter().for_each(|path| tree.write(path, "").unwrap());
+        let (root, target) = (tree.root.clone(), tree.path("target"));
+        let checkout = Checkout { root, target, cache: PathBuf::new() };
+        let server = |settings, text: &str| {
+            let kept = keep(&checkout, &Target::linux("x86_64"), settings, || {
+                let built = tree.subtree("built")?;
+                PACKAGES.iter().try_for_each(|package| built.write(package, text))?;
+                tree.write("Cargo.lock", if text == "amid an edit" { "edited" } else { "" })?;
+                Ok(built.root)
+            });
+            kept.map(|kept| fs::read_to_string(kept.join("etcd-server")).unwrap()).ok()
+        };
+        assert_eq!(server("plain", "first").unwrap(), "first");
+        tree.write("README.md", "new").unwrap();
+        assert_eq!(server("plain", "second").unwrap(), "first");
+        assert_eq!(server("optimized", "third").unwrap(), "third");
+        tree.write("Cargo.toml", "new").unwrap();
+        assert_eq!(server("optimized", "fourth").unwrap(), "fourth");
+        assert_eq!(server("plain", "amid an edit"), None);
+    }
 }

@@ -1,45 +1,39 @@
-//! One row of the table: a command, what it reads, and what it makes.
+//! One check of a release or of a night, and its outcome.
 
-use super::area::Area;
+use std::path::Path;
+use std::time::Duration;
 
-/// In a part's command and in the path of what it makes, this stands for the target directory.
-pub(super) const TARGET: &str = "$TARGET";
+/// In a part's line, this stands for the packaged server. Its tools are beside it.
+pub(super) const SERVER: &str = "$SERVER";
 
-#[derive(Default)]
 pub(super) struct Part {
-    pub(super) name: String,
-    /// Variables, a program and its arguments, with spaces between them. A word that ends with `/*` is repeated for
-    /// each entry of the directory after its `=`.
-    pub(super) line: String,
-    /// What it reads beside the product.
-    pub(super) areas: Vec<Area>,
-    /// The starts of further paths that it reads.
-    pub(super) paths: Vec<String>,
-    /// The earlier parts whose files it takes.
-    pub(super) needs: Vec<String>,
-    /// A file or a directory.
-    pub(super) makes: Option<String>,
-    /// What this machine lacks to run it.
-    pub(super) lacks: Option<String>,
+    pub(super) name: &'static str,
+    /// Variables, a program and its arguments, with spaces between them.
+    pub(super) line: &'static str,
 }
 
 impl Part {
-    pub(super) fn new(name: &str, line: &str, areas: &[Area]) -> Part {
-        Part { name: name.into(), line: line.into(), areas: areas.into(), ..Part::default() }
+    pub(super) fn words(&self, server: Option<&Path>) -> Vec<String> {
+        let server = server.map_or(SERVER.into(), Path::to_string_lossy);
+        self.line.split(' ').map(|word| word.replace(SERVER, &server)).collect()
     }
+}
 
-    pub(super) fn needs(mut self, name: &str) -> Part {
-        self.needs.push(name.into());
-        self
-    }
+pub(super) struct Outcome {
+    pub(super) name: &'static str,
+    /// Why it has not passed.
+    pub(super) problem: Option<String>,
+    pub(super) elapsed: Duration,
+}
 
-    pub(super) fn makes(self, path: &str) -> Part {
-        Part { makes: Some(path.into()), ..self }
+impl Outcome {
+    /// Its row in the report.
+    pub(super) fn line(&self) -> String {
+        let result = self.problem.as_deref().unwrap_or("passed");
+        format!("{:14}{:>7}  {result}", self.name, minutes(self.elapsed))
     }
+}
 
-    pub(super) fn reads(&self, path: &str, area: Area) -> bool {
-        area == Area::Product
-            || self.areas.contains(&area)
-            || self.paths.iter().any(|start| path.starts_with(start))
-    }
+pub(super) fn minutes(time: Duration) -> String {
+    format!("{}:{:02}", time.as_secs() / 60, time.as_secs() % 60)
 }

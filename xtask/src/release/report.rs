@@ -1,77 +1,84 @@
-//! Formats the report: the commit, the verdict, and a line for each part.
+//! The report of a release: the verdict, the commit, each part's result and time, and the checksums.
 
-use std::path::Path;
+use std::time::Duration;
 
-use super::progress::{Progress, Standing};
-use super::record::Outcome;
+use super::packages::Packages;
+use super::part::{Outcome, minutes};
+use super::table;
 
 /// Its name, beside the packages.
 pub(super) const FILE: &str = "REPORT";
+/// Its text while the parts run.
+pub(super) const UNFINISHED: &str = "This release has NOT passed: its check has not ended.\n";
 
-const VERDICTS: [&str; 3] = ["failed", "not run", "passed"];
-
-/// Returns the commit, the verdict on all parts, and their counts.
-pub(super) fn summary(commit: &str, progress: &Progress<'_>) -> String {
-    let count = |wanted| progress.0.iter().filter(|it| verdict(it) == wanted).count();
-    let counts = VERDICTS.map(|verdict| format!("{} {verdict}", count(verdict))).join(", ");
-    let verdict = if progress.is_complete() { "has passed" } else { "has NOT passed" };
-    format!("Commit {commit} {verdict}. Parts: {counts}")
+pub(super) struct Report {
+    pub(super) packages: Packages,
+    /// Whether the checkout and the packages were the same after the last part.
+    pub(super) is_unchanged: bool,
+    pub(super) outcomes: Vec<Outcome>,
+    pub(super) elapsed: Duration,
 }
 
-/// `checksums` are those of the packages, if they are of this commit.
-pub(super) fn text(
-    commit: &str,
-    progress: &Progress<'_>,
-    logs: &Path,
-    checksums: Option<&str>,
-) -> String {
-    let mut lines = vec![format!("{}.", summary(commit, progress))];
-    lines.push(format!("The logs are in {}.", logs.display()));
-    lines.push("A part that names an earlier commit ran there, on the same inputs.\n".to_owned());
-    let width = progress.0.iter().map(|it| it.part.name.len()).max().unwrap_or(0);
-    for wanted in VERDICTS {
-        for standing in progress.0.iter().filter(|it| verdict(it) == wanted) {
-            let details = details(commit, standing, progress).join("; ");
-            let line = format!("{wanted:7}  {:width$}  {details}", standing.part.name);
-            lines.push(line.trim_end().to_owned());
+impl Report {
+    pub(super) fn has_passed(&self) -> bool {
+        self.is_unchanged && self.outcomes.iter().all(|outcome| outcome.problem.is_none())
+    }
+
+    pub(super) fn text(&self) -> String {
+        let verdict = match (self.has_passed(), self.is_unchanged) {
+            (true, _) => "has passed",
+            (false, true) => "has NOT passed",
+            (false, false) => "has NOT passed: the checkout or the packages changed meanwhile",
+        };
+        let parts = String::from_iter(self.outcomes.iter().map(|it| it.line() + "\n"));
+        let nights = Vec::from_iter(table::NIGHTS.into_iter().flatten().map(|part| part.name));
+        format!(
+            "This release {verdict}.\n{origin}\n\
+             part          minutes  result\n{parts}all           {all:>7}\n\n\
+             CI checks the sources. Each night adds {each_night}.\n\
+             These take turns through the nights: {nights}.\n\n\
+             {checksums}",
+            origin = self.packages.origin,
+            all = minutes(self.elapsed),
+            each_night = table::EACH_NIGHT,
+            nights = nights.join(", "),
+            checksums = self.packages.checksums,
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn report(problem: Option<&str>, is_unchanged: bool) -> Report {
+        let elapsed = Duration::from_secs(65);
+        let outcome = |name, problem| Outcome { name, problem, elapsed };
+        Report {
+            packages: Packages { origin: "Commit 1\n".into(), checksums: "2  a.deb\n".into() },
+            is_unchanged,
+            outcomes: vec![outcome("parity", None), outcome("helm", problem.map(str::to_owned))],
+            elapsed: elapsed * 2,
         }
     }
-    lines.push(match checksums {
-        Some(checksums) => format!("\nThis report is only for these packages:\n{checksums}"),
-        None => "\nNo package in this directory belongs to this report.\n".to_owned(),
-    });
-    lines.join("\n")
-}
 
-pub(super) fn verdict(standing: &Standing<'_>) -> &'static str {
-    match standing.attempts.first().map(|attempt| &attempt.outcome) {
-        _ if standing.has_passed => "passed",
-        Some(Outcome::Failed(_)) => "failed",
-        _ => "not run",
+    #[test]
+    fn it_has_the_commit_the_parts_the_nights_and_the_checksums() {
+        let text = report(Some("FAILED: why"), true).text();
+        let start = "This release has NOT passed.\nCommit 1\n\n\
+            part          minutes  result\n\
+            parity           1:05  passed\n\
+            helm             1:05  FAILED: why\n\
+            all              2:10\n";
+        assert!(text.starts_with(start) && text.ends_with(".\n\n2  a.deb\n"), "{text}");
+        assert!(text.contains("endurance") && text.contains("advisories"), "{text}");
     }
-}
 
-pub(super) fn details(
-    commit: &str,
-    standing: &Standing<'_>,
-    progress: &Progress<'_>,
-) -> Vec<String> {
-    let Some((last, earlier)) = standing.attempts.split_first() else {
-        let missing = standing.part.needs.iter().find(|need| !progress.has_passed(need));
-        let need = standing.part.lacks.as_ref().or(missing);
-        return Vec::from_iter(need.map(|need| format!("it needs {need}")));
-    };
-    let mut details = Vec::from_iter(match &last.outcome {
-        Outcome::Passed(_) if standing.has_passed => None,
-        Outcome::Passed(_) => Some("the files that it made have changed".to_owned()),
-        Outcome::LeftOut(reason) => Some(format!("left out: {reason}")),
-        Outcome::Failed(reason) | Outcome::Unfinished(reason) => Some(reason.clone()),
-    });
-    details.push(format!("{}:{:02} min", last.seconds / 60, last.seconds % 60));
-    details.push(last.log.clone());
-    details.extend((last.commit != commit).then(|| format!("at {:.8}", last.commit)));
-    // A failure by chance can be the server's.
-    let failures = earlier.iter().filter(|it| matches!(it.outcome, Outcome::Failed(_)));
-    details.extend(failures.map(|it| format!("FAILED BEFORE on the same inputs, in {}", it.log)));
-    details
+    #[test]
+    fn it_passes_only_with_all_parts_and_unchanged_packages() {
+        let reports = [report(None, true), report(None, false), report(Some("NOT RUN"), true)];
+        assert_eq!(reports.each_ref().map(Report::has_passed), [true, false, false]);
+        let says_so = |report: Report| report.text().starts_with("This release has passed");
+        assert_eq!(reports.map(says_so), [true, false, false]);
+    }
 }

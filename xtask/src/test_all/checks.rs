@@ -45,13 +45,8 @@ const BUILDS: [Check<()>; 2] =
     [("features", features::check_each), ("crates-alone", features::check_crates_alone)];
 
 /// Returns the names of all checks that need no built program, the quickest first.
-pub(crate) fn names() -> Vec<&'static str> {
+pub(super) fn names() -> Vec<&'static str> {
     [&LINTS.map(|it| it.0)[..], &BESIDE_TESTS.map(|it| it.0), &BUILDS.map(|it| it.0)].concat()
-}
-
-/// Whether the check with this name takes many minutes.
-pub(crate) fn is_slow(name: &str) -> bool {
-    BUILDS.iter().any(|check| check.0 == name)
 }
 
 /// Runs one of the checks of [`names`].
@@ -84,7 +79,7 @@ pub(super) fn jobs(checkout: &Checkout) -> Result<Vec<Job>> {
     Ok(jobs)
 }
 
-/// Returns the checks that run the built programs. `release` has parts for their commands.
+/// Returns the checks that run the built programs.
 pub(super) fn of_programs(checkout: &Checkout) -> Vec<Job> {
     let programs = checkout.target.join("debug");
     let xtask = |name, arguments: &[&str]| {

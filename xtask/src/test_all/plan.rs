@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::ops::RangeInclusive;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
@@ -34,13 +34,21 @@ pub(super) struct Plan {
     unmet: Vec<usize>,
     /// The search path of the base tier's tests.
     base_path: OsString,
-    /// The number of tests that were not admitted, by reason.
+    /// A static server to test instead of the built one.
+    server: Option<PathBuf>,
+    /// The number of tests that belong to other runs, by reason.
+    elsewhere: BTreeMap<String, usize>,
+    /// The number of this run's tests that the machine cannot run, by reason.
     left_out: BTreeMap<String, usize>,
 }
 
 impl Plan {
     /// Reads the tiers, and probes the machine for the needs of the selected ones.
-    pub(super) fn read(checkout: &Checkout, selected: RangeInclusive<Tier>) -> Result<Plan> {
+    pub(super) fn read(
+        checkout: &Checkout,
+        selected: RangeInclusive<Tier>,
+        server: Option<PathBuf>,
+    ) -> Result<Plan> {
         let text = fs::read_to_string(checkout.root.join(tiers::FILE)).context(tiers::FILE)?;
         let tiers: Tiers = yaml_serde::from_str(&text).context(tiers::FILE)?;
         let namespaces = Namespaces::probe();
@@ -56,7 +64,8 @@ impl Plan {
             .map(|(index, _)| index)
             .collect();
         let base_path = hide_programs(&checkout.target.join("hidden-programs"))?;
-        Ok(Plan { tiers, selected, namespaces, unmet, base_path, left_out: BTreeMap::new() })
+        let (elsewhere, left_out) = Default::default();
+        Ok(Plan { tiers, selected, namespaces, unmet, base_path, server, elsewhere, left_out })
     }
 
     /// Says, before the build, what this machine cannot run.
@@ -76,44 +85,47 @@ impl Plan {
         if !self.selected.contains(&tier) {
             let flag =
                 if tier == Tier::Base { String::new() } else { format!(" --{}", tier.name()) };
-            return self.leave_out(format!("`cargo xtask test{flag}` runs them"));
+            return count(&mut self.elsewhere, format!("`cargo xtask test{flag}` runs them"));
+        }
+        if self.server.is_some() && self.tiers.preloads(&test.name) {
+            return count(&mut self.elsewhere, "They preload a library".to_owned());
         }
         if test.program.has_cluster_tests && !self.namespaces.are_available {
-            return self.leave_out(format!("They need {NAMESPACES}"));
+            return count(&mut self.left_out, format!("They need {NAMESPACES}"));
         }
         self.admit_check(&test.name)
     }
 
     /// Whether the machine meets the needs of the test or check with this name.
     pub(super) fn admit_check(&mut self, name: &str) -> bool {
-        match self.unmet_need(name) {
-            Some(need) => self.leave_out(format!("They need {need}")),
+        let mut unmet = self.unmet.iter().map(|index| &self.tiers.groups[*index]);
+        match unmet.find(|group| group.contains(name)) {
+            Some(group) => count(&mut self.left_out, format!("They need {}", group.needs)),
             None => true,
         }
-    }
-
-    pub(super) fn unmet_need(&self, name: &str) -> Option<&str> {
-        let mut unmet = self.unmet.iter().map(|index| &self.tiers.groups[*index]);
-        Some(&unmet.find(|group| group.contains(name))?.needs)
-    }
-
-    fn leave_out(&mut self, reason: String) -> bool {
-        *self.left_out.entry(reason).or_default() += 1;
-        false
     }
 
     /// Returns the command that runs a test with the programs of this tier.
     pub(super) fn command(&self, test: &Test<'_>, tier: Tier) -> Command {
         let mut command = test.command(self.namespaces);
         command.env(tiers::VARIABLE, tier.name());
+        command.env(tiers::PRELOADS_VARIABLE, self.tiers.preloads(&test.name).to_string());
+        command.envs(self.server.iter().map(|server| ("ETCD_SERVER", server)));
         command.envs((tier == Tier::Base).then_some(("PATH", &self.base_path)));
         command
     }
 
     pub(super) fn print_left_out(&self) -> Result<()> {
+        self.elsewhere.iter().for_each(|(reason, count)| say!("Left out: {count} tests. {reason}"));
         let mut counts = self.left_out.iter();
         counts.try_for_each(|(reason, count)| left_out::note(&format!("{count} tests. {reason}")))
     }
+}
+
+/// Counts a test that is not admitted, and returns `false`.
+fn count(counts: &mut BTreeMap<String, usize>, reason: String) -> bool {
+    *counts.entry(reason).or_default() += 1;
+    false
 }
 
 /// Returns a search path on which each of the [`HIDDEN_PROGRAMS`] fails.

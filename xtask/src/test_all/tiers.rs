@@ -7,6 +7,8 @@ use serde::Deserialize;
 pub(super) const FILE: &str = "tests/tiers.yaml";
 /// Tells the harness which programs a test may use.
 pub(super) const VARIABLE: &str = "ETCD_TEST_TIER";
+/// Tells the harness whether the test is marked as one that preloads a library.
+pub(super) const PRELOADS_VARIABLE: &str = "ETCD_TEST_PRELOADS";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -15,7 +17,7 @@ pub(super) enum Tier {
     Base,
     /// What CI runs beside it.
     Extended,
-    /// What runs only before a release.
+    /// What runs only at night.
     Full,
 }
 
@@ -42,6 +44,9 @@ pub(super) struct Group {
     /// The group only takes time, and gives its tests no further programs.
     #[serde(default)]
     only_slow: bool,
+    /// Its tests preload a library into this project's programs.
+    #[serde(default)]
+    preloads: bool,
     /// How their names start.
     pub(super) tests: Vec<String>,
 }
@@ -70,6 +75,10 @@ impl Tiers {
     pub(super) fn programs_of(&self, test: &str) -> Tier {
         let groups = self.groups.iter().filter(|group| !group.only_slow && group.contains(test));
         groups.map(|group| group.tier).max().unwrap_or(Tier::Base)
+    }
+
+    pub(super) fn preloads(&self, test: &str) -> bool {
+        self.groups.iter().any(|group| group.preloads && group.contains(test))
     }
 
     /// Whether a test whose name starts so may need more than the base tier's programs.
