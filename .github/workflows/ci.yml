@@ -14,6 +14,11 @@ jobs:
   test:
     runs-on: ubuntu-latest
     timeout-minutes: 360
+    strategy:
+      fail-fast: false
+      matrix:
+        # Each night runs the full tier, and beside it one turn of the longer checks.
+        command: ${{ fromJSON(github.event_name == 'schedule' && '[".ci/run --full", "cargo xtask nightly"]' || '[".ci/run"]') }}
     container:
       # The tests mount file systems and make namespaces.
       image: rust:1.95-bookworm
@@ -31,7 +36,7 @@ jobs:
         with:
           go-version: "1.26"
           cache: false
-      # It fetches the linters of the drivers in other languages.
+      # It fetches Kubernetes, linters, and the runtimes of clients in other languages.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
@@ -46,4 +51,10 @@ jobs:
         run: |
           cargo install --locked --root /cache/tools cargo-deny
           echo /cache/tools/bin >> "$GITHUB_PATH"
-      - run: .ci/run ${{ github.event_name == 'schedule' && '--full' || '' }}
+      - run: ${{ matrix.command }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ strategy.job-index }}
+          path: target/nightly/*.log
+          if-no-files-found: ignore

@@ -1,4 +1,4 @@
-# Builds the packages, the image and the chart of a tag, and attaches them to its release.
+# Builds the packages of a tag, checks them, and attaches those very files and their report to its release.
 name: Release
 
 on:
@@ -13,36 +13,44 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 360
     container:
-      # `dist-check` mounts file systems and makes namespaces.
+      # The checks mount file systems and make namespaces.
       image: rust:1.95-bookworm
       options: --privileged --init --volume /dev:/dev
     steps:
       - uses: actions/checkout@v5
+        with:
+          # The check of the upgrade builds the last release.
+          fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
       - name: Compare the tag with the version
         run: |
           version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)
           [ "$GITHUB_REF_NAME" = "v$version" ] || { echo "the tag of this commit is v$version"; exit 1; }
-      # The profile-guided build needs llvm-profdata, and Go for some of its loads.
-      - run: rustup component add llvm-tools
+      # Some loads of the profile-guided build need Go.
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
           cache: false
+      # It fetches llvm-profdata, Kubernetes, and the runtimes of clients in other languages.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - run: cargo xtask dist
-      - run: cargo xtask dist-check
-      - name: Put each image into one file
-        working-directory: target/dist
-        run: |
-          for image in *.oci; do
-            tar --create --file "$image.tar" --directory "$image" .
-            rm --recursive "$image"
-          done
+      - run: cargo xtask release
       - uses: actions/upload-artifact@v4
         with:
           name: dist
           path: target/dist
           if-no-files-found: error
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs
+          path: |
+            target/dist/REPORT
+            target/release-check/*.log
+            target/suites/**/*.log
+          if-no-files-found: ignore
 
   attach:
     needs: build
@@ -50,23 +58,23 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v5
       - uses: actions/download-artifact@v4
         with:
           name: dist
-          path: dist
-      - run: helm package deploy/helm --destination dist
-      - name: Write the checksums of these files
-        working-directory: dist
+      - name: Compare the files with the checksums in the report
+        run: tail --lines "$(wc --lines < SHA256SUMS)" REPORT | sha256sum --check --strict
+      # A release holds no directories. Once an image is unpacked again, SHA256SUMS covers its files.
+      - name: Put each image into one file
         run: |
-          rm SHA256SUMS
-          sums=$(sha256sum -- *)
-          echo "$sums" > SHA256SUMS
+          for image in *.oci; do
+            tar --create --remove-files --file "$image.tar" "$image"
+          done
       # The upload fails rather than replace a file that the release has.
-      - name: Attach them to the release, or to a new draft
+      - name: Attach the files to the release, or to a new draft
         env:
           GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
         run: |
           gh release view "$GITHUB_REF_NAME" > /dev/null ||
             gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See deploy/CHANGELOG.md."
-          gh release upload "$GITHUB_REF_NAME" dist/*
+          gh release upload "$GITHUB_REF_NAME" ./*
