@@ -3,4 +3,4 @@ name: etcd
 description: A drop-in replacement for etcd 3.7, in Rust
 type: application
 version: 0.6.0
-appVersion: 3.7.5-0.1.7
+appVersion: 3.7.5-0.2.0

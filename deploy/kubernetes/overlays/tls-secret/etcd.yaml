@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true`. Checksum: 3a2326c7bb2fb6a8
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true`. Checksum: c8be49cee2beffd6
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -299,7 +299,7 @@ spec:
             - --replica-domain=etcd-replica-peers.$(POD_NAMESPACE).svc
             - --
             - /usr/local/bin/etcd
-          image: etcd-rust:3.7.5-0.1.7
+          image: etcd-rust:3.7.5-0.2.0
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
