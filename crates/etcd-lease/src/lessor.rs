@@ -232,6 +232,12 @@ impl Lessor {
         }
     }
 
+    /// Like [`Lessor::keys`], if they are so few that the call is brief.
+    pub fn few_keys(&self, id: i64) -> Option<Vec<Bytes>> {
+        let page = self.shared.state.lock().leases.get(&id)?.keys.page(None, STEP);
+        (page.len() < STEP).then_some(page)
+    }
+
     /// The first key of a lease that is not less than `from`.
     pub fn first_key_from(&self, id: i64, from: &[u8]) -> Option<Bytes> {
         let state = self.shared.state.lock();

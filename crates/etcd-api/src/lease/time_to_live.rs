@@ -114,8 +114,11 @@ impl TtlReader {
     }
 }
 
-/// The keys of a lease. They are read on a blocking thread, since there may be a million.
+/// The keys of a lease. Many are read on a blocking thread, since there may be a million.
 async fn keys(views: &Views, id: i64) -> Result<Vec<bytes::Bytes>, Error> {
+    if let Some(keys) = views.lessor.few_keys(id) {
+        return Ok(keys);
+    }
     let lessor = views.lessor.clone();
     let keys = tokio::task::spawn_blocking(move || lessor.keys(id)).await;
     // The read does not panic, so an error means that the runtime shuts down.
