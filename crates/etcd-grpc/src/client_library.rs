@@ -1,4 +1,4 @@
-//! Tells the libraries of clients apart, where one would miss an error.
+//! Tells the libraries of clients apart, where one would miss an error or a message.
 
 use axum::http::{HeaderMap, header};
 use tonic::Status;
@@ -20,6 +20,18 @@ pub fn status_for_revocation(request: &HeaderMap) -> Option<Status> {
 
 /// Whether a request comes from Python's gRPC. Its clients for etcd notice a canceled watcher only after a compaction.
 pub fn is_python(request: &HeaderMap) -> bool {
-    let agent = request.get(header::USER_AGENT).and_then(|agent| agent.to_str().ok());
-    agent.is_some_and(|agent| agent.contains("grpc-python"))
+    user_agent(request).contains("grpc-python")
+}
+
+/// Whether a request comes from a library that is known to read all messages of a DATA frame: gRPC's own for Go,
+/// Java, .NET, Node and C, on which those for Python, Ruby and PHP build, or tonic.
+pub fn reads_joined_messages(request: &HeaderMap) -> bool {
+    let agent = user_agent(request);
+    ["grpc-go/", "grpc-java-", "grpc-dotnet/", "grpc-node-js/", "grpc-c/", "tonic/"]
+        .iter()
+        .any(|it| agent.contains(it))
+}
+
+fn user_agent(request: &HeaderMap) -> &str {
+    request.get(header::USER_AGENT).and_then(|agent| agent.to_str().ok()).unwrap_or_default()
 }

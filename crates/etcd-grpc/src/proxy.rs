@@ -7,7 +7,6 @@ use etcd_budget::{Budget, Client};
 use tonic::body::Body;
 
 use crate::call_metrics::CallMetrics;
-use crate::deadline::Deadline;
 use crate::method_metrics::Call;
 use crate::methods::RpcType;
 use crate::request_counter::count_request_messages;
@@ -36,10 +35,10 @@ pub async fn serve<F: Future<Output = Response<Body>>>(
         request = count_request_messages(request, method.clone());
     }
     let is_gzip = gzip::is_used(request.headers());
-    let deadline = Deadline::of_client(request.headers());
+    let reader = response_stream::Reader::of(request.headers());
     let response = match method.rpc_type {
         RpcType::Unary => service(request).await,
-        _ => response_stream::respond(service(request), deadline).await,
+        _ => response_stream::respond(service(request), reader).await,
     };
     let response = count_response(status_compat::convert_response(response, &method.path), call);
     if is_gzip { gzip::compress(response, Budget::default(), Client::default()) } else { response }

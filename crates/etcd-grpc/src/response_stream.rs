@@ -1,6 +1,7 @@
 //! Sends the messages of a stream as etcd's gRPC library does, since some clients rely on its choices.
 //!
 //! Erlang's client takes one message from each DATA frame, and takes headers without a message for an error.
+//! A frame for each message costs a busy watch stream half as much again, so libraries that do not need it are spared.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -16,13 +17,32 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use tonic::Status;
 use tonic::body::Body;
 
+use crate::client_library::reads_joined_messages;
+use crate::deadline::Deadline;
 use crate::statuses;
 
+/// What a stream has to know of its request.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Reader {
+    deadline: Option<Instant>,
+    reads_joined_messages: bool,
+}
+
+impl Reader {
+    /// The client that has sent these headers.
+    pub fn of(request: &HeaderMap) -> Reader {
+        Reader {
+            deadline: Deadline::of_client(request),
+            reads_joined_messages: reads_joined_messages(request),
+        }
+    }
+}
+
 /// Holds the headers of a stream back until its first message or its status is ready. Each message then
-/// begins a frame, and the stream ends at the client's `deadline`.
+/// begins a frame if the reader may need that, and the stream ends at the reader's deadline.
 pub async fn respond(
     response: impl Future<Output = Response<Body>>,
-    deadline: Option<Instant>,
+    Reader { deadline, reads_joined_messages: joins }: Reader,
 ) -> Response<Body> {
     let mut deadline = deadline.map(|at| Box::pin(sleep_until(at)));
     let start = async {
@@ -37,9 +57,13 @@ pub async fn respond(
         }
     };
     let body = match first.map(|frame| frame.map(Frame::into_data)) {
-        Some(Ok(Ok(unsent))) => {
-            Body::new(MessageFrames { body, unsent, messages: MessageCounter::default(), deadline })
-        }
+        Some(Ok(Ok(unsent))) => Body::new(MessageFrames {
+            body,
+            unsent,
+            messages: MessageCounter::default(),
+            joins,
+            deadline,
+        }),
         Some(Ok(Err(trailers))) => {
             head.headers.extend(trailers.into_trailers().unwrap_or_default());
             Body::empty()
@@ -51,12 +75,13 @@ pub async fn respond(
     Response::from_parts(head, body)
 }
 
-/// A body of which no frame has parts of two messages.
+/// A body of which no frame has parts of two messages, unless it `joins` them.
 struct MessageFrames {
     body: Body,
     /// The rest of the last frame of `body`.
     unsent: Bytes,
     messages: MessageCounter,
+    joins: bool,
     deadline: Option<Pin<Box<Sleep>>>,
 }
 
@@ -68,7 +93,7 @@ impl HttpBody for MessageFrames {
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let MessageFrames { body, unsent, messages, deadline } = self.get_mut();
+        let MessageFrames { body, unsent, messages, joins, deadline } = self.get_mut();
         while unsent.is_empty() {
             // Within a message, a client would report a broken stream in place of the status.
             if messages.is_between_messages()
@@ -88,7 +113,12 @@ impl HttpBody for MessageFrames {
                 None => return Poll::Ready(None),
             }
         }
-        let len = messages.read_message(unsent);
+        let len = if *joins {
+            messages.count(unsent);
+            unsent.len()
+        } else {
+            messages.read_message(unsent)
+        };
         // An empty rest would keep the memory of the whole frame.
         let data = if len == unsent.len() { std::mem::take(unsent) } else { unsent.split_to(len) };
         Poll::Ready(Some(Ok(Frame::data(data))))
@@ -100,6 +130,7 @@ mod tests {
     use std::future::ready;
     use std::time::Duration;
 
+    use axum::http::header::USER_AGENT;
     use etcd_proto::grpc_framing::with_prefix;
     use futures_util::{FutureExt as _, StreamExt as _, stream};
 
@@ -111,8 +142,24 @@ mod tests {
         ready(respond_in_frames(stream::iter(chunks).map(Ok).chain(stream::pending())))
     }
 
-    fn in_a_second() -> Option<Instant> {
-        Some(Instant::now() + Duration::from_secs(1))
+    fn in_a_second() -> Reader {
+        Reader { deadline: Some(Instant::now() + Duration::from_secs(1)), ..Reader::default() }
+    }
+
+    #[tokio::test]
+    async fn only_a_known_library_gets_two_messages_in_a_frame() {
+        let message = with_prefix(b"abc");
+        for (agent, messages) in [
+            ("grpc-go/1.76.0", 2),
+            ("app/1 grpc-python/1.70.0 grpc-c/45.0.0 (linux; chttp2)", 2),
+            ("grpc-erlang-eetcd/0.3.6", 1),
+            ("", 1),
+        ] {
+            let request = HeaderMap::from_iter([(USER_AGENT, agent.parse().expect("ASCII"))]);
+            let response = respond(open(vec![message.repeat(2).into()]), Reader::of(&request));
+            let frame = response.await.frame().await.expect("a frame").expect("no error");
+            assert_eq!(frame.into_data().expect("data"), message.repeat(messages), "{agent}");
+        }
     }
 
     #[tokio::test(start_paused = true)]
@@ -137,10 +184,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_stream_without_a_message_has_its_status_in_its_headers() {
-        assert!(respond(open(Vec::new()), None).now_or_never().is_none());
+        assert!(respond(open(Vec::new()), Reader::default()).now_or_never().is_none());
         let late = respond(open(Vec::new()), in_a_second()).await;
         assert_eq!(late.headers()[Status::GRPC_STATUS], "4");
-        let ended = respond(ready(respond_in_frames(stream::empty())), None).await;
+        let ended = respond(ready(respond_in_frames(stream::empty())), Reader::default()).await;
         assert_eq!(ended.headers()[Status::GRPC_STATUS], "0");
         assert!(ended.body().is_end_stream());
     }

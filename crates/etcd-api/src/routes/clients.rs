@@ -11,7 +11,6 @@ use axum::http::{Request, Response};
 use bytes::Bytes;
 use etcd_apply::Reply;
 use etcd_audit::AuditLog;
-use etcd_grpc::deadline::Deadline;
 use etcd_grpc::method_metrics::{Call, MethodMetrics};
 use etcd_grpc::methods::RpcType;
 use etcd_grpc::response_body::{ResponseBody, count_response, refusal};
@@ -189,9 +188,9 @@ impl Router {
         if method.rpc_type == RpcType::Unary {
             return ResponseFuture(State::Counted(handlers.call(method, request), Some(call)));
         }
-        let deadline = Deadline::of_client(request.headers());
+        let reader = response_stream::Reader::of(request.headers());
         let response = handlers.call(method, request).unwrap_or_else(|refused| refused);
-        let response = response_stream::respond(response, deadline).map(Ok);
+        let response = response_stream::respond(response, reader).map(Ok);
         ResponseFuture(State::Counted(Box::pin(response), Some(call)))
     }
 }

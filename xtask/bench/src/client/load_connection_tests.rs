@@ -106,7 +106,7 @@ async fn requests_have_the_headers_of_an_ordinary_client() {
         let response = connection.unary(Method::Put, &put(3)).await.expect("a response");
         let expected = format!(
             "POST http://{address}/etcdserverpb.KV/Put trailers application/grpc \
-             grpc-xtask-bench/1.0"
+             xtask-bench grpc-go/1"
         );
         assert_eq!(response.message(), expected.as_bytes());
     }

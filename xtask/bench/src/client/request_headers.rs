@@ -105,7 +105,7 @@ impl RequestHeaders {
         self.authority = authority;
         self.field(out, Name::New("te"), "trailers");
         self.field(out, Name::Static(CONTENT_TYPE), "application/grpc");
-        self.field(out, Name::Static(USER_AGENT), "grpc-xtask-bench/1.0");
+        self.field(out, Name::Static(USER_AGENT), "xtask-bench grpc-go/1");
     }
 
     /// Encodes one field. No two fields have the same value, so the value identifies the entry.
@@ -180,7 +180,7 @@ mod tests {
             (":authority", "127.0.0.1:2379"),
             ("te", "trailers"),
             ("content-type", "application/grpc"),
-            ("user-agent", "grpc-xtask-bench/1.0"),
+            ("user-agent", "xtask-bench grpc-go/1"),
         ]
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .into()
