@@ -21,10 +21,11 @@ const DIRECTORY: &str = "figures";
 
 /// The benchmark's arguments for each run beside etcd. Each lasts long enough to give its published
 /// percentiles a thousand samples. The templates state the durations.
-const BESIDE_ETCD: [&str; 11] = [
+const BESIDE_ETCD: [&str; 12] = [
     "--only=kubernetes --runs=3 --duration=10",
     "--only=idle,ordinary-day,control-plane,requests,watch,leases --runs=5 --duration=5",
     "--load=put, Go library --load=get by etcd's benchmark --runs=10 --duration=3",
+    "--only=interfaces --runs=3 --duration=6",
     "--only=large-cluster --load=three members --nodes=1000 --go-client --runs=3 --duration=20",
     "--only=large-cluster --load=three members --nodes=1000 --go-client --kubernetes=1.38 --runs=3 --duration=20",
     "--only=large-cluster --load=three members --nodes=2500,10000,20000 --duration=300",
