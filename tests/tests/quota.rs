@@ -207,23 +207,3 @@ fn compaction_and_defragmentation_free_space_under_a_tiny_quota() {
     assert_eq!(alarms(&all[0]), []);
     etcdctl.succeed(&["endpoint", "health"]);
 }
-
-#[test]
-fn a_list_of_alarms_is_current_on_each_member_and_adds_no_entry() {
-    if !etcd_tests::process::server_is_ours() {
-        return;
-    }
-    let cluster = Cluster::start(&ClusterConfig::loopback(3));
-    let clients = Vec::from_iter(cluster.members.iter().map(|member| member.client()));
-    for (action, count) in [(AlarmAction::Activate, 1), (AlarmAction::Deactivate, 0)] {
-        alarm(&clients[0], action, 7);
-        clients.iter().for_each(|client| assert_eq!(alarms(client).len(), count));
-    }
-    // The members add entries of their own now and then.
-    eventually("a list without an entry", || {
-        let index = || clients[0].status().expect("a status").raft_index;
-        let before = index();
-        alarms(&clients[0]);
-        (index() == before).then_some(())
-    });
-}

@@ -3,7 +3,7 @@
 use etcd_tests::peer_latency::PeerLatency;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::eventually;
-use etcd_tests::{Cluster, ClusterConfig, StalledDisk};
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl, StalledDisk};
 use std::time::Duration;
 
 #[test]
@@ -35,6 +35,22 @@ fn a_leader_whose_disk_hangs_hands_over() {
     }
     disks[leader].release();
     cluster.wait_for_same_revision();
+}
+
+#[test]
+fn a_cluster_that_cannot_commit_is_not_healthy() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(1));
+    let disk = StalledDisk::under(&mut cluster.members[0], cluster.home.path());
+    cluster.start_all();
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&cluster.members[0].client_url]);
+    cluster.members[0].process().wait_for_line("cluster version is updated");
+    etcdctl.succeed(&["endpoint", "health"]);
+    disk.hold();
+    let report = etcdctl.fail(&["endpoint", "health", "--command-timeout=500ms"]);
+    assert!(report.contains("unhealthy"), "{report}");
 }
 
 #[test]

@@ -21,7 +21,6 @@ use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::limits::NO_LIMIT;
-use crate::call::read_index::make_linearizable;
 use crate::call::response_header::ResponseHeaders;
 use crate::maintenance::downgrade::Downgrader;
 use crate::maintenance::member_status::{StatusReporter, status};
@@ -76,14 +75,11 @@ impl MaintenanceService {
     ) -> Result<Response<AlarmResponse>, Status> {
         let deadline = Deadline::of(request.metadata(), self.limits.request_timeout);
         let (caller, request) = Caller::split(request);
-        if request.action == AlarmAction::Get as i32 {
-            self.authorizer.permit_any_user(&caller, deadline).await?;
-            make_linearizable(&self.raft, deadline).await?;
-            let alarms = self.views.cluster().alarms.list(request.alarm);
-            let header = Some(self.headers.header(self.views.mvcc.revision()));
-            return Ok(Response::new(AlarmResponse { header, alarms }));
+        match request.action == AlarmAction::Get as i32 {
+            true => self.authorizer.permit_any_user(&caller, deadline).await.map(drop)?,
+            false => self.authorizer.permit_admin(&caller, deadline).await?,
         }
-        self.authorizer.permit_admin(&caller, deadline).await?;
+        // A list is proposed too, since `endpoint health` relies on it to show that the cluster commits.
         let alarm = Some(request);
         let command = EncodedCommand::of(&InternalRaftRequest { alarm, ..Default::default() });
         let (answer, _) = self.writer.propose_for(&caller, command, &deadline).await?;
