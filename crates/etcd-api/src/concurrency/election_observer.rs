@@ -63,6 +63,14 @@ impl ElectionObserver {
     /// Whether the caller may read the keys of the election. The rights are checked at first, and
     /// again after changes of users or roles.
     async fn is_permitted(&mut self) -> bool {
+        let is_permitted = self.check_rights().await;
+        if let Some(permit) = &mut self.permit {
+            permit.logged().await;
+        }
+        is_permitted
+    }
+
+    async fn check_rights(&mut self) -> bool {
         let services = &self.client.services;
         let end = end_of(&self.prefix);
         let Some(permit) = &mut self.permit else {

@@ -6,9 +6,10 @@ use std::time::Duration;
 use etcd_auth::{Identity, Right, Store};
 use etcd_grpc::deadline::Deadline;
 use etcd_mvcc::KeyRange;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
+use crate::audit::audited_call::Written;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::{Error, Limits};
@@ -23,6 +24,8 @@ pub(crate) struct WatchPermit {
     /// The client's identity when it was last authenticated.
     identity: Identity,
     request_timeout: Duration,
+    /// Waits for the audit lines of all checks so far.
+    unlogged: Option<Written>,
 }
 
 impl WatchPermit {
@@ -34,6 +37,7 @@ impl WatchPermit {
             next_change: FuturesUnordered::new(),
             identity,
             request_timeout: limits.request_timeout,
+            unlogged: None,
         }
     }
 
@@ -60,7 +64,18 @@ impl WatchPermit {
         self.revocations = authorizer.auth().revocations();
     }
 
-    /// Authenticates the client, and checks whether it may watch a range.
+    /// Whether a check has queued an audit line since [`WatchPermit::logged`].
+    pub(crate) fn is_unlogged(&self) -> bool {
+        self.unlogged.is_some()
+    }
+
+    /// Waits for the audit lines of all checks so far.
+    pub(crate) async fn logged(&mut self) {
+        OptionFuture::from(self.unlogged.take()).await;
+    }
+
+    /// Authenticates the client, and checks whether it may watch a range. No response may be sent before the check is
+    /// [logged](WatchPermit::logged).
     ///
     /// # Errors
     /// The text of the status in Go's format. Most errors are reported as `PermissionDenied`, as in
@@ -76,9 +91,7 @@ impl WatchPermit {
         let permitted = authorizer.permit_read(caller, deadline, key, range_end).await;
         let mut written = None;
         caller.audit(|call| written = call.log_watcher(key, range_end, permitted.as_ref().err()));
-        if let Some(written) = written {
-            written.await;
-        }
+        self.unlogged = written.or(self.unlogged.take());
         self.identity = permitted.map_err(reason)?;
         Ok(())
     }

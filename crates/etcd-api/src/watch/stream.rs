@@ -51,8 +51,8 @@ const RESPONSES_AT_ONCE: usize = 16;
 const REQUESTS_PER_YIELD: usize = 64;
 /// A progress request visits all watchers of its stream. It counts as one more request per this many watchers.
 const WATCHERS_PER_REQUEST: usize = 256;
-/// Up to this many watchers that start in the past are created in a row, so that one pass over the history serves them all.
-const RESUMED_AT_ONCE: usize = 1024;
+/// Up to this many watchers are created in a row, so that one pass over the history or one sync of the audit log serves them all.
+const CREATED_AT_ONCE: usize = 1024;
 /// The memory of a watcher, beside its keys.
 const WATCHER_BYTES: usize = 768;
 /// A stream may have this many watchers with short keys even if others have used up their pool.
@@ -193,6 +193,9 @@ impl WatchCall {
     /// The next responses, or the status that ends the call.
     pub(crate) async fn next(&mut self) -> Result<Vec<EncodedWatchResponse>, Status> {
         loop {
+            if self.permit.is_unlogged() {
+                Box::pin(self.wait_for_audit_log()).await;
+            }
             if !self.responses.is_empty() {
                 return Ok(std::mem::take(&mut self.responses));
             }
@@ -212,13 +215,31 @@ impl WatchCall {
         }
     }
 
+    /// Takes the requests that have arrived first, so that their lines share one sync.
+    async fn wait_for_audit_log(&mut self) {
+        for _ in 0..CREATED_AT_ONCE {
+            if self.end.is_some() || self.paged.is_some() || !self.takes_requests() {
+                break;
+            }
+            let Some(request) = next_request(&mut self.requests).now_or_never() else { break };
+            if let Err(status) = self.take_request(request).await {
+                self.fail(status);
+            }
+        }
+        self.permit.logged().await;
+    }
+
+    /// etcd answers a progress request even if more requests follow.
+    fn takes_requests(&self) -> bool {
+        !self.stream.has_pending_progress() && self.postponed.is_none()
+    }
+
     /// Waits for a request, a notification or a timer, and handles it.
     async fn step(&mut self) -> Result<(), Status> {
         self.request_due_progress();
-        // etcd answers a progress request even if more requests follow.
-        let takes_requests = !self.stream.has_pending_progress() && self.postponed.is_none();
+        let takes_requests = self.takes_requests();
         if takes_requests
-            && (1..RESUMED_AT_ONCE).contains(&self.resumed_in_a_row)
+            && (1..CREATED_AT_ONCE).contains(&self.resumed_in_a_row)
             && let Some(request) = next_request(&mut self.requests).now_or_never()
         {
             return self.take_request(request).await;
