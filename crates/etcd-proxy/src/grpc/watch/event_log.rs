@@ -1,6 +1,8 @@
 //! The events of one watch at a member, kept until its watchers have read them.
 
 use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::Waker;
 
 use etcd_proto::etcdserverpb::{ResponseHeader, WatchResponse};
@@ -11,11 +13,17 @@ use crate::grpc::watch::encoded_events::{EncodedEvents, Response, revision};
 
 /// The bytes of events that are kept for slow readers, besides the newest response.
 const MAX_BYTES: usize = 4 << 20;
+/// While all logs together have more, each keeps only [`TIGHT_BYTES`].
+const MAX_ALL_BYTES: usize = 64 << 20;
+const TIGHT_BYTES: usize = 16 << 10;
 /// How many revisions a watcher may be ahead of a watch that is not synced, and still wait for it.
 const MAX_LEAD: i64 = 1000;
 /// etcd ends a response after this many revisions, and still gives it the store's revision. It filters
 /// the events afterwards, so their number does not show that.
 const ETCD_BATCH_REVISIONS: i64 = 1000;
+
+/// The bytes in all logs of the proxy.
+pub(crate) type AllBytes = Arc<AtomicUsize>;
 
 /// What the watch at the member is doing.
 #[derive(Debug, Clone)]
@@ -46,6 +54,7 @@ pub(crate) enum Read {
 pub(crate) struct EventLog {
     batches: VecDeque<Batch>,
     bytes: usize,
+    all_bytes: AllBytes,
     first: i64,
     /// The revision from which the watch resumes.
     pub(crate) next: i64,
@@ -78,10 +87,11 @@ struct ReaderState {
 }
 
 impl EventLog {
-    pub(crate) fn new(start: i64) -> EventLog {
+    pub(crate) fn new(start: i64, all_bytes: AllBytes) -> EventLog {
         EventLog {
             batches: VecDeque::new(),
             bytes: 0,
+            all_bytes,
             first: start,
             next: start,
             resumed_at: start,
@@ -155,6 +165,7 @@ impl EventLog {
         let bytes = size_of::<Batch>() + events.bytes();
         self.batches.push_back(Batch { header, events, last_revision, bytes });
         self.bytes += bytes;
+        self.all_bytes.fetch_add(bytes, Relaxed);
         self.next = last_revision + 1;
         if matches!(self.phase, Phase::Unsynced(created) if header.revision >= created) {
             self.phase = Phase::Synced;
@@ -186,16 +197,25 @@ impl EventLog {
         {
             self.first = batch.last_revision + 1;
             self.bytes -= batch.bytes;
+            self.all_bytes.fetch_sub(batch.bytes, Relaxed);
             self.batches.pop_front();
         }
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        self.bytes - self.batches.back().map_or(0, |batch| batch.bytes) > MAX_BYTES
+        let is_tight = self.all_bytes.load(Relaxed) > MAX_ALL_BYTES;
+        let limit = if is_tight { TIGHT_BYTES } else { MAX_BYTES };
+        self.bytes - self.batches.back().map_or(0, |batch| batch.bytes) > limit
     }
 
     pub(crate) fn wake_readers(&self) {
         self.readers.values().for_each(|reader| reader.waker.wake_by_ref());
+    }
+}
+
+impl Drop for EventLog {
+    fn drop(&mut self) {
+        self.all_bytes.fetch_sub(self.bytes, Relaxed);
     }
 }
 
@@ -225,7 +245,7 @@ mod tests {
 
     #[test]
     fn each_reader_gets_each_event_from_its_start_once() {
-        let mut log = EventLog::new(3);
+        let mut log = EventLog::new(3, AllBytes::default());
         let [early, late] = [3, 5].map(|start| log.add_reader(start, Waker::noop().clone()));
         push(&mut log, &[2, 3, 3, 5], 0);
         push(&mut log, &[5, 8], 0);
@@ -238,7 +258,7 @@ mod tests {
 
     /// The revision in the header of what a new reader gets of one response of a member.
     fn covered(revisions: std::ops::Range<i64>, header: i64, end: i64) -> i64 {
-        let mut log = EventLog::new(1);
+        let mut log = EventLog::new(1, AllBytes::default());
         let reader = log.add_reader(1, Waker::noop().clone());
         let event = |mod_revision| Event {
             kv: Some(KeyValue { mod_revision, ..KeyValue::default() }),
@@ -259,8 +279,21 @@ mod tests {
     }
 
     #[test]
+    fn all_logs_share_a_bound() {
+        let all_bytes = AllBytes::default();
+        let [mut large, mut small] = [1, 1].map(|start| EventLog::new(start, all_bytes.clone()));
+        push(&mut small, &[1], TIGHT_BYTES);
+        push(&mut small, &[2], 0);
+        assert!(!small.is_full());
+        push(&mut large, &[1], MAX_ALL_BYTES);
+        assert!(small.is_full());
+        drop(large);
+        assert!(!small.is_full());
+    }
+
+    #[test]
     fn a_full_log_waits_for_its_fastest_reader_only() {
-        let mut log = EventLog::new(1);
+        let mut log = EventLog::new(1, AllBytes::default());
         let [fast, stalled] = [1, 1].map(|start| log.add_reader(start, Waker::noop().clone()));
         push(&mut log, &[1], MAX_BYTES);
         push(&mut log, &[2], 0);
@@ -273,7 +306,7 @@ mod tests {
 
     #[test]
     fn new_readers_get_nothing_from_before_a_disconnect() {
-        let mut log = EventLog::new(1);
+        let mut log = EventLog::new(1, AllBytes::default());
         log.push_progress(ResponseHeader { revision: 9, ..ResponseHeader::default() });
         assert!(log.admits(5));
         log.disconnect();

@@ -22,7 +22,7 @@ use crate::grpc::metrics::Metrics;
 use crate::grpc::namespace::Namespace;
 use crate::grpc::upstream::connector::DIAL_TIMEOUT;
 use crate::grpc::upstream::{Upstream, ended_early};
-use crate::grpc::watch::event_log::{EventLog, Phase};
+use crate::grpc::watch::event_log::{AllBytes, EventLog, Phase};
 use crate::grpc::watch::member_call::{MemberCall, NO_WATCHER, PROGRESS_REQUEST, RETRY_INTERVAL};
 use crate::grpc::watch::shared_call::{End, Seat, SharedCalls};
 
@@ -33,6 +33,7 @@ const MAX_OUTAGE: Duration = Duration::from_secs(60);
 pub(crate) struct Source {
     pub(crate) upstream: Arc<Upstream>,
     pub(crate) calls: Arc<SharedCalls>,
+    pub(crate) all_bytes: AllBytes,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) namespace: Namespace,
     pub(crate) caller: Caller,
@@ -69,8 +70,8 @@ struct OwnCall {
 impl MemberWatch {
     pub(crate) fn new(source: Arc<Source>, start: i64) -> MemberWatch {
         MemberWatch {
+            log: Mutex::new(EventLog::new(start, source.all_bytes.clone())),
             source,
-            log: Mutex::new(EventLog::new(start)),
             changed: Notify::new(),
             progress_wanted: Notify::new(),
             drained: Notify::new(),
@@ -160,7 +161,7 @@ impl MemberWatch {
         let Source { upstream, calls, namespace, caller, request, .. } = &*self.source;
         let mut create = WatchCreateRequest { progress_notify: true, ..request.clone() };
         namespace.prefix_range(&mut create.key, &mut create.range_end);
-        let seat = in_time(calls.join(caller, connection, create.clone())).await?;
+        let seat = calls.join(caller, connection, create.clone()).await?;
         if seat.created().canceled {
             return Ok(Err(seat.created().cancel_reason.clone()));
         }

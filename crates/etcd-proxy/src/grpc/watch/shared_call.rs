@@ -18,13 +18,14 @@ use futures_util::stream;
 use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 use tokio_stream::wrappers::{ReceiverStream, UnboundedReceiverStream};
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Status};
 
 use crate::grpc::caller::Caller;
 use crate::grpc::shared_map::{Shared, SharedMap};
+use crate::grpc::upstream::connector::DIAL_TIMEOUT;
 use crate::grpc::upstream::{Upstream, ended_early};
 use crate::grpc::watch::encoded_events::revision;
 use crate::grpc::watch::event_log::Phase;
@@ -73,6 +74,8 @@ struct SharedCall {
 struct State {
     /// Those who wait for a watcher, in the order of their requests.
     creating: VecDeque<oneshot::Sender<Result<Watcher, Status>>>,
+    /// How many requests for a watcher the member has answered.
+    answered: u64,
     seats: HashMap<i64, SeatState>,
     /// The seats that wait for the progress that was requested, and those that need another request.
     asked: HashSet<i64>,
@@ -123,7 +126,12 @@ impl SharedCalls {
             running = get();
         }
         let is_short = create.encoded_len() < ACCEPTED_BYTES;
-        match running.value.call.create(WatchCreateRequest { start_revision: 0, ..create }).await {
+        let call = &running.value.call;
+        let created = tokio::select! {
+            created = call.create(WatchCreateRequest { start_revision: 0, ..create }) => created,
+            () = call.stalled() => Err(etcd_grpc::statuses::timeout()),
+        };
+        match created {
             Ok(watcher) => Ok(Seat { watcher, _running: running }),
             // The message of another watch was too large.
             Err(status) if is_short && status.code() == Code::ResourceExhausted => {
@@ -173,6 +181,15 @@ impl SharedCall {
         watcher.await.map_err(|_| ended_early())?
     }
 
+    /// Completes once the member has answered no request for a watcher for a while. A deadline for each request would
+    /// expire in a long queue, and its repetition would make the queue longer.
+    async fn stalled(&self) {
+        let (answered, mut before) = (|| Some(self.state.lock().answered), None);
+        while std::mem::replace(&mut before, answered()) != before {
+            sleep(DIAL_TIMEOUT).await;
+        }
+    }
+
     /// Passes the responses to the seats, until the call fails.
     async fn serve(self: &Arc<Self>, mut responses: MemberCall) -> Result<Infallible, Status> {
         let mut timer = std::pin::pin!(sleep_until(Instant::now() + PROGRESS_INTERVAL));
@@ -210,6 +227,7 @@ impl SharedCall {
             let seat = SeatState { sink: None, missed, progress_seen: state.progress.1 };
             state.seats.insert(response.watch_id, seat);
         }
+        state.answered += 1;
         let reply = state.creating.pop_front();
         drop(state);
         let watcher = Watcher { call: self.clone(), created: response };

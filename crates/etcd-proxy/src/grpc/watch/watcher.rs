@@ -19,7 +19,7 @@ use crate::grpc::metrics::Metrics;
 use crate::grpc::shared_map::{Shared, SharedMap};
 use crate::grpc::upstream::{Upstream, is_unavailable};
 use crate::grpc::watch::encoded_events::Response;
-use crate::grpc::watch::event_log::{Phase, Read};
+use crate::grpc::watch::event_log::{AllBytes, Phase, Read};
 use crate::grpc::watch::group::{Subscription, WatchGroup};
 use crate::grpc::watch::member_call::RETRY_INTERVAL;
 use crate::grpc::watch::member_watch::{MemberWatch, Source};
@@ -39,6 +39,7 @@ pub(crate) struct Watchers {
     kv: Arc<Kv>,
     groups: SharedMap<GroupKey, WatchGroup>,
     calls: Arc<SharedCalls>,
+    all_bytes: AllBytes,
 }
 
 /// The result of a request for a watcher.
@@ -52,7 +53,14 @@ pub(crate) struct Creation {
 impl Watchers {
     pub(crate) fn new(upstream: Arc<Upstream>, metrics: Arc<Metrics>, kv: Arc<Kv>) -> Watchers {
         let calls = Arc::new(SharedCalls::new(upstream.clone()));
-        Watchers { upstream, metrics, kv, groups: SharedMap::new(), calls }
+        Watchers {
+            upstream,
+            metrics,
+            kv,
+            groups: SharedMap::new(),
+            calls,
+            all_bytes: AllBytes::default(),
+        }
     }
 
     /// Creates a watcher if a member lets its caller read the keys now: the token of an existing
@@ -131,6 +139,7 @@ impl Watchers {
             WatchGroup::new(Source {
                 upstream: self.upstream.clone(),
                 calls: self.calls.clone(),
+                all_bytes: self.all_bytes.clone(),
                 metrics: self.metrics.clone(),
                 namespace: self.kv.namespace.clone(),
                 caller: caller.clone(),
