@@ -217,14 +217,17 @@ impl KeyHistory {
         }
     }
 
-    /// The main revisions of the changes from `first` on, ascending.
-    pub(crate) fn revisions_from(&self, first: i64) -> impl Iterator<Item = i64> {
+    /// The revisions of the changes from the main revision `first` on, ascending.
+    pub(crate) fn revisions_from(&self, first: i64) -> impl Iterator<Item = Revision> {
         let (only, all) = match self {
-            KeyHistory::One { main, .. } => (Some(*main).filter(|main| *main >= first), &[][..]),
+            KeyHistory::One { main, sub, .. } => {
+                let only = Revision { main: *main, sub: i64::from(*sub) };
+                ((*main >= first).then_some(only), &[][..])
+            }
             KeyHistory::Many(changes) => (None, &changes.revisions[..]),
         };
         let later = &all[all.partition_point(|change| change.main < first)..];
-        only.into_iter().chain(later.iter().map(|change| change.main))
+        only.into_iter().chain(later.iter().map(|change| change.revision()))
     }
 
     /// The length of the records of the puts that a change up to `at` has replaced, and that a compaction at

@@ -3,18 +3,22 @@
 use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};
 
-use crate::KeyRange;
 use crate::read::cursor::STEP_KEYS;
 use crate::store::Store;
+use crate::{KeyRange, Revision};
 
 /// If the keys have a change in one of this many revisions, a scan fills its page sooner than the index is walked.
 const DENSE: u64 = 4;
 /// A walk over this many keys of the index costs about as much as a scan of one row.
 const KEYS_PER_ROW: u64 = 8;
+/// Up to this many changes are listed one by one. With more, their main revisions are read as wholes.
+const MAX_CHANGES: usize = 16 << 10;
 
 /// The main revisions before `end` at which the keys have changed.
 pub(crate) struct ChangedRevisions {
-    pub(crate) revisions: BTreeSet<i64>,
+    revisions: BTreeSet<i64>,
+    /// Each of their changes, so that a watcher of one key does not read all of a large delete.
+    changes: Option<BTreeSet<Revision>>,
     pub(crate) end: i64,
 }
 
@@ -54,7 +58,11 @@ impl ChangedRevisions {
         let count = |range: &KeyRange| store.index.read().count(range, within.end - 1);
         let counts = ranges.iter().map(|range| count(range)).collect::<Option<Vec<u64>>>()?;
         let (live, mut in_earlier_ranges) = (counts.iter().sum::<u64>(), 0);
-        let mut found = ChangedRevisions { revisions: BTreeSet::new(), end: within.end };
+        let mut found = ChangedRevisions {
+            revisions: BTreeSet::new(),
+            changes: Some(BTreeSet::new()),
+            end: within.end,
+        };
         let mut walk = Walk::default();
         for (range, in_range) in ranges.iter().zip(counts) {
             let mut next = Some(range.start().to_vec());
@@ -67,7 +75,7 @@ impl ChangedRevisions {
                     }
                     let mut revisions = history.revisions_from(within.start).peekable();
                     let count = revisions.size_hint().0 as u64;
-                    let sample = revisions.peek().and_then(|first| history.at(*first));
+                    let sample = revisions.peek().and_then(|first| history.at(first.main));
                     walk.visited += 1;
                     walk.changes += count;
                     walk.bytes += count * sample.map_or(0, |state| u64::from(state.record_bytes));
@@ -88,20 +96,25 @@ impl ChangedRevisions {
         Some(found)
     }
 
-    fn add(&mut self, ascending: impl Iterator<Item = i64>, limit: usize) {
+    fn add(&mut self, ascending: impl Iterator<Item = Revision>, limit: usize) {
         for revision in ascending {
-            if revision >= self.end {
+            if revision.main >= self.end {
                 break;
             }
-            self.revisions.insert(revision);
+            self.changes.take_if(|changes| changes.insert(revision) && changes.len() > MAX_CHANGES);
+            self.revisions.insert(revision.main);
             if self.revisions.len() > limit {
                 self.end = self.revisions.pop_last().expect("one was just inserted");
             }
         }
     }
 
-    /// The first revision from `main` on that must be read.
-    pub(crate) fn next(&self, main: i64) -> i64 {
-        self.revisions.range(main..).next().copied().unwrap_or(self.end)
+    /// The first revision from this one on that must be read, or one that is not before the end.
+    pub(crate) fn next(&self, from: Revision) -> Revision {
+        let next = match &self.changes {
+            Some(changes) => changes.range(from..).next().copied(),
+            None => self.revisions.range(from.main..).next().copied().map(Revision::first_of),
+        };
+        from.max(next.unwrap_or(Revision::first_of(self.end)))
     }
 }

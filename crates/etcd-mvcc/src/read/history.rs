@@ -142,8 +142,7 @@ impl Page<'_> {
 
     /// The first revision from this one on that may have a wanted change.
     fn skip_unchanged(&self, revision: Revision) -> Revision {
-        let next = self.changed.as_ref().map_or(revision.main, |it| it.next(revision.main));
-        revision.max(Revision::first_of(next))
+        self.changed.as_ref().map_or(revision, |changed| changed.next(revision))
     }
 
     /// Skips the lost row at which a scan has failed, and returns the revision after it. Fails if

@@ -53,6 +53,22 @@ fn unwanted_keys_are_skipped_and_do_not_count_as_revisions() {
 }
 
 #[test]
+fn only_the_wanted_changes_of_a_large_revision_are_read() {
+    let mut store = TestStore::new();
+    store.txn(|txn| (100..200).for_each(|key| drop(txn.put(put(&key.to_string(), "v")).unwrap())));
+    store.delete("1", "2");
+    let rows = std::cell::Cell::new(0);
+    let wanted = |key: &[u8]| {
+        rows.set(rows.get() + 1);
+        key == b"110" || key == b"190"
+    };
+    let ranges = [&span("110", ""), &span("190", "")];
+    let history = store.mvcc.history_within(2, &ranges, &wanted, HistoryLimits::default()).unwrap();
+    assert_eq!(show_events(&history.events), "2.10:110=v 2.90:190=v 3.10:110- 3.90:190-");
+    assert_eq!((rows.get(), history.next_revision), (4, 4));
+}
+
+#[test]
 fn changes_below_the_compact_revision_cannot_be_read() {
     let mut store = sample();
     store.compact(3).unwrap();
