@@ -81,6 +81,12 @@ impl Paths {
         })
     }
 
+    /// Reads only the trusted CA file, and takes the certificate and its key from `before`.
+    pub(crate) fn read_authorities(&self, before: &FileContents) -> Result<FileContents, Error> {
+        let authorities = read_optional(AUTHORITIES, self.authorities.as_deref())?;
+        Ok(FileContents { identity: before.identity.clone(), authorities })
+    }
+
     /// Parses this member's certificate and key, and checks that they match.
     pub(crate) fn certified_key(
         &self,

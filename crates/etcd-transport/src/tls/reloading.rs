@@ -15,8 +15,8 @@ pub(crate) type Build<C> = fn(&Tls, &Paths, &FileContents) -> Result<C, Error>;
 
 /// Builds its configuration again when the files have changed.
 ///
-/// As long as the files' metadata stay the same, a handshake reads no file. Unusable files leave the
-/// configuration as it is: an operator may replace the certificate a moment before its key, and clients
+/// As long as the files' metadata stay the same, a handshake reads no file. Unusable files keep their
+/// previous contents: an operator may replace the certificate a moment before its key, and clients
 /// must be served meanwhile.
 pub(crate) struct ReloadingConfig<C> {
     settings: Tls,
@@ -102,35 +102,40 @@ impl<C: Send + Sync + 'static> ReloadingConfig<C> {
         if latest.is_current(&versions) {
             return (Arc::clone(&latest.config), Outcome::Unchanged);
         }
-        let kept = |error| Built {
-            versions: versions.clone(),
-            contents: Arc::clone(&latest.contents),
-            config: Arc::clone(&latest.config),
-            error,
-        };
-        let (built, outcome) = match self.read(&latest.contents) {
-            Ok(None) => (kept(None), Outcome::Unchanged),
-            Ok(Some((contents, config))) => {
-                let (contents, config) = (Arc::new(contents), Arc::new(config));
-                let versions = versions.clone();
-                (Built { versions, contents, config, error: None }, Outcome::Reloaded)
-            }
+        let rebuild =
+            |contents: Result<FileContents, Error>| self.rebuild(&latest.contents, contents?);
+        let (rebuilt, error) = match rebuild(self.paths.read()) {
+            Ok(rebuilt) => (rebuilt, None),
+            // A CA that was removed must not stay trusted because of a fault in the certificate or the key.
             Err(error) => {
-                let error = error.to_string();
-                let is_known = latest.error.as_ref() == Some(&error);
-                let outcome =
-                    if is_known { Outcome::Unchanged } else { Outcome::Failed(error.clone()) };
-                (kept(Some(error)), outcome)
+                let rebuilt = rebuild(self.paths.read_authorities(&latest.contents));
+                (rebuilt.ok().flatten(), Some(error.to_string()))
             }
         };
-        let config = Arc::clone(&built.config);
-        self.latest.store(Arc::new(built));
+        let outcome = match &error {
+            Some(new) if error != latest.error => Outcome::Failed(new.clone()),
+            None if rebuilt.is_some() => Outcome::Reloaded,
+            _ => Outcome::Unchanged,
+        };
+        let (contents, config) = match rebuilt {
+            Some((contents, config)) => (Arc::new(contents), Arc::new(config)),
+            None => (Arc::clone(&latest.contents), Arc::clone(&latest.config)),
+        };
+        self.latest.store(Arc::new(Built {
+            versions,
+            contents,
+            config: Arc::clone(&config),
+            error,
+        }));
         (config, outcome)
     }
 
-    /// Returns `None` if the contents of the files are unchanged.
-    fn read(&self, before: &FileContents) -> Result<Option<(FileContents, C)>, Error> {
-        let contents = self.paths.read()?;
+    /// Returns `None` if the contents are unchanged.
+    fn rebuild(
+        &self,
+        before: &FileContents,
+        contents: FileContents,
+    ) -> Result<Option<(FileContents, C)>, Error> {
         if contents == *before {
             return Ok(None);
         }

@@ -70,6 +70,20 @@ fn an_unusable_file_changes_nothing_and_is_logged_once() {
     assert_eq!(fixture.reload(), (1, failed("3 bytes are no number")), "broken again");
 }
 
+#[test]
+fn the_authorities_are_reloaded_while_the_key_is_unusable() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let [key, authorities] = ["key", "ca"].map(|name| directory.path().join(name));
+    [&key, &authorities].iter().for_each(|file| fs::write(file, "1").expect("written"));
+    let identity = Some((key.clone(), key.clone()));
+    let paths = Paths { identity, authorities: Some(authorities.clone()) };
+    let config = ReloadingConfig::start(Tls::default(), paths, number).expect("a number");
+    fs::remove_file(key).and_then(|()| fs::write(authorities, "2")).expect("changed");
+    let (config, outcome) = config.reload();
+    assert_eq!(*config, 2);
+    assert!(matches!(outcome, Outcome::Failed(_)), "{outcome:?}");
+}
+
 #[tokio::test]
 async fn a_handshake_uses_the_current_files() {
     let fixture = Fixture::new("1");
