@@ -12,7 +12,13 @@ pub(crate) enum Keys {
     #[default]
     None,
     One(Box<[u8]>),
-    Many(BTreeSet<Box<[u8]>>),
+    Many(Box<ManyKeys>),
+}
+
+#[derive(Debug)]
+pub(crate) struct ManyKeys {
+    set: BTreeSet<Box<[u8]>>,
+    bytes: usize,
 }
 
 impl Keys {
@@ -21,11 +27,14 @@ impl Keys {
             Keys::None => *self = Keys::One(key.into()),
             Keys::One(one) if **one == *key => {}
             Keys::One(one) => {
-                let both = [std::mem::take(one), key.into()];
-                *self = Keys::Many(both.into());
+                let bytes = one.len() + key.len();
+                let set = [std::mem::take(one), key.into()].into();
+                *self = Keys::Many(Box::new(ManyKeys { set, bytes }));
             }
             Keys::Many(many) => {
-                many.insert(key.into());
+                if many.set.insert(key.into()) {
+                    many.bytes += key.len();
+                }
             }
         }
     }
@@ -35,12 +44,24 @@ impl Keys {
             Keys::One(one) if **one == *key => *self = Keys::None,
             Keys::None | Keys::One(_) => {}
             Keys::Many(many) => {
-                many.remove(key);
-                if many.is_empty() {
+                if many.set.remove(key) {
+                    many.bytes -= key.len();
+                }
+                if many.set.is_empty() {
                     *self = Keys::None;
                 }
             }
         }
+    }
+
+    /// The memory of a copy of all keys.
+    pub(crate) fn copy_bytes(&self) -> usize {
+        let (count, bytes) = match self {
+            Keys::None => (0, 0),
+            Keys::One(one) => (1, one.len()),
+            Keys::Many(many) => (many.set.len(), many.bytes),
+        };
+        count * size_of::<Bytes>() + bytes
     }
 
     /// Up to `limit` keys after `after`, or from the start if it is `None`.
@@ -53,6 +74,7 @@ impl Keys {
             }
             Keys::One(_) => Vec::new(),
             Keys::Many(many) => many
+                .set
                 .range::<[u8], _>((from, Bound::Unbounded))
                 .take(limit)
                 .map(|key| Bytes::copy_from_slice(key))
@@ -66,7 +88,7 @@ impl Keys {
             Keys::None => None,
             Keys::One(one) => Some(one).filter(|one| ***one >= *from),
             Keys::Many(many) => {
-                many.range::<[u8], _>((Bound::Included(from), Bound::Unbounded)).next()
+                many.set.range::<[u8], _>((Bound::Included(from), Bound::Unbounded)).next()
             }
         };
         first.map(|key| &**key)
@@ -77,7 +99,7 @@ impl Keys {
         match self {
             Keys::None => Vec::new(),
             Keys::One(one) => vec![one.into()],
-            Keys::Many(many) => many.into_iter().map(Bytes::from).collect(),
+            Keys::Many(many) => many.set.into_iter().map(Bytes::from).collect(),
         }
     }
 }
@@ -105,6 +127,7 @@ mod tests {
                     let first = model.range(from.clone()..).next().map(Vec::as_slice);
                     prop_assert_eq!(keys.first_from(&from), first);
                 }
+                prop_assert_eq!(keys.copy_bytes(), model.len() * (size_of::<Bytes>() + 2));
                 let mut paged = Vec::new();
                 loop {
                     let page = keys.page(paged.last().map(|key: &Bytes| &key[..]), 2);

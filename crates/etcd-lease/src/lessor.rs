@@ -232,10 +232,9 @@ impl Lessor {
         }
     }
 
-    /// Like [`Lessor::keys`], if they are so few that the call is brief.
-    pub fn few_keys(&self, id: i64) -> Option<Vec<Bytes>> {
-        let page = self.shared.state.lock().leases.get(&id)?.keys.page(None, STEP);
-        (page.len() < STEP).then_some(page)
+    /// The memory that the result of [`Lessor::keys`] takes.
+    pub fn key_bytes(&self, id: i64) -> usize {
+        self.shared.state.lock().leases.get(&id).map_or(0, |lease| lease.keys.copy_bytes())
     }
 
     /// The first key of a lease that is not less than `from`.

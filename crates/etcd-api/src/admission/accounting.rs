@@ -192,8 +192,8 @@ impl Admission {
         caller: &Caller,
         request: &LeaseTimeToLiveRequest,
     ) -> Result<Option<Reservation>, Error> {
-        let keys = if request.keys { self.views.lessor.keys(request.id) } else { Vec::new() };
-        let bytes = keys.into_iter().map(|key| 2 * key.len() + size_of_val(&key)).sum();
+        // They are encoded into a buffer, too.
+        let bytes = if request.keys { 2 * self.views.lessor.key_bytes(request.id) } else { 0 };
         self.reserve_whole(caller, bytes).await
     }
 

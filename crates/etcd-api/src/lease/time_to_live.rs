@@ -9,6 +9,7 @@ use etcd_proto::leasepb::LeaseInternalRequest;
 use tokio::time::Instant;
 
 use crate::Error;
+use crate::admission::accounting::SMALL_BYTES;
 use crate::leader_link::{Leader, LeaderLink};
 use crate::lease::leadership::LeaseLeader;
 
@@ -116,8 +117,8 @@ impl TtlReader {
 
 /// The keys of a lease. Many are read on a blocking thread, since there may be a million.
 async fn keys(views: &Views, id: i64) -> Result<Vec<bytes::Bytes>, Error> {
-    if let Some(keys) = views.lessor.few_keys(id) {
-        return Ok(keys);
+    if views.lessor.key_bytes(id) <= SMALL_BYTES {
+        return Ok(views.lessor.keys(id));
     }
     let lessor = views.lessor.clone();
     let keys = tokio::task::spawn_blocking(move || lessor.keys(id)).await;
