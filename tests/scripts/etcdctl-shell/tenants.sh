@@ -22,7 +22,8 @@ for fault in 'read-writ: []' 'password-file: missing' 'read: [~]' 'max-keys: 1';
 done
 prints 'all rights' fails apply 'users: {root: {read: [a]}}'
 prints 'set max-keys to 2.*Dry run' root tenant apply teams/all.yaml --dry-run
-[[ $(json) = '{"replicated":false,"users":[],"prefixes":[]}' ]]
+rates='{"requests-per-second":500000,"bytes-per-second":10737418240}'
+[[ $(json) = '{"replicated":false,"default-rates":'$rates',"users":[],"prefixes":[]}' ]]
 
 root tenant apply teams/all.yaml
 prints 'Status: false' etcdctl auth status
