@@ -2,6 +2,7 @@
 
 mod events;
 mod ending;
+mod watchers;
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -9,19 +10,16 @@ use std::time::Duration;
 
 use etcd_apply::{Reply, Views};
 use etcd_budget::{Client, Pool, Reservation, WatcherShare};
-use etcd_grpc::client_library::{is_python, status_for_revocation};
 use etcd_grpc::proxy::NO_PROGRESS_PUSH;
 use etcd_grpc::status_compat;
 use etcd_grpc::status_compat::is_failure;
 use etcd_metrics::Stopwatch;
-use etcd_mvcc::KeyRange;
-use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
-use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
+use etcd_proto::etcdserverpb::{WatchRequest, WatchResponse};
 use etcd_raft::RaftInternals;
 use etcd_spans::LongStep;
 use etcd_transport::CountedWatcher;
-use etcd_watch::{Created, Filter, Interest, Notification, WatchStream};
+use etcd_watch::{Notification, WatchStream};
 use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
@@ -34,7 +32,6 @@ use crate::call::different_data::check_readable;
 use crate::call::request_metrics::ClientStream;
 use crate::call::require_leader::Cancellation;
 use crate::call::response_header::ResponseHeaders;
-use crate::call::span_attributes;
 use crate::watch::encoder::EncodedWatchResponse;
 use crate::watch::frames::WatchFrames;
 use crate::watch::paged_events::ReservedEvents;
@@ -57,8 +54,6 @@ const CREATED_AT_ONCE: usize = 1024;
 const WATCHER_BYTES: usize = 768;
 /// A stream may have this many watchers with short keys even if others have used up their pool.
 const GUARANTEED_WATCHERS: usize = 4;
-/// The reason for which a watcher beyond `--max-watchers` or its user's limit is rejected.
-const TOO_MANY_WATCHERS: &str = "etcdserver: too many watchers";
 
 /// What all calls of Watch share.
 pub(crate) struct WatchService {
@@ -365,123 +360,6 @@ impl WatchCall {
     fn wants_pushes(&self) -> bool {
         self.watchers.values().all(|options| options.progress != Progress::Unwanted)
             && !self.caller.metadata().contains_key(NO_PROGRESS_PUSH)
-    }
-
-    async fn create(&mut self, request: WatchCreateRequest) {
-        let traced = self.caller.traced();
-        let attributes = traced.map(|_| span_attributes::watch(&request));
-        let options = WatchOptions {
-            previous: request.prev_kv,
-            fragments: request.fragment,
-            progress: if request.progress_notify { Progress::Due } else { Progress::Unwanted },
-            bytes: WATCHER_BYTES + request.key.len() + request.range_end.len(),
-            _counted: None,
-        };
-        let start = request.start_revision;
-        let response = match self.create_watcher(request).await {
-            Ok(Created { id, revision }) => {
-                self.unserved.extend((1..=revision).contains(&start).then_some((id, start)));
-                self.watcher_memory.resize(self.watcher_memory.bytes() + options.bytes);
-                self.watchers
-                    .insert(id, WatchOptions { _counted: self.caller.count_watcher(), ..options });
-                let traced = self.caller.traced().zip(attributes);
-                let step = traced.map(|(call, attributes)| call.long_step("watch", attributes));
-                self.steps.extend(step.map(|step| (id, step)));
-                let response = WatchResponse { watch_id: id, ..self.response(revision) };
-                WatchResponse { created: true, ..response }
-            }
-            Err(reason)
-                if reason.starts_with(TOO_MANY_WATCHERS)
-                    && is_python(self.caller.metadata().as_ref()) =>
-            {
-                self.end = Some(Status::unavailable(reason));
-                return;
-            }
-            Err(cancel_reason) => WatchResponse {
-                watch_id: NO_WATCHER,
-                created: true,
-                canceled: true,
-                cancel_reason,
-                ..self.response(self.service.views.mvcc.revision())
-            },
-        };
-        self.send(response);
-    }
-
-    /// Creates a watcher, or returns why it is rejected. The checks have etcd's order.
-    async fn create_watcher(&mut self, request: WatchCreateRequest) -> Result<Created, String> {
-        let WatchCreateRequest { mut key, range_end, start_revision, filters, watch_id, .. } =
-            request;
-        if key.is_empty() {
-            key = b"\0"[..].into();
-        }
-        if start_revision < 0 {
-            return Err(Status::from(Error::Compacted).message().to_owned());
-        }
-        self.permit.authorize(&self.service.authorizer, &self.caller, &key, &range_end).await?;
-        let budget = self.service.admission.budget();
-        if self.service.views.hub.metrics().watchers.get() >= budget.options().max_watchers as u64 {
-            budget.report(Pool::Watchers.name(), &self.client);
-            return Err(TOO_MANY_WATCHERS.to_owned());
-        }
-        if let Err(limit) = self.share.add() {
-            budget.report("user-watchers", &self.client);
-            let user = &self.client.user;
-            return Err(format!("{TOO_MANY_WATCHERS}: user {user:?} has max-watchers {limit}"));
-        }
-        self.service.admission.record_usage(&self.caller, "Watch", &key, WATCHER_BYTES);
-        let has_filter = |kind: FilterType| filters.contains(&(kind as i32));
-        let filter = Filter {
-            no_puts: has_filter(FilterType::Noput),
-            no_deletes: has_filter(FilterType::Nodelete),
-        };
-        let range = KeyRange::new(key, range_end);
-        let interest = Interest { range, start_revision, filter };
-        let created = self.stream.watch(watch_id, interest);
-        created.inspect_err(|_| self.share.remove(1)).map_err(|error| error.to_string())
-    }
-
-    /// Cancels watchers whose client has lost the permission to read their keys, with the reason
-    /// that would reject a new watcher. etcd lets such watchers continue.
-    async fn reauthorize(&mut self) {
-        let authorizer = &self.service.authorizer;
-        if !self.permit.is_outdated(authorizer) {
-            return;
-        }
-        self.permit.mark_checked(authorizer);
-        for id in Vec::from_iter(self.watchers.keys().copied()) {
-            let Some(range) = self.stream.range(id) else { continue };
-            let check = self.permit.reauthorize(&self.service.authorizer, &self.caller, range);
-            // Boxed: it is rare, and would make the future of every response larger.
-            if let Err(reason) = Box::pin(check).await {
-                match status_for_revocation(self.caller.metadata().as_ref()) {
-                    Some(status) => {
-                        self.remove(id);
-                        self.end = Some(status);
-                    }
-                    None => self.cancel(id, reason),
-                }
-            }
-        }
-    }
-
-    /// Cancels a watcher. An unknown id gets no response, as in etcd.
-    fn cancel(&mut self, id: i64, cancel_reason: String) {
-        if let Some(revision) = self.remove(id) {
-            let response = self.response(revision);
-            self.send(WatchResponse { watch_id: id, canceled: true, cancel_reason, ..response });
-        }
-    }
-
-    /// Ends a watcher without a response. Returns the store's revision, if there was such a watcher.
-    fn remove(&mut self, id: i64) -> Option<i64> {
-        let revision = self.stream.cancel(id)?;
-        let freed = self.watchers.remove(&id).map_or(0, |options| options.bytes);
-        self.watcher_memory.resize(self.watcher_memory.bytes() - freed);
-        self.share.remove(1);
-        self.steps.remove(&id);
-        self.unserved.remove(&id);
-        Some(revision)
     }
 
     /// Responds to a notification, and to those that are ready after it.
