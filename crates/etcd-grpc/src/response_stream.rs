@@ -19,7 +19,7 @@ use tonic::body::Body;
 
 use crate::client_library::reads_joined_messages;
 use crate::deadline::Deadline;
-use crate::statuses;
+use crate::{gzip, statuses};
 
 /// What a stream has to know of its request.
 #[derive(Debug, Clone, Copy, Default)]
@@ -33,7 +33,8 @@ impl Reader {
     pub fn of(request: &HeaderMap) -> Reader {
         Reader {
             deadline: Deadline::of_client(request),
-            reads_joined_messages: reads_joined_messages(request),
+            // The compressor takes one message from each frame.
+            reads_joined_messages: reads_joined_messages(request) && !gzip::is_used(request),
         }
     }
 }
@@ -130,7 +131,6 @@ mod tests {
     use std::future::ready;
     use std::time::Duration;
 
-    use axum::http::header::USER_AGENT;
     use etcd_proto::grpc_framing::with_prefix;
     use futures_util::{FutureExt as _, StreamExt as _, stream};
 
@@ -149,13 +149,16 @@ mod tests {
     #[tokio::test]
     async fn only_a_known_library_gets_two_messages_in_a_frame() {
         let message = with_prefix(b"abc");
-        for (agent, messages) in [
-            ("grpc-go/1.76.0", 2),
-            ("app/1 grpc-python/1.70.0 grpc-c/45.0.0 (linux; chttp2)", 2),
-            ("grpc-erlang-eetcd/0.3.6", 1),
-            ("", 1),
+        for (agent, encoding, messages) in [
+            ("grpc-go/1.76.0", "identity", 2),
+            ("grpc-go/1.76.0", "gzip", 1),
+            ("app/1 grpc-python/1.70.0 grpc-c/45.0.0 (linux; chttp2)", "identity", 2),
+            ("grpc-erlang-eetcd/0.3.6", "identity", 1),
+            ("", "identity", 1),
         ] {
-            let request = HeaderMap::from_iter([(USER_AGENT, agent.parse().expect("ASCII"))]);
+            let mut request = HeaderMap::new();
+            request.insert("user-agent", agent.parse().expect("ASCII"));
+            request.insert("grpc-encoding", encoding.parse().expect("ASCII"));
             let response = respond(open(vec![message.repeat(2).into()]), Reader::of(&request));
             let frame = response.await.frame().await.expect("a frame").expect("no error");
             assert_eq!(frame.into_data().expect("data"), message.repeat(messages), "{agent}");
