@@ -7,6 +7,7 @@
   needs: programs that load a library of the test
   preloads: true
   tests:
+    - "audit::lines_reach_the_file_while_its_sync_hangs"
     - "backup::careful_buckets::"
     - "backup::clocks::"
     - "backup::maintenance::a_wrong_clock_expires_nothing"

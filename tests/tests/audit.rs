@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use etcd_proto::etcdserverpb::{self as pb, request_op::Request};
 use etcd_tests::process::{server_is_ours, server_program};
 use etcd_tests::wait::{PATIENCE, eventually};
-use etcd_tests::{Client, Member, Scrape, Signal, VolatileDisk, http_client};
+use etcd_tests::{Client, Member, Scrape, Signal, StalledDisk, VolatileDisk, http_client};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -114,6 +114,20 @@ fn the_line_of_an_acknowledged_put_survives_a_power_cut() {
     disk.cut_power();
     disk.restore_power();
     assert!(lines(&path).iter().any(|line| line["revision"] == revision));
+}
+
+#[test]
+fn lines_reach_the_file_while_its_sync_hangs() {
+    let Some((home, mut member, path)) = prepare() else { return };
+    let disk = StalledDisk::under(&mut member, home.path());
+    member.set_flag("--audit-prefixes", "/secret/");
+    let client = member.start_serving();
+    disk.hold();
+    for count in 1..=3 {
+        client.get_prefix("/secret/").expect("a range");
+        eventually("the line", || (lines(&path).len() == count).then_some(()));
+    }
+    eventually("a sync", || disk.has_blocked_sync().then_some(()));
 }
 
 #[test]

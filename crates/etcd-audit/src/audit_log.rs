@@ -1,7 +1,7 @@
 //! The handle through which requests are logged.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use etcd_config::Audit;
@@ -11,12 +11,12 @@ use crate::output::Output;
 use crate::policy::Policy;
 use crate::queue::Queue;
 use crate::writer::AuditWriter;
-use crate::{Error, Record, line};
+use crate::{Error, Record, line, syncer};
 
 /// How long a stop waits for a stalled file.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// An open audit log. Its thread ends after it is dropped.
+/// An open audit log. Its threads end after it is dropped.
 #[derive(Debug)]
 pub struct AuditLog {
     policy: Policy,
@@ -34,10 +34,13 @@ impl AuditLog {
             return if policy.has_prefixes() { Err(Error::NoFile) } else { Ok(None) };
         };
         let failed = |error| Error::Open(path.clone(), error);
-        let writer = AuditWriter::new(Output::open(path, flags, is_durable).map_err(failed)?);
+        let writer = AuditWriter::new(Output::open(path, flags).map_err(failed)?, is_durable);
         let queue = Arc::default();
-        let (thread, lines) = (std::thread::Builder::new(), Arc::downgrade(&queue));
-        thread.name("audit".to_owned()).spawn(move || writer.run(&lines)).map_err(failed)?;
+        let thread = |name: &str| std::thread::Builder::new().name(name.to_owned());
+        let lines = Arc::downgrade(&queue);
+        thread("audit").spawn(move || writer.run(&lines)).map_err(failed)?;
+        let (files, path) = (Arc::downgrade(&queue), path.clone());
+        thread("audit-sync").spawn(move || syncer::run(&files, &path)).map_err(failed)?;
         Ok(Some(Arc::new(AuditLog { policy, queue })))
     }
 
@@ -53,10 +56,11 @@ impl AuditLog {
         }
     }
 
-    /// Completes when the queued lines are written and synced. It gives up once a
-    /// write has taken 250 ms, and does not wait at all while that write lasts. It needs tokio's timers.
+    /// Completes when the queued lines are written and synced. It waits no longer for a write or a sync that has taken
+    /// 250 ms, and not at all while that one lasts. It needs tokio's timers.
     pub async fn written(&self) {
-        self.queue.written().await;
+        self.queue.lines.finished().await;
+        self.queue.unsynced.finished().await;
     }
 
     /// Makes a record that cannot keep all its ranges prefer those with an audited prefix.
@@ -76,11 +80,13 @@ impl AuditLog {
         &self.queue.dropped
     }
 
-    /// Blocks until the queued lines are written, for two seconds at most.
+    /// Blocks until the queued lines are written and synced, for two seconds at most.
     pub fn flush(&self) {
         self.queue.push_repeats(true);
-        if !self.queue.drain(FLUSH_TIMEOUT) {
+        let deadline = Instant::now() + FLUSH_TIMEOUT;
+        if !self.queue.lines.drain(deadline) {
             tracing::warn!("the audit log is stalled, and lacks its last lines");
         }
+        self.queue.unsynced.drain(deadline);
     }
 }

@@ -9,9 +9,11 @@ mod record;
 mod line;
 mod policy;
 mod repeats;
+mod batches;
 mod queue;
 mod output;
 mod writer;
+mod syncer;
 mod audit_log;
 
 pub use audit_log::AuditLog;

@@ -18,8 +18,7 @@ pub(crate) enum Output {
 }
 
 impl Output {
-    /// With `is_durable`, flushing a file syncs it.
-    pub(crate) fn open(path: &Path, flags: &Audit, is_durable: bool) -> io::Result<Output> {
+    pub(crate) fn open(path: &Path, flags: &Audit) -> io::Result<Output> {
         let inherited = match path.to_str() {
             Some("stdout" | "-" | "/dev/stdout") => {
                 Some(io::stdout().as_fd().try_clone_to_owned()?)
@@ -45,9 +44,7 @@ impl Output {
             );
             return Ok(Output::Pipe(path.to_owned(), rotation));
         }
-        let mut file = RotatingFile::open(path, &rotation)?;
-        file.set_durable(is_durable);
-        Ok(Output::File(file))
+        RotatingFile::open(path, &rotation).map(Output::File)
     }
 
     /// The file for the next lines. May block.

@@ -12,6 +12,8 @@ const WRITE_BYTES: usize = 64 << 10;
 
 pub(crate) struct AuditWriter {
     output: Output,
+    /// Another thread syncs what this one has written.
+    is_durable: bool,
     /// How many of the dropped lines the log has reported.
     reported: u64,
     has_failed: bool,
@@ -20,36 +22,42 @@ pub(crate) struct AuditWriter {
 }
 
 impl AuditWriter {
-    pub(crate) fn new(output: Output) -> AuditWriter {
-        AuditWriter { output, reported: 0, has_failed: false, is_torn: false }
+    pub(crate) fn new(output: Output, is_durable: bool) -> AuditWriter {
+        AuditWriter { output, is_durable, reported: 0, has_failed: false, is_torn: false }
     }
 
     /// Writes until the queue is dropped.
     pub(crate) fn run(mut self, queue: &Weak<Queue>) {
+        let is_end = |byte: &u8| *byte == b'\n';
         while let Some(queue) = queue.upgrade() {
             queue.push_repeats(false);
-            let lines = queue.take();
-            let mut rest = lines.as_str();
+            let lines = queue.lines.take();
+            let mut rest = lines.as_slice();
             while !rest.is_empty() {
-                let end = rest.get(WRITE_BYTES..).and_then(|beyond| beyond.find('\n'));
+                let end = rest.get(WRITE_BYTES..).and_then(|beyond| beyond.iter().position(is_end));
                 let part;
                 (part, rest) = rest.split_at(end.map_or(rest.len(), |end| WRITE_BYTES + end + 1));
-                if !self.write(part, rest.is_empty()) {
-                    queue.dropped.add(part.lines().count() as u64);
+                if !self.write(part, &queue) {
+                    queue.dropped.add(part.split_inclusive(is_end).count() as u64);
                 }
             }
             let dropped = queue.dropped.get();
             if dropped > self.reported
-                && self.write(&line::of_dropped(dropped - self.reported), true)
+                && self.write(line::of_dropped(dropped - self.reported).as_bytes(), &queue)
             {
                 self.reported = dropped;
             }
         }
     }
 
-    /// Returns whether the lines were written. The last write of a batch flushes all of it.
-    fn write(&mut self, lines: &str, is_last: bool) -> bool {
-        let written = self.try_write(lines, is_last);
+    /// Returns whether the lines were written.
+    fn write(&mut self, lines: &[u8], queue: &Queue) -> bool {
+        let written = self.try_write(lines);
+        if self.is_durable
+            && let Output::File(log) = &self.output
+        {
+            queue.push_unsynced(log.file());
+        }
         match (&written, self.has_failed) {
             (Err(error), false) => tracing::error!(%error, "cannot write the audit log"),
             (Ok(()), true) => tracing::info!("the audit log is written again"),
@@ -59,13 +67,13 @@ impl AuditWriter {
         written.is_ok()
     }
 
-    fn try_write(&mut self, lines: &str, is_last: bool) -> io::Result<()> {
+    fn try_write(&mut self, lines: &[u8]) -> io::Result<()> {
         let file = self.output.current()?;
         if std::mem::replace(&mut self.is_torn, true) {
             file.write_all(b"\n")?;
         }
-        file.write_all(lines.as_bytes())?;
+        file.write_all(lines)?;
         self.is_torn = false;
-        if is_last { file.flush() } else { Ok(()) }
+        Ok(())
     }
 }

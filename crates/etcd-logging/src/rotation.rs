@@ -24,13 +24,10 @@ const CLEANUP_THREAD: &str = "log-rotation";
 
 /// The current log file. If the next line would make it too large, the file is renamed and a new one created.
 pub struct RotatingFile {
-    file: File,
+    file: Arc<File>,
     len: u64,
     max_len: u64,
     backups: Arc<Backups>,
-    is_durable: bool,
-    /// The directory was not synced since the file was opened.
-    is_name_new: bool,
 }
 
 impl RotatingFile {
@@ -40,17 +37,17 @@ impl RotatingFile {
             0 => DEFAULT_MAX_SIZE,
             given => given,
         };
-        let file = create_with_directory(path)?;
+        let file = Arc::new(create_with_directory(path)?);
         let len = file.metadata()?.len();
         let backups = Backups::new(path, rotation);
         backups.start_cleanup()?;
         let max_len = max_size.saturating_mul(1 << 20);
-        Ok(RotatingFile { file, len, max_len, backups, is_durable: false, is_name_new: true })
+        Ok(RotatingFile { file, len, max_len, backups })
     }
 
-    /// Lets `flush` sync the file, so that the lines so far survive a power cut.
-    pub fn set_durable(&mut self, is_durable: bool) {
-        self.is_durable = is_durable;
+    /// The file that has the last line. Each rotation opens another one.
+    pub fn file(&self) -> &Arc<File> {
+        &self.file
     }
 
     /// Creates the file anew if another program has moved or deleted it, and notices if it was truncated.
@@ -74,10 +71,7 @@ impl RotatingFile {
     }
 
     fn reopen(&mut self) -> io::Result<()> {
-        // A file that cannot be synced must still be replaced.
-        let _ = self.flush();
-        self.file = create_with_directory(&self.backups.path)?;
-        self.is_name_new = true;
+        self.file = Arc::new(create_with_directory(&self.backups.path)?);
         Ok(())
     }
 }
@@ -96,18 +90,7 @@ impl Write for RotatingFile {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        if !self.is_durable {
-            return Ok(());
-        }
-        if std::mem::take(&mut self.is_name_new) {
-            // The directory may be unreadable. Most file systems sync a new name with its file anyway.
-            let _ = File::open(self.backups.directory()).and_then(|it| it.sync_all());
-        }
-        match self.file.sync_data() {
-            // A pipe or a device has nothing to sync.
-            Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
-            synced => synced,
-        }
+        Ok(())
     }
 }
 
