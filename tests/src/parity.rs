@@ -7,7 +7,7 @@
 //!
 //! These modules handle what cannot be compared directly:
 //!
-//! - `watch_compare`: the order of responses on a watch stream
+//! - `watch_compare`: the order of responses on a watch stream, and etcd's races around `prev_kv`
 //! - `sort_ties`: the order of keys with equal sort values
 //! - `ttl_tolerance`, `pair::expiry`: results that depend on clocks
 //! - `id_map`: ids and tokens that each server picks itself

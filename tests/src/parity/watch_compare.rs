@@ -10,6 +10,7 @@
 use super::difference::{Difference, show};
 use super::watch_log::{Kind, WatchLog, kind};
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
+use etcd_proto::mvccpb::Event;
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -78,6 +79,22 @@ impl Parts {
     /// The create responses.
     pub(crate) fn created(&self) -> impl Iterator<Item = &WatchResponse> {
         self.controls.iter().filter(|control| control.created)
+    }
+
+    /// etcd starts a watcher before it notes that this wants `prev_kv`, so a replay can lack them all. Where that has
+    /// happened to the watcher `id` in this log of etcd's, this removes them from the `other` log's first response too.
+    pub(crate) fn excuse_lost_prev_kv(&self, other: &mut Parts, id: i64, compacted: i64) {
+        let has_a_readable_predecessor = |event: &Event| {
+            event.kv.as_ref().is_some_and(|kv| kv.version != 1 && kv.mod_revision > compacted)
+        };
+        if self.created().any(|created| created.watch_id == id)
+            && let Some(first) = self.watchers.get(&id).and_then(|it| it.first())
+            && first.events.iter().all(|event| event.prev_kv.is_none())
+            && first.events.iter().any(has_a_readable_predecessor)
+            && let Some(other) = other.watchers.get_mut(&id).and_then(|it| it.first_mut())
+        {
+            other.events.iter_mut().for_each(|event| event.prev_kv = None);
+        }
     }
 
     /// Merges a watcher's consecutive event responses that have the same header revision.
@@ -212,7 +229,7 @@ pub(crate) fn violation(log: &WatchLog, announced: &mut BTreeSet<i64>) -> Option
 #[cfg(test)]
 mod tests {
     use super::*;
-    use etcd_proto::mvccpb::{Event, KeyValue};
+    use etcd_proto::mvccpb::KeyValue;
 
     fn with_events(fragment: bool, count: usize) -> WatchResponse {
         let events = vec![Event::default(); count];
@@ -240,6 +257,25 @@ mod tests {
         assert!(split(&[(true, &[600, 600]), (false, &[1])]).is_some_and(of("too large")));
         assert!(split(&[(true, &[400]), (false, &[400])]).is_some_and(of("too small")));
         assert!(split(&[(false, &[400]), (true, &[400])]).is_some_and(of("not continued")));
+    }
+
+    #[test]
+    fn only_a_new_watcher_of_etcd_may_lack_a_prev_kv_that_is_not_compacted() {
+        let parts = |is_new: bool, prev_kv: Option<KeyValue>| {
+            let kv = Some(KeyValue { version: 2, mod_revision: 8, ..KeyValue::default() });
+            let events = vec![Event { kv, prev_kv, ..Event::default() }];
+            let controls = vec![WatchResponse { created: is_new, ..WatchResponse::default() }];
+            let responses = vec![WatchResponse { events, ..WatchResponse::default() }];
+            Parts { controls, watchers: [(0, responses)].into(), ..Parts::default() }
+        };
+        let is_excused = |is_new, compacted| {
+            let (etcd, mut ours) = (parts(is_new, None), parts(is_new, Some(KeyValue::default())));
+            etcd.excuse_lost_prev_kv(&mut ours, 0, compacted);
+            etcd == ours
+        };
+        assert!(is_excused(true, 7));
+        assert!(!is_excused(true, 8));
+        assert!(!is_excused(false, 7));
     }
 
     #[test]

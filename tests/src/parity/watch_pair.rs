@@ -148,7 +148,13 @@ impl WatchPair {
             self.expect_events(store);
             self.read(id_maps).await;
         }
-        let (reference, subject) = self.parts();
+        let (mut reference, mut subject) = self.parts();
+        for (id, _) in self.watchers.iter().filter(|(_, watcher)| watcher.create.prev_kv) {
+            reference.excuse_lost_prev_kv(&mut subject, *id, store.position.compacted);
+            if self.subject.implementation == Implementation::Etcd {
+                subject.excuse_lost_prev_kv(&mut reference, *id, store.position.compacted);
+            }
+        }
         if let Some(difference) = reference.difference(&subject) {
             return Err(difference);
         }
