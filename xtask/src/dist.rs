@@ -26,6 +26,7 @@ use programs::Programs;
 use release::Release;
 
 const CHECKSUMS: &str = "SHA256SUMS";
+const NO_RELEASE: &str = "there is no release yet; `cargo xtask dist` makes one";
 
 /// Options of `dist`.
 #[derive(clap::Args)]
@@ -81,8 +82,7 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
 
 /// Checks the files in the directory `dist` against their checksums, and returns those.
 pub(crate) fn verify_checksums(dist: &Path) -> Result<String> {
-    let checksums = fs::read_to_string(dist.join(CHECKSUMS));
-    let checksums = checksums.context("there is no release yet; `cargo xtask dist` makes one")?;
+    let checksums = fs::read_to_string(dist.join(CHECKSUMS)).context(NO_RELEASE)?;
     run_checked(Command::new("sha256sum").args(["--check", CHECKSUMS]).current_dir(dist))?;
     Ok(checksums)
 }
@@ -95,7 +95,17 @@ pub(crate) fn find(dist: &Path, extension: &str) -> Result<PathBuf> {
 
 /// Returns the file in `dist` whose name ends so.
 pub(crate) fn find_by_end(dist: &Path, end: &str) -> Result<PathBuf> {
-    let mut paths = fs::read_dir(dist)?.flatten().map(|entry| entry.path());
+    let mut paths = fs::read_dir(dist).context(NO_RELEASE)?.flatten().map(|entry| entry.path());
     let found = paths.find(|path| path.to_string_lossy().ends_with(end));
     found.with_context(|| format!("{} has no *{end}", dist.display()))
+}
+
+/// Unpacks the programs of the tarball in `dist` into `directory`, and returns the path of `etcd`.
+pub(crate) fn unpack(dist: &Path, directory: &Path) -> Result<PathBuf> {
+    let mut tar = Command::new("tar");
+    tar.args(["--extract", "--strip-components=1", "--file"]).arg(find(dist, "tar.gz")?);
+    tar.args(["--wildcards", "--no-wildcards-match-slash", "*/etcd", "*/etcdctl", "*/etcdutl"]);
+    fs::create_dir_all(directory)?;
+    run_checked(tar.current_dir(directory))?;
+    Ok(directory.join("etcd"))
 }

@@ -13,8 +13,8 @@ use sha1::{Digest, Sha1};
 use super::results::Results;
 use crate::checkout::Checkout;
 use crate::deploy_check::tools::go_etcd;
-use crate::subprocess::{output, run_checked};
-use crate::{bench, cargo};
+use crate::subprocess::output;
+use crate::{bench, cargo, dist};
 
 /// In the target directory. It has the programs and the results.
 const DIRECTORY: &str = "figures";
@@ -143,16 +143,7 @@ impl Runs<'_> {
 
 /// Unpacks the archive that `dist` has made, and returns the path of its server.
 pub(super) fn unpack_server(checkout: &Checkout) -> Result<PathBuf> {
-    let directory = checkout.target.join(DIRECTORY);
-    let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-    let suffix = format!("-linux-{architecture}.tar.gz");
-    let mut files = fs::read_dir(checkout.target.join("dist")).into_iter().flatten().flatten();
-    let archive = files.find(|file| file.file_name().to_string_lossy().ends_with(&suffix));
-    let archive = archive.context("there is no release: run `cargo xtask dist` first")?.path();
-    fs::create_dir_all(&directory)?;
-    let mut tar = Command::new("tar");
-    run_checked(tar.args(["--strip-components=1", "-xf"]).arg(archive).current_dir(&directory))?;
-    Ok(directory.join("etcd"))
+    dist::unpack(&checkout.target.join("dist"), &checkout.target.join(DIRECTORY))
 }
 
 fn version(program: &Path, name: &str) -> Result<String> {

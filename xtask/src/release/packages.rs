@@ -2,12 +2,10 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
 use crate::dist::{self, origin};
-use crate::subprocess::run_checked;
 
 #[derive(PartialEq, Eq)]
 pub(super) struct Packages {
@@ -34,20 +32,18 @@ impl Packages {
 
 /// Unpacks the programs of the tarball into a new directory, and returns the server's path.
 pub(super) fn unpack(dist: &Path, directory: &Path) -> Result<PathBuf> {
-    fs::create_dir(directory)?;
-    let mut tar = Command::new("tar");
-    tar.args(["--extract", "--strip-components=1", "--file"]).arg(dist::find(dist, "tar.gz")?);
-    tar.args(["--wildcards", "--no-wildcards-match-slash", "*/etcd", "*/etcdctl", "*/etcdutl"]);
-    run_checked(tar.current_dir(directory))?;
     // The tests know this project's server by that name.
     let server = directory.join("etcd-server");
-    fs::rename(directory.join("etcd"), &server)?;
+    fs::rename(dist::unpack(dist, directory)?, &server)?;
     Ok(server)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::process::Command;
+
     use super::*;
+    use crate::subprocess::run_checked;
 
     const SET_UP: &str = r#"
 git init --quiet && echo dist > .gitignore && git add .gitignore
