@@ -17,8 +17,9 @@ const MAX_FILES: usize = 16;
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     pub(crate) lines: Batches<u8>,
-    pub(crate) unsynced: Batches<Arc<File>>,
-    /// All lines that were lost, here or in a failed write.
+    /// Each with the number of its lines that wait.
+    pub(crate) unsynced: Batches<(Arc<File>, u64)>,
+    /// All lines that were lost, here, or in a failed write or sync.
     pub(crate) dropped: Counter,
     pub(crate) repeats: Mutex<Repeats>,
 }
@@ -39,11 +40,12 @@ impl Queue {
         }
     }
 
-    pub(crate) fn push_unsynced(&self, file: &Arc<File>) {
-        self.unsynced.add(|files| {
-            if !files.last().is_some_and(|last| Arc::ptr_eq(last, file)) {
+    pub(crate) fn push_unsynced(&self, file: &Arc<File>, lines: u64) {
+        self.unsynced.add(|files| match files.last_mut() {
+            Some((last, count)) if Arc::ptr_eq(last, file) => *count += lines,
+            _ => {
                 files.drain(..files.len().saturating_sub(MAX_FILES - 1));
-                files.push(Arc::clone(file));
+                files.push((Arc::clone(file), lines));
             }
         });
     }

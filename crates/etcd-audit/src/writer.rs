@@ -37,26 +37,28 @@ impl AuditWriter {
                 let end = rest.get(WRITE_BYTES..).and_then(|beyond| beyond.iter().position(is_end));
                 let part;
                 (part, rest) = rest.split_at(end.map_or(rest.len(), |end| WRITE_BYTES + end + 1));
-                if !self.write(part, &queue) {
-                    queue.dropped.add(part.split_inclusive(is_end).count() as u64);
+                let count = part.iter().filter(|byte| is_end(byte)).count() as u64;
+                if !self.write(part, count, &queue) {
+                    queue.dropped.add(count);
                 }
             }
             let dropped = queue.dropped.get();
             if dropped > self.reported
-                && self.write(line::of_dropped(dropped - self.reported).as_bytes(), &queue)
+                && self.write(line::of_dropped(dropped - self.reported).as_bytes(), 0, &queue)
             {
                 self.reported = dropped;
             }
         }
     }
 
-    /// Returns whether the lines were written.
-    fn write(&mut self, lines: &[u8], queue: &Queue) -> bool {
+    /// Returns whether the lines were written. `count` of them are those of requests.
+    fn write(&mut self, lines: &[u8], count: u64, queue: &Queue) -> bool {
         let written = self.try_write(lines);
         if self.is_durable
+            && written.is_ok()
             && let Output::File(log) = &self.output
         {
-            queue.push_unsynced(log.file());
+            queue.push_unsynced(log.file(), count);
         }
         match (&written, self.has_failed) {
             (Err(error), false) => tracing::error!(%error, "cannot write the audit log"),
