@@ -17,7 +17,6 @@ pub mod flush;
 pub mod kept_data;
 pub mod limits_file;
 pub mod prefix_history;
-pub mod old_peers;
 pub mod member_metrics;
 pub mod memory;
 pub mod slow_disk;

@@ -9,6 +9,8 @@ pub(crate) mod waiters;
 pub(crate) mod adapter;
 pub(crate) mod replay;
 
+use std::sync::{Arc, OnceLock};
+
 use etcd_budget::Budget;
 use etcd_membership::Members;
 use etcd_storage::{Batch, Storage};
@@ -67,6 +69,13 @@ pub trait StateMachine: Send + Sync + 'static {
     /// The memory budget that counts what a leader holds for other members. By default one without limits.
     fn budget(&self) -> Budget {
         Budget::default()
+    }
+
+    /// For the server: it names here what its state has that release 0.1.7 lacks. From then on, members of that release
+    /// are refused, since they would skip its commands.
+    #[doc(hidden)]
+    fn new_feature(&self) -> Arc<OnceLock<&'static str>> {
+        Arc::default()
     }
 
     /// The checksum to which the state machine adds each entry, and which it saves in each batch. By default it keeps

@@ -1,6 +1,6 @@
 //! The applier as the state machine of etcd-raft.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use etcd_auth::Store;
@@ -26,6 +26,10 @@ impl StateMachine for Applier {
 
     fn budget(&self) -> Budget {
         self.views.budget().clone()
+    }
+
+    fn new_feature(&self) -> Arc<OnceLock<&'static str>> {
+        Arc::clone(&self.views.tenants().new_feature)
     }
 
     fn apply(

@@ -1,6 +1,6 @@
 //! The limits that are in force at this member, and their use.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
 use etcd_budget::{Budget, Rate, RateLimits};
@@ -20,6 +20,8 @@ pub struct Tenants {
     tracker: ArcSwap<QuotaTracker>,
     /// Its lock orders the updates of the budget.
     local: Mutex<Local>,
+    /// Set once the limits are replicated. A member of 0.1.7 would skip them, and accept puts that the others refuse.
+    pub(crate) new_feature: Arc<OnceLock<&'static str>>,
 }
 
 #[derive(Debug, Default)]
@@ -30,11 +32,15 @@ struct Local {
 
 impl Tenants {
     pub(crate) fn new(mvcc: Mvcc, budget: Budget) -> Tenants {
-        Tenants { mvcc, budget, tracker: ArcSwap::default(), local: Mutex::default() }
+        let (tracker, local, new_feature) = Default::default();
+        Tenants { mvcc, budget, tracker, local, new_feature }
     }
 
     pub(crate) fn publish(&self, tracker: &Arc<QuotaTracker>) {
         if !Arc::ptr_eq(&self.tracker.load(), tracker) {
+            if tracker.stored.is_replicated {
+                self.new_feature.get_or_init(|| "the limits of `etcdctl tenant apply`");
+            }
             self.tracker.store(Arc::clone(tracker));
             self.enforce(&self.local.lock());
         }

@@ -3,6 +3,7 @@
 pub(crate) mod incarnations;
 pub(crate) mod handshake;
 pub(crate) mod comparisons;
+mod releases;
 mod founding;
 mod tracking;
 
@@ -17,7 +18,6 @@ use etcd_storage::LogOperation;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
 
 use crate::log::status_record::{Addresses, StatusRecord, encode};
@@ -48,17 +48,20 @@ pub(crate) struct Remote {
     pub(crate) record: Option<StatusRecord>,
     /// `None` for [`Remote::dialed`].
     incarnation: Option<Incarnation>,
+    /// This member's own for [`Remote::dialed`].
+    protocol: u32,
 }
 
 impl Remote {
     pub(crate) fn new(id: MemberId, handshake: &Handshake) -> Remote {
-        Remote { id, record: Some(handshake.record), incarnation: Some(handshake.incarnation) }
+        let Handshake { record, incarnation, protocol, .. } = *handshake;
+        Remote { id, record: Some(record), incarnation: Some(incarnation), protocol }
     }
 
     /// The other end of a stream that this member has opened. It has no record or incarnation to
     /// check, since the task of that stream checks them.
     pub(crate) fn dialed(id: MemberId) -> Remote {
-        Remote { id, record: None, incarnation: None }
+        Remote { id, record: None, incarnation: None, protocol: handshake::PROTOCOL }
     }
 
     /// The member and the process that the other end claims to be; `None` if that need not be
@@ -86,6 +89,8 @@ pub(crate) struct Gate {
     members: watch::Receiver<Arc<Members>>,
     /// Whether the gate [records who has run](Gate::keep_participants), since the state machine does not.
     keeps_participants: bool,
+    /// See [`StateMachine::new_feature`](crate::StateMachine::new_feature).
+    pub(crate) new_feature: Arc<OnceLock<&'static str>>,
     state: Mutex<State>,
     log: LogView,
     tasks: Tasks,
@@ -110,8 +115,6 @@ struct State {
     contacts: Addresses,
     /// The members whose latest stream had no handshake that this release accepts.
     too_old: BTreeSet<u64>,
-    /// What the state needs that release 0.1.7 lacks, if anything.
-    new_feature: Option<&'static str>,
     /// The members whose handshake was accepted; `None` unless this one [waits for all founders](founding).
     answered: Option<BTreeSet<u64>>,
     /// The members of the log whose latest handshake shows another history, each with the time of that handshake.
@@ -140,10 +143,18 @@ impl Gate {
             comparisons: OnceLock::new(),
             members,
             keeps_participants: false,
+            new_feature: Arc::default(),
             state,
             log,
             tasks,
         }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn of_active_member() -> Gate {
+        let stored = (StatusRecord::new(MemberStatus::Active, Origin::Bootstrap), [].into());
+        let (members, tasks) = (watch::channel(Arc::default()).1, Tasks::simulated(Arc::new(drop)));
+        Gate::new(MemberId(1), stored, members, Default::default(), tasks)
     }
 
     pub(crate) fn incarnations(&self) -> &Incarnations {
@@ -297,44 +308,6 @@ impl Gate {
         has_published || self.state.lock().participants.contains(&id.0)
     }
 
-    /// Reads the handshake of another member, or refuses that member as too old. To Raft that is a partition.
-    pub(crate) fn read_handshake(
-        &self,
-        id: MemberId,
-        metadata: &MetadataMap,
-    ) -> Result<Handshake, Status> {
-        let State { too_old, new_feature, .. } = &mut *self.state.lock();
-        let reason = match (Handshake::read(metadata), new_feature) {
-            (Some(handshake), Some(feature))
-                if handshake.protocol == handshake::OLDEST_PROTOCOL =>
-            {
-                format!("member {id} runs release 0.1.7, which lacks {feature}: upgrade it")
-            }
-            (Some(handshake), _) => {
-                too_old.remove(&id.0);
-                return Ok(handshake);
-            }
-            (None, _) => format!(
-                "member {id} runs a release before 0.1.7, or a proxy drops the header {}: such a cluster cannot be upgraded \
-                 one member at a time, so stop all members, and start them with this release",
-                handshake::HEADER
-            ),
-        };
-        if too_old.len() < MAX_CONTACTS && too_old.insert(id.0) {
-            tracing::error!(remote_peer_id = %id, "{reason}");
-        }
-        Err(Status::failed_precondition(reason))
-    }
-
-    pub(crate) fn require(&self, feature: &'static str) {
-        self.state.lock().new_feature = Some(feature);
-    }
-
-    /// Whether [`Gate::read_handshake`] has refused this member the last time.
-    pub(crate) fn is_too_old(&self, id: MemberId) -> bool {
-        self.state.lock().too_old.contains(&id.0)
-    }
-
     /// Learns from the handshake of a verified member, unless that member is refused.
     pub(crate) fn accept_handshake(
         &self,
@@ -398,8 +371,8 @@ impl Gate {
         is_bootstrapped && members.len() == 1 && members.removed().len() == 0
     }
 
-    /// Refuses members of other histories, processes that another one has replaced, and all members
-    /// once this one is removed.
+    /// Refuses members of other histories, processes that another one has replaced, releases that cannot apply the
+    /// log, and all members once this one is removed.
     pub(crate) fn check(&self, remote: &Remote) -> Result<(), Status> {
         let own = self.record().history;
         match remote.record {
@@ -408,7 +381,7 @@ impl Gate {
             _ if remote.claim().is_some_and(|it| !self.incarnations.is_admitted(it)) => {
                 Err(Status::unavailable(format!("{ANOTHER_PROCESS} {} now", remote.id)))
             }
-            _ => Ok(()),
+            _ => self.check_protocol(remote.id, remote.protocol),
         }
     }
 

@@ -196,11 +196,6 @@ impl<R: Send + 'static> RaftInternals<R> {
         marked.contains(&self.shared.member.0)
     }
 
-    /// Refuses new streams with members of release 0.1.7, which would skip the commands of `feature`.
-    pub fn require(&self, feature: &'static str) {
-        self.shared.peers.gate().require(feature);
-    }
-
     /// Whether this member refuses that one, since its release is too old.
     pub fn is_too_old(&self, member: MemberId) -> bool {
         self.shared.peers.gate().is_too_old(member)

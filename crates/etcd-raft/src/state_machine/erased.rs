@@ -1,5 +1,7 @@
 //! Erases the type of the state machine, so that the consensus is compiled once, and not in each program.
 
+use std::sync::{Arc, OnceLock};
+
 use std::any::Any;
 
 use etcd_budget::Budget;
@@ -59,6 +61,10 @@ impl<M: StateMachine> StateMachine for Erased<M> {
 
     fn apply_timed(&mut self, entries: &[Entry], times: &[i64], applied: &Applied) -> Replies {
         Ok(boxed(self.0.apply_timed(entries, times, applied)?, entries))
+    }
+
+    fn new_feature(&self) -> Arc<OnceLock<&'static str>> {
+        self.0.new_feature()
     }
 
     fn budget(&self) -> Budget {

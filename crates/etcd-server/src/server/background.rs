@@ -129,7 +129,6 @@ impl Server {
         if config.role.read_replica {
             views.serve_as_read_replica();
         }
-        tasks.spawn(etcd_monitors::old_peers::refuse_when_needed(raft.clone(), views.clone()));
         tasks.spawn(limits.start(&self.http));
         tasks.spawn(etcd_monitors::prefix_history::monitor(views.clone()));
         let directories = vec![paths.state(), paths.log()];

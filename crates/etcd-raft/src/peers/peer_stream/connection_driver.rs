@@ -389,20 +389,10 @@ mod tests {
 
     use super::*;
     use crate::Metrics;
-    use crate::log::status_record::StatusRecord;
     use crate::peers::gate::Gate;
     use crate::peers::peer_stream::route::PeerUrls;
-    use crate::recovery::history::Origin;
-    use crate::recovery::member_status::MemberStatus;
-    use crate::runtime::tasks::Tasks;
 
     const HEARTBEAT: Duration = Duration::from_millis(100);
-
-    fn gate() -> Gate {
-        let stored = (StatusRecord::new(MemberStatus::Active, Origin::Bootstrap), [].into());
-        let (members, tasks) = (watch::channel(Arc::default()).1, Tasks::simulated(Arc::new(drop)));
-        Gate::new(MemberId(1), stored, members, Default::default(), tasks)
-    }
 
     #[tokio::test(start_paused = true)]
     async fn a_dead_member_is_dialed_rarely_and_at_each_url_until_it_opens_a_stream() {
@@ -416,7 +406,7 @@ mod tests {
                 to: MemberId(2),
                 urls: PeerUrls::new(&["0".to_owned(), "1".to_owned()]),
                 version: "",
-                gate: Arc::new(gate()),
+                gate: Arc::new(Gate::of_active_member()),
             },
             connector: Connector {
                 framed: None,

@@ -121,7 +121,7 @@ impl LimitPlan {
         }
         plan.is_first = !current.is_replicated && plan.request != TenantLimitRequest::default();
         if plan.is_first {
-            let line = "cluster: store all limits, also those of --limits-file, and ignore that flag from now on";
+            let line = "cluster: store all limits, also those of --limits-file, and from now on ignore that flag and refuse release 0.1.7";
             plan.lines.insert(0, line.to_owned());
         }
         plan

@@ -1,0 +1,77 @@
+//! Refuses members whose release is too old. To Raft that is a partition.
+
+use etcd_membership::MemberId;
+use tonic::Status;
+use tonic::metadata::MetadataMap;
+
+use super::handshake::{HEADER, Handshake, OLDEST_PROTOCOL};
+use super::{Gate, MAX_CONTACTS};
+
+impl Gate {
+    /// Reads the handshake of another member, or refuses that member.
+    pub(crate) fn read_handshake(
+        &self,
+        id: MemberId,
+        metadata: &MetadataMap,
+    ) -> Result<Handshake, Status> {
+        let Some(handshake) = Handshake::read(metadata) else {
+            let reason = format!(
+                "member {id} runs a release before 0.1.7, or a proxy drops the header {HEADER}: such a cluster cannot be \
+                 upgraded one member at a time, so stop all members, and start them with this release"
+            );
+            return Err(self.refuse(id, reason));
+        };
+        self.check_protocol(id, handshake.protocol)?;
+        self.state.lock().too_old.remove(&id.0);
+        Ok(handshake)
+    }
+
+    /// Open streams pass here too, since the state may get a new feature at any time.
+    pub(super) fn check_protocol(&self, id: MemberId, protocol: u32) -> Result<(), Status> {
+        let Some(feature) = self.new_feature.get().filter(|_| protocol == OLDEST_PROTOCOL) else {
+            return Ok(());
+        };
+        let reason = format!("member {id} runs release 0.1.7, which lacks {feature}: upgrade it");
+        Err(self.refuse(id, reason))
+    }
+
+    fn refuse(&self, id: MemberId, reason: String) -> Status {
+        let too_old = &mut self.state.lock().too_old;
+        if too_old.len() < MAX_CONTACTS && too_old.insert(id.0) {
+            tracing::error!(remote_peer_id = %id, "{reason}");
+        }
+        Status::failed_precondition(reason)
+    }
+
+    /// Whether this member has refused that one for its release, and has accepted no handshake of it since.
+    pub(crate) fn is_too_old(&self, id: MemberId) -> bool {
+        self.state.lock().too_old.contains(&id.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::peers::gate::handshake::PROTOCOL;
+
+    #[tokio::test]
+    async fn a_new_feature_ends_the_open_streams_of_0_1_7_and_admits_no_more() {
+        let (gate, id) = (Gate::of_active_member(), MemberId(2));
+        let open = |protocol| {
+            let mut metadata = MetadataMap::new();
+            Handshake { protocol, ..gate.handshake(id) }.write(&mut metadata);
+            let handshake = gate.read_handshake(id, &metadata)?;
+            gate.incarnations().admit((id, handshake.incarnation));
+            gate.accept_handshake(id, handshake)
+        };
+        let (old, new) = (open(OLDEST_PROTOCOL).unwrap(), open(PROTOCOL).unwrap());
+        gate.check(&old).unwrap();
+        gate.new_feature.set("limits").unwrap();
+        assert!(gate.check(&old).unwrap_err().message().contains("lacks limits"));
+        assert!(gate.is_too_old(id));
+        open(OLDEST_PROTOCOL).unwrap_err();
+        gate.check(&new).unwrap();
+        open(PROTOCOL).unwrap();
+        assert!(!gate.is_too_old(id));
+    }
+}
