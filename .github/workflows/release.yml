@@ -22,10 +22,11 @@ jobs:
           # The check of the upgrade builds the last release.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
-      - name: Compare the tag with the version
+      - name: Compare the tag with the version and the changelog
         run: |
           version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)
           [ "$GITHUB_REF_NAME" = "v$version" ] || { echo "the tag of this commit is v$version"; exit 1; }
+          grep --quiet "^## $version (" deploy/CHANGELOG.md || { echo "the changelog has no entry for $version"; exit 1; }
       # Some loads of the profile-guided build need Go.
       - uses: actions/setup-go@v6
         with:

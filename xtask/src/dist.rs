@@ -25,6 +25,8 @@ use file_tree::FileTree;
 use programs::Programs;
 use release::Release;
 
+/// This machine's, as the packages name it.
+pub(crate) const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
 const CHECKSUMS: &str = "SHA256SUMS";
 const NO_RELEASE: &str = "there is no release yet; `cargo xtask dist` makes one";
 
@@ -89,8 +91,7 @@ pub(crate) fn verify_checksums(dist: &Path) -> Result<String> {
 
 /// Returns the package in `dist` that has this extension and this machine's architecture.
 pub(crate) fn find(dist: &Path, extension: &str) -> Result<PathBuf> {
-    let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-    find_by_end(dist, &format!("{architecture}.{extension}"))
+    find_by_end(dist, &format!("{ARCHITECTURE}.{extension}"))
 }
 
 /// Returns the file in `dist` whose name ends so.

@@ -60,8 +60,7 @@ pub(crate) fn test_image(files: &Path, tag: &str, archive: &Path) -> Result<()> 
     let work = FileTree::create(archive.with_extension("work"))?;
     let layout = work.subtree("layout")?;
     let trees = [(base_layer(&work)?, 0), (FileTree { root: files.to_owned() }, 0)];
-    let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-    write(trees, Compression::None, architecture, tag, &layout)?;
+    write(trees, Compression::None, super::ARCHITECTURE, tag, &layout)?;
     layout.tar(archive, 0)?;
     Ok(fs::remove_dir_all(work.root)?)
 }

@@ -68,7 +68,7 @@ impl<'a> Release<'a> {
         }
         // The READMEs link to the manual by its path in the checkout.
         std::os::unix::fs::symlink("Documentation", documents.path("deploy"))?;
-        for package in ["libc6", "libstdc++6"] {
+        for (package, ..) in sbom::SYSTEM {
             let copyright = Path::new("/usr/share/doc").join(package).join("copyright");
             documents.copy(&copyright, &format!("{SYSTEM_LICENSES}/{package}"))?;
         }

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
+use super::ARCHITECTURE;
 use super::file_tree::FileTree;
 use super::programs::PACKAGES;
 use crate::cargo::{self, Package};
@@ -24,6 +26,12 @@ const BUNDLED: [(&str, &str, &str); 4] = [
     ("zstd-sys", "zstd", "BSD-3-Clause OR GPL-2.0-only"),
 ];
 
+/// The builder's libraries that the programs contain: their Debian packages, names and licences.
+pub(super) const SYSTEM: [(&str, &str, &str); 2] = [
+    ("libc6", "glibc", "LGPL-2.1-or-later"),
+    ("libstdc++6", "libstdc++", "GPL-3.0-or-later WITH GCC-exception-3.1"),
+];
+
 /// Writes both files to `documents`.
 pub(super) fn write(
     root: &Path,
@@ -39,12 +47,18 @@ pub(super) fn write(
     let linked: BTreeSet<_> = tree.lines().filter_map(|line| line.split(" (").next()).collect();
     let mut packages = cargo::graph_for(root, &target.triple)?.packages;
     packages.retain(|package| linked.contains(label(package).as_str()));
+    let mut components = packages.iter().map(component).collect::<Result<Vec<_>>>()?;
+    for (package, name, license) in SYSTEM {
+        let mut query = Command::new("dpkg-query");
+        query.args(["--show", "--showformat=${Version}", &format!("{package}:{ARCHITECTURE}")]);
+        components.push(library(name, &output(&mut query)?, license));
+    }
     let bom = json!({
         "bomFormat": "CycloneDX",
         "specVersion": "1.5",
         "version": 1,
         "metadata": {"component": {"type": "application", "name": "etcd-rust", "version": version}},
-        "components": packages.iter().map(component).collect::<Result<Vec<_>>>()?,
+        "components": components,
     });
     documents.write(FILE, format!("{bom:#}\n"))?;
     documents.write(LICENSES, license_texts(&packages)?)
@@ -54,11 +68,12 @@ fn label(package: &Package) -> String {
     format!("{} v{}", package.name, package.version)
 }
 
+fn library(name: &str, version: &str, license: &str) -> Value {
+    let licenses = json!([{"expression": license}]);
+    json!({"type": "library", "name": name, "version": version, "licenses": licenses})
+}
+
 fn component(package: &Package) -> Result<Value> {
-    let library = |name: &str, version: &str, license: &str| {
-        let licenses = json!([{"expression": license}]);
-        json!({"type": "library", "name": name, "version": version, "licenses": licenses})
-    };
     let Package { name, version, license, .. } = package;
     let license = license.as_ref().with_context(|| format!("{name} names no licence"))?;
     let choices: Vec<_> = license.split('/').map(str::trim).collect();

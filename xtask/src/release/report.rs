@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::packages::Packages;
 use super::part::{Outcome, minutes};
 use super::table;
+use crate::dist;
 
 /// Its name, beside the packages.
 pub(super) const FILE: &str = "REPORT";
@@ -35,10 +36,12 @@ impl Report {
         format!(
             "This release {verdict}.\n{origin}\n\
              part          minutes  result\n{parts}all           {all:>7}\n\n\
+             The parts ran the packages for {architecture}.\n\
              CI checks the sources. Each night adds {each_night}.\n\
              These take turns through the nights: {nights}.\n\n\
              {checksums}",
             origin = self.packages.origin,
+            architecture = dist::ARCHITECTURE,
             all = minutes(self.elapsed),
             each_night = table::EACH_NIGHT,
             nights = nights.join(", "),
