@@ -97,14 +97,15 @@ impl Parts {
         }
     }
 
-    /// Merges a watcher's consecutive event responses that have the same header revision.
+    /// Merges a watcher's consecutive event responses, unless a header covers events that come later: a client that
+    /// resumes after that header would lose them.
     pub(crate) fn join_replays(&mut self) {
-        let revision = |response: &WatchResponse| response.header.as_ref().map(|h| h.revision);
         for responses in self.watchers.values_mut() {
             join(responses, |last, next| {
+                let first = next.events.first().and_then(|event| event.kv.as_ref());
+                let revisions = last.header.as_ref().zip(first);
                 kind(last) == Kind::Events
-                    && kind(next) == Kind::Events
-                    && revision(last) == revision(next)
+                    && revisions.is_some_and(|(header, kv)| header.revision < kv.mod_revision)
             });
         }
     }
@@ -147,7 +148,7 @@ fn join(
     for response in responses.drain(..) {
         match joined.last_mut() {
             Some(last) if belongs(last, &response) => {
-                last.fragment = response.fragment;
+                (last.header, last.fragment) = (response.header, response.fragment);
                 last.events.extend(response.events);
             }
             _ => joined.push(response),
@@ -160,9 +161,8 @@ fn join(
 /// at most 1 MiB of history per stream, whereas etcd's limit is 1000 revisions.
 pub(crate) fn may_split_replay(log: &WatchLog, implementation: Implementation) -> bool {
     let weight = |response: &WatchResponse| {
-        // The server counts an overhead per event, and does not count `prev_kv`.
-        let kvs = response.events.iter().filter_map(|event| event.kv.as_ref());
-        kvs.map(|kv| kv.encoded_len() + 512).sum::<usize>()
+        // The server counts an overhead per event.
+        response.events.iter().map(|event| event.encoded_len() + 512).sum::<usize>()
     };
     implementation == Implementation::Ours
         && log.responses.iter().map(weight).sum::<usize>() >= 1 << 20
@@ -229,6 +229,7 @@ pub(crate) fn violation(log: &WatchLog, announced: &mut BTreeSet<i64>) -> Option
 #[cfg(test)]
 mod tests {
     use super::*;
+    use etcd_proto::etcdserverpb::ResponseHeader;
     use etcd_proto::mvccpb::KeyValue;
 
     fn with_events(fragment: bool, count: usize) -> WatchResponse {
@@ -276,6 +277,23 @@ mod tests {
         assert!(is_excused(true, 7));
         assert!(!is_excused(true, 8));
         assert!(!is_excused(false, 7));
+    }
+
+    #[test]
+    fn a_split_replay_is_joined_only_if_each_header_ends_before_the_next_part() {
+        let response = |revision, events: &[i64]| {
+            let kv = |&mod_revision: &i64| Some(KeyValue { mod_revision, ..KeyValue::default() });
+            let events = events.iter().map(|it| Event { kv: kv(it), ..Event::default() }).collect();
+            let header = Some(ResponseHeader { revision, ..ResponseHeader::default() });
+            WatchResponse { header, events, ..WatchResponse::default() }
+        };
+        let joined = |responses: Vec<WatchResponse>| {
+            let mut parts = Parts { watchers: [(0, responses)].into(), ..Parts::default() };
+            parts.join_replays();
+            parts.watchers.remove(&0).unwrap()
+        };
+        assert_eq!(joined(vec![response(2, &[2]), response(9, &[3])]), [response(9, &[2, 3])]);
+        assert_eq!(joined(vec![response(9, &[2]), response(9, &[3])]).len(), 2);
     }
 
     #[test]
