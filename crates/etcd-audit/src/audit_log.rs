@@ -56,8 +56,8 @@ impl AuditLog {
         }
     }
 
-    /// Completes when the queued lines are written and synced. It waits no longer for a write or a sync that has taken
-    /// 250 ms, and not at all while that one lasts. It needs tokio's timers.
+    /// Completes when the queued lines are written and synced. It does not wait for a write or a sync that has run for
+    /// over 250 ms. It needs tokio's timers.
     pub async fn written(&self) {
         self.queue.lines.finished().await;
         self.queue.unsynced.finished().await;
@@ -88,5 +88,25 @@ impl AuditLog {
             tracing::warn!("the audit log is stalled, and lacks its last lines");
         }
         self.queue.unsynced.drain(deadline);
+    }
+}
+
+impl Drop for AuditLog {
+    fn drop(&mut self) {
+        self.queue.close();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dropped_log_is_closed_for_one_thread_while_the_other_holds_its_queue() {
+        let log = AuditLog { policy: Policy::new(&[], &[]).unwrap(), queue: Arc::default() };
+        let weak = Arc::downgrade(&log.queue);
+        let _held = Queue::unless_closed(&weak).unwrap();
+        drop(log);
+        assert!(Queue::unless_closed(&weak).is_none());
     }
 }

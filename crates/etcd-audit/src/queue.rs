@@ -1,7 +1,8 @@
 //! The lines that wait for the file, and the files that wait for a sync.
 
 use std::fs::File;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
 
 use etcd_metrics::Counter;
 use parking_lot::Mutex;
@@ -22,9 +23,19 @@ pub(crate) struct Queue {
     /// All lines that were lost, here, or in a failed write or sync.
     pub(crate) dropped: Counter,
     pub(crate) repeats: Mutex<Repeats>,
+    is_closed: AtomicBool,
 }
 
 impl Queue {
+    /// Ends both threads. Dropping the queue would not, since each holds it while the other one looks.
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Relaxed);
+    }
+
+    pub(crate) fn unless_closed(queue: &Weak<Queue>) -> Option<Arc<Queue>> {
+        queue.upgrade().filter(|queue| !queue.is_closed.load(Relaxed))
+    }
+
     pub(crate) fn push(&self, line: &str) {
         self.lines.add(|lines| match lines.len() + line.len() <= MAX_BYTES {
             true => lines.extend_from_slice(line.as_bytes()),

@@ -7,10 +7,10 @@ use std::sync::{Arc, Weak};
 
 use crate::queue::Queue;
 
-/// Syncs the files of the log at `path` until the queue is dropped.
+/// Syncs the files of the log at `path` until the queue is closed.
 pub(crate) fn run(queue: &Weak<Queue>, path: &Path) {
     let (mut last, mut has_failed) = (Weak::new(), false);
-    while let Some(queue) = queue.upgrade() {
+    while let Some(queue) = Queue::unless_closed(queue) {
         for (file, lines) in queue.unsynced.take() {
             if !std::mem::replace(&mut last, Arc::downgrade(&file)).ptr_eq(&last) {
                 // The directory may be unreadable. Most file systems sync a new name with its file anyway.

@@ -26,10 +26,10 @@ impl AuditWriter {
         AuditWriter { output, is_durable, reported: 0, has_failed: false, is_torn: false }
     }
 
-    /// Writes until the queue is dropped.
+    /// Writes until the queue is closed.
     pub(crate) fn run(mut self, queue: &Weak<Queue>) {
         let is_end = |byte: &u8| *byte == b'\n';
-        while let Some(queue) = queue.upgrade() {
+        while let Some(queue) = Queue::unless_closed(queue) {
             queue.push_repeats(false);
             let lines = queue.lines.take();
             let mut rest = lines.as_slice();
