@@ -15,8 +15,11 @@ jobs:
     container:
       # The checks mount file systems and make namespaces.
       image: rust:1.95-bookworm
-      options: --privileged --init --volume /dev:/dev
+      options: --privileged --init --volume /dev:/dev --volume /usr/local/lib/android:/unused/android --volume /usr/share/dotnet:/unused/dotnet
     steps:
+      # Both steps together fill 18 GB, which is more than a runner promises.
+      - name: Free the disk of the runner's unused SDKs
+        run: find /unused -mindepth 2 -delete
       - uses: actions/checkout@v5
         with:
           # The check of the upgrade builds the last release.
