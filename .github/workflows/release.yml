@@ -17,7 +17,7 @@ jobs:
       image: rust:1.95-bookworm
       options: --privileged --init --volume /dev:/dev --volume /usr/local/lib/android:/unused/android --volume /usr/share/dotnet:/unused/dotnet
     steps:
-      # Both steps together fill 18 GB, which is more than a runner promises.
+      # `dist` and `release` write about 18 GB, which is more free disk than a hosted runner guarantees.
       - name: Free the disk of the runner's unused SDKs
         run: find /unused -mindepth 2 -delete
       - uses: actions/checkout@v5
