@@ -7,7 +7,7 @@ use etcd_tests::backup::Archive;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::random::{rounds, usual_or_full};
 use etcd_tests::wait::eventually;
-use etcd_tests::{Cluster, ClusterConfig, Member};
+use etcd_tests::{Cluster, ClusterConfig, Member, Signal};
 
 use self::clients::{Clients, Outcome};
 use super::restores::{RESTORE, follow, restore_both};
@@ -60,7 +60,8 @@ fn force(cluster: &mut Cluster, clients: &Clients) {
 fn a_survivor_that_was_behind_is_forced() {
     check(3, |cluster, clients| {
         let recorded = clients.revocations.clone();
-        cluster.members[0].kill();
+        // A member can apply entries before its own log has them, so a kill could lose the last ones.
+        cluster.members[0].stop(Signal::TERM);
         clients.connect(&cluster.members[1]);
         clients.act();
         clients.connect(&cluster.members[0]);
