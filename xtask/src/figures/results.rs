@@ -31,6 +31,7 @@ struct Figure {
 
 #[derive(Clone, Copy, Deserialize)]
 struct Spread {
+    least: f64,
     median: f64,
 }
 
@@ -61,6 +62,7 @@ impl Results {
     }
 
     /// A placeholder is the name of a fact, or `FORM; LOAD; FIGURE`. A fourth part divides the figure.
+    /// The form `least` shows each server's lowest result, and the others show medians.
     /// A form that ends with `?` shows a dash for a server without a result.
     pub(super) fn text(&self, placeholder: &str) -> Result<String> {
         let parts: Vec<_> = placeholder.split("; ").collect();
@@ -71,7 +73,8 @@ impl Results {
         let figure = self.figures.iter().find(|it| it.load == load && it.name == name);
         let [this, etcd] = figure.map_or([None; 2], |it| it.spreads).map(|spread| {
             let dash = form.ends_with('?').then(|| "–".to_owned());
-            let text = spread.map(|it| number(it.median / divisor)).or(dash);
+            let value = spread.map(|it| if form == "least" { it.least } else { it.median });
+            let text = value.map(|it| number(it / divisor)).or(dash);
             text.context("a server has no result, or too few samples for a percentile")
         });
         let ratio = figure.and_then(|it| it.ratio).context("there is no ratio");
@@ -79,7 +82,7 @@ impl Results {
             "this" => this?,
             "etcd" => etcd?,
             "both" => format!("{} / {}", this?, etcd?),
-            "cells" => format!("{} | {}", this?, etcd?),
+            "cells" | "least" => format!("{} | {}", this?, etcd?),
             "ratio" => number(ratio?.of_medians),
             "range" => ratio.map(|it| format!("{}–{}", number(it.from), number(it.to)))?,
             _ => bail!("there is no form {form}"),
@@ -91,7 +94,8 @@ impl Results {
 fn write_gap(line: &str) -> Option<(&str, Spread)> {
     let (fault, gaps) = line.split_once(": without a write ")?;
     let (time, _) = gaps.split_once("p50 ")?.1.split_once("s,")?;
-    Some((fault, Spread { median: time.replace('m', "e-3").parse().ok()? }))
+    let median = time.replace('m', "e-3").parse().ok()?;
+    Some((fault, Spread { least: median, median }))
 }
 
 /// Rounds to two digits below 100 and to three above, since runs differ by more than that.
@@ -118,6 +122,16 @@ mod tests {
     fn numbers_are_rounded_and_grouped() {
         let numbers = [0.224, 2.09, 9.96, 114.4, 7295.0, 970_696.0, 1_234_567.0].map(number);
         assert_eq!(numbers, ["0.22", "2.1", "10", "114", "7,300", "971,000", "1,230,000"]);
+    }
+
+    #[test]
+    fn the_form_chooses_the_median_or_the_lowest_result() {
+        let report = r#"{"machine": "", "summary": [{"load": "hashkv", "figure": "s",
+            "spreads": [{"least": 1, "median": 2}, {"least": 3, "median": 4}]}]}"#;
+        let mut results = Results::default();
+        results.add_benchmark(report, "").unwrap();
+        assert_eq!(results.text("cells; hashkv; s").unwrap(), "2.0 | 4.0");
+        assert_eq!(results.text("least; hashkv; s").unwrap(), "1.0 | 3.0");
     }
 
     #[test]
