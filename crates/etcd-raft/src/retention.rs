@@ -20,8 +20,6 @@ const CATCH_UP_BYTES: u64 = 64 << 20;
 const DISPUTE_BYTES: u64 = 1 << 30;
 /// A long log is purged this often without a new snapshot: the disk may have filled, or the follower may be back or removed.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
-/// The least time between two snapshots that are due by size.
-const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Purges entries that are in the last snapshot, and that no slow member needs, now or after the snapshot that it is
 /// receiving.
@@ -42,7 +40,6 @@ pub(crate) async fn purge_log(raft: OpenRaft, log: LogStore, peers: Peers, catch
                 if raft.trigger().snapshot().await.is_err() {
                     return;
                 }
-                tokio::time::sleep(SNAPSHOT_INTERVAL).await;
                 continue;
             }
             () = tokio::time::sleep(REVIEW_INTERVAL), if log.disk_bytes() > 2 * CATCH_UP_BYTES => {}
