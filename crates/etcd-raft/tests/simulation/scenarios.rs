@@ -267,3 +267,18 @@ fn a_killed_leader_is_replaced_early_although_its_last_entry_is_synced_after_its
         timeout(raft.election_timeout() / 2, replaced).await.expect("no election timeout");
     });
 }
+
+#[test]
+fn the_log_keeps_to_its_share_of_a_small_disk_under_fast_writes() {
+    check(2, async {
+        let cluster = Cluster::new(Config { members: 1, snapshot_entries: 5000, ..PAIR }).await;
+        let member = cluster.member(1).expect("it runs");
+        member.raft.set_free_bytes(32 << 20);
+        for _ in 0..24 {
+            member.clone().fill_a_message().await;
+            let log = member.raft.log_stats().expect("an open log");
+            // It keeps 4 MiB, and takes as much until the next snapshot. Each entry has 1 MiB.
+            assert!(log.last - log.first < 16, "it has entries {} to {}", log.first, log.last);
+        }
+    });
+}
