@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 
 use super::file_tree::FileTree;
+use crate::bench;
 use crate::checkout::Checkout;
-use crate::left_out::Unable;
 use crate::subprocess::{output, run_checked};
-use crate::{bench, fetch};
 
 /// The benchmark's arguments for each run. The scenarios `requests`, `ordinary-day` and `kubernetes` are left out, so
 /// that they can measure the result. The last run also has a backup and an audit log.
@@ -36,33 +35,18 @@ pub(super) fn use_flags(profile: &Path) -> [String; 2] {
 pub(super) struct Profdata(PathBuf);
 
 impl Profdata {
-    /// Looks in the toolchain and on the search path, and else fetches conda-forge's. `compiler` is the output of
-    /// `rustc -vV`. Without micromamba there may be none.
-    pub(super) fn provide(checkout: &Checkout, compiler: &str) -> Result<Option<Profdata>> {
-        let major = llvm_major(compiler).context("rustc names no version of LLVM")?;
+    /// Returns the toolchain's own, which rustup installs if it is missing. Without rustup there may be none.
+    pub(super) fn provide() -> Result<Option<Profdata>> {
         let libraries = output(Command::new("rustc").arg("--print=target-libdir"))?;
-        let bundled = Path::new(libraries.trim()).with_file_name("bin/llvm-profdata");
-        let fits = |path: &PathBuf| {
-            let version = output(Command::new(path).args(["merge", "--version"]));
-            version.is_ok_and(|version| llvm_major(&version) == Some(major))
-        };
-        let names = ["llvm-profdata".into(), format!("llvm-profdata-{major}").into()];
-        if let Some(path) = [bundled].into_iter().chain(names).find(fits) {
-            return Ok(Some(Profdata(path)));
+        let path = Path::new(libraries.trim()).with_file_name("bin/llvm-profdata");
+        if !path.exists()
+            && let Err(error) =
+                run_checked(Command::new("rustup").args(["component", "add", "llvm-tools"]))
+        {
+            say!("No profile-guided optimization: that needs rustup's llvm-tools. {error:#}");
+            return Ok(None);
         }
-        match fetch::conda(checkout.target.join("llvm"), &[&format!("llvm-tools={major}")]) {
-            Err(error) if error.is::<Unable>() => {
-                say!(
-                    "No profile-guided optimization: that needs micromamba, or the llvm-profdata of LLVM {major}"
-                );
-                Ok(None)
-            }
-            prefix => {
-                let path = prefix?.join("bin/llvm-profdata");
-                ensure!(fits(&path), "{} does not run, or is not of LLVM {major}", path.display());
-                Ok(Some(Profdata(path)))
-            }
-        }
+        Ok(Some(Profdata(path)))
     }
 
     /// Puts load on an instrumented server, and returns the path of its profile.
@@ -92,20 +76,5 @@ impl Profdata {
         let mut merge = Command::new(&self.0);
         run_checked(merge.args(["merge", "--sparse", "-o"]).arg(&profile).arg(&counters.root))?;
         Ok(profile)
-    }
-}
-
-fn llvm_major(version: &str) -> Option<&str> {
-    version.split_once("LLVM version")?.1.trim_start_matches([':', ' ']).split('.').next()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_version_is_read_from_rustc_and_from_llvm() {
-        assert_eq!(llvm_major("release: 1.95.0\nLLVM version: 22.1.2\n"), Some("22"));
-        assert_eq!(llvm_major("Debian LLVM version 14.0.6\n  Optimized build.\n"), Some("14"));
     }
 }

@@ -83,7 +83,7 @@ pub(super) fn build(checkout: &Checkout, use_pgo: bool) -> Result<(Vec<PathBuf>,
     }
     rocksdb::provide(checkout)?;
     let compiler = output(Command::new("rustc").arg("-vV"))?;
-    let profdata = if use_pgo { Profdata::provide(checkout, &compiler)? } else { None };
+    let profdata = if use_pgo { Profdata::provide()? } else { None };
     let host = Target::host()?;
     let native = keep(checkout, &host, &format!("{compiler}{}", profdata.is_some()), || {
         build_for_host(checkout, &host, profdata.as_ref())

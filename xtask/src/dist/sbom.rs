@@ -48,10 +48,13 @@ pub(super) fn write(
     let mut packages = cargo::graph_for(root, &target.triple)?.packages;
     packages.retain(|package| linked.contains(label(package).as_str()));
     let mut components = packages.iter().map(component).collect::<Result<Vec<_>>>()?;
-    for (package, name, license) in SYSTEM {
-        let mut query = Command::new("dpkg-query");
-        query.args(["--show", "--showformat=${Version}", &format!("{package}:{ARCHITECTURE}")]);
-        components.push(library(name, &output(&mut query)?, license));
+    let mut glibc = Command::new("dpkg-query");
+    glibc.args(["--show", "--showformat=${Version}", &format!("libc6:{ARCHITECTURE}")]);
+    // The compiler links its own libstdc++, which need not be Debian's.
+    let mut compiler = Command::new("g++");
+    compiler.arg("-dumpfullversion");
+    for ((_, name, license), mut query) in SYSTEM.into_iter().zip([glibc, compiler]) {
+        components.push(library(name, output(&mut query)?.trim(), license));
     }
     let bom = json!({
         "bomFormat": "CycloneDX",
