@@ -1,7 +1,7 @@
 // etcd's load generator `benchmark`, with the client library of etcd 3.7.5.
 module etcd-tests/benchmark
 
-go 1.26.0
+go 1.27.0
 
 tool go.etcd.io/etcd/v3/tools/benchmark
 

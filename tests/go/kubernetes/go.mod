@@ -1,7 +1,7 @@
 // The program with which `cargo xtask deploy-check --control-plane` runs envtest.
 module etcd-tests/kubernetes
 
-go 1.26.0
+go 1.27.0
 
 require (
 	k8s.io/api v0.37.3

@@ -1,7 +1,7 @@
 // The library that etcd-raft's speed is compared with.
 module etcd-tests/raft
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/hashicorp/raft v1.7.2

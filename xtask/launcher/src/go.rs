@@ -9,12 +9,12 @@ use std::{env, fs, io};
 use crate::cache;
 
 /// The minor version that the modules in `tests/go` require.
-const MIN_MINOR_VERSION: u32 = 26;
-const PINNED_VERSION: &str = "1.27.3";
+const MIN_MINOR_VERSION: u32 = 27;
+const PINNED_VERSION: &str = "1.27.5";
 /// Rust's and Go's name of an architecture, and the SHA-256 of its toolchain.
 const ARCHIVES: [(&str, &str, &str); 2] = [
-    ("x86_64", "amd64", "af4c06478303fdd1bfb335fab86c7ccb9b12e529044a946a16a1c4bcc779f8d7"),
-    ("aarch64", "arm64", "0ec0774cad42ecf4df82691146ee0b10c303ea594f163acb1737baedd5cc2835"),
+    ("x86_64", "amd64", "4759eb3a2fe575e774414e1d470f4ba6306dabcd41721064d788ef09836a1476"),
+    ("aarch64", "arm64", "925e6c32e83fc4081e5728484cfb43feefb530e39d38ee355a9753dba7d0993e"),
 ];
 const DEFAULT_PROXY: &str = "https://proxy.golang.org";
 
@@ -94,7 +94,7 @@ mod tests {
         assert!(!is_new_enough("go version go1.24.4 linux/amd64"));
         assert!(!is_new_enough("go version go1.9 linux/amd64"));
         assert!(!is_new_enough(""));
-        assert!(is_new_enough("go version go1.26.0 linux/arm64"));
+        assert!(is_new_enough("go version go1.27.0 linux/arm64"));
         assert!(is_new_enough(&format!("go version go{PINNED_VERSION} linux/amd64")));
     }
 

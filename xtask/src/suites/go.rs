@@ -15,8 +15,6 @@ use crate::subprocess::output;
 
 /// The module that pins the suites, and has the adapters.
 const PINS: &str = "tests/go/suites";
-/// Kubernetes needs a newer Go than the other tests. Go fetches it as a module.
-const TOOLCHAIN: &str = "go1.27.3";
 /// How often each scenario of the robustness suite runs, unless `ETCD_TEST_ROUNDS` is set.
 const ROUNDS: &str = "5";
 /// The search for a linearization of a long history could otherwise take all of the machine's memory.
@@ -148,7 +146,7 @@ impl GoSuite {
 
 fn go(directory: &Path) -> Command {
     let mut go = Command::new("go");
-    go.current_dir(directory).env("GOTOOLCHAIN", TOOLCHAIN).env("CGO_ENABLED", "0");
+    go.current_dir(directory).env("CGO_ENABLED", "0");
     go
 }
 
