@@ -10,7 +10,10 @@ sources=$(realpath "$(dirname "$0")")
 mkdir -p "$1"
 cd "$1"
 # RabbitMQ's package has eetcd and gun. No service is installed or started.
-runtimes=(rabbitmq-server=4.2.5 erlang=27 nodejs=22 openjdk=21 maven=3.9 python=3.12 pip shellcheck)
+runtimes=(rabbitmq-server=4.2.5 erlang=27 nodejs=26 openjdk=25 python=3.15 pip shellcheck)
+# conda-forge has only an older Maven.
+maven_url=https://repo.maven.apache.org/maven2/org/apache/maven/apache-maven/3.10.3/apache-maven-3.10.3-bin.tar.gz
+maven_sum=b1700e1b386c37af31b844749c33b478b7074646af6bd7f399eede47538176a1
 export PATH=$PWD/runtimes/bin:$PATH JAVA_HOME=$PWD/runtimes/lib/jvm
 plugins=$PWD/runtimes/lib/rabbitmq/plugins
 
@@ -30,12 +33,15 @@ maven() {
     # conda-forge's Java does not know the certificate authorities of the machine.
     local authorities=/etc/ssl/certs/java/cacerts options=${MAVEN_OPTS:-}
     [[ ! -f $authorities ]] || options="-Djavax.net.ssl.trustStore=$authorities $options"
-    MAVEN_OPTS=$options mvn --batch-mode --quiet --file java/pom.xml "$@"
+    MAVEN_OPTS=$options runtimes/apache-maven-*/bin/mvn --batch-mode --quiet --file java/pom.xml "$@"
 }
 
 install_runtimes() {
     rm -rf runtimes ./*.done ./*.plt
     micromamba create --yes --quiet --channel=conda-forge --prefix "$PWD/runtimes" "${runtimes[@]}"
+    curl --fail --silent --show-error --location --retry 3 --output runtimes/maven.tar.gz "$maven_url"
+    echo "$maven_sum  runtimes/maven.tar.gz" | sha256sum --check --quiet
+    tar --extract --file runtimes/maven.tar.gz --directory runtimes
 }
 
 install_node() {

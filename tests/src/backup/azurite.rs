@@ -42,7 +42,7 @@ impl Azurite {
         if !program.exists() {
             let mut install = Command::new("npm");
             let output =
-                install.args(["install", "azurite@3.35.0", "--prefix"]).arg(prefix).output();
+                install.args(["install", "azurite@3.38.0", "--prefix"]).arg(prefix).output();
             let output = output.ok()?;
             assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         }
