@@ -4,7 +4,7 @@
 #     docker build --file deploy/Dockerfile --tag etcd-rust:3.7.5-0.2.0 .
 # It takes minutes: RocksDB is compiled too. Give it 8 GB of memory: the server's link alone takes 4.
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 # RocksDB is C++20 (g++ 11 or newer), its header is read with libclang, jemalloc's build is a makefile.
 RUN apt-get update \
  && apt-get install --yes --no-install-recommends g++ make libclang-dev \

@@ -21,7 +21,7 @@ jobs:
         command: ${{ fromJSON(github.event_name == 'schedule' && '[".ci/run --full", "cargo xtask nightly"]' || '[".ci/run"]') }}
     container:
       # The tests mount file systems and make namespaces.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --volume /dev:/dev
     env:
       XDG_CACHE_HOME: /cache
@@ -31,10 +31,9 @@ jobs:
           # The nightly run builds the last release.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
-      # etcd-x509 is compared with this version.
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       # It fetches Kubernetes, linters, and the runtimes of clients in other languages.
       - uses: mamba-org/setup-micromamba@v2

@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 360
     container:
       # The checks mount file systems and make namespaces.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --volume /dev:/dev --volume /usr/local/lib/android:/unused/android --volume /usr/share/dotnet:/unused/dotnet
     steps:
       # `dist` and `release` write about 18 GB, which is more free disk than a hosted runner guarantees.
@@ -33,9 +33,9 @@ jobs:
       # Some loads of the profile-guided build need Go.
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
-      # It fetches llvm-profdata, Kubernetes, and the runtimes of clients in other languages.
+      # It fetches Kubernetes, and the runtimes of clients in other languages.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

@@ -281,7 +281,6 @@ impl Cluster {
 }
 
 impl Drop for Cluster {
-    #[expect(clippy::print_stderr, reason = "where a failed test's files are is for a person")]
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.home.disable_cleanup(true);

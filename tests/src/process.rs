@@ -16,7 +16,7 @@ pub use rustix::process::Signal;
 /// How many of a log's last lines are shown when a test fails.
 const SHOWN_LINES: usize = 40;
 
-/// The server under test: `ETCD_SERVER`, or else this project's server beside the test binary.
+/// The server under test: `ETCD_SERVER`, or else this project's server of the test's profile.
 ///
 /// # Panics
 ///
@@ -30,7 +30,7 @@ pub fn server_program() -> PathBuf {
 }
 
 /// Returns the path of a program of this project: beside its server in `ETCD_SERVER`, or else
-/// `target/PROFILE/NAME`. The calling program must be in `target/PROFILE` or in its `deps` directory.
+/// `target/PROFILE/NAME`.
 ///
 /// # Panics
 ///
@@ -41,11 +41,16 @@ pub fn built_program(name: &str) -> PathBuf {
     if let Some(program) = beside.filter(|program| program.is_file()) {
         return program;
     }
-    let own = std::env::current_exe().expect("a running program has a path");
-    let mut directories = own.ancestors().skip(1).filter(|directory| !directory.ends_with("deps"));
-    let program = directories.next().expect("programs are in a directory").join(name);
+    let program = profile_directory().join(name);
     assert!(program.is_file(), "{} is not there: `cargo build -p {name}`", program.display());
     program
+}
+
+/// The running program's `target/PROFILE`. Cargo puts programs there, and tests into its `build/PACKAGE/HASH/out`.
+pub(crate) fn profile_directory() -> PathBuf {
+    let own = std::env::current_exe().expect("a running program has a path");
+    let is_test = own.parent().is_some_and(|directory| directory.ends_with("out"));
+    own.ancestors().nth(if is_test { 5 } else { 1 }).expect("cargo's layout").to_path_buf()
 }
 
 /// Whether the server under test is this project's, and not a real etcd.
@@ -256,7 +261,6 @@ impl Process {
     }
 
     /// Prints the last lines of the log, to explain a failed test.
-    #[expect(clippy::print_stderr, reason = "the log of a failed test is for a person")]
     pub fn show_log(&self) {
         let state = self.log.lock();
         let first = state.lines.len().saturating_sub(SHOWN_LINES);

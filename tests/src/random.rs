@@ -36,7 +36,6 @@ pub fn given_seed() -> Option<u64> {
 
 /// Returns a generator with the [`given_seed`], or else a fixed one. Each further call takes the next
 /// seed. Prints the seed, so that a failed test can be reproduced.
-#[expect(clippy::print_stderr, reason = "the seed of a failed test is for a person")]
 pub fn rng() -> StdRng {
     static CALLS: AtomicU64 = AtomicU64::new(0);
     let earlier_calls = CALLS.fetch_add(1, Ordering::Relaxed);

@@ -250,7 +250,6 @@ fn check_members(cluster: &Cluster, history: &History) {
     assert!(hashes.iter().all(|hash| *hash == hashes[0]), "the members differ: {hashes:?}");
 }
 
-#[expect(clippy::print_stderr, reason = "the summary is for a person")]
 fn print_summary(kills: &[Instant], leaderships: usize, reads: u64, outcome: &Outcome) {
     let Outcome {
         kept,

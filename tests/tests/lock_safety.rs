@@ -162,7 +162,6 @@ impl Harness {
     }
 }
 
-#[expect(clippy::print_stderr, reason = "the progress report is for a person")]
 fn log(message: &str) {
     eprintln!("{message}");
 }

@@ -2,8 +2,6 @@
 //!
 //! Each test prints its totals. Against etcd it only prints them.
 
-#![expect(clippy::print_stderr, reason = "the totals are for the page on performance")]
-
 use etcd_tests::process::{command_without_etcd_env, server_is_ours};
 use etcd_tests::random::{rounds, usual_or_full};
 use etcd_tests::wait::eventually;

@@ -13,7 +13,6 @@ use etcd_raft::Position;
 use futures_util::FutureExt as _;
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
-use prost::Message as _;
 use std::cell::RefCell;
 
 use etcd_raft::StateMachine as _;

@@ -60,7 +60,7 @@ impl HelperPermit {
     /// Returns `None` if all permits are taken. There is one per additional processor.
     fn acquire() -> Option<HelperPermit> {
         let more = |helpers: usize| (helpers < *MAX_HELPERS).then_some(helpers + 1);
-        HELPERS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more).ok().map(|_| HelperPermit)
+        HELPERS.try_update(Ordering::Relaxed, Ordering::Relaxed, more).ok().map(|_| HelperPermit)
     }
 }
 

@@ -1,7 +1,6 @@
 //! Watches the voters' pods during an update, and evicts those that the rules of updating name.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -29,9 +28,9 @@ const CRASHES: u64 = 2;
 type Unready = BTreeMap<String, (Instant, u64)>;
 
 /// Read replicas need none of this: the last one becomes ready without the others.
-pub(super) async fn evict_outdated(context: &Context) -> Infallible {
+pub(super) async fn evict_outdated(context: &Context) -> ! {
     if context.own.is_replica {
-        return pending().await;
+        pending().await
     }
     let (mut unready, mut progress) = (Unready::new(), Progress::default());
     loop {

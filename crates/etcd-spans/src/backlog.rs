@@ -65,7 +65,7 @@ impl Backlog {
 
     fn try_add(&self) -> bool {
         let one_more = |waiting: usize| (waiting < self.capacity).then_some(waiting + 1);
-        self.waiting.fetch_update(Ordering::AcqRel, Ordering::Acquire, one_more).is_ok()
+        self.waiting.try_update(Ordering::AcqRel, Ordering::Acquire, one_more).is_ok()
     }
 }
 

@@ -83,6 +83,6 @@ impl Output {
 
 /// The 32-bit FNV-1a hash of the lines.
 fn digest(lines: &[String]) -> u32 {
-    let bytes = lines.iter().flat_map(|line| line.bytes().chain([b'\n']));
+    let bytes = lines.iter().flat_map(|line| line.bytes().chain(*b"\n"));
     bytes.fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }

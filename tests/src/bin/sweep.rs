@@ -1,7 +1,5 @@
 //! The program behind `cargo xtask sweep`.
 
-#![expect(clippy::print_stdout, reason = "it prints its results")]
-
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Mutex;

@@ -1,7 +1,5 @@
 //! The program behind `cargo xtask torture`.
 
-#![expect(clippy::print_stdout, reason = "it prints its results")]
-
 use std::process::ExitCode;
 
 use clap::Parser as _;

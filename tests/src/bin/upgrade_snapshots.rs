@@ -1,8 +1,6 @@
 //! Members of an earlier release and of this one send each other snapshots, and one goes back.
 //! `cargo xtask upgrade` runs it.
 
-#![expect(clippy::print_stdout, reason = "it is a program for people")]
-
 use std::path::{Path, PathBuf};
 
 use clap::Parser;

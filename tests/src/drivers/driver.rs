@@ -132,7 +132,6 @@ impl Driver {
 }
 
 impl Drop for Driver {
-    #[expect(clippy::print_stderr, reason = "the state of a failed test is for a person")]
     fn drop(&mut self) {
         if thread::panicking() {
             let events = self.revisions.len();

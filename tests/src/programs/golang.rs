@@ -5,6 +5,7 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::time::SystemTime;
 
+use crate::process::profile_directory;
 use crate::tier::Tier;
 
 /// Builds a package as `target/etcdctl/NAME`, unless that file exists. A local package of
@@ -59,15 +60,11 @@ fn modified_at(file: &Path) -> Option<SystemTime> {
     file.metadata().ok()?.modified().ok()
 }
 
-/// Cargo's target directory: programs are two directories deep in it, test programs three.
+/// Cargo's target directory.
 ///
 /// # Panics
 ///
 /// When the running program is not below one.
 pub fn target_folder() -> PathBuf {
-    let own = std::env::current_exe().expect("a running program has a path");
-    let profile = own.parent().expect("a program is in a directory");
-    let profile = if profile.ends_with("deps") { profile.parent() } else { Some(profile) };
-    let target = profile.and_then(Path::parent);
-    target.expect("programs are two directories deep").to_path_buf()
+    profile_directory().parent().expect("a profile has a target directory").to_path_buf()
 }

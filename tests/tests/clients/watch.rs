@@ -1,5 +1,7 @@
 //! A watch gets each event once and in order.
 
+#![expect(clippy::single_range_in_vec_init, reason = "revisions without a gap are one range")]
+
 use std::ops::RangeInclusive;
 use std::thread;
 

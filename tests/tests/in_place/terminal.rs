@@ -13,7 +13,6 @@ pub(crate) fn home(member: &Member) -> PathBuf {
 }
 
 /// Runs a line, and returns all that it has printed.
-#[expect(clippy::print_stderr, reason = "the steps of a failed test are for a person")]
 pub(crate) fn paste(member: &Member, line: &str) -> Result<String, String> {
     let mut shell = command_without_etcd_env("/bin/sh");
     shell.args(["-c", &format!("exec 2>&1; {line}")]).current_dir(home(member));

@@ -73,7 +73,6 @@ fn kills_of_the_receiver_leave_equal_members_and_no_files() {
 }
 
 /// Kills alternately at a random byte of the transfer, and at a random time from the checkpoint to the install.
-#[expect(clippy::print_stderr, reason = "the progress of a long run is for a person")]
 fn check_kills(victim: Victim) {
     if !server_is_ours() {
         return;

@@ -136,7 +136,6 @@ impl Operator {
         }
     }
 
-    #[expect(clippy::print_stderr, reason = "the steps of a failed test are for a person")]
     fn findings(&self) -> Option<String> {
         let etcdctl = Etcdctl::ours().with_endpoints(&self.cluster.client_urls());
         let doctor = ["doctor", "--interval=200ms", "--command-timeout=2s"];
@@ -174,7 +173,6 @@ impl Operator {
     }
 
     /// Takes a step, and does what its error says.
-    #[expect(clippy::print_stderr, reason = "the steps of a failed test are for a person")]
     fn take(&mut self, action: Action) {
         eprintln!("{action:?}");
         let Err(error) = self.attempt(action) else { return };

@@ -32,7 +32,6 @@ fn from_etcd_3_7() {
 }
 
 /// The servers run as `user`, and `etcdutl` as the user of this process.
-#[expect(clippy::print_stderr, reason = "the steps of a failed walk are for a person")]
 pub(crate) fn walk(release: Release, user: Option<u32>) {
     let mut random = random::rng();
     for has_wal_dir in [false, true] {

@@ -403,7 +403,6 @@ impl Floods {
 
     /// Runs a load beside small requests to `member` and to a follower, and returns its time. Checks the memory of all
     /// members, and that the small requests succeed: in the full form each within a second.
-    #[expect(clippy::print_stdout, reason = "the figures are for a person")]
     fn beside_small_requests_at(
         &self,
         member: &Member,

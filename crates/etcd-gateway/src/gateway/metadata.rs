@@ -151,7 +151,7 @@ fn binary(name: &str, value: &HeaderValue) -> Result<HeaderValue, GatewayError> 
     let decoded = decoded.map_err(|error| {
         let at = match error {
             base64::DecodeError::InvalidByte(at, _)
-            | base64::DecodeError::InvalidLastSymbol(at, _) => at,
+            | base64::DecodeError::InvalidLastSymbol { offset: at, .. } => at,
             _ => text.len(),
         };
         let name = canonical(&format!("{METADATA_PREFIX}{name}"));

@@ -9,13 +9,12 @@ use std::os::unix::fs::{DirEntryExt as _, FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use fuser::{
-    BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
-    INodeNo, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
-    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow,
-    WriteFlags,
+    Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, LockOwner,
+    OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty,
+    ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, SecurityContext, SetAttr, WriteFlags,
 };
 use rustix::fs::{AtFlags, CWD, FallocateFlags, Mode, OFlags};
 
@@ -129,22 +128,12 @@ impl Filesystem for Passthrough {
         &self,
         _: &Request,
         number: INodeNo,
-        _: Option<u32>,
-        _: Option<u32>,
-        _: Option<u32>,
-        size: Option<u64>,
-        _: Option<TimeOrNow>,
-        _: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        changes: SetAttr,
         _: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
         _: bool,
         reply: ReplyAttr,
     ) {
-        let changed = match size {
+        let changed = match changes.size {
             Some(size) => self.faults.perform("truncate", || {
                 File::options().write(true).open(self.path(number)?)?.set_len(size)
             }),
@@ -160,13 +149,18 @@ impl Filesystem for Passthrough {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        mode: fuser::Mode,
+        _: fuser::Mode,
         _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let made = self.faults.perform("mkdir", || {
-            rustix::fs::mkdirat(&*self.file(parent)?, name, Mode::from_bits_truncate(mode))?;
+            rustix::fs::mkdirat(
+                &*self.file(parent)?,
+                name,
+                Mode::from_bits_truncate(mode.bits().into()),
+            )?;
             self.find(parent, name)
         });
         respond!(reply, made, |found| reply.entry(&TTL, &found, Generation(0)));
@@ -234,16 +228,17 @@ impl Filesystem for Passthrough {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
-        flags: i32,
+        mode: fuser::Mode,
+        _: fuser::Mode,
+        flags: OpenFlags,
         _: bool,
         _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let created = self.faults.perform("create", || {
-            let flags = flags_of(flags) | OFlags::CREATE | OFlags::EXCL;
-            let mode = Mode::from_bits_truncate(mode);
+            let flags = flags_of(flags.0) | OFlags::CREATE | OFlags::EXCL;
+            let mode = Mode::from_bits_truncate(mode.bits().into());
             let file = rustix::fs::openat(&*self.file(parent)?, name, flags, mode)?;
             Ok((File::from(file), self.find(parent, name)?))
         });
@@ -367,11 +362,11 @@ impl Filesystem for Passthrough {
         handle: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: fuser::FallocateFlags,
         reply: ReplyEmpty,
     ) {
         let done = self.faults.perform("fallocate", || {
-            let flags = FallocateFlags::from_bits_retain(mode.cast_unsigned());
+            let flags = FallocateFlags::from_bits_retain(mode.bits().cast_unsigned());
             Ok(rustix::fs::fallocate(&*self.opened(handle), flags, offset, length)?)
         });
         respond!(reply, done, |()| reply.ok());
