@@ -33,7 +33,7 @@ maven() {
     # conda-forge's Java does not know the certificate authorities of the machine.
     local authorities=/etc/ssl/certs/java/cacerts options=${MAVEN_OPTS:-}
     [[ ! -f $authorities ]] || options="-Djavax.net.ssl.trustStore=$authorities $options"
-    MAVEN_OPTS=$options runtimes/apache-maven-*/bin/mvn --batch-mode --quiet --file java/pom.xml "$@"
+    MAVEN_OPTS=$options runtimes/maven/bin/mvn --batch-mode --quiet --file java/pom.xml "$@"
 }
 
 install_runtimes() {
@@ -41,7 +41,7 @@ install_runtimes() {
     micromamba create --yes --quiet --channel=conda-forge --prefix "$PWD/runtimes" "${runtimes[@]}"
     curl --fail --silent --show-error --location --retry 3 --output runtimes/maven.tar.gz "$maven_url"
     echo "$maven_sum  runtimes/maven.tar.gz" | sha256sum --check --quiet
-    tar --extract --file runtimes/maven.tar.gz --directory runtimes
+    tar --extract --file runtimes/maven.tar.gz --one-top-level=runtimes/maven --strip-components=1
 }
 
 install_node() {
