@@ -11,6 +11,7 @@ mod compiler;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Context, Result};
 use sha1::{Digest, Sha1};
@@ -18,10 +19,14 @@ use sha1::{Digest, Sha1};
 use crate::cargo::{self, Metadata};
 use crate::checkout::Checkout;
 use crate::native_config;
+use crate::subprocess::output;
 use crate::target::Target;
 use compiler::Compiler;
 
 const LIBRARY: &str = "librocksdb.a";
+/// The linker finds this beside the library, before the shared one. So the programs also run in the tests' containers
+/// and hosts, whose libstdc++ may be older than the compiler's.
+const RUNTIME: &str = "libstdc++.a";
 /// The file next to the library that records its build configuration.
 const KEY: &str = "key";
 /// Raise this with each change of the compiler's flags or of the lists of sources, so that cached libraries are rebuilt.
@@ -65,7 +70,11 @@ pub(crate) fn library_directory(
     }
     fs::create_dir(&work)?;
     let library = Compiler { graph, target, work: &work }.build().context("building RocksDB")?;
-    install(&library, &directory, &config)?;
+    let runtime =
+        output(Command::new(target.tool("g++")).arg(format!("-print-file-name={RUNTIME}")))?;
+    // Some distributions have it in a separate package.
+    let runtime = Some(Path::new(runtime.trim())).filter(|path| path.is_absolute());
+    install(&library, runtime, &directory, &config)?;
     fs::remove_dir_all(&work).context("removing RocksDB's object files")?;
     Ok(directory)
 }
@@ -75,6 +84,7 @@ struct BuildConfig {
     version: String,
     features: Vec<String>,
     target: String,
+    compiler: String,
 }
 
 impl BuildConfig {
@@ -88,15 +98,17 @@ impl BuildConfig {
             version: package.version.clone(),
             features: node.features.clone(),
             target: target.triple.clone(),
+            compiler: output(Command::new(target.tool("g++")).arg("-dumpfullversion"))?,
         })
     }
 
     fn key(&self) -> String {
         format!(
-            "librocksdb-sys {}\nfeatures {}\ntarget {}\nrecipe {RECIPE}\n",
+            "librocksdb-sys {}\nfeatures {}\ntarget {}\ng++ {}\nrecipe {RECIPE}\n",
             self.version,
             self.features.join(" "),
-            self.target
+            self.target,
+            self.compiler.trim()
         )
     }
 
@@ -122,9 +134,17 @@ fn lock(path: &Path) -> Result<File> {
     Ok(file)
 }
 
-/// Copies the library into the cache. The key is written last and marks the entry as complete.
-fn install(library: &Path, directory: &Path, config: &BuildConfig) -> Result<()> {
+/// Copies the libraries into the cache. The key is written last and marks the entry as complete.
+fn install(
+    library: &Path,
+    runtime: Option<&Path>,
+    directory: &Path,
+    config: &BuildConfig,
+) -> Result<()> {
     fs::create_dir_all(directory)?;
+    if let Some(runtime) = runtime {
+        fs::copy(runtime, directory.join(RUNTIME))?;
+    }
     let temporary = directory.join("librocksdb.a.part");
     fs::copy(library, &temporary).with_context(|| format!("copying {}", library.display()))?;
     fs::rename(&temporary, directory.join(LIBRARY))?;
@@ -147,6 +167,7 @@ mod tests {
             version: "0.19.0+11.8.1".into(),
             features: vec!["lz4".into(), "zstd".into()],
             target: "x86_64-unknown-linux-gnu".into(),
+            compiler: "16.2.0".into(),
         }
     }
 
@@ -155,6 +176,8 @@ mod tests {
         let same = config().digest();
         let mut other = config();
         other.features.pop();
+        assert_ne!(other.digest(), same);
+        let other = BuildConfig { compiler: "12.2.0".into(), ..config() };
         assert_ne!(other.digest(), same);
         let mut other = config();
         other.target = "aarch64-unknown-linux-gnu".into();
@@ -168,7 +191,7 @@ mod tests {
         fs::write(&library, "archive").unwrap();
         let cache = directory.path().join("place");
         assert!(!is_cached(&cache, &config()));
-        install(&library, &cache, &config()).unwrap();
+        install(&library, None, &cache, &config()).unwrap();
         assert!(is_cached(&cache, &config()));
         let mut other = config();
         other.version = "0.20.0".into();

@@ -199,7 +199,10 @@ fn lay_out(scratch: &Path, server: &Path, dockerfile: &Dockerfile, files: &Path)
 fn add_libraries(program: &Path, root: &Path) -> Result<()> {
     // ldd fails on some static programs.
     let text = String::from_utf8(Command::new("ldd").arg(program).output()?.stdout)?;
-    for library in text.lines().filter_map(library) {
+    let libraries = Vec::from_iter(text.lines().filter_map(library));
+    // Only with its cache does the loader find a library outside its own directories, such as a newer GCC's.
+    let cache = (!libraries.is_empty()).then_some("/etc/ld.so.cache");
+    for library in libraries.into_iter().chain(cache) {
         let destination = root.join(library.trim_start_matches('/'));
         if !destination.exists() {
             fs::create_dir_all(destination.parent().context("a library has no parent directory")?)?;
