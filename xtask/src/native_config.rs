@@ -31,8 +31,12 @@ pub(crate) fn write(root: &Path, directory: &Path) -> Result<()> {
 /// Whether `ROCKSDB_LIB_DIR` in this process's environment comes from this file, and not from the
 /// user.
 pub(crate) fn is_applied(root: &Path) -> bool {
-    let variable = std::env::var_os("ROCKSDB_LIB_DIR").map(PathBuf::from);
-    variable.is_some() && variable == library_directory(root)
+    std::env::var_os("ROCKSDB_LIB_DIR").is_some_and(|variable| has_named(root, variable.as_ref()))
+}
+
+/// The file may have been rewritten since this process started, so each library of the same cache counts.
+fn has_named(root: &Path, directory: &Path) -> bool {
+    library_directory(root).is_some_and(|named| named.parent() == directory.parent())
 }
 
 fn path(root: &Path) -> PathBuf {
@@ -51,5 +55,15 @@ mod tests {
         let directory = Path::new("/a \"b\"/c");
         write(root.path(), directory).unwrap();
         assert_eq!(library_directory(root.path()).as_deref(), Some(directory));
+    }
+
+    #[test]
+    fn a_replaced_library_is_not_taken_for_the_users() {
+        let root = tempfile::tempdir().unwrap();
+        fs::create_dir(root.path().join(".cargo")).unwrap();
+        assert!(!has_named(root.path(), Path::new("/cache/old")));
+        write(root.path(), Path::new("/cache/new")).unwrap();
+        assert!(has_named(root.path(), Path::new("/cache/old")));
+        assert!(!has_named(root.path(), Path::new("/usr/lib")));
     }
 }
