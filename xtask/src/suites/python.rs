@@ -12,18 +12,18 @@ use super::{RunContext, run_checked};
 
 const VERSION: &str = "0.12.0";
 const CHECKSUM: &str = "89a704cb389bf0a010a1fa050ce19342d23bf6371ebda1c21cfe8ff3ed488726";
-/// The suite's dependencies. Old versions are pinned where newer ones are incompatible.
+/// The suite's dependencies. etcd3 fails with a later protobuf or tenacity.
 const PACKAGES: &[&str] = &[
-    "grpcio==1.85.1",
-    "hypothesis==4.57.1",
-    "mock==3.0.5",
+    "grpcio==1.86.1",
+    "hypothesis==6.179.0",
+    "mock==5.2.0",
     "protobuf==3.20.3",
-    "pytest==7.4.4",
+    "pytest==9.2.0",
     "pytest-timeout==2.4.0",
-    "setuptools==59.8.0",
+    "setuptools==84.2.1",
     "six==1.17.0",
     "tenacity==6.1.0",
-    "wheel==0.45.1",
+    "wheel==0.48.0",
 ];
 /// Tests that fail with a real etcd too. This one refers to a module by a wrong name.
 const BROKEN: &[&str] = &["TestClient::test_user_pwd_auth"];
@@ -37,6 +37,8 @@ pub(crate) fn run(context: &RunContext) -> Result<()> {
     let _servers = Servers::start(context, &network, &NAMES, &[])?;
     let mut command = network.command(&python);
     command.current_dir(&sources).args(["-m", "pytest", "--quiet", "--timeout=120", "tests"]);
+    // Hypothesis's plugin refuses tests whose examples share a fixture, as these do.
+    command.args(["-p", "no:hypothesispytest", "--disable-warnings"]);
     for test in BROKEN {
         command.args(["--deselect", &format!("tests/test_etcd3.py::{test}")]);
     }
