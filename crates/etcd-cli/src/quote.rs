@@ -2,6 +2,9 @@
 
 use std::fmt::Write as _;
 
+use icu_properties::CodePointMapData;
+use icu_properties::props::{GeneralCategory, GeneralCategoryGroup};
+
 /// The text in double quotes, with escapes for unprintable characters and invalid UTF-8.
 pub fn quote(text: impl AsRef<[u8]>) -> String {
     let mut quoted = String::from('"');
@@ -62,7 +65,7 @@ fn escape(text: &str, quoted: &mut String) {
             '\r' => quoted.push_str("\\r"),
             '\t' => quoted.push_str("\\t"),
             '\u{b}' => quoted.push_str("\\v"),
-            _ if char.is_ascii_graphic() || is_printable(char) => quoted.push(char),
+            _ if is_printable(char) => quoted.push(char),
             _ => {
                 let escaped = match u32::from(char) {
                     code @ ..0x80 => write!(quoted, "\\x{code:02x}"),
@@ -81,11 +84,10 @@ pub(crate) fn backquote(text: &str) -> String {
     if text.chars().all(fits) { format!("`{text}`") } else { quote(text) }
 }
 
-/// Whether a character is printable. After a letter, `escape_debug` escapes only unprintable
-/// characters, quotes and backslashes.
+/// As in Go: letters, marks, numbers, punctuation, symbols, and the plain space.
 fn is_printable(char: char) -> bool {
-    let pair = ['a', char].iter().collect::<String>();
-    matches!(char, ' ' | '\'') || (!char.is_whitespace() && pair.escape_debug().eq(pair.chars()))
+    let unprintable = GeneralCategoryGroup::Other.union(GeneralCategoryGroup::Separator);
+    char == ' ' || !unprintable.contains(CodePointMapData::<GeneralCategory>::new().get(char))
 }
 
 #[cfg(test)]
