@@ -67,6 +67,9 @@ pub mod hosts;
 mod workloads;
 mod scripts;
 
+// Only its features are wanted: see Cargo.toml.
+use rand_of_stateright as _;
+
 pub use certificates::Certificates;
 pub use client::{Client, Failure};
 pub use clients::http_client;
