@@ -202,8 +202,7 @@
     - "routines::"
 
 - tier: extended
-  needs: Go 1.26, whose rules for certificates are those of etcd 3.7
-  probe: go version | grep -q ' go1\.26'
+  needs: Go, with etcd's rules for certificates
   tests:
     - "tls::go_x509::"
 
