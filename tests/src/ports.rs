@@ -1,7 +1,10 @@
 //! Allocates free TCP ports.
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::io;
+use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicU16, Ordering};
+
+use tokio::net::TcpSocket;
 
 /// The ports are below the kernel's ephemeral range, so that a stopped member's port is still free
 /// when it restarts.
@@ -21,9 +24,33 @@ pub fn free() -> u16 {
     for _ in 0..COUNT {
         let step = NEXT.fetch_add(1, Ordering::Relaxed) % COUNT;
         let port = FIRST + (start + step) % COUNT;
-        if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
+        if probe(port).is_ok() {
             return port;
         }
     }
     panic!("no port from {FIRST} on is free");
+}
+
+/// Binds, but does not listen. A child that another thread is starting holds a copy of the socket until it executes
+/// its program, and a listening copy would block the port.
+fn probe(port: u16) -> io::Result<TcpSocket> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv4Addr::LOCALHOST, port).into())?;
+    Ok(socket)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn a_probe_that_is_still_open_blocks_no_listener_but_finds_one() {
+        let port = free();
+        let _inherited = probe(port).unwrap();
+        let _listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).unwrap();
+        assert!(probe(port).is_err());
+    }
 }
