@@ -207,12 +207,6 @@
     - "tls::go_x509::"
 
 - tier: extended
-  needs: the test data of Go's sources
-  probe: test -d "$(go env GOROOT)/src/crypto/x509/testdata/nist-pkits"
-  tests:
-    - "tls::go_x509::the_chains_of_pkits"
-
-- tier: extended
   needs: curl, openssl or promtool
   tests:
     - "backup::reports::losses_and_faults_of_the_bucket_are_reported_whoever_leads"

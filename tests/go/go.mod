@@ -1,10 +1,7 @@
 // The programs of etcd that the tests build. Each release of the server has a module in a subdirectory.
 module etcd-tests
 
-go 1.27.0
-
-// etcd is released with the defaults of Go 1.26 or earlier.
-godebug default=go1.26
+go 1.26.0
 
 require (
 	go.etcd.io/etcd/etcdctl/v3 v3.7.1

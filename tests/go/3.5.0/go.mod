@@ -2,7 +2,7 @@
 // :authority, which gRPC 1.52 and later no longer do.
 module etcd-tests/client-3.5.0
 
-go 1.27.0
+go 1.26.0
 
 require (
 	go.etcd.io/etcd/client/pkg/v3 v3.5.0

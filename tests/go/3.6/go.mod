@@ -1,10 +1,7 @@
 // The newest etcd 3.6, whose data directories are taken over.
 module etcd-tests/etcd-3.6
 
-go 1.27.0
-
-// etcd is released with the defaults of Go 1.26 or earlier.
-godebug default=go1.26
+go 1.26.0
 
 require go.etcd.io/etcd/server/v3 v3.6.17
 

@@ -2,10 +2,7 @@
 // library contends for locks.
 module etcd-tests/etcd-3.7
 
-go 1.27.0
-
-// etcd is released with the defaults of Go 1.26 or earlier.
-godebug default=go1.26
+go 1.26.0
 
 require (
 	go.etcd.io/etcd/api/v3 v3.7.5

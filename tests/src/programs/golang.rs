@@ -8,6 +8,9 @@ use std::time::SystemTime;
 use crate::process::profile_directory;
 use crate::tier::Tier;
 
+/// etcd 3.7.5 is released with this Go, which the required one fetches as a module. Go 1.27 accepts other certificates.
+const TOOLCHAIN: &str = "go1.26.12";
+
 /// Builds a package as `target/etcdctl/NAME`, unless that file exists. A local package of
 /// `tests/go`, whose path starts with `./`, is rebuilt when its source is newer.
 ///
@@ -42,6 +45,7 @@ pub fn build_in(module: &str, package: &str, name: &str) -> PathBuf {
     let output = Command::new("go")
         .current_dir(module)
         .env("PATH", xtask_launcher::go::search_path().expect("a directory for the cache"))
+        .env("GOTOOLCHAIN", TOOLCHAIN)
         .env("GOFLAGS", "-mod=mod")
         .arg("build")
         .arg("-o")

@@ -99,8 +99,8 @@ mod tests {
     }
 
     #[test]
-    fn the_least_version_is_that_of_the_reference() {
-        let module = include_str!("../../../tests/go/3.7/go.mod");
+    fn the_least_version_is_that_of_the_suites() {
+        let module = include_str!("../../../tests/go/suites/go.mod");
         assert!(module.contains(&format!("\ngo 1.{MIN_MINOR_VERSION}.0\n")));
     }
 }
