@@ -22,6 +22,8 @@ function options(hosts: string[]): IOptions {
       certChain: readFileSync(DRIVER_CERTIFICATE),
       privateKey: readFileSync(DRIVER_KEY),
     };
+    // grpc-js would send the IP address as the server's name, which Node.js refuses.
+    options.grpcOptions = { "grpc.ssl_target_name_override": "localhost" };
   }
   return options;
 }

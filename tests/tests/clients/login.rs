@@ -1,7 +1,5 @@
 //! A user logs in with a password, and its library reports the same errors on both servers.
 
-use std::fs;
-
 use etcd_proto::authpb::Permission;
 use etcd_proto::authpb::permission::Type;
 use etcd_test_certificates::{Authority, Side as Usage};
@@ -71,7 +69,7 @@ fn login(password: &str) -> [(&'static str, String); 2] {
     [("DRIVER_USER", USER.to_owned()), ("DRIVER_PASSWORD", password.to_owned())]
 }
 
-/// Issues a certificate that the member trusts, and returns the driver's variables for TLS.
+/// Issues certificates to the member and a client, and returns the driver's variables for TLS.
 fn trust_client_certificate(
     cluster: &mut Cluster,
     library: Library,
@@ -80,17 +78,16 @@ fn trust_client_certificate(
     // etcd's JSON API refuses a certificate with a common name.
     let name = if library == Library::Patroni { "" } else { "client" };
     let identity = authority.issue_to("client", name, Usage::Client, &[]);
-    let servers = cluster.certificates.as_ref().expect("TLS").ca.clone();
-    // etcd's JSON API calls its own member with the server's certificate.
-    let both = cluster.home.path().join("both.pem");
-    fs::write(
-        &both,
-        [&servers, &authority.file()].map(|it| fs::read(it).expect("a certificate")).concat(),
-    )
-    .expect("a writable directory");
-    cluster.members[0].set_flag("--trusted-ca-file", &both.display().to_string());
+    let server = authority.issue_to("server", "member", Usage::Server, &["127.0.0.1", "localhost"]);
+    for (flag, file) in [
+        ("--cert-file", server.certificate),
+        ("--key-file", server.key),
+        ("--trusted-ca-file", authority.file()),
+    ] {
+        cluster.members[0].set_flag(flag, &file.display().to_string());
+    }
     let files = [
-        ("DRIVER_CA", servers),
+        ("DRIVER_CA", authority.file()),
         ("DRIVER_CERTIFICATE", identity.certificate),
         ("DRIVER_KEY", identity.key),
     ];
