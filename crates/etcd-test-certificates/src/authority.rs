@@ -98,6 +98,8 @@ impl Authority {
     /// Issues a certificate for a server or a client in the files `stem.pem` and `stem-key.pem`.
     pub fn issue_to(&self, stem: &str, common_name: &str, side: Side, names: &[&str]) -> Identity {
         let mut params = leaf_params(common_name, names);
+        // Python refuses a certificate without it.
+        params.use_authority_key_identifier_extension = true;
         if side == Side::Client {
             params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         }
