@@ -23,7 +23,7 @@ function options(hosts: string[]): IOptions {
       privateKey: readFileSync(DRIVER_KEY),
     };
     // grpc-js would send the IP address as the server's name, which Node.js refuses.
-    options.grpcOptions = { "grpc.ssl_target_name_override": "localhost" };
+    options.hosts = hosts.map((host) => host.replace("127.0.0.1", "localhost"));
   }
   return options;
 }
