@@ -31,8 +31,8 @@ pub fn free() -> u16 {
     panic!("no port from {FIRST} on is free");
 }
 
-/// Binds, but does not listen. A child that another thread is starting holds a copy of the socket until it executes
-/// its program, and a listening copy would block the port.
+/// Binds the port without listening. If another thread forks meanwhile, the child keeps the socket open until `exec`.
+/// A listening socket would block the port for that time.
 fn probe(port: u16) -> io::Result<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
     socket.set_reuseaddr(true)?;
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_probe_that_is_still_open_blocks_no_listener_but_finds_one() {
+    fn a_probe_does_not_block_a_port_and_fails_on_a_used_one() {
         let port = free();
         let _inherited = probe(port).unwrap();
         let _listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).unwrap();

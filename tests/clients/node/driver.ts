@@ -22,7 +22,7 @@ function options(hosts: string[]): IOptions {
       certChain: readFileSync(DRIVER_CERTIFICATE),
       privateKey: readFileSync(DRIVER_KEY),
     };
-    // grpc-js would send the IP address as the server's name, which Node.js refuses.
+    // grpc-js would send the IP address as the TLS server name (SNI), which Node.js refuses.
     options.hosts = hosts.map((host) => host.replace("127.0.0.1", "localhost"));
   }
   return options;

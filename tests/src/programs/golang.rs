@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use crate::process::profile_directory;
 use crate::tier::Tier;
 
-/// etcd 3.7.5 is released with this Go, which the required one fetches as a module. Go 1.27 accepts other certificates.
+/// etcd 3.7.5 is released with this Go. Go 1.27 accepts certificates that etcd refuses, so it only downloads this one.
 const TOOLCHAIN: &str = "go1.26.12";
 
 /// Builds a package as `target/etcdctl/NAME`, unless that file exists. A local package of

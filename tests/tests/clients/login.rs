@@ -15,7 +15,7 @@ const PASSWORD: &str = "secret";
 pub(super) fn a_user_logs_in_over_mutual_tls(library: Library) {
     let answer = compare(library, |side| {
         let mut cluster = side.prepare(&ClusterConfig::loopback(1).client_tls());
-        let mut variables = trust_client_certificate(&mut cluster, library);
+        let mut variables = issue_certificates(&mut cluster, library);
         variables.extend(login(PASSWORD));
         start_with_users(&mut cluster);
         let mut driver = side.driver(&cluster, "user", &variables);
@@ -35,7 +35,7 @@ pub(super) fn a_user_is_refused_alike(library: Library) {
         let mut json_url = cluster.members[0].client_url.clone();
         let mut tls = Vec::new();
         if has_tls {
-            tls = trust_client_certificate(&mut cluster, library);
+            tls = issue_certificates(&mut cluster, library);
             // It crashes at each error from a TLS listener of etcd that also serves JSON.
             json_url = format!("http://127.0.0.1:{}", ports::free());
             cluster.members[0].set_flag("--listen-client-http-urls", &json_url);
@@ -70,10 +70,7 @@ fn login(password: &str) -> [(&'static str, String); 2] {
 }
 
 /// Issues certificates to the member and a client, and returns the driver's variables for TLS.
-fn trust_client_certificate(
-    cluster: &mut Cluster,
-    library: Library,
-) -> Vec<(&'static str, String)> {
+fn issue_certificates(cluster: &mut Cluster, library: Library) -> Vec<(&'static str, String)> {
     let authority = Authority::new(cluster.home.path(), "clients");
     // etcd's JSON API refuses a certificate with a common name.
     let name = if library == Library::Patroni { "" } else { "client" };
