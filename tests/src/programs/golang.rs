@@ -8,9 +8,6 @@ use std::time::SystemTime;
 use crate::process::profile_directory;
 use crate::tier::Tier;
 
-/// etcd 3.7.5 is released with this Go. Go 1.27 accepts certificates that etcd refuses, so it only downloads this one.
-const TOOLCHAIN: &str = "go1.26.12";
-
 /// Builds a package as `target/etcdctl/NAME`, unless that file exists. A local package of
 /// `tests/go`, whose path starts with `./`, is rebuilt when its source is newer.
 ///
@@ -45,7 +42,7 @@ pub fn build_in(module: &str, package: &str, name: &str) -> PathBuf {
     let output = Command::new("go")
         .current_dir(module)
         .env("PATH", xtask_launcher::go::search_path().expect("a directory for the cache"))
-        .env("GOTOOLCHAIN", TOOLCHAIN)
+        .env("GOTOOLCHAIN", xtask_launcher::go::ETCD_TOOLCHAIN)
         .env("GOFLAGS", "-mod=mod")
         .arg("build")
         .arg("-o")

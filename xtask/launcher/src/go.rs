@@ -8,7 +8,9 @@ use std::{env, fs, io};
 
 use crate::cache;
 
-/// The minor version that the modules in `tests/go` require.
+/// etcd 3.7.5 is released with this Go. Go 1.27 accepts certificates that etcd refuses, so it only downloads this one.
+pub const ETCD_TOOLCHAIN: &str = "go1.26.12";
+/// The highest minor version that a module in `tests/go` requires.
 const MIN_MINOR_VERSION: u32 = 27;
 const PINNED_VERSION: &str = "1.27.5";
 /// Rust's and Go's name of an architecture, and the SHA-256 of its toolchain.

@@ -144,6 +144,7 @@ fn etcd(checkout: &Checkout, module: &str, package: &str, name: &str) -> Result<
         let mut build = Command::new("go");
         let module = checkout.root.join("tests/go").join(module);
         build.current_dir(module).env("GOFLAGS", "-mod=mod");
+        build.env("GOTOOLCHAIN", xtask_launcher::go::ETCD_TOOLCHAIN);
         build.args(["build", "-o"]).arg(&temporary).arg(package);
         run_checked(&mut build)?;
         fs::rename(&temporary, &program)?;
