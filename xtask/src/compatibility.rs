@@ -16,8 +16,8 @@ use crate::cargo;
 use crate::checkout::Checkout;
 use crate::rocksdb;
 
-/// The commit of the last release, 0.1.7.
-pub(crate) const LAST_RELEASE: &str = "32425c7b614b36293d695a29f36f61ad6fb9f545";
+/// The commit of the last release, 0.2.0.
+pub(crate) const LAST_RELEASE: &str = "eb7813ba897160735c8e4ec96b871b34c9e1538b";
 /// The crates whose docs programs can rely on.
 const PUBLIC_CRATES: [&str; 6] = [
     "etcd-config",

@@ -11,8 +11,6 @@ use crate::AppState;
 
 /// The header in which `/version` of the peer listener has the member's time, as in RFC 3339.
 pub const TIME_HEADER: &str = "x-etcd-time";
-/// A leader of 0.1.7 sets no quota until `/version` of each peer listener has this header.
-const PREFIX_QUOTAS_HEADER: &str = "x-etcd-prefix-quotas";
 
 /// The body of `/version`; etcd's fields in etcd's order, then the version of this server itself.
 #[derive(Serialize)]
@@ -37,5 +35,5 @@ pub(crate) async fn version(State(state): State<AppState>) -> Json<Version> {
 /// Also sends the time, so that members can compare their clocks. `Date` has only seconds.
 pub(crate) async fn peer_version(state: State<AppState>) -> impl IntoResponse {
     let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
-    ([(TIME_HEADER, now)], [(PREFIX_QUOTAS_HEADER, "1")], version(state).await)
+    ([(TIME_HEADER, now)], version(state).await)
 }

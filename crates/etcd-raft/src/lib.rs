@@ -64,4 +64,5 @@ pub use {
     recovery::history::first_term,
     runtime::tasks::BlockingExecutor,
     state_machine::replay::{read_entries, replay, replay_committed},
+    types::features::{ReplicatedFeature, UsedFeatures},
 };

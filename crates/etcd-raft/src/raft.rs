@@ -145,7 +145,7 @@ impl Inner {
             let (published, applied_position, members) = PublishedState::new(&applied, &machine);
             let mut gate =
                 Gate::new(options.member, stored, members.clone(), log.view(), tasks.clone());
-            gate.new_feature = machine.new_feature();
+            gate.features = machine.used_features();
             if !machine.tracks_members() {
                 gate.keep_participants();
             }

@@ -9,14 +9,12 @@ pub(crate) mod waiters;
 pub(crate) mod adapter;
 pub(crate) mod replay;
 
-use std::sync::{Arc, OnceLock};
-
 use etcd_budget::Budget;
 use etcd_membership::Members;
 use etcd_storage::{Batch, Storage};
 
 use self::checksum::RunningChecksum;
-use crate::{Applied, Entry};
+use crate::{Applied, Entry, UsedFeatures};
 
 /// An error of a state machine. The process must end, or members would diverge.
 pub type StateMachineError = Box<dyn std::error::Error + Send + Sync>;
@@ -71,11 +69,10 @@ pub trait StateMachine: Send + Sync + 'static {
         Budget::default()
     }
 
-    /// For the server: it names here what its state has that release 0.1.7 lacks. From then on, members of that release
-    /// are refused, since they would skip its commands.
+    /// For the server: the features of its state that an earlier release lacks. Members of such a release are refused.
     #[doc(hidden)]
-    fn new_feature(&self) -> Arc<OnceLock<&'static str>> {
-        Arc::default()
+    fn used_features(&self) -> UsedFeatures {
+        UsedFeatures::default()
     }
 
     /// The checksum to which the state machine adds each entry, and which it saves in each batch. By default it keeps

@@ -8,3 +8,4 @@ pub(crate) mod metrics;
 pub(crate) mod status;
 pub(crate) mod entry;
 pub(crate) mod applied;
+pub(crate) mod features;

@@ -4,7 +4,7 @@
 # restore_snapshot FILE [FLAG...]: with the flags of `etcdutl member restore`.
 restore_snapshot() {
   local known
-  known=$(ask_cluster restore) || return
+  known=$(ask_cluster) || return
   try_restore knowing "$known" restore_job "$@" || return
   replace_volumes knowing "$known" restore_job "$@"
 }
@@ -12,7 +12,7 @@ restore_snapshot() {
 # restore_backup [FLAG...]: with the same flags.
 restore_backup() {
   local known plan bump state volumes
-  known=$(ask_cluster restore-backup) || return
+  known=$(ask_cluster) || return
   if [[ $* = *--to-* ]]; then
     # The second job must restore what the first has read, although an age means a later time by then.
     plan=$(knowing "$known" backup_job "$@" | plan_restore) || return
@@ -31,12 +31,10 @@ restore_backup() {
   replace_volumes knowing "$known" backup_job "$@"
 }
 
-# ask_cluster TEMPLATE: prints the variables that tell its jobs which revisions clients may have seen, and how far
+# Prints the variables that tell the jobs of a restore which revisions clients may have seen, and how far
 # authentication keeps them out.
 ask_cluster() {
-  local command survey status
-  command=$(kubectl get "cronjob/$STATEFULSET-$1" --output jsonpath='{..command}') || return
-  [[ $command = *'"member"'* ]] || refuse "this needs chart 0.6: upgrade with --no-hooks first" || return
+  local survey status
   survey=$(survey_pods) || return
   survey=$(tr ';' '\n' <<<"$survey")
   echo "RESTORE_USED_REVISIONS=$(values_of etcd_debugging_mvcc_current_revision <<<"$survey" | xargs)"

@@ -1,4 +1,4 @@
-# An installation of chart 0.5 is upgraded, and loses all volumes. Neither that nor a new installation costs its snapshot.
+# An installation of the last release's chart is upgraded, and loses all volumes. Neither that nor a new installation costs its snapshot.
 # shellcheck shell=bash source=/dev/null
 source "$CHECK/scripts/control_plane.sh"
 mkdir released
@@ -13,19 +13,13 @@ lose_all() {
   eventually logs etcd-0 "this installation has had a cluster"
 }
 
-say "pods that may not write the mark serve"
-helm install etcd released/deploy/helm --set "image.tag=$IMAGE_TAG,snapshots.enabled=true"
+helm install etcd released/deploy/helm --set "image.tag=$IMAGE_TAG,insecure=true,snapshots.enabled=true"
 suspend_snapshots true
 settled 3
-eventually describes etcd-0 "cannot mark the ConfigMap etcd-served"
-say "that release's procedures refuse this image before they stop a member"
-refuses "use the procedures.sh of the image's release" eval 'source released/deploy/kubernetes/procedures.sh; empty_member etcd-1'
-say "today's restore refuses that chart"
-refuses "needs chart 0.6" restore_snapshot hourly.db
 
-say "the upgrade needs the choice of an open cluster, and the refusal changes nothing"
+say "an open cluster must be chosen, and the refusal changes nothing"
 manifest=$(helm get manifest etcd)
-refuses "set insecure=true" helm upgrade etcd deploy/helm --reuse-values
+refuses "set insecure=true" helm upgrade etcd deploy/helm --reuse-values --set insecure=false
 prints "$manifest" helm get manifest etcd
 documented kubernetes/an-open-cluster-1
 settled 3

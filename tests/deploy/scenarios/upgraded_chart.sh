@@ -1,4 +1,4 @@
-# An installation of chart 0.5 is upgraded with its values, grows its volumes, and gets an account of the operator's.
+# An installation of the last release's chart is upgraded with its values, grows its volumes, and gets an account of the operator's.
 source $CHECK/scripts/control_plane.sh
 mkdir released
 tar --extract --file $CHECK/released.tar --directory released
@@ -20,13 +20,12 @@ say "values that --reuse-values may lack have their defaults"
 rendered=$(helm template etcd deploy/helm --set insecure=true)
 prints "$rendered" helm template etcd deploy/helm --set insecure=true,rbac=null,serviceAccount=null,terminationGracePeriodSeconds=null
 
-helm install etcd released/deploy/helm --set "image.tag=$IMAGE_TAG"
+helm install etcd released/deploy/helm --set "image.tag=$IMAGE_TAG,insecure=true"
 settled 3
 members=$(ctl member list)
-say "the upgrade needs the choice of an open cluster, and for a backup that of a key"
-refuses "set insecure=true" helm upgrade etcd deploy/helm --reuse-values
-refuses "set backup.keySecret" helm upgrade etcd deploy/helm --reuse-values --set insecure=true,backup.url=s3://bucket/prod
-helm upgrade etcd deploy/helm --reuse-values --set insecure=true --wait --timeout 10m
+say "a backup needs the choice of a key, and the upgrade needs no value"
+refuses "set backup.keySecret" helm upgrade etcd deploy/helm --reuse-values --set backup.url=s3://bucket/prod
+helm upgrade etcd deploy/helm --reuse-values --wait --timeout 10m
 # DNS may still have the earlier address of etcd-0, so these checks dial the pod's own.
 without_dns() (
   ctl() { etcdctl --endpoints "$(lookup '{.status.podIP}' pod "$VIA"):2379" "$@"; }

@@ -1,5 +1,4 @@
-//! Collects the limits files of all members for the first replicated limits. An answer also proves that the member
-//! can apply them.
+//! Collects the limits files of all members for the first replicated limits.
 
 use std::sync::Arc;
 
@@ -10,7 +9,7 @@ use etcd_proto::etcdserverpb::limits_files_server::LimitsFiles;
 use etcd_proto::etcdserverpb::{LimitsFileRequest, TenantLimits};
 use futures_util::future::join_all;
 use tokio::time::{Instant, timeout_at};
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 
 use crate::components::Components;
 
@@ -71,9 +70,6 @@ async fn read(own: &Components, member: &Member, until: Instant) -> Result<Tenan
     };
     match timeout_at(until, call).await {
         Ok(Ok(limits)) => Ok(limits.into_inner()),
-        Ok(Err(status)) if status.code() == Code::Unimplemented => {
-            Err(format!("member {name} runs an earlier release"))
-        }
         _ => Err(format!("member {name} does not answer")),
     }
 }

@@ -1,13 +1,15 @@
 //! The applier as the state machine of etcd-raft.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_auth::Store;
 use etcd_budget::Budget;
 use etcd_membership::Members;
 use etcd_metrics::Stopwatch;
-use etcd_raft::{Applied, Entry, RunningChecksum, StateHasher, StateMachine, StateMachineError};
+use etcd_raft::{
+    Applied, Entry, RunningChecksum, StateHasher, StateMachine, StateMachineError, UsedFeatures,
+};
 use etcd_storage::Storage;
 
 use super::{Applier, slow_log};
@@ -28,8 +30,8 @@ impl StateMachine for Applier {
         self.views.budget().clone()
     }
 
-    fn new_feature(&self) -> Arc<OnceLock<&'static str>> {
-        Arc::clone(&self.views.tenants().new_feature)
+    fn used_features(&self) -> UsedFeatures {
+        self.views.tenants().features.clone()
     }
 
     fn apply(

@@ -77,7 +77,7 @@ pub(crate) fn load_limits(storage: &Storage) -> Result<TenantLimits, Error> {
     limits.map_err(|error| Error::Damaged { table: "cluster", reason: error.to_string() })
 }
 
-/// Keeps the form that release 0.1.7 reads until the limits are replicated.
+/// Until the limits are replicated, the record has the form of a file's quotas.
 pub(crate) fn save(limits: &TenantLimits, batch: &mut Batch) {
     let record = match limits.is_replicated {
         true => limits.encode_to_vec(),
@@ -153,7 +153,7 @@ mod tests {
         assert_eq!(run(file(Vec::new()), &first).unwrap(), first);
         let second = run(change(vec![limit("b", 0, 0)], files), &first).unwrap();
         assert_eq!(second.prefixes, [limit("a", 5, 70), limit("c", 1, 0)]);
-        assert!(FileQuotas::decode(&second.encode_to_vec()[..]).is_err(), "0.1.7 must refuse it");
+        assert!(FileQuotas::decode(&second.encode_to_vec()[..]).is_err(), "the two forms differ");
     }
 
     #[test]

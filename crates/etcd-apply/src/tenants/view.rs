@@ -1,16 +1,21 @@
 //! The limits that are in force at this member, and their use.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use etcd_budget::{Budget, Rate, RateLimits};
 use etcd_mvcc::Mvcc;
 use etcd_proto::etcdserverpb::{PrefixLimit, PrefixUse, TenantLimits};
+use etcd_raft::{ReplicatedFeature, UsedFeatures};
 use parking_lot::Mutex;
 
 use crate::tenants::account::Account;
 use crate::tenants::record::in_force;
 use crate::tenants::tracker::QuotaTracker;
+
+/// A member that skipped these limits would accept puts that the others refuse.
+const REPLICATED_LIMITS: ReplicatedFeature =
+    ReplicatedFeature { name: "the limits of `etcdctl tenant apply`", protocol: 2 };
 
 /// Joins the stored limits with the member's flags and its limits file, and hands the result to the budget.
 #[derive(Debug)]
@@ -20,8 +25,7 @@ pub struct Tenants {
     tracker: ArcSwap<QuotaTracker>,
     /// Its lock orders the updates of the budget.
     local: Mutex<Local>,
-    /// Set once the limits are replicated. A member of 0.1.7 would skip them, and accept puts that the others refuse.
-    pub(crate) new_feature: Arc<OnceLock<&'static str>>,
+    pub(crate) features: UsedFeatures,
 }
 
 #[derive(Debug, Default)]
@@ -32,14 +36,14 @@ struct Local {
 
 impl Tenants {
     pub(crate) fn new(mvcc: Mvcc, budget: Budget) -> Tenants {
-        let (tracker, local, new_feature) = Default::default();
-        Tenants { mvcc, budget, tracker, local, new_feature }
+        let (tracker, local, features) = Default::default();
+        Tenants { mvcc, budget, tracker, local, features }
     }
 
     pub(crate) fn publish(&self, tracker: &Arc<QuotaTracker>) {
         if !Arc::ptr_eq(&self.tracker.load(), tracker) {
             if tracker.stored.is_replicated {
-                self.new_feature.get_or_init(|| "the limits of `etcdctl tenant apply`");
+                self.features.add(REPLICATED_LIMITS);
             }
             self.tracker.store(Arc::clone(tracker));
             self.enforce(&self.local.lock());

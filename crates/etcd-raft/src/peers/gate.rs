@@ -20,6 +20,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
+use crate::UsedFeatures;
 use crate::log::status_record::{Addresses, StatusRecord, encode};
 use crate::log::store::LogView;
 use crate::peers::gate::comparisons::Comparisons;
@@ -89,8 +90,8 @@ pub(crate) struct Gate {
     members: watch::Receiver<Arc<Members>>,
     /// Whether the gate [records who has run](Gate::keep_participants), since the state machine does not.
     keeps_participants: bool,
-    /// See [`StateMachine::new_feature`](crate::StateMachine::new_feature).
-    pub(crate) new_feature: Arc<OnceLock<&'static str>>,
+    /// See [`StateMachine::used_features`](crate::StateMachine::used_features).
+    pub(crate) features: UsedFeatures,
     state: Mutex<State>,
     log: LogView,
     tasks: Tasks,
@@ -143,7 +144,7 @@ impl Gate {
             comparisons: OnceLock::new(),
             members,
             keeps_participants: false,
-            new_feature: Arc::default(),
+            features: UsedFeatures::default(),
             state,
             log,
             tasks,

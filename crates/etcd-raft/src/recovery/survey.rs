@@ -19,7 +19,6 @@ pub(crate) struct Report {
     /// All members of both. One without a vote may have got it by an entry that this log lacks.
     pub(crate) members: BTreeSet<u64>,
     /// Whether it has led until the processes of its followers ended, and knows of no later leader.
-    #[serde(default)]
     pub(crate) is_last_leader: bool,
 }
 

@@ -1,7 +1,5 @@
 //! Erases the type of the state machine, so that the consensus is compiled once, and not in each program.
 
-use std::sync::{Arc, OnceLock};
-
 use std::any::Any;
 
 use etcd_budget::Budget;
@@ -9,7 +7,9 @@ use etcd_membership::Members;
 use etcd_storage::Storage;
 
 use crate::types::entry::proposals;
-use crate::{Applied, Entry, RunningChecksum, StateHasher, StateMachine, StateMachineError};
+use crate::{
+    Applied, Entry, RunningChecksum, StateHasher, StateMachine, StateMachineError, UsedFeatures,
+};
 
 /// A [`StateMachine::Reply`], or `()` if nobody awaits it.
 pub(crate) struct AnyReply(pub(crate) Box<dyn Any + Send>);
@@ -63,8 +63,8 @@ impl<M: StateMachine> StateMachine for Erased<M> {
         Ok(boxed(self.0.apply_timed(entries, times, applied)?, entries))
     }
 
-    fn new_feature(&self) -> Arc<OnceLock<&'static str>> {
-        self.0.new_feature()
+    fn used_features(&self) -> UsedFeatures {
+        self.0.used_features()
     }
 
     fn budget(&self) -> Budget {

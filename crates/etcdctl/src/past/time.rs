@@ -83,15 +83,16 @@ impl GivenTime {
         let sent = now_micros();
         let response =
             reader.call(RevisionAtRequest { time_micros: self.time_micros, age_micros }).await?;
-        // Release 0.1.7 does not tell the leader's time, and ignores the age.
-        let leader = Some(response.now_micros).filter(|time| *time != 0);
-        let by_age = leader.filter(|_| age_micros != 0).map(|now| now.saturating_sub(age_micros));
+        let leader_micros = response.now_micros;
         let found = Found {
-            time_micros: by_age.unwrap_or(self.time_micros),
+            time_micros: match age_micros {
+                0 => self.time_micros,
+                age => leader_micros.saturating_sub(age),
+            },
             revision: response.revision,
             is_exact: response.exact,
         };
-        Ok((found, leader.map_or(0, |time| time - time.max(sent).min(now_micros()))))
+        Ok((found, leader_micros - leader_micros.max(sent).min(now_micros())))
     }
 }
 

@@ -10,13 +10,12 @@ use crate::peers::gate::incarnations::Incarnation;
 pub(crate) const HEADER: &str = "x-raft-handshake-bin";
 /// The protocol between members that this release speaks. A release raises it when it needs to know what others can do.
 pub(crate) const PROTOCOL: u32 = 2;
-/// The oldest protocol that this release works with. It is that of 0.1.7, whose handshake has no number.
-pub(super) const OLDEST_PROTOCOL: u32 = 1;
+/// The oldest protocol that this release works with. It is that of 0.2.0.
+pub(super) const OLDEST_PROTOCOL: u32 = 2;
 
 /// Sent with the request and with the response.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Handshake {
-    #[serde(default = "unnumbered_protocol")]
     pub(crate) protocol: u32,
     pub(crate) record: StatusRecord,
     pub(crate) is_leader: bool,
@@ -26,19 +25,17 @@ pub(crate) struct Handshake {
     pub(crate) urls: Vec<String>,
     /// Whether the sender knows that the receiver has run before.
     pub(crate) receiver_ran: bool,
-    /// Always true, as is `knows_roles`. Without them, a member of 0.1.7 would take the sender for an older one.
+    /// Sent as true and never read, as is `knows_roles`. Release 0.2.0 refuses a handshake without them.
+    #[serde(skip_deserializing)]
     pub(crate) binds_terms: bool,
+    #[serde(skip_deserializing)]
     pub(crate) knows_roles: bool,
     /// The sender's process.
     pub(crate) incarnation: Incarnation,
     /// Whether any member has refused the sender as a copy of another process. The sender tells it,
     /// since the receiver may be a different member, or may have restarted and forgotten.
-    #[serde(default, rename = "is_copy")]
+    #[serde(rename = "is_copy")]
     pub(crate) is_refused_as_copy: bool,
-}
-
-fn unnumbered_protocol() -> u32 {
-    1
 }
 
 impl Handshake {
@@ -58,28 +55,48 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::recovery::history::{History, Origin};
-    use crate::recovery::member_status::MemberStatus;
+    use crate::peers::gate::Gate;
+
+    /// A handshake as release 0.2.0 sends it.
+    fn released() -> Value {
+        json!({
+            "protocol": 2, "record": {"status": "Active", "history": {"origin": "Bootstrap"}},
+            "is_leader": false, "last": Position::default(), "urls": [], "receiver_ran": false,
+            "binds_terms": true, "knows_roles": true, "incarnation": 7, "is_copy": false,
+        })
+    }
 
     fn read_after(change: impl FnOnce(&mut Value)) -> Option<u32> {
-        let history = History::of(Origin::Bootstrap);
-        let record = StatusRecord { status: MemberStatus::Active, history };
-        let mut handshake = json!({
-            "record": record, "is_leader": false, "last": Position::default(), "urls": [],
-            "receiver_ran": false, "binds_terms": true, "knows_roles": true, "incarnation": 7,
-        });
+        let mut handshake = released();
         change(&mut handshake);
         let mut metadata = MetadataMap::new();
         metadata.insert_bin(HEADER, MetadataValue::from_bytes(&encode(&handshake)));
         Handshake::read(&metadata).map(|it| it.protocol)
     }
 
+    fn read_without(field: &str) -> Option<u32> {
+        read_after(|it| drop(it.as_object_mut().unwrap().remove(field)))
+    }
+
+    #[tokio::test]
+    async fn a_handshake_has_every_field_that_the_last_release_demands() {
+        let sent = Gate::of_active_member().handshake(etcd_membership::MemberId(2));
+        let mut sent = serde_json::to_value(sent).unwrap();
+        sent["incarnation"] = json!(7);
+        for (field, value) in released().as_object().unwrap() {
+            assert_eq!(sent[field], *value, "{field}");
+        }
+    }
+
     #[test]
-    fn a_handshake_counts_from_the_form_of_0_1_7_on() {
+    fn a_handshake_needs_a_protocol_that_is_not_too_old_and_no_unused_field() {
         assert_eq!(read_after(|_| ()), Some(OLDEST_PROTOCOL));
         assert_eq!(read_after(|it| it["protocol"] = json!(PROTOCOL + 1)), Some(PROTOCOL + 1));
         assert_eq!(read_after(|it| it["protocol"] = json!(OLDEST_PROTOCOL - 1)), None);
-        assert_eq!(read_after(|it| drop(it.as_object_mut().unwrap().remove("incarnation"))), None);
+        assert_eq!(read_without("protocol"), None);
+        assert_eq!(read_without("incarnation"), None);
+        assert_eq!(read_without("binds_terms"), Some(OLDEST_PROTOCOL));
+        assert_eq!(read_without("knows_roles"), Some(OLDEST_PROTOCOL));
         assert!(Handshake::read(&MetadataMap::new()).is_none());
     }
 }

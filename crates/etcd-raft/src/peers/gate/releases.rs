@@ -4,7 +4,7 @@ use etcd_membership::MemberId;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 
-use super::handshake::{HEADER, Handshake, OLDEST_PROTOCOL};
+use super::handshake::{HEADER, Handshake};
 use super::{Gate, MAX_CONTACTS};
 
 impl Gate {
@@ -16,8 +16,8 @@ impl Gate {
     ) -> Result<Handshake, Status> {
         let Some(handshake) = Handshake::read(metadata) else {
             let reason = format!(
-                "member {id} runs a release before 0.1.7, or a proxy drops the header {HEADER}: such a cluster cannot be \
-                 upgraded one member at a time, so stop all members, and start them with this release"
+                "member {id} runs a release before 0.2.0, or a proxy drops the header {HEADER}: upgrade all members \
+                 to 0.2.0 first, or stop all members and start them with this release"
             );
             return Err(self.refuse(id, reason));
         };
@@ -28,10 +28,8 @@ impl Gate {
 
     /// Open streams pass here too, since the state may get a new feature at any time.
     pub(super) fn check_protocol(&self, id: MemberId, protocol: u32) -> Result<(), Status> {
-        let Some(feature) = self.new_feature.get().filter(|_| protocol == OLDEST_PROTOCOL) else {
-            return Ok(());
-        };
-        let reason = format!("member {id} runs release 0.1.7, which lacks {feature}: upgrade it");
+        let Some(feature) = self.features.lacked_by(protocol) else { return Ok(()) };
+        let reason = format!("the release of member {id} lacks {}: upgrade it", feature.name);
         Err(self.refuse(id, reason))
     }
 
@@ -52,10 +50,11 @@ impl Gate {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ReplicatedFeature;
     use crate::peers::gate::handshake::PROTOCOL;
 
     #[tokio::test]
-    async fn a_new_feature_ends_the_open_streams_of_0_1_7_and_admits_no_more() {
+    async fn a_feature_ends_the_open_streams_of_earlier_protocols_and_admits_no_more() {
         let (gate, id) = (Gate::of_active_member(), MemberId(2));
         let open = |protocol| {
             let mut metadata = MetadataMap::new();
@@ -64,14 +63,18 @@ mod tests {
             gate.incarnations().admit((id, handshake.incarnation));
             gate.accept_handshake(id, handshake)
         };
-        let (old, new) = (open(OLDEST_PROTOCOL).unwrap(), open(PROTOCOL).unwrap());
+        let old = open(PROTOCOL).unwrap();
+        let new = open(PROTOCOL + 1).unwrap();
+        let known = ReplicatedFeature { name: "limits", protocol: PROTOCOL };
+        gate.features.add(known);
         gate.check(&old).unwrap();
-        gate.new_feature.set("limits").unwrap();
-        assert!(gate.check(&old).unwrap_err().message().contains("lacks limits"));
+        gate.features.add(ReplicatedFeature { name: "owners", protocol: PROTOCOL + 1 });
+        gate.features.add(known);
+        assert!(gate.check(&old).unwrap_err().message().contains("lacks owners"));
         assert!(gate.is_too_old(id));
-        open(OLDEST_PROTOCOL).unwrap_err();
+        open(PROTOCOL).unwrap_err();
         gate.check(&new).unwrap();
-        open(PROTOCOL).unwrap();
+        open(PROTOCOL + 1).unwrap();
         assert!(!gate.is_too_old(id));
     }
 }

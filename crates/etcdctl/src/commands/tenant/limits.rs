@@ -32,7 +32,7 @@ pub(crate) async fn current(client: &Client) -> Result<TenantListResponse> {
 pub(super) fn explain(error: Error) -> String {
     match error {
         Error::Status(Code::Unimplemented, _) => {
-            "the endpoint runs etcd or release 0.1.7, which has no tenants".to_owned()
+            "the endpoint runs etcd, which has no tenants".to_owned()
         }
         error => error.to_string(),
     }
@@ -121,7 +121,7 @@ impl LimitPlan {
         }
         plan.is_first = !current.is_replicated && plan.request != TenantLimitRequest::default();
         if plan.is_first {
-            let line = "cluster: store all limits, also those of --limits-file, and from now on ignore that flag and refuse release 0.1.7";
+            let line = "cluster: store all limits, also those of --limits-file, and from now on ignore that flag";
             plan.lines.insert(0, line.to_owned());
         }
         plan
