@@ -86,7 +86,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// A first start and a restart are the same. So is a start after the loss of the data, as all peers have seen a founder run.
+/// A first start and a restart are the same. So is a start after the loss of the data.
 pub(crate) async fn start(
     id: MemberId,
     url: &str,

@@ -1,6 +1,6 @@
 //! The channels to the tasks of a member's consensus.
 
-use crate::member_change::reconfiguration::MemberChanges;
+use crate::member_change::forwarding::ChangeForwarder;
 use crate::requests::proposer::{Forwards, Submissions};
 use crate::requests::read_index::ReadRequests;
 
@@ -10,5 +10,5 @@ pub(crate) struct Channels {
     pub(crate) submissions: Submissions,
     pub(crate) forwards: Forwards,
     pub(crate) reads: ReadRequests,
-    pub(crate) member_changes: MemberChanges,
+    pub(crate) member_changes: ChangeForwarder,
 }

@@ -16,7 +16,6 @@ use crate::comparison::message::{ChecksumRequest, ChecksumResponse};
 use crate::inbound::channels::Channels;
 use crate::leader::watch::LeaderWatch;
 use crate::log::store::LogView;
-use crate::member_change::reconfiguration;
 use crate::member_change::report::{self, ReportResponse};
 use crate::peers::outbound::Peers;
 use crate::peers::outbound::priorities::Priorities;
@@ -84,7 +83,7 @@ impl MessageHandler {
             MessageType::MsgReadIndex => Box::pin(self.read_index()).await,
             MessageType::MsgBoundProp => self.propose(message).await?,
             MessageType::MsgMemberChange => {
-                Box::pin(reconfiguration::respond(&self.channels.member_changes, &message)).await?
+                Box::pin(self.channels.member_changes.respond(&message)).await?
             }
             MessageType::MsgGreeting => {
                 if message.reject {

@@ -5,19 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_membership::{Change, MemberId, Members};
-use etcd_proto::raftpb::{Message, MessageType};
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Precondition};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
-use tonic::Status;
 
 use crate::Position;
 use crate::leader::watch::{Leader, LeaderWatch};
 use crate::leadership::Fallback;
-use crate::member_change::encoding::{
-    ChangeRequest, ChangeResult, request_from_wire, result_to_wire,
-};
+use crate::member_change::encoding::{ChangeRequest, ChangeResult};
 use crate::openraft_metrics::ServerMetrics;
 use crate::peers::outbound::Peers;
 use crate::runtime::tasks::Tasks;
@@ -340,7 +336,7 @@ impl Reconfiguration {
     }
 
     /// Gives a new member its vote at once if the number of voters is even. The quorum stays the same, and the member
-    /// can stand in for a voter that fails. Returns the index of the entry.
+    /// can stand in for a voter that fails while it catches up. Returns the index of the entry.
     ///
     /// A member that has run before must catch up first: in old data, a leader may have taken its vote after a loss.
     async fn give_free_vote(&self) -> Option<u64> {
@@ -359,19 +355,6 @@ impl Reconfiguration {
             Attempt::Retry | Attempt::Unknown => None,
         }
     }
-}
-
-/// Handles a request of another member.
-pub(crate) async fn respond(changes: &MemberChanges, message: &Message) -> Result<Message, Status> {
-    let request = request_from_wire(&message.context);
-    let request = request.ok_or_else(|| Status::invalid_argument("an unreadable request"))?;
-    let (sender, result) = oneshot::channel();
-    let queued = changes.send(PendingChange { request, result: sender }).await;
-    queued.map_err(|_| Status::unavailable("the member is stopping"))?;
-    Ok(Message {
-        r#type: MessageType::MsgMemberChangeResp.into(),
-        ..result_to_wire(result.await.ok())
-    })
 }
 
 /// Keeps the connections as the members are, and pings disconnected members.

@@ -1,5 +1,5 @@
-//! Takes a member that has lost data back into its cluster. The membership does not change, so a rejoin that is
-//! given up costs the cluster nothing.
+//! Takes a member that has lost data back into its cluster. A new member enters in the same way, since it cannot know
+//! that it is new. The membership does not change, so a rejoin that is given up costs the cluster nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,6 +21,7 @@ use crate::peers::peer_stream::connection::PeerConnection;
 use crate::recovery::history::{History, Origin};
 use crate::recovery::member_status::{Event, MemberStatus};
 use crate::recovery::survey::{self, RejoinPoint, Undecided};
+use crate::types::openraft_types::Vote;
 
 /// This many election timeouts pass before a member logs why it cannot rejoin. The others may be electing a leader.
 const QUIET_TIMEOUTS: u32 = 3;
@@ -61,12 +62,14 @@ impl Rejoin {
     async fn rejoin_point(&self) -> Option<()> {
         let Context { member, raft, peers, timing, .. } = &self.context;
         let gate = peers.gate();
-        self.wait_until_dialed().await;
-        gate.save(gate.record());
-        tracing::warn!(
-            local_member_id = %member,
-            "this member has lost data; it neither votes nor serves until it has rejoined"
-        );
+        if !gate.is_newcomer() {
+            self.wait_until_dialed().await;
+            gate.save(gate.record());
+            tracing::warn!(
+                local_member_id = %member,
+                "this member has lost data; it neither votes nor serves until it has rejoined"
+            );
+        }
         let mut log_at = Instant::now() + timing.election_timeout * QUIET_TIMEOUTS;
         let (mut connections, mut failures) = (Connections::new(), 0);
         let (RejoinPoint { term, floor }, history) = loop {
@@ -74,7 +77,8 @@ impl Rejoin {
                 Ok(found) => break found,
                 Err(_) if gate.is_closed() => return None,
                 Err(reason) if Instant::now() >= log_at => {
-                    tracing::error!(local_member_id = %member, "cannot rejoin: {reason}");
+                    let verb = self.verb();
+                    tracing::error!(local_member_id = %member, "cannot {verb}: {reason}");
                     log_at = Instant::now() + REMINDER_INTERVAL;
                 }
                 Err(_) => {}
@@ -83,12 +87,17 @@ impl Rejoin {
             sleep(timing.election_timeout / 2).await;
         };
         abstain(raft, term).await.ok()?;
+        tracing::info!(term, %floor, "{}ed the cluster; catching up", self.verb());
         gate.update(|own| {
             own.history = own.history.following(history);
             own.status = own.status.after(Event::GotRejoinPoint { floor });
         });
-        tracing::info!(term, %floor, "rejoined the cluster; catching up");
         Some(())
+    }
+
+    /// What the log calls this step.
+    fn verb(&self) -> &'static str {
+        if self.context.peers.gate().is_newcomer() { "join" } else { "rejoin" }
     }
 
     /// Anyone can start a process with a member's flags, on no data or on a copy. Only the member is at its peer URLs.
@@ -112,6 +121,7 @@ impl Rejoin {
 
     async fn catch_up(&self) -> Option<()> {
         let gate = self.context.peers.gate();
+        let has_lost_data = !gate.is_newcomer();
         let mut metrics = OpenRaftMetrics::of(&self.context.raft);
         loop {
             gate.observe(Event::LogReached(self.log.last()));
@@ -120,7 +130,7 @@ impl Rejoin {
                 changed = metrics.changed() => changed.ok()?,
             }
         }
-        if gate.status() == MemberStatus::Active {
+        if gate.status() == MemberStatus::Active && has_lost_data {
             tracing::info!("this member has caught up, and has its full vote again");
         }
         Some(())
@@ -142,14 +152,22 @@ impl Rejoin {
             Some((*id, (connection.clone(), ask(connection, limit).await?)))
         });
         let responses: Responses = join_all(asked).await.into_iter().flatten().collect();
+        // The handshakes may have shown that a newcomer has run before.
+        if !peers.gate().is_newcomer() {
+            self.wait_until_dialed().await;
+        }
         // Sorted so that the addresses from the longest log overwrite the others.
         let mut details: Vec<_> = responses.values().map(|(_, it)| &it.details).collect();
         details.sort_by_key(|details| details.report.last);
         peers.gate().add_contacts(details.iter().flat_map(|details| details.addresses.clone()));
-        let leaders = responses
-            .iter()
-            .filter(|(id, (_, it))| it.vote.committed && it.vote.leader_id.voted_for == **id);
-        for (_, (leader, _)) in leaders {
+        // A follower passes the request on to a leader that this member cannot dial.
+        let leads_or_relays = |id: u64, vote: &Vote| {
+            let leader = vote.leader_id.voted_for;
+            vote.committed && (leader == id || !responses.contains_key(&leader))
+        };
+        for (_, (leader, _)) in
+            responses.iter().filter(|(id, it)| leads_or_relays(**id, &it.1.vote))
+        {
             if let Some(found) = self.ask_leader(leader, limit).await? {
                 return Ok(found);
             }
@@ -157,7 +175,8 @@ impl Rejoin {
         self.survey(responses).await
     }
 
-    /// Has the leader commit an entry without this member. `None` if it does not.
+    /// Has the leader commit an entry without this member. `None` if it does not. The member at the connection answers
+    /// once it has applied that entry, so its term and its log are upper bounds.
     async fn ask_leader(
         &self,
         leader: &PeerConnection,
@@ -204,10 +223,13 @@ impl Rejoin {
             }
             reports.insert(id, details.report);
         }
-        match survey::rejoin_point(&reports, &expected) {
-            Ok(rejoin_point) => Ok((rejoin_point, history)),
-            Err(undecided) => Err(self.advice(&undecided)),
-        }
+        let found = match survey::rejoin_point(&reports, &expected) {
+            Err(Undecided::NoData) if peers.gate().is_newcomer() => {
+                survey::founding_point(&reports, &expected)
+            }
+            found => found,
+        };
+        found.map(|point| (point, history)).map_err(|undecided| self.advice(&undecided))
     }
 
     fn advice(&self, undecided: &Undecided) -> String {
@@ -223,7 +245,20 @@ impl Rejoin {
                 name(best)
             )
         };
+        let is_newcomer = self.context.peers.gate().is_newcomer();
+        let names = |ids: &BTreeSet<u64>| ids.iter().map(name).collect::<Vec<_>>().join(", ");
         match undecided {
+            Undecided::NoData if is_newcomer => {
+                "no member that has data answers; check that this member was added, and that the others run and can \
+                 be reached"
+                    .to_owned()
+            }
+            Undecided::Silent { members, best } if is_newcomer => format!(
+                "the others have no quorum without this member, and these members do not answer: {}; one of them \
+                 may know that this member has lost writes, so start them; if they are lost, {}",
+                names(members),
+                force(best)
+            ),
             Undecided::NoData => "no member that has its data answers; check that the others run \
                                   and can be reached; only if all have lost their data, stop all \
                                   and restore a snapshot on each"
@@ -231,7 +266,7 @@ impl Rejoin {
             Undecided::Silent { members, best } => format!(
                 "the others have no leader, and these members do not answer: {}; start them, or \
                  give this member its data back; if both are lost, {}",
-                members.iter().map(name).collect::<Vec<_>>().join(", "),
+                names(members),
                 force(best)
             ),
             Undecided::QuorumLost { best } => format!(

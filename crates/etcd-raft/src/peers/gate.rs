@@ -81,6 +81,7 @@ pub(crate) struct Gate {
     record: watch::Sender<StatusRecord>,
     /// Whether the member was removed, or its data must not be used.
     is_closed: AtomicBool,
+    is_newcomer: AtomicBool,
     /// Whether no majority can have this member's state.
     is_disputed: AtomicBool,
     has_difference: AtomicBool,
@@ -125,12 +126,18 @@ struct State {
 impl Gate {
     pub(crate) fn new(
         member: MemberId,
-        (record, addresses): (StatusRecord, Addresses),
+        (mut record, addresses): (StatusRecord, Addresses),
         members: watch::Receiver<Arc<Members>>,
         log: LogView,
         tasks: Tasks,
     ) -> Gate {
         log.submit(record.save());
+        // The log of a founder has its first entry by now. The new status is not stored: each start finds it again.
+        let is_empty = record == StatusRecord::new(MemberStatus::Joining, Origin::None)
+            && log.last().index == 0;
+        if is_empty {
+            record.status = record.status.after(Event::StartedEmpty);
+        }
         let (encoded_history, stored) = (encode(&record.history), addresses.clone());
         let state = Mutex::new(State { encoded_history, addresses, stored, ..State::default() });
         let is_closed = AtomicBool::new(record.status == MemberStatus::Removed);
@@ -139,6 +146,7 @@ impl Gate {
             incarnations: Incarnations::new(),
             record: watch::Sender::new(record),
             is_closed,
+            is_newcomer: is_empty.into(),
             is_disputed: AtomicBool::default(),
             has_difference: log.mark(DIFFERENCE).is_some_and(|value| *value == [1]).into(),
             comparisons: OnceLock::new(),
@@ -229,6 +237,9 @@ impl Gate {
 
     /// Changes the status by an event.
     pub(crate) fn observe(&self, event: Event) {
+        if let Event::LostEntry { .. } = event {
+            self.is_newcomer.store(false, Relaxed);
+        }
         self.update(|record| record.status = record.status.after(event));
     }
 
@@ -302,6 +313,11 @@ impl Gate {
             && self.log.last().term > 0
     }
 
+    /// Whether this member has started empty, and nothing shows that it has lost data.
+    pub(crate) fn is_newcomer(&self) -> bool {
+        self.is_newcomer.load(Relaxed)
+    }
+
     /// Whether a member is known to have run.
     pub(crate) fn has_run(&self, id: MemberId) -> bool {
         let has_published =
@@ -329,6 +345,9 @@ impl Gate {
         self.check(&remote)?;
         let is_ahead = is_leader || last > self.log.last();
         self.state.lock().is_behind |= is_ahead;
+        if receiver_ran && !own.status.may_follow() {
+            self.is_newcomer.store(false, Relaxed);
+        }
         if receiver_ran && own.status == MemberStatus::Joining {
             // A restored state must not get the entries of the cluster that the snapshot came from.
             if ![Origin::None, theirs.history.origin].contains(&own.history.origin) {
@@ -413,6 +432,7 @@ impl Gate {
         let predicate = match self.status() {
             status if status.may_follow() => return Ok(()),
             MemberStatus::Removed => "was removed",
+            _ if self.is_newcomer() => "is new, and has not joined yet",
             _ => "has lost data, and has not rejoined yet",
         };
         Err(Status::unavailable(format!("member {} {predicate}", self.member)))

@@ -4,19 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_membership::{Change, Member, MemberId, Members};
-use etcd_proto::raftpb::{Message, MessageType};
 use openraft::metrics::RaftServerMetrics;
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::leader::watch::{Leader, LeaderWatch};
+use crate::leader::watch::Leader;
 use crate::member_change::auto_promotion;
-use crate::member_change::encoding::{
-    ChangeRequest, ChangeResult, request_to_wire, result_from_wire,
-};
-use crate::member_change::reconfiguration::PendingChange;
-use crate::peers::outbound::Purpose;
-use crate::peers::peer_stream::call::CallError;
+use crate::member_change::encoding::{ChangeRequest, ChangeResult};
 use crate::recovery::member_status::MemberStatus;
 use crate::types::openraft_types::TypeConfig;
 use crate::{ChangeError, Position, Raft, RaftInternals, ReadError};
@@ -88,7 +81,7 @@ impl<R: Send + 'static> Raft<R> {
         let mut may_be_applied = false;
         loop {
             let leader = watch.current();
-            match self.send_to_leader(&leader, &request).await {
+            match self.shared.channels.member_changes.send(&leader, &request).await {
                 Some(ChangeResult::Applied(index)) => {
                     if *change == Change::Remove(self.shared.member) {
                         // The leader sends it no more entries, so it may never apply this one.
@@ -110,43 +103,6 @@ impl<R: Send + 'static> Raft<R> {
             }
             let changed = watch.changed_from(&leader);
             drop(tokio::time::timeout(RETRY_PAUSE, changed).await);
-        }
-    }
-
-    /// Sends a request to the leader. `None` if the result is unknown.
-    async fn send_to_leader(
-        &self,
-        leader: &Leader,
-        request: &ChangeRequest,
-    ) -> Option<ChangeResult> {
-        match leader {
-            Leader::Unknown => Some(ChangeResult::NotLeader),
-            Leader::This => {
-                let (sender, result) = oneshot::channel();
-                let change = PendingChange { request: request.clone(), result: sender };
-                self.shared.channels.member_changes.send(change).await.ok()?;
-                result.await.ok()
-            }
-            Leader::Other { member, urls } => {
-                let connection = self.shared.peers.connection(*member, urls, Purpose::Change);
-                let response = connection.call(Message {
-                    r#type: MessageType::MsgMemberChange.into(),
-                    context: request_to_wire(request),
-                    ..Message::default()
-                });
-                let mut watch: LeaderWatch = self.shared.leader.clone();
-                tokio::select! {
-                    response = response => match response {
-                        Ok(response) => result_from_wire(&response),
-                        Err(CallError::Refused(_) | CallError::NotSent(_)) => {
-                            Some(ChangeResult::NotLeader)
-                        },
-                        Err(CallError::Lost(_)) => None,
-                    },
-                    // A former leader may never respond.
-                    _ = watch.changed_from(leader) => None,
-                }
-            }
         }
     }
 
@@ -223,7 +179,7 @@ impl<R: Send + 'static> RaftInternals<R> {
         metrics.with(|metrics| metrics.membership_config.voter_ids().map(MemberId).collect())
     }
 
-    /// Whether this member has lost data, and has not caught up yet.
+    /// Whether this member has lost data or has started empty, and has not caught up yet.
     pub fn is_rejoining(&self) -> bool {
         let status = self.shared.peers.gate().status();
         matches!(status, MemberStatus::Rejoining { .. } | MemberStatus::CatchingUp { .. })

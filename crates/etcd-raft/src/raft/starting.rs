@@ -22,6 +22,7 @@ use crate::log::records::{VOTE, last_of, membership_operation, purged_of, vote_o
 use crate::log::status_record::is_recovering;
 use crate::log::store::{LogStore, LogView};
 use crate::member_change::auto_promotion;
+use crate::member_change::forwarding::ChangeForwarder;
 use crate::member_change::member_log;
 use crate::member_change::reconfiguration::{Context, Reconfiguration};
 use crate::member_change::rejoin::Rejoin;
@@ -97,8 +98,10 @@ pub(super) fn start_tasks(
         tasks.clone(),
     );
     tasks.spawn(member_log::run(peers.cluster(), member, context.members.clone()));
-    let member_changes = Reconfiguration::start(context, leader.clone(), tasks);
-    tasks.spawn(auto_promotion::run(leader.clone(), peers, member_changes.clone()));
+    let applied = context.applied.clone();
+    let changes = Reconfiguration::start(context, leader.clone(), tasks);
+    tasks.spawn(auto_promotion::run(leader.clone(), peers.clone(), changes.clone()));
+    let member_changes = ChangeForwarder { changes, peers, leader: leader.clone(), applied };
     StartedTasks {
         leader,
         clock,

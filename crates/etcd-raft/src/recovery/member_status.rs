@@ -7,9 +7,10 @@ use crate::Position;
 /// The status of a member. It is stored in the raft log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum MemberStatus {
-    /// The member's data directory is new, and it has neither led nor followed a leader.
+    /// The member's data directory is new, and it has neither led nor followed a leader. Only a founder or a restored
+    /// member runs with this status.
     Joining,
-    /// The member has lost data, and with it votes and acknowledgements that other members may still count.
+    /// The member has or may have lost data, and with it votes and acknowledgements that other members may still count.
     Rejoining {
         /// The leader that found entries missing, and has them.
         witness: Option<u64>,
@@ -32,6 +33,8 @@ pub(crate) enum Event {
     TookPart,
     /// Another member knows that this one has run before.
     RanBefore,
+    /// The member starts without data, and founds no cluster. The peers that know of an earlier run may all be down.
+    StartedEmpty,
     /// The member's log lacks an entry that it has acknowledged to this leader.
     LostEntry { leader: u64, entry: Position },
     /// The other members have supplied a floor, and this member has moved to their term.
@@ -50,7 +53,7 @@ impl MemberStatus {
         match (self, event) {
             (_, Event::Removed) => Removed,
             (Joining, Event::TookPart) => Active,
-            (Joining, Event::RanBefore) => Rejoining { witness: None },
+            (Joining, Event::RanBefore | Event::StartedEmpty) => Rejoining { witness: None },
             // The member knows of that loss already.
             (CatchingUp { floor }, Event::LostEntry { entry, .. }) if entry <= floor => self,
             (Joining | CatchingUp { .. } | Active, Event::LostEntry { leader, .. }) => {

@@ -41,6 +41,8 @@ pub(super) enum Defect {
     LearnersConfirmReads,
     /// A leader counts as the last one although members that have lost their data have elected a later one.
     TrustsADeposedLeader,
+    /// An empty member that is no founder takes itself for new.
+    TrustsAnEmptyMember,
 }
 
 /// An entry, with the membership after it.
@@ -334,6 +336,19 @@ impl State {
     }
 }
 
+impl Protocol {
+    /// The status of a member that starts without data. A founder hears from a peer that it has run. Any other member may
+    /// meet only peers that do not know that.
+    fn empty_status(&self, id: usize) -> MemberStatus {
+        let is_founder = self.first_entries[0] & 1 << id != 0;
+        match self.defect {
+            _ if is_founder => MemberStatus::Joining.after(Event::RanBefore),
+            Some(Defect::TrustsAnEmptyMember) => MemberStatus::Joining,
+            _ => MemberStatus::Joining.after(Event::StartedEmpty),
+        }
+    }
+}
+
 impl Model for Protocol {
     type State = State;
     type Action = (Step, usize, usize);
@@ -347,7 +362,7 @@ impl Model for Protocol {
             let is_member = log[log.len() - 1].members & 1 << id != 0;
             let commit =
                 if is_member { log.len() - usize::from(id + 1 == self.members) } else { 0 };
-            let status = if is_member { MemberStatus::Active } else { MemberStatus::Joining };
+            let status = if is_member { MemberStatus::Active } else { self.empty_status(id) };
             nodes.push(Node {
                 status,
                 term: 1,
@@ -403,7 +418,7 @@ impl Model for Protocol {
                 next.proposals -= 1;
                 next.append(id, state.nodes[id].latest())?;
             }
-            Step::Wipe => next.lose(id, 0)?.status = MemberStatus::Joining.after(Event::RanBefore),
+            Step::Wipe => next.lose(id, 0)?.status = self.empty_status(id),
             Step::Survey => next.survey(id, other, self.defect)?,
             Step::RequestVote => next.request_vote(id, other, self.defect)?,
             Step::Replicate => next.replicate(id, other)?,

@@ -84,3 +84,9 @@ fn two_wiped_members_that_trust_a_deposed_leader_are_found() {
         counterexample(Protocol { campaigns: 2, ..TWO_LOSSES }, Defect::TrustsADeposedLeader);
     assert!(steps.iter().any(|(step, ..)| *step == Step::Survey), "{steps:?}");
 }
+
+#[test]
+fn a_wiped_member_that_takes_itself_for_new_is_found() {
+    let steps = counterexample(GROWN, Defect::TrustsAnEmptyMember);
+    assert!(steps.iter().any(|(step, id, _)| *step == Step::Wipe && *id > 0), "{steps:?}");
+}

@@ -50,11 +50,7 @@ pub(crate) fn rejoin_point(
 ) -> Result<RejoinPoint, Undecided> {
     let intact = reports.iter().filter(|(_, report)| report.status == MemberStatus::Active);
     let (&best, latest) = intact.clone().max_by_key(|(_, it)| it.last).ok_or(Undecided::NoData)?;
-    let silent = latest.members.union(expected).filter(|id| !reports.contains_key(id));
-    let members: BTreeSet<u64> = silent.copied().collect();
-    if !members.is_empty() {
-        return Err(Undecided::Silent { members, best });
-    }
+    check_all_report(reports, expected, best)?;
     let is_intact = |id: u64| intact.clone().any(|(other, _)| *other == id);
     let is_lost = |id: &&u64| match reports.get(id).map(|report| report.status) {
         Some(MemberStatus::Rejoining { witness: Some(leader) }) => !is_intact(leader),
@@ -66,9 +62,44 @@ pub(crate) fn rejoin_point(
     let voters = intact.clone().filter(|(id, _)| latest.voters.iter().any(|ids| ids.contains(id)));
     match voters.map(|(_, report)| report.last).max() {
         Some(floor) if has_last_leader || !latest.voters.iter().any(has_lost_quorum) => {
-            let term = reports.values().map(|report| report.term).fold(0, u64::max);
-            Ok(RejoinPoint { term, floor })
+            Ok(RejoinPoint { term: highest_term(reports), floor })
         }
         _ => Err(Undecided::QuorumLost { best }),
     }
+}
+
+/// The rejoin point of a new member in a cluster that has had no leader, as after a restore on some of its hosts. All
+/// members must report that they have never led or followed. The new member then counts as one of the founders.
+pub(crate) fn founding_point(
+    reports: &BTreeMap<u64, Report>,
+    expected: &BTreeSet<u64>,
+) -> Result<RejoinPoint, Undecided> {
+    let is_founder = |it: &Report| it.status == MemberStatus::Joining && it.last.index > 0;
+    let founders = reports.iter().filter(|(_, report)| is_founder(report));
+    let (&best, founder) = founders.max_by_key(|(_, it)| it.last).ok_or(Undecided::NoData)?;
+    let knows_a_leader = |report: &Report| match report.status {
+        MemberStatus::Joining | MemberStatus::Rejoining { witness: None } => false,
+        MemberStatus::CatchingUp { floor } => floor > founder.last,
+        _ => true,
+    };
+    if reports.values().any(knows_a_leader) {
+        return Err(Undecided::NoData);
+    }
+    check_all_report(reports, expected, best)?;
+    Ok(RejoinPoint { term: highest_term(reports), floor: founder.last })
+}
+
+/// Fails unless the members in the log of `best` and the `expected` ones have reported.
+fn check_all_report(
+    reports: &BTreeMap<u64, Report>,
+    expected: &BTreeSet<u64>,
+    best: u64,
+) -> Result<(), Undecided> {
+    let silent = reports[&best].members.union(expected).filter(|id| !reports.contains_key(id));
+    let members: BTreeSet<u64> = silent.copied().collect();
+    if members.is_empty() { Ok(()) } else { Err(Undecided::Silent { members, best }) }
+}
+
+fn highest_term(reports: &BTreeMap<u64, Report>) -> u64 {
+    reports.values().map(|report| report.term).fold(0, u64::max)
 }

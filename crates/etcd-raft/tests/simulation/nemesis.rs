@@ -436,7 +436,13 @@ impl Nemesis<'_> {
                 self.change_members(Change::Remove(MemberId(target)));
             }
             Fault::Wipe if !self.may_lose(target) => {}
-            Fault::Wipe => cluster.wipe_and_start(target, Flags::Existing).await,
+            Fault::Wipe => {
+                // A member that was added later needs no mark.
+                let is_founder = target <= cluster.config.members;
+                let is_marked = is_founder || random_bool(0.5);
+                let flags = if is_marked { Flags::Existing } else { Flags::Original };
+                cluster.wipe_and_start(target, flags).await;
+            }
             Fault::CutAnyLinks => {
                 let links: u128 = rand::random();
                 cluster

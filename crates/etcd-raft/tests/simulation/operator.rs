@@ -23,6 +23,39 @@ use crate::network::url;
 /// Long enough for members of different histories to meet, and for each side to hold elections.
 const MEETING: Duration = Duration::from_secs(4);
 
+/// The state that a restore gives to its members.
+struct Snapshot {
+    applied: Applied,
+    hash: u64,
+}
+
+impl Snapshot {
+    fn of(voters: &BTreeSet<u64>) -> Snapshot {
+        let mut applied = Applied::default();
+        applied.position = Position { term: 1, index: voters.len() as u64 };
+        applied.membership = membership(voters.clone());
+        applied.membership.position = applied.position;
+        Snapshot { applied, hash: rand::random() }
+    }
+
+    /// The checker of the history that begins with this state.
+    fn checker(&self) -> Arc<Mutex<Checker>> {
+        Arc::new(Mutex::new(Checker::restored(&self.applied, self.hash)))
+    }
+
+    /// Writes the directory of a member.
+    fn restore(&self, id: u64) {
+        let Snapshot { applied, hash } = self;
+        hash_chain::restore(&open_state(id), applied, *hash);
+        let log = Log::open(&directory(id).join("log"), &LogOptions::default()).expect("a log");
+        let identity = Identity { member: MemberId(id), cluster: CLUSTER };
+        let state = HardState { term: 1, vote: MemberId(0), commit: applied.position };
+        let import = LogImport::begin(&log, identity, applied.position).expect("a new log");
+        import.finish(state).expect("a writable log");
+        log.write(etcd_raft::mark_restored(&log, *hash)).expect("a writable log");
+    }
+}
+
 impl Cluster {
     /// Adds a member and starts it.
     pub(crate) async fn add(&self, is_learner: bool) -> u64 {
@@ -149,12 +182,9 @@ impl Cluster {
 
     /// Restores a snapshot on some voters while the others run. The side with a quorum is the cluster afterwards.
     pub(crate) async fn restore(&self, ids: &BTreeSet<u64>) {
-        let (all, hash) = (self.voters(), rand::random());
-        let mut applied = Applied::default();
-        applied.position = Position { term: 1, index: all.len() as u64 };
-        applied.membership = membership(all.clone());
-        applied.membership.position = applied.position;
-        let restored = Arc::new(Mutex::new(Checker::restored(&applied, hash)));
+        let all = self.voters();
+        let snapshot = Snapshot::of(&all);
+        let restored = snapshot.checker();
         self.crash(ids.clone(), Crash::Kill).await;
         let has_quorum = ids.len() > all.len() / 2;
         if has_quorum {
@@ -162,14 +192,7 @@ impl Cluster {
         }
         for &id in ids {
             self.wipe(id);
-            hash_chain::restore(&open_state(id), &applied, hash);
-            let log = Log::open(&directory(id).join("log"), &LogOptions::default()).expect("a log");
-            let identity = Identity { member: MemberId(id), cluster: CLUSTER };
-            let state = HardState { term: 1, vote: MemberId(0), commit: applied.position };
-            let import = LogImport::begin(&log, identity, applied.position).expect("a new log");
-            import.finish(state).expect("a writable log");
-            log.write(etcd_raft::mark_restored(&log, hash)).expect("a writable log");
-            drop(log);
+            snapshot.restore(id);
             if !has_quorum {
                 self.set_stray(id, restored.clone());
             }
@@ -178,6 +201,19 @@ impl Cluster {
         self.assert_writable().await;
         self.load(MEETING).await;
         self.assert_writable().await;
+    }
+
+    /// Restores a snapshot of all voters on the first one only. The others start empty, as members that join.
+    pub(crate) async fn restore_first_and_wipe_the_others(&self) {
+        let all = self.voters();
+        let snapshot = Snapshot::of(&all);
+        self.crash(all.clone(), Crash::Kill).await;
+        self.begin_history(snapshot.checker(), &all);
+        all.iter().for_each(|id| self.wipe(*id));
+        snapshot.restore(*all.first().expect("a voter"));
+        for id in all {
+            self.start(id).await;
+        }
     }
 
     /// Forces a new cluster of a member that is behind. The others of `down` start only afterwards.

@@ -64,15 +64,17 @@ fn a_wiped_founder_and_one_without_data_do_not_found_the_cluster_again() {
 }
 
 #[test]
-fn a_member_that_has_never_run_stands_in_for_one_that_fails() {
+fn a_quorum_that_needs_a_new_member_waits_until_all_members_answer() {
     check(2, async {
         let cluster = Cluster::new(Config { members: 2, ..TRIO }).await;
         let id = cluster.new_id();
         cluster.change(Change::Add(Member::unstarted(MemberId(id), vec![url(id)]))).await;
         sleep(Duration::from_secs(2)).await;
-        cluster.crash([cluster.leader()], Crash::Kill).await;
+        let leader = cluster.leader();
+        cluster.crash([leader], Crash::Kill).await;
         cluster.start(id).await;
-        cluster.assert_writable().await;
+        assert!(!cluster.member(3 - leader).expect("it runs").write().await);
+        cluster.recover().await;
     });
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use etcd_membership::{Change, Member, MemberId};
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::{Cluster, Config, Flags};
+use crate::cluster::{Cluster, Config, Flags, Machine, eventually};
 use crate::disk::{Crash, Speed};
 use crate::network::url;
 use crate::scenarios::{PAIR, check};
@@ -170,17 +170,91 @@ fn a_leader_that_was_cut_off_takes_no_wiped_quorum_back() {
     });
 }
 
+/// Adds a third voter to a pair, and does not start it.
+async fn add_third(cluster: &Cluster) -> u64 {
+    let id = cluster.new_id();
+    cluster.change(Change::Add(Member::unstarted(MemberId(id), vec![url(id)]))).await;
+    id
+}
+
+/// The second member is down from before the third one's first start until after the loss of its disk.
 #[test]
-fn a_listed_voter_stands_in_for_one_that_fails() {
+fn a_wiped_late_member_and_one_that_has_never_seen_it_lose_no_write() {
+    check(2, async {
+        for machine in [Machine::Full, Machine::Plain] {
+            let cluster = Cluster::new(Config { machine, ..PAIR }).await;
+            let first = cluster.leader();
+            let [second] = followers(&cluster);
+            let third = add_third(&cluster).await;
+            sleep(Duration::from_secs(1)).await;
+            cluster.crash([second], Crash::Kill).await;
+            cluster.start(third).await;
+            cluster.load(Duration::from_secs(5)).await;
+            cluster.crash([first], Crash::Kill).await;
+            cluster.wipe_and_start(third, Flags::Original).await;
+            cluster.start(second).await;
+            assert!(!cluster.member(second).expect("it runs").write().await);
+            cluster.recover().await;
+            cluster.crash(cluster.ids(), Crash::Kill).await;
+            cluster.ids().into_iter().for_each(|id| cluster.wipe(id));
+        }
+    });
+}
+
+#[test]
+fn a_new_voter_stands_in_for_one_that_fails_after_it_has_joined() {
     check(1, async {
         let cluster = Cluster::new(PAIR).await;
-        let id = cluster.new_id();
-        cluster.change(Change::Add(Member::unstarted(MemberId(id), vec![url(id)]))).await;
-        cluster.crash([cluster.leader()], Crash::Kill).await;
-        cluster.start(id).await;
+        let [second] = followers(&cluster);
+        let third = add_third(&cluster).await;
+        cluster.start(third).await;
+        let newcomer = cluster.member(third).expect("it runs");
+        eventually("the first entry", || newcomer.raft.status().committed > 0).await;
+        drop(newcomer);
+        cluster.crash([second], Crash::Kill).await;
         cluster.assert_writable().await;
         cluster.recover().await;
         cluster.promote_and_fail().await;
+    });
+}
+
+#[test]
+fn a_member_joins_through_a_follower_if_nobody_can_dial_the_leader() {
+    check(2, async {
+        let cluster = Cluster::new(TRIO).await;
+        let leader = cluster.leader();
+        cluster.network.change(|faults| faults.firewalled.insert(leader));
+        cluster.network.reset(leader, 1.0);
+        cluster.add(false).await;
+        assert_eq!(cluster.leader(), leader);
+    });
+}
+
+#[test]
+fn a_dead_member_of_three_is_replaced_in_either_order() {
+    check(1, async {
+        let cluster = Cluster::new(TRIO).await;
+        for removes_first in [true, false] {
+            let [dead, _] = followers(&cluster);
+            cluster.crash([dead], Crash::PowerCut).await;
+            if removes_first {
+                cluster.change(Change::Remove(MemberId(dead))).await;
+            }
+            cluster.add(false).await;
+            if !removes_first {
+                cluster.change(Change::Remove(MemberId(dead))).await;
+            }
+            assert_eq!(cluster.voters().len(), 3);
+        }
+    });
+}
+
+#[test]
+fn empty_members_join_one_that_has_had_no_leader() {
+    check(2, async {
+        let cluster = Cluster::new(TRIO).await;
+        cluster.restore_first_and_wipe_the_others().await;
+        cluster.recover().await;
     });
 }
 
