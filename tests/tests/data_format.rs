@@ -78,6 +78,15 @@ const FORMAT_7: Written = Written {
     member: 0x8e9e_05c5_2164_694d,
 };
 
+/// Written by the release of commit eb7813ba, with the same files as [`FORMAT_5`]. Its clock has jumped forward by an hour
+/// after revision 31, and `etcdctl tenant apply` has limited the prefix `k` to its 39 keys.
+const FORMAT_8: Written = Written {
+    fixture: "fixtures/data-format-8.tar.gz",
+    revision: 44,
+    hash: 3_940_643_203,
+    member: 0x8e9e_05c5_2164_694d,
+};
+
 /// The backup of the member of format 3, with its key file. It is not encrypted up to revision 21.
 const ARCHIVE_FORMAT_1: &str = "fixtures/archive-format-1.tar.gz";
 
@@ -165,6 +174,21 @@ fn data_of_format_6_open_whole() {
 #[test]
 fn data_of_format_7_open_whole() {
     check_opens_whole(&FORMAT_7);
+}
+
+#[test]
+fn data_of_format_8_open_whole() {
+    check_opens_whole(&FORMAT_8);
+}
+
+#[test]
+fn data_of_format_8_keep_their_limits() {
+    let home = unpack(FORMAT_8.fixture);
+    let mut member = Member::standalone(home.path());
+    member.start_serving();
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
+    let refusal = etcdctl.fail(&["put", "k99", "value"]);
+    assert!(refusal.contains("has max-keys 39"), "{refusal}");
 }
 
 /// Three killed members, whose states have applied none of their forty puts. The second has missed the last ten. The
@@ -268,6 +292,15 @@ fn an_archive_of_release_0_1_7_is_restored_and_continued() {
         restore_and_continue(&FORMAT_7, FORMAT_7.fixture),
         "8, 2027-01-05T06:35:21.101776Z, -, 127.0.0.1:37198, PUT, k7\n\
          42, 2027-01-05T06:35:25.709738Z, -, 127.0.0.1:45510, DELETE, k7\n"
+    );
+}
+
+#[test]
+fn an_archive_of_release_0_2_0_is_restored_and_continued() {
+    assert_eq!(
+        restore_and_continue(&FORMAT_8, FORMAT_8.fixture),
+        "8, 2027-01-08T13:25:52.277434Z, -, 127.0.0.1:49044, PUT, k7\n\
+         42, 2027-01-08T14:26:06.044088Z, -, 127.0.0.1:55204, DELETE, k7\n"
     );
 }
 
