@@ -13,9 +13,12 @@ lose_all() {
   eventually logs etcd-0 "this installation has had a cluster"
 }
 
+say "pods that may not write the mark serve"
+sed --in-place 's/verbs: \[patch\]/verbs: [get]/' released/deploy/helm/templates/serviceaccount.yaml
 helm install etcd released/deploy/helm --set "image.tag=$IMAGE_TAG,insecure=true,snapshots.enabled=true"
 suspend_snapshots true
 settled 3
+eventually describes etcd-0 "cannot mark the ConfigMap etcd-served"
 
 say "an open cluster must be chosen, and the refusal changes nothing"
 manifest=$(helm get manifest etcd)
