@@ -51,31 +51,37 @@ fn a_killed_leader_is_replaced_before_the_election_timeout() {
 }
 
 #[test]
-fn a_leader_that_nobody_can_connect_to_is_replaced_and_leases_stay() {
+fn a_leader_that_nobody_can_connect_to_stays_and_renews_leases() {
     check_unreachable_leader(3);
 }
 
 /// Its only follower is no majority.
 #[test]
-fn an_unreachable_leader_of_two_members_is_replaced() {
+fn an_unreachable_leader_of_two_members_stays_too() {
     check_unreachable_leader(2);
 }
 
+/// A successor might reach fewer members. etcd renews no lease through a follower then.
 fn check_unreachable_leader(size: usize) {
+    if !server_is_ours() {
+        return;
+    }
     let mut cluster = Cluster::prepare(&ClusterConfig::loopback(size).default_timeouts());
     let proxies = PeerProxies::start(&mut cluster);
     cluster.start_all();
     let leader = cluster.leader();
     let follower = cluster.members[(leader + 1) % size].client();
-    let lease = follower.grant(0, 60).expect("a lease");
+    let lease = follower.grant(0, 600).expect("a lease");
     proxies.set(leader, Traffic::Held);
-    let ttl = within(LIMIT * 2, "a renewal", || follower.keep_alive(lease).ok());
-    assert_eq!(ttl, 60);
-    // The former leader hears its successor on streams that it has opened itself.
+    assert_eq!(within(LIMIT * 2, "a renewal", || follower.keep_alive(lease).ok()), 600);
+    assert_eq!(eventually("a time to live", || follower.time_to_live(lease).ok()).granted_ttl, 600);
+    assert_eq!(eventually("an answer", || follower.keep_alive(lease + 1).ok()), 0);
     cluster.members.iter().for_each(wait_for_put);
     for member in &cluster.members {
         use_cluster(member, "at once");
     }
+    let log = cluster.members[leader].process().lines().concat();
+    assert!(!log.contains("transferring leadership"), "{log}");
 }
 
 /// The election timeout is longer than the test waits, so only a check of the stream itself helps.

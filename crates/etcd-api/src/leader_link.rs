@@ -4,6 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::http;
 use etcd_apply::{Reply, Views};
 use etcd_membership::{ClusterId, Member, MemberId};
 use etcd_proto::leasepb::leader_client::LeaderClient;
@@ -11,8 +12,11 @@ use etcd_raft::{Connect, Identity, RaftInternals};
 use etcd_transport::Dialer;
 use parking_lot::Mutex;
 use tokio::time::Instant;
+use tonic::body::Body;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
+use tower::ServiceExt as _;
+use tower::util::BoxCloneSyncService;
 
 use crate::{Error, Stopping};
 
@@ -20,6 +24,10 @@ use crate::{Error, Stopping};
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The metadata with the cluster id of the member that sends a request.
 const CLUSTER: &str = "x-etcd-cluster-id";
+
+/// A connection to the leader, or a tunnel through its own stream.
+pub(crate) type LeaderChannel =
+    BoxCloneSyncService<http::Request<Body>, http::Response<Body>, Status>;
 
 /// The leader.
 pub(crate) enum Leader {
@@ -101,18 +109,37 @@ impl LeaderLink {
     }
 
     /// A client of the leader. All clients share one connection.
-    pub(crate) fn leader_client(&self, leader: &Member) -> Option<LeaderClient<Channel>> {
+    pub(crate) fn leader_client(&self, leader: &Member) -> Option<LeaderClient<LeaderChannel>> {
+        let channel = self.tunnel(leader).or_else(|| self.shared_connection(leader).map(erase))?;
+        // A lease may have any number of keys.
+        Some(LeaderClient::new(channel).max_decoding_message_size(usize::MAX))
+    }
+
+    /// A channel to the leader for a rare call.
+    pub(crate) fn new_channel(&self, leader: &Member) -> Result<LeaderChannel, String> {
+        self.tunnel(leader).map_or_else(|| self.connect(&leader.peer_urls).map(erase), Ok)
+    }
+
+    /// The leader's own stream, if this member cannot dial it.
+    fn tunnel(&self, leader: &Member) -> Option<LeaderChannel> {
+        self.raft.tunnel_to(leader.id).map(LeaderChannel::new)
+    }
+
+    fn shared_connection(&self, leader: &Member) -> Option<Channel> {
         let mut connection = self.connection.lock();
-        let channel = match &*connection {
-            Some((urls, channel)) if *urls == leader.peer_urls => channel.clone(),
+        match &*connection {
+            Some((urls, channel)) if *urls == leader.peer_urls => Some(channel.clone()),
             _ => {
                 let channel = self.connect(&leader.peer_urls);
                 let log = |reason| tracing::debug!(%reason, "cannot connect to the leader");
-                connection.insert((leader.peer_urls.clone(), channel.map_err(log).ok()?)).1.clone()
+                Some(
+                    connection
+                        .insert((leader.peer_urls.clone(), channel.map_err(log).ok()?))
+                        .1
+                        .clone(),
+                )
             }
-        };
-        // A lease may have any number of keys.
-        Some(LeaderClient::new(channel).max_decoding_message_size(usize::MAX))
+        }
     }
 
     pub(crate) fn peer_request<T>(&self, message: T) -> Request<T> {
@@ -122,16 +149,19 @@ impl LeaderLink {
         request
     }
 
-    /// Waits for the leader's response as long as it leads. Without that a caller would wait for a failed
-    /// leader until the connection times out.
+    /// Waits for the leader's response as long as it leads, and is reached in the same way. Without that a caller would
+    /// wait for a failed leader or a blocked connection until the connection times out.
     pub(crate) async fn unless_replaced<T>(
         &self,
         leader: &Member,
         response: impl Future<Output = Result<tonic::Response<T>, Status>>,
         deadline: Instant,
     ) -> Option<T> {
+        let is_tunneled = || self.raft.tunnel_to(leader.id).is_some();
+        let was_tunneled = is_tunneled();
+        let leads = || self.raft.leader() == Some(leader.id);
         let replaced = async {
-            while self.raft.leader() == Some(leader.id) && Instant::now() < deadline {
+            while leads() && is_tunneled() == was_tunneled && Instant::now() < deadline {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
         };
@@ -162,4 +192,8 @@ impl LeaderLink {
             false => Err(Status::failed_precondition("cluster ID mismatch")),
         }
     }
+}
+
+fn erase(channel: Channel) -> LeaderChannel {
+    LeaderChannel::new(channel.map_err(|error| Status::from_error(Box::new(error))))
 }

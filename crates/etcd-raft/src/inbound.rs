@@ -135,6 +135,13 @@ impl PeerService {
         })
     }
 
+    /// Serves calls through a tunnel with these services. They are dropped with the rest when the member stops.
+    pub(crate) fn serve_tunnels(&self, services: Routes) {
+        if let Ok(shared) = self.shared() {
+            shared.handler.services.get_or_init(|| services);
+        }
+    }
+
     /// Refuses streams from now on.
     pub(crate) fn close(&self) {
         self.shared.write().take();

@@ -131,11 +131,6 @@ impl Leadership {
         self.quorum.record(now, &self.view, response)
     }
 
-    /// Notes a ping on a connection that a member has opened. That outdates its report that it cannot connect.
-    pub(crate) fn pinged_by(&mut self, member: u64) {
-        self.leading.reports.remove(&member);
-    }
-
     /// Notes that a connection to a member broke.
     pub(crate) fn disconnected(&mut self, now: Instant, member: u64) {
         self.liveness.disconnected(now, member);

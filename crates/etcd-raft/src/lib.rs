@@ -60,6 +60,7 @@ pub use {
     log::stats::LogStats,
     log::status_record::{history_id, is_recovering, mark_imported, mark_joining, mark_restored},
     peers::peer_stream::message_stream::{ConnectFramed, calling_member},
+    peers::peer_stream::tunnel::Tunnel,
     raft::{Progress, RaftInternals, check_state},
     recovery::history::first_term,
     runtime::tasks::BlockingExecutor,

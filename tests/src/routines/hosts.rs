@@ -11,8 +11,6 @@ use crate::cluster::ADDRESSES;
 use crate::operator::succeed;
 use crate::{EtcOverride, Member, Network, NetworkNamespace, Signal};
 
-const CLIENT_CERT_AUTH: &str = "--peer-client-cert-auth";
-
 /// Who has issued a member's peer certificate. The member trusts that CA.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Tls {
@@ -33,7 +31,6 @@ pub(super) struct Host {
     pub(super) is_in_dns: bool,
     /// Without its name, its certificate is good only for dialing.
     pub(super) is_in_certificate: bool,
-    is_peer_port_closed: bool,
     /// Where its name leads. Clients use another address, which stays.
     peer_address: Option<Ipv4Addr>,
     etc: EtcOverride,
@@ -51,15 +48,6 @@ impl Host {
     pub(super) fn set_proxy(&mut self, url: &str) {
         let variables = ["HTTP_PROXY", "HTTPS_PROXY"].map(|name| (name.into(), url.into()));
         self.member.environment.extend(variables);
-    }
-
-    /// A member that runs without TLS does not trust the CA, so it cannot dial an `https` URL. Its only link to such a
-    /// member is the one that the other opens.
-    fn is_cut_off_by_tls_of(&self, other: &Host) -> bool {
-        let runs_with_tls = self.member.arguments.iter().any(|it| it == CLIENT_CERT_AUTH);
-        let has_proxy = other.member.environment.iter().any(|(name, _)| name == "HTTP_PROXY");
-        let is_reachable = self.is_in_dns && !self.is_peer_port_closed && self.name != "localhost";
-        !runs_with_tls && other.tls.is_some() && (has_proxy || !is_reachable)
     }
 }
 
@@ -95,7 +83,6 @@ impl Hosts {
                 tls: None,
                 is_in_dns: true,
                 is_in_certificate: true,
-                is_peer_port_closed: false,
                 peer_address: None,
                 etc,
             }
@@ -120,10 +107,9 @@ impl Hosts {
     }
 
     /// Applies a verdict of nftables to the connections to these hosts' peer ports.
-    pub(super) fn filter_peer_port(&mut self, indexes: &[usize], verdict: &str) {
+    pub(super) fn filter_peer_port(&self, indexes: &[usize], verdict: &str) {
         let chain = format!("type filter hook input priority 0; tcp dport 2380 {verdict};");
         for index in indexes {
-            self.all[*index].is_peer_port_closed = true;
             self.run_on(*index, &format!("nft table ip peers {{ chain input {{ {chain} }}; }}"));
         }
     }
@@ -157,15 +143,6 @@ impl Hosts {
     /// The hosts whose members are started.
     pub(super) fn running(&self) -> Vec<usize> {
         (0..self.all.len()).filter(|index| self.all[*index].member.is_started()).collect()
-    }
-
-    /// Whether two running members cannot connect in either direction, since only one of them has TLS yet.
-    pub(super) fn are_split_by_tls(&self) -> bool {
-        let running = self.running();
-        running.iter().any(|one| {
-            let mut others = running.iter().filter(|other| *other != one);
-            others.any(|other| self.all[*one].is_cut_off_by_tls_of(&self.all[*other]))
-        })
     }
 
     /// The flags that the server shares with `etcdutl snapshot restore`.
@@ -226,7 +203,7 @@ impl Hosts {
             format!("--peer-cert-file={}", identity.certificate.display()),
             format!("--peer-key-file={}", identity.key.display()),
             format!("--peer-trusted-ca-file={}", bundle.display()),
-            CLIENT_CERT_AUTH.to_owned(),
+            "--peer-client-cert-auth".to_owned(),
         ]
     }
 

@@ -112,10 +112,6 @@ impl Pair {
             if step == Step::Found && self.routine.start == Start::ThreeOfEtcd {
                 expected = expected.min(QUORUM);
             }
-            // All three serve only if the third member happens to lead, on etcd too.
-            if hosts.are_split_by_tls() {
-                expected = expected.min(QUORUM);
-            }
             let serving = count_serving(&mut hosts, &writers, expected);
             trial.outcomes.push(Outcome {
                 step,

@@ -48,7 +48,7 @@ impl PromotionForwarder {
         id: MemberId,
         until: Instant,
     ) -> Result<Outcome, Status> {
-        let channel = self.leader_link.connect(&leader.peer_urls).map_err(Status::unavailable)?;
+        let channel = self.leader_link.new_channel(leader).map_err(Status::unavailable)?;
         let mut request = self.leader_link.peer_request(PromoteRequest { member_id: id.0 });
         if let Some(token) = caller.token().and_then(|token| token.parse().ok()) {
             request.metadata_mut().insert(AUTHORIZATION, token);

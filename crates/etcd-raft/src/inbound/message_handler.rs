@@ -2,6 +2,8 @@
 
 mod votes;
 
+use std::sync::OnceLock;
+
 use bytes::Bytes;
 use etcd_budget::Pool;
 use etcd_membership::MemberId;
@@ -11,6 +13,7 @@ use openraft::raft::AppendError;
 use prost::Message as _;
 use tokio::sync::{oneshot, watch};
 use tonic::Status;
+use tonic::service::Routes;
 
 use crate::comparison::message::{ChecksumRequest, ChecksumResponse};
 use crate::inbound::channels::Channels;
@@ -21,7 +24,7 @@ use crate::peers::outbound::Peers;
 use crate::peers::outbound::priorities::Priorities;
 use crate::peers::peer_stream::call::ping_request;
 use crate::peers::peer_stream::codec;
-use crate::peers::peer_stream::reverse_calls::is_reverse;
+use crate::peers::peer_stream::tunnel;
 use crate::peers::snapshot::Snapshot;
 use crate::recovery::member_status::{Event, MemberStatus};
 use crate::requests::proposer::forwarding::{ForwardResult, ForwardedBatch};
@@ -44,6 +47,8 @@ pub(crate) struct MessageHandler {
     pub(crate) timing: Timing,
     pub(crate) log: LogView,
     pub(crate) tasks: Tasks,
+    /// The program's gRPC services, for calls through a [`tunnel`].
+    pub(crate) services: OnceLock<Routes>,
 }
 
 impl MessageHandler {
@@ -85,15 +90,11 @@ impl MessageHandler {
             MessageType::MsgMemberChange => {
                 Box::pin(self.channels.member_changes.respond(&message)).await?
             }
-            MessageType::MsgGreeting => {
-                if message.reject {
-                    self.leader.report_unreachable(from);
-                } else if !is_reverse(&message) {
-                    self.peers.leadership().pinged_by(from);
-                }
-                ChecksumRequest::from_wire(&message)
-                    .map_or_else(ping_request, |it| self.checksum(it))
+            MessageType::MsgGreeting if tunnel::is_call(&message) => {
+                Box::pin(tunnel::respond(self.services.get().cloned(), message)).await
             }
+            MessageType::MsgGreeting => ChecksumRequest::from_wire(&message)
+                .map_or_else(ping_request, |it| self.checksum(it)),
             _ => return Err(Status::unimplemented(format!("message type {kind:?}"))),
         };
         Ok(Message { sequence, to: from, from: self.member.0, ..response })

@@ -87,7 +87,7 @@ impl LeadershipTask {
                 Some(()) = disconnected => {}
                 () = sleep_until(next_step) => {}
                 Some(Request { event, has_begun }) = self.channels.requests.recv() => {
-                    self.callers.extend(has_begun);
+                    self.callers.push(has_begun);
                     return Ok(event);
                 }
                 changed = self.leader.metrics.changed(), if prepares_transfer => changed?,

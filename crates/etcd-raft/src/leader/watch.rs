@@ -16,7 +16,7 @@ use crate::recovery::member_status::MemberStatus;
 
 /// How often a caller that waits for an election looks for its result.
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// The most queued requests. Callers wait for room, and followers repeat the reports that are dropped.
+/// The most queued requests. Further callers wait for room.
 const QUEUE: usize = 16;
 
 /// The member that takes commands and confirms read indexes.
@@ -70,8 +70,8 @@ pub(crate) struct LeaderChannels {
 
 pub(crate) struct Request {
     pub(crate) event: Event,
-    /// For a transfer: it gets `false` if the target was not ready in time.
-    pub(crate) has_begun: Option<oneshot::Sender<bool>>,
+    /// It gets `false` if the target of the transfer was not ready in time.
+    pub(crate) has_begun: oneshot::Sender<bool>,
 }
 
 #[derive(Default)]
@@ -257,16 +257,9 @@ impl LeaderWatch {
     ) -> Result<bool, Ended> {
         let (sender, has_begun) = oneshot::channel();
         let event = Event::Transfer { target: target.0, fallback };
-        let request = Request { event, has_begun: Some(sender) };
+        let request = Request { event, has_begun: sender };
         self.shared.requests.send(request).await.map_err(|_| Ended)?;
         has_begun.await.map_err(|_| Ended)
-    }
-
-    /// Notes that a follower cannot connect to this member.
-    pub(crate) fn report_unreachable(&self, follower: u64) {
-        let request = Request { event: Event::Unreachable { follower }, has_begun: None };
-        // If the queue is full, the follower reports again.
-        let _ = self.shared.requests.try_send(request);
     }
 
     /// When this member last became the leader.

@@ -119,12 +119,7 @@ pub(crate) enum Event {
     /// The result of [`Action::PingLeader`].
     Pinged {
         leader: u64,
-        sent: Instant,
         result: Ping,
-    },
-    /// A follower hears this member, but cannot connect to it.
-    Unreachable {
-        follower: u64,
     },
     /// A caller asks for a leadership transfer.
     Transfer {
@@ -162,8 +157,6 @@ pub(crate) enum Action {
     /// Campaign as the only voter. The member cannot lose, so its data count as its own from here on.
     CampaignAlone,
     PingLeader(u64),
-    /// Tell the leader that this member cannot connect to it.
-    ReportUnreachable(u64),
     /// Campaign without waiting for an election timeout, if a quorum also misses this leader.
     ReplaceLeader(u64),
     /// Tell the callers that there has been no leader for long.
@@ -199,7 +192,6 @@ pub(crate) enum Action {
 /// Why a leader hands over by itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reason {
-    Unreachable,
     DiskHangs(Duration),
     ApplyLags(Duration),
     Priority { own: u32, target: u32 },

@@ -1,6 +1,5 @@
 //! What a member remembers in each of its roles.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -26,8 +25,6 @@ pub(super) struct Election {
     pub(super) has_seen_longer_log: bool,
     pub(super) has_campaigned_alone: bool,
     pub(super) leaderless_samples: u32,
-    /// The round trip of the last ping that a leader answered.
-    pub(super) round_trip: Duration,
 }
 
 impl Election {
@@ -44,7 +41,6 @@ impl Election {
             has_seen_longer_log: false,
             has_campaigned_alone: false,
             leaderless_samples: 0,
-            round_trip: Duration::ZERO,
         }
     }
 }
@@ -54,7 +50,6 @@ impl Election {
 pub(super) struct Following {
     pub(super) is_pinging: bool,
     pub(super) last_ping: Option<(Instant, Ping)>,
-    pub(super) failing_since: Option<Instant>,
     pub(super) refused_at: Option<Instant>,
     /// When it last tried to replace the leader.
     pub(super) tried_at: Option<Instant>,
@@ -69,8 +64,6 @@ pub(super) struct Leading {
     pub(super) responded: Option<Instant>,
     pub(super) silent_checks: u32,
     pub(super) have_followers_ended: bool,
-    /// When each voter last reported that it cannot connect.
-    pub(super) reports: BTreeMap<u64, Instant>,
     pub(super) transfer: Option<Transfer>,
 }
 

@@ -7,7 +7,7 @@
 //! | [campaigns early](Leadership::replacement_due) | the leader's port refuses connections, and a quorum misses two heartbeats |
 //! | [refuses a candidate](Leadership::refuses) | its leader was alive within T, and has neither handed over nor failed |
 //! | [steps down](Leadership::check_quorum) | no quorum has responded for 2 T |
-//! | [hands over](Leadership::hand_over) | no quorum can connect to it, its disk hangs, its apply lags, or a voter has a higher priority |
+//! | [hands over](Leadership::hand_over) | its disk hangs, its apply lags, or a voter has a higher priority |
 //! | [transfers leadership](Leadership::transfer) | it hands over, or a caller asks: an operator, or the server if the member stops, is removed, or has a full or damaged disk |
 
 use std::ops::Range;
@@ -48,14 +48,11 @@ impl Leadership {
                     self.restart_timer(self.now);
                 }
             }
-            Event::Pinged { leader, sent, result } => self.pinged(leader, sent, result),
-            Event::Unreachable { follower } if self.view.voters.contains(&follower) => {
-                self.leading.reports.insert(follower, self.now);
-            }
+            Event::Pinged { leader, result } => self.pinged(leader, result),
             Event::Transfer { target, fallback } if self.view.leads => {
                 self.transfer(target, fallback);
             }
-            Event::Unreachable { .. } | Event::Transfer { .. } => {}
+            Event::Transfer { .. } => {}
         }
     }
 
@@ -279,23 +276,14 @@ impl Leadership {
         }
     }
 
-    fn pinged(&mut self, leader: u64, sent: Instant, result: Ping) {
+    fn pinged(&mut self, leader: u64, result: Ping) {
         if self.liveness.last_heartbeat_of(leader).is_none() {
             return;
         }
         self.following.is_pinging = false;
         self.following.last_ping = Some((self.now, result));
-        if result == Ping::Answered {
-            self.following.failing_since = None;
-            self.election.round_trip = self.now - sent;
-            return;
-        }
         if result == Ping::Refused {
             self.following.refused_at = Some(self.now);
-        }
-        let since = *self.following.failing_since.get_or_insert(sent);
-        if self.now - since >= self.timing.unreachable_after(self.election.round_trip) {
-            self.actions.push(Action::ReportUnreachable(leader));
         }
     }
 
@@ -378,7 +366,8 @@ impl Leadership {
             })
     }
 
-    /// A leader hands over if another voter would serve better.
+    /// A leader hands over if another voter would serve better. That nobody can dial it is no reason: all requests reach
+    /// it on its own streams, and its successor might reach fewer members.
     fn hand_over(&mut self) {
         if self.leading.transfer.is_some() || self.leader().is_none() {
             return;
@@ -396,23 +385,7 @@ impl Leadership {
     }
 
     fn reason_to_hand_over(&self) -> Option<(u64, Reason)> {
-        (self.for_connections())
-            .or_else(|| self.for_disk())
-            .or_else(|| self.for_apply())
-            .or_else(|| self.for_priority())
-    }
-
-    /// Proposals and reads reach a leader on the streams that it has opened, but renewals of leases do not. So it hands
-    /// over unless a quorum can connect to it.
-    fn for_connections(&self) -> Option<(u64, Reason)> {
-        let is_recent = |at: &Instant| self.now - *at < self.timing.leader_timeout();
-        let has_reported = |id| self.leading.reports.get(&id).is_some_and(is_recent);
-        let connected = (self.view.other_voters())
-            .filter(|(id, peer)| !has_reported(*id) && peer.connected_since.is_some());
-        if self.view.is_quorum(connected.count() + 1) {
-            return None;
-        }
-        Some((self.successor_with_space(has_reported)?, Reason::Unreachable))
+        self.for_disk().or_else(|| self.for_apply()).or_else(|| self.for_priority())
     }
 
     /// A quorum commits without the leader's sync, so a slow log alone harms nobody, while an election would. The leader

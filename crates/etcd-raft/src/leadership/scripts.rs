@@ -11,7 +11,6 @@
 //! | `run TIME`, `pause TIME` | lets time pass; during a pause the member does nothing and gets nothing |
 //! | `request ID [transfer, failed, failed-outranked]` | another member asks for a vote |
 //! | `transfer ID`, `step-down ID` | a caller asks for a transfer |
-//! | `unreachable ID`, `ping ID` | a follower reports that it cannot connect, or has connected |
 //! | `status` | prints the leader, the time without a quorum, and whether the apply is stalled |
 
 use std::collections::BTreeMap;
@@ -127,8 +126,6 @@ impl Script {
                     fallback: Fallback::TransferToAnother,
                 });
             }
-            "unreachable" => self.step(Event::Unreachable { follower: number() }),
-            "ping" => self.machine.pinged_by(number()),
             "status" => {
                 let silence = self.machine.time_without_quorum(self.now, self.view.vote.term);
                 let (leader, is_stalled) = (self.machine.leader(), self.machine.is_apply_stalled());
@@ -231,7 +228,7 @@ impl Script {
                 Action::PingPeers => {}
                 Action::SyncVote => self.is_sync_pending = true,
                 Action::PingLeader(leader) => {
-                    self.step(Event::Pinged { leader, sent: self.now, result: self.ping });
+                    self.step(Event::Pinged { leader, result: self.ping });
                 }
                 Action::Heartbeat => self.respond(),
                 action => self.print(format!("{action:?}")),

@@ -378,6 +378,14 @@ impl Peers {
             .is_some_and(|since| since < moment)
     }
 
+    /// The connection to a member, if only a stream which that member has opened links the two.
+    pub(crate) fn reverse_only(&self, member: u64) -> Option<PeerConnection> {
+        let known = self.shared.known.lock();
+        let is_reverse =
+            |it: &&PeerConnection| !it.is_connected() && it.connected_since().is_some();
+        known.control(member).filter(is_reverse).cloned()
+    }
+
     /// Whether a member has answered this one at its current peer URLs.
     pub(crate) fn has_answered(&self, member: u64) -> bool {
         self.shared.known.lock().urls.get(&member).is_some_and(PeerUrls::have_answered)

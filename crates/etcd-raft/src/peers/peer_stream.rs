@@ -15,3 +15,4 @@ mod connection_log;
 mod attempts;
 pub(crate) mod connection_driver;
 pub(crate) mod connection;
+pub(crate) mod tunnel;

@@ -1,12 +1,14 @@
 //! What the peer listeners need of a member.
 
 use axum::Router;
+use etcd_membership::MemberId;
 use etcd_transport::PeerListener;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use super::{Raft, RaftInternals};
+use crate::Tunnel;
 
 impl<R: Send + 'static> Raft<R> {
     /// Serves the other members at `listener`, until [`Raft::shutdown`]. A program with further services on that port
@@ -29,6 +31,16 @@ impl<R: Send + 'static> Raft<R> {
 }
 
 impl<R: Send + 'static> RaftInternals<R> {
+    /// Serves the calls that other members make through a [`Tunnel`].
+    pub fn serve_tunnels(&self, services: Routes) {
+        self.shared.service.serve_tunnels(services);
+    }
+
+    /// A channel to the gRPC services of a member, if this one cannot dial it, but has a stream of that member.
+    pub fn tunnel_to(&self, member: MemberId) -> Option<Tunnel> {
+        self.shared.peers.reverse_only(member.0).map(Tunnel)
+    }
+
     /// The thread of the consensus. The peer listeners should run there: then messages pass no other thread between
     /// the network and the log.
     pub fn thread(&self) -> &Handle {

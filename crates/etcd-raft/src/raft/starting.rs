@@ -1,6 +1,6 @@
 //! The steps of a start.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use etcd_membership::{ClusterId, MemberId};
 use etcd_storage::{Log, Storage};
@@ -131,6 +131,7 @@ pub(super) fn peer_service(
         timing,
         log,
         tasks: tasks.clone(),
+        services: OnceLock::new(),
     };
     let service = PeerService::new(Shared {
         cluster,

@@ -12,8 +12,6 @@ pub(crate) const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_DOUBLINGS: u32 = 3;
 /// A name lookup, a sidecar or a TLS handshake may take this long, whatever the election timeout (etcd: 10 s).
 const SLOW_HANDSHAKE: Duration = Duration::from_secs(10);
-/// A new connection takes this many round trips: TCP, TLS, the upgrade, and the first ping.
-const CONNECT_ROUND_TRIPS: u32 = 4;
 
 /// The two times that the user sets, from which the others follow.
 #[derive(Debug, Clone, Copy)]
@@ -148,11 +146,6 @@ impl Timing {
     /// [`Timing::redial_after`], so that no call of that process fails.
     pub(crate) fn probe_wait(self) -> Duration {
         self.election_timeout / 2
-    }
-
-    /// How long a follower fails to connect to its leader before it reports that, given their last round trip.
-    pub(crate) fn unreachable_after(self, round_trip: Duration) -> Duration {
-        self.election_timeout + (round_trip * CONNECT_ROUND_TRIPS).min(self.max_wait())
     }
 
     /// How long a stream may be silent while calls are pending. A shorter silence must not cost the stream, since

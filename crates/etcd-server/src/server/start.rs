@@ -265,6 +265,7 @@ async fn serve(server: Server, listeners: Listeners, is_restart: bool) -> Result
 fn serve_peers(server: &Server, listener: PeerListener) {
     let Server { raft, views, services, tasks, .. } = server;
     let grpc = services.add_peer_routes(raft.peer_routes()).prepare();
+    raft.serve_tunnels(services.add_peer_routes(Default::default()).prepare());
     let http = etcd_gateway::peer_routes(server.http.clone());
     let http = http.merge(raft.peer_upgrade_route());
     let listener = listener.with_budget(views.budget().clone());

@@ -11,21 +11,20 @@ mod tests;
 use std::time::Duration;
 
 use etcd_membership::MemberId;
-use etcd_proto::raftpb::Message;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use openraft::errors::Fatal;
 use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use openraft::storage::RaftStateMachine;
 use openraft::{Config, Raft};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use crate::Position;
 use crate::leadership::{self, Action, Event, Ping, Reason};
 use crate::log::status_record::StatusRecord;
 use crate::openraft_metrics::{Ended, ServerMetrics};
 use crate::peers::outbound::{Peers, Purpose};
-use crate::peers::peer_stream::call::{CallError, PeerCall, ping_request};
+use crate::peers::peer_stream::call::CallError;
 use crate::peers::peer_stream::codec;
 use crate::peers::peer_stream::connection::PeerConnection;
 use crate::recovery::history::Origin;
@@ -106,12 +105,6 @@ impl Adapter {
                 return Some(Event::VoteSynced(leadership::Vote::from(vote)));
             }
             Action::PingLeader(leader) => return Some(self.ping(leader).await),
-            Action::ReportUnreachable(leader) => {
-                // The report goes only on a live stream that the leader has opened. A leader that
-                // was merely paused has none, and so finds no old reports when it resumes.
-                let report = Message { reject: true, ..ping_request() };
-                peers.reverse().send(leader, PeerCall::new(report).0);
-            }
             Action::PreVote => ask_for_pre_votes(raft, vote).await.ok()?,
             Action::Campaign => raft.trigger().elect(false).await.ok()?,
             Action::CampaignAlone => {
@@ -147,7 +140,6 @@ impl Adapter {
     }
 
     async fn ping(&self, leader: u64) -> Event {
-        let sent = Instant::now();
         let result = match self.connection(leader) {
             Some(connection) => match connection.ping().await {
                 Ok(_) => Ping::Answered,
@@ -156,7 +148,7 @@ impl Adapter {
             },
             None => Ping::Failed,
         };
-        Event::Pinged { leader, sent, result }
+        Event::Pinged { leader, result }
     }
 
     /// Asks for pre-votes that report the leader's failure, and campaigns if a quorum grants them.
@@ -281,9 +273,6 @@ fn log(own: MemberId, timing: Timing, action: Action) {
 
 fn log_reason(transferee: MemberId, reason: Reason) {
     match reason {
-        Reason::Unreachable => tracing::warn!(
-            %transferee, "no quorum can connect to this leader's peer URLs; transferring leadership"
-        ),
         Reason::DiskHangs(took) => tracing::warn!(
             ?took, %transferee,
             "this leader's disk hangs: a write to the raft log has not returned; transferring leadership"
