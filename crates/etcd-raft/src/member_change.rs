@@ -3,6 +3,7 @@
 pub(crate) mod member_log;
 pub(crate) mod encoding;
 pub(crate) mod reconfiguration;
+mod rejoin_point;
 pub(crate) mod forwarding;
 pub(crate) mod auto_promotion;
 pub(crate) mod report;

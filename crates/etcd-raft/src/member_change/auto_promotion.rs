@@ -5,8 +5,8 @@ use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 use crate::leader::watch::LeaderWatch;
-use crate::member_change::encoding::{ChangeRequest, ChangeResult};
-use crate::member_change::reconfiguration::{MemberChanges, PendingChange};
+use crate::member_change::encoding::ChangeResult;
+use crate::member_change::reconfiguration::{MemberChanges, PendingChange, Promotion};
 use crate::peers::outbound::Peers;
 use crate::types::openraft_types::StoredMembership;
 
@@ -38,8 +38,8 @@ pub(crate) fn marked(membership: &StoredMembership) -> Vec<u64> {
 
 async fn promote(changes: &MemberChanges, member: MemberId) {
     let (result, promoted) = oneshot::channel();
-    let request = ChangeRequest::Change(Change::Promote(member));
-    if changes.send(PendingChange { request, result }).await.is_ok()
+    let change = Change::Promote(member);
+    if changes.send(PendingChange { change, promotion: Promotion::OnRequest, result }).await.is_ok()
         && let Ok(ChangeResult::Applied(_)) = promoted.await
     {
         tracing::info!(%member, "promoted a learner that has kept up");

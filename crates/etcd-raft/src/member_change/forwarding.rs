@@ -1,18 +1,18 @@
 //! Takes requests for changes of the members to the leader.
 
-use etcd_membership::MemberId;
+use etcd_membership::{Change, MemberId};
 use etcd_proto::raftpb::{Message, MessageType};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 use tonic::Status;
 
-use crate::Position;
 use crate::leader::watch::{Leader, LeaderWatch};
 use crate::member_change::encoding::{
     ChangeRequest, ChangeResult, request_from_wire, request_to_wire, result_from_wire,
     result_to_wire,
 };
-use crate::member_change::reconfiguration::{MemberChanges, PendingChange};
-use crate::peers::outbound::{Peers, Purpose};
+use crate::member_change::reconfiguration::{Context, MemberChanges, PendingChange, Promotion};
+use crate::member_change::rejoin_point::commit_without;
+use crate::peers::outbound::Purpose;
 use crate::peers::peer_stream::call::CallError;
 
 /// The way to whichever member leads. Cheap to clone.
@@ -20,9 +20,8 @@ use crate::peers::peer_stream::call::CallError;
 pub(crate) struct ChangeForwarder {
     /// This member's own queue.
     pub(crate) changes: MemberChanges,
-    pub(crate) peers: Peers,
+    pub(crate) context: Context,
     pub(crate) leader: LeaderWatch,
-    pub(crate) applied: watch::Receiver<Position>,
 }
 
 impl ChangeForwarder {
@@ -34,14 +33,9 @@ impl ChangeForwarder {
     ) -> Option<ChangeResult> {
         match leader {
             Leader::Unknown => Some(ChangeResult::NotLeader),
-            Leader::This => {
-                let (sender, result) = oneshot::channel();
-                let change = PendingChange { request: request.clone(), result: sender };
-                self.changes.send(change).await.ok()?;
-                result.await.ok()
-            }
+            Leader::This => self.serve(request).await,
             Leader::Other { member, urls } => {
-                let connection = self.peers.connection(*member, urls, Purpose::Change);
+                let connection = self.context.peers.connection(*member, urls, Purpose::Change);
                 let response = connection.call(Message {
                     r#type: MessageType::MsgMemberChange.into(),
                     context: request_to_wire(request),
@@ -69,10 +63,23 @@ impl ChangeForwarder {
         let request = request.ok_or_else(|| Status::invalid_argument("an unreadable request"))?;
         let result = match request == ChangeRequest::RejoinPoint(MemberId(message.from)) {
             true => self.relay(&request).await,
-            // The queue refuses the request unless this member leads.
-            false => self.send(&Leader::This, &request).await,
+            false => self.serve(&request).await,
         };
         Ok(Message { r#type: MessageType::MsgMemberChangeResp.into(), ..result_to_wire(result) })
+    }
+
+    /// Serves a request here. It is refused unless this member leads.
+    async fn serve(&self, request: &ChangeRequest) -> Option<ChangeResult> {
+        let (change, promotion) = match request.clone() {
+            ChangeRequest::RejoinPoint(id) => {
+                return commit_without(id, &self.context, self.leader.clone()).await;
+            }
+            ChangeRequest::Change(change) => (change, Promotion::OnRequest),
+            ChangeRequest::AddAutoPromoted(member) => (Change::Add(member), Promotion::Automatic),
+        };
+        let (sender, result) = oneshot::channel();
+        self.changes.send(PendingChange { change, promotion, result: sender }).await.ok()?;
+        result.await.ok()
     }
 
     /// A rejoining member takes no stream of the leader, and may be unable to dial it. It asks this member for its term
@@ -80,7 +87,7 @@ impl ChangeForwarder {
     async fn relay(&self, request: &ChangeRequest) -> Option<ChangeResult> {
         let result = self.send(&self.leader.current(), request).await?;
         if let ChangeResult::Applied(index) = result {
-            self.applied.clone().wait_for(|applied| applied.index >= index).await.ok()?;
+            self.context.applied.clone().wait_for(|applied| applied.index >= index).await.ok()?;
         }
         Some(result)
     }

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::Position;
 use crate::leader::watch::{Leader, LeaderWatch};
 use crate::leadership::Fallback;
-use crate::member_change::encoding::{ChangeRequest, ChangeResult};
+use crate::member_change::encoding::ChangeResult;
 use crate::openraft_metrics::ServerMetrics;
 use crate::peers::outbound::Peers;
 use crate::runtime::tasks::Tasks;
@@ -37,9 +37,10 @@ const PING_INTERVAL: Duration = Duration::from_millis(500);
 /// The queue of a member's [`Reconfiguration`].
 pub(crate) type MemberChanges = mpsc::Sender<PendingChange>;
 
-/// A request, and the sender of its result. It is dropped if the result is unknown.
+/// A change, and the sender of its result. It is dropped if the result is unknown.
 pub(crate) struct PendingChange {
-    pub(crate) request: ChangeRequest,
+    pub(crate) change: Change,
+    pub(crate) promotion: Promotion,
     pub(crate) result: oneshot::Sender<ChangeResult>,
 }
 
@@ -55,7 +56,7 @@ enum Attempt {
 
 /// How a learner that is added becomes a voter.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Promotion {
+pub(crate) enum Promotion {
     OnRequest,
     Automatic,
 }
@@ -73,6 +74,13 @@ pub(crate) struct Context {
     pub(crate) max_learners: usize,
     pub(crate) machine: MachineFunctions,
     pub(crate) timing: Timing,
+}
+
+impl Context {
+    /// Whether a member is this one, or has a stream to or from it.
+    pub(super) fn is_connected(&self, id: u64) -> bool {
+        id == self.member.0 || self.peers.is_connected_since(id, Instant::now())
+    }
 }
 
 /// Makes changes while this member leads, and gives new members their vote when they have caught up.
@@ -124,16 +132,8 @@ impl Reconfiguration {
 
     /// Makes a change, unless its caller gives up before.
     async fn handle(&mut self, change: PendingChange) {
-        let PendingChange { request, mut result } = change;
-        let changed = async {
-            match &request {
-                ChangeRequest::Change(change) => self.change(change, Promotion::OnRequest).await,
-                ChangeRequest::AddAutoPromoted(member) => {
-                    self.change(&Change::Add(member.clone()), Promotion::Automatic).await
-                }
-                ChangeRequest::RejoinPoint(id) => self.rejoin_point(*id).await,
-            }
-        };
+        let PendingChange { change, promotion, mut result } = change;
+        let changed = self.change(&change, promotion);
         let changed = tokio::select! {
             biased;
             () = result.closed() => return,
@@ -179,55 +179,6 @@ impl Reconfiguration {
                 }
             }
             tokio::time::sleep(RETRY_PAUSE).await;
-        }
-    }
-
-    /// Commits an entry that a member which has lost data cannot have acknowledged. Then none of its forgotten votes
-    /// can elect a leader.
-    async fn rejoin_point(&mut self, id: MemberId) -> Option<ChangeResult> {
-        let current = self.leader.metrics.with(|metrics| metrics.membership_config.clone());
-        if self.leader.current() != Leader::This {
-            return Some(ChangeResult::NotLeader);
-        }
-        if let Some(error) = self.check_rejoin(id, &current) {
-            return Some(ChangeResult::Rejected(error));
-        }
-        if !self.reaches_quorum_of(&current.voter_ids().collect()) {
-            return None;
-        }
-        let mut leader = self.leader.clone();
-        let written = tokio::select! {
-                    written = self.context.raft.write_blank() => written.ok()?,
-                    _ = leader.changed_from(&Leader::This) => return None,
-        };
-        Some(ChangeResult::Applied(Position::of(Some(written.log_id)).index))
-    }
-
-    fn is_connected(&self, id: u64) -> bool {
-        id == self.context.member.0 || self.context.peers.is_connected_since(id, Instant::now())
-    }
-
-    fn reaches_quorum_of(&self, voters: &BTreeSet<u64>) -> bool {
-        voters.iter().filter(|id| self.is_connected(**id)).count() > voters.len() / 2
-    }
-
-    /// The error if a member may not rejoin.
-    fn check_rejoin(
-        &self,
-        id: MemberId,
-        current: &StoredMembership,
-    ) -> Option<etcd_membership::Error> {
-        use etcd_membership::Error;
-        if self.context.members.borrow().is_removed(id) {
-            Some(Error::IdRemoved)
-        } else if current.get_node(&id.0).is_none() {
-            Some(Error::IdNotFound)
-        } else if self.is_connected(id.0) {
-            Some(Error::IdExists)
-        } else if current.voter_ids().all(|voter| voter == id.0) {
-            Some(Error::LastVoter)
-        } else {
-            None
         }
     }
 
@@ -279,7 +230,7 @@ impl Reconfiguration {
                 return self.set_node(id.0, node, current).await;
             }
             // A voter is no learner, whatever its node says: see `Membership::from_openraft`.
-            Change::Promote(id) if self.is_connected(id.0) => {
+            Change::Promote(id) if self.context.is_connected(id.0) => {
                 voters.insert(id.0);
             }
             Change::Promote(id) => {
@@ -328,7 +279,7 @@ impl Reconfiguration {
                 CatchUpRound { failures: round.failures.saturating_add(is_slow.into()), ..next };
         }
         self.catch_up_round = Some(round);
-        let has_caught_up = |id: &u64| matched(id) >= round.end && self.is_connected(*id);
+        let has_caught_up = |id: &u64| matched(id) >= round.end && self.context.is_connected(*id);
         let Some(id) = awaiting_vote(&current).find(has_caught_up) else { return };
         if self.give_vote(id, &current).await.is_some() {
             tracing::info!(member = %MemberId(id), "a member has caught up and is now a voter");

@@ -98,10 +98,9 @@ pub(super) fn start_tasks(
         tasks.clone(),
     );
     tasks.spawn(member_log::run(peers.cluster(), member, context.members.clone()));
-    let applied = context.applied.clone();
-    let changes = Reconfiguration::start(context, leader.clone(), tasks);
-    tasks.spawn(auto_promotion::run(leader.clone(), peers.clone(), changes.clone()));
-    let member_changes = ChangeForwarder { changes, peers, leader: leader.clone(), applied };
+    let changes = Reconfiguration::start(context.clone(), leader.clone(), tasks);
+    tasks.spawn(auto_promotion::run(leader.clone(), peers, changes.clone()));
+    let member_changes = ChangeForwarder { changes, context, leader: leader.clone() };
     StartedTasks {
         leader,
         clock,
