@@ -40,6 +40,11 @@ pub(crate) fn flags() -> impl Iterator<Item = &'static Flag> {
     SECTIONS.iter().flat_map(|section| section.flags)
 }
 
+/// The flags of a member that etcd does not have.
+pub(crate) fn own_flags() -> impl Iterator<Item = &'static Flag> {
+    [audit::FLAGS, backup::FLAGS, role::FLAGS, limits::FLAGS].into_iter().flatten()
+}
+
 /// All flags, and the settings that exist only in a YAML file.
 pub(crate) fn settings() -> impl Iterator<Item = &'static Flag> {
     flags().chain(security::ONLY_IN_YAML)
@@ -88,15 +93,7 @@ mod tests {
     fn there_are_as_many_flags_as_etcd_has() {
         let ignored = flags().filter(|flag| flag.kind == Kind::Ignored).count();
         assert_eq!(
-            (
-                flags().count()
-                    - ignored
-                    - audit::FLAGS.len()
-                    - role::FLAGS.len()
-                    - limits::FLAGS.len()
-                    - backup::FLAGS.len(),
-                ignored
-            ),
+            (flags().count() - ignored - own_flags().count(), ignored),
             (113 + 1, 15),
             "etcd lacks --dev"
         );

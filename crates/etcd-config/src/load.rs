@@ -13,13 +13,14 @@ use crate::config::ServerConfig;
 use crate::diagnostic::Diagnostic;
 use crate::error::Error;
 use crate::file::config_file::ConfigFile;
+use crate::flag::Flag;
 use crate::sections::process::{CONFIG_FILE, DEV};
 use crate::settings::{Assignment, Rules, Settings};
 use crate::sources::command_line::{self, CommandLine};
 use crate::sources::variables::Variables;
 use crate::sources::yaml_document::Document;
 use crate::warning::Warning;
-use crate::{checks, help};
+use crate::{checks, flag_table, help};
 
 /// The variable that names the configuration file.
 const CONFIG_FILE_VARIABLE: &str = "ETCD_CONFIG_FILE";
@@ -59,8 +60,8 @@ impl ServerConfig {
     /// Reads the command line (without the program's name), the environment and, where one of them
     /// names it, the configuration file.
     ///
-    /// If there is a configuration file, all other flags and variables are ignored. Otherwise flags
-    /// and variables override the defaults. A file with lines `ETCD_NAME="value"` is parsed as an
+    /// If there is a configuration file, etcd's other flags and variables are ignored. Those that etcd lacks count
+    /// unless the file sets them. Without a file, flags and variables override the defaults. A file with lines `ETCD_NAME="value"` is parsed as an
     /// environment file, any other as YAML.
     ///
     /// `default_route` returns this machine's address on its default route. It is called only if a
@@ -88,7 +89,9 @@ impl ServerConfig {
                 settings,
                 warnings: Vec::from_iter(dev::ignored(&variables)),
             }),
-            Some(path) => read_file(PathBuf::from(path), &arguments, &variables),
+            Some(path) => ConfigFile::read(PathBuf::from(path))
+                .map_err(|diagnostic| vec![diagnostic])
+                .and_then(|file| read_file(file, arguments, variables)),
             None => read_flags(arguments, variables),
         };
         let Parsed { settings, mut warnings } = read.map_err(Error::Invalid)?;
@@ -146,49 +149,63 @@ fn read_flags(
 }
 
 /// Reads the configuration file, and reports the flags and variables that are ignored.
+///
+/// etcd ignores all of them. Those that etcd lacks still count here unless the file sets them, so that a backup or an
+/// audit log is never dropped.
 fn read_file(
-    path: PathBuf,
-    arguments: &[Assignment],
-    process: &Variables,
+    file: ConfigFile,
+    arguments: Vec<Assignment>,
+    mut variables: Variables,
 ) -> Result<Parsed, Vec<Diagnostic>> {
-    let file = ConfigFile::read(path).map_err(|diagnostic| vec![diagnostic])?;
-    let ignored: Vec<String> = command_line::names(arguments)
-        .into_iter()
-        .filter(|name| *name != CONFIG_FILE)
-        .map(|name| format!("--{name}"))
-        .chain(process.names().filter(|name| *name != CONFIG_FILE_VARIABLE).map(str::to_owned))
-        .collect();
-    let mut read = read_text(file)?;
-    read.warnings.insert(0, warning_checks::file_overrides_all(&read.settings, &ignored));
-    Ok(read)
+    let (from_file, mut warnings, rules) = read_text(&file)?;
+    let is_in =
+        |layer: &[Assignment], flag: &Flag| layer.iter().any(|it| it.flag.name == flag.name);
+    let unset = Vec::from_iter(flag_table::own_flags().filter(|flag| !is_in(&from_file, flag)));
+    let (arguments, ignored_arguments): (Vec<_>, Vec<_>) =
+        arguments.into_iter().partition(|it| unset.iter().any(|flag| flag.name == it.flag.name));
+    let still_unset = unset.iter().filter(|flag| !is_in(&arguments, flag));
+    let read_variables = BTreeSet::from_iter(still_unset.map(|flag| flag.variable()));
+
+    let ignored_flags = command_line::names(&ignored_arguments).into_iter();
+    let ignored_flags =
+        ignored_flags.filter(|name| *name != CONFIG_FILE).map(|name| format!("--{name}"));
+    let is_ignored = |name: &&str| *name != CONFIG_FILE_VARIABLE && !read_variables.contains(*name);
+    let ignored_variables = variables.names().filter(is_ignored).map(str::to_owned);
+    let ignored = Vec::from_iter(ignored_flags.chain(ignored_variables));
+
+    variables.retain(|name| read_variables.contains(name));
+    let from_variables = variables.assignments(&BTreeSet::new());
+    if !variables.diagnostics.is_empty() {
+        return Err(variables.diagnostics);
+    }
+    let mut settings = Settings::new(vec![from_variables, arguments, from_file], Some(file), rules);
+    derived_values::clear_replaced_defaults(&mut settings);
+    warnings.insert(0, warning_checks::file_overrides(&settings, &ignored));
+    Ok(Parsed { settings, warnings })
 }
 
 /// Parses a configuration file as an environment file or as YAML.
-fn read_text(file: ConfigFile) -> Result<Parsed, Vec<Diagnostic>> {
+fn read_text(file: &ConfigFile) -> Result<(Vec<Assignment>, Vec<Warning>, Rules), Vec<Diagnostic>> {
     let (assignments, warnings, mut diagnostics, rules) = if file.is_environment_style() {
-        let mut variables = Variables::from_file(&file);
+        let mut variables = Variables::from_file(file);
         let assignments = variables.assignments(&BTreeSet::new());
         let Variables { warnings, diagnostics, .. } = variables;
         (assignments, warnings, diagnostics, Rules::Flags)
     } else {
-        let Document { assignments, warnings, diagnostics } = Document::read(&file);
+        let Document { assignments, warnings, diagnostics } = Document::read(file);
         (assignments, warnings, diagnostics, Rules::Document)
     };
     if !diagnostics.is_empty() {
         diagnostics.sort_by_key(Diagnostic::position);
         return Err(diagnostics);
     }
-    let mut settings = Settings::new(vec![assignments], Some(file), rules);
-    derived_values::clear_replaced_defaults(&mut settings);
-    Ok(Parsed { settings, warnings })
+    Ok((assignments, warnings, rules))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::flag::Flag;
     use crate::flag::kind::Kind;
-    use crate::flag_table;
 
     /// A value that is not the flag's default, in command line syntax and in YAML.
     fn sample(flag: &Flag) -> (String, String) {
@@ -238,12 +255,16 @@ mod tests {
             .filter(move |flag| flag.kind != Kind::Ignored && !fixed.contains(&flag.name))
     }
 
-    fn settings_with_flag(flag: &Flag, value: &str) -> Settings {
+    fn arguments_with(flag: &Flag, value: &str) -> Vec<Assignment> {
         let args = [OsString::from(format!("--{}={value}", flag.name))];
         let Ok(CommandLine::Start(arguments)) = CommandLine::read(args) else {
             panic!("--{}={value} is refused", flag.name);
         };
-        settings_of(read_flags(arguments, Variables::from_process([])), flag)
+        arguments
+    }
+
+    fn settings_with_flag(flag: &Flag, value: &str) -> Settings {
+        settings_of(read_flags(arguments_with(flag, value), Variables::from_process([])), flag)
     }
 
     #[test]
@@ -269,6 +290,26 @@ mod tests {
     }
 
     #[test]
+    fn beside_a_file_exactly_the_flags_and_variables_that_etcd_lacks_count() {
+        let own = ServerConfig::default().own_fields();
+        for flag in flags() {
+            let (value, _) = sample(flag);
+            let beside_file = |arguments, variables: &[(OsString, OsString)]| {
+                let file = ConfigFile { path: PathBuf::from("file"), text: "{}".to_owned() };
+                let read = read_file(file, arguments, Variables::from_process(variables.to_vec()));
+                fields(&settings_of(read, flag), flag)
+            };
+            let expected = match own.contains_key(flag.name) {
+                true => fields(&settings_with_flag(flag, &value), flag),
+                false => beside_file(Vec::new(), &[]),
+            };
+            assert_eq!(beside_file(arguments_with(flag, &value), &[]), expected, "{}", flag.name);
+            let variable = (flag.variable().into(), value.into());
+            assert_eq!(beside_file(Vec::new(), &[variable]), expected, "{}", flag.name);
+        }
+    }
+
+    #[test]
     fn flag_variable_file_line_and_yaml_key_mean_the_same() {
         for flag in flags() {
             let (value, in_yaml) = sample(flag);
@@ -283,7 +324,8 @@ mod tests {
             let yaml_text = path.map(|path| yaml(path, &in_yaml));
             for text in [Some(line), yaml_text].into_iter().flatten() {
                 let file = ConfigFile { path: PathBuf::from("file"), text };
-                let settings = settings_of(read_text(file), flag);
+                let settings =
+                    settings_of(read_file(file, Vec::new(), Variables::from_process([])), flag);
                 assert_eq!(fields(&settings, flag), expected, "{}", flag.name);
             }
         }

@@ -129,8 +129,10 @@ impl Settings {
         match (self.origins.get(name), &self.file) {
             (None, _) => Location::Default,
             (Some(Origin::CommandLine), _) => Location::Flag(name.to_owned()),
-            (Some(origin), Some(file)) => file.location(origin),
-            (Some(_), None) => {
+            (Some(origin @ (Origin::Line(_) | Origin::Keys(_))), Some(file)) => {
+                file.location(origin)
+            }
+            (Some(_), _) => {
                 let variable = flag_table::find(name).map(Flag::variable);
                 Location::Variable(variable.unwrap_or_default())
             }

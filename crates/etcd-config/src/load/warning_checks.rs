@@ -34,9 +34,9 @@ pub(crate) fn collect(settings: &Settings, config: &ServerConfig) -> Vec<Warning
     warnings
 }
 
-/// The notice that a configuration file overrides all flags and variables.
-pub(crate) fn file_overrides_all(settings: &Settings, ignored: &[String]) -> Warning {
-    let message = "loaded the configuration file; other flags and variables are ignored";
+/// The notice that a configuration file overrides flags and variables.
+pub(crate) fn file_overrides(settings: &Settings, ignored: &[String]) -> Warning {
+    let message = "loaded the configuration file; etcd's other flags and variables are ignored";
     let path = settings.file_path();
     let warning = Warning::info(message).with("path", path);
     if ignored.is_empty() { warning } else { warning.with("ignored", ignored.join(",")) }

@@ -107,7 +107,8 @@ pub(crate) const FLAGS: &[Flag] = &[
         "backup-key-file",
         Kind::Text,
         "",
-        "File with keys of 32 bytes in base64, one a line. The first encrypts the archive.",
+        "File with keys of 32 bytes in base64, one a line. The first encrypts the archive.\n    \
+         A bucket needs this file. The word none in it stands for no encryption.",
     ),
 ];
 

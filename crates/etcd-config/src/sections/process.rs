@@ -15,7 +15,7 @@ pub(crate) const FLAGS: &[Flag] = &[
         CONFIG_FILE,
         Kind::Text,
         "",
-        "YAML, JSON or ETCD_NAME=\"value\" file; every other flag and variable is then ignored.",
+        "YAML, JSON or ETCD_NAME=\"value\" file; etcd's other flags and variables are then ignored.",
     )
     .not_in_yaml(),
     Flag::new(

@@ -97,6 +97,13 @@ impl Variables {
         self.variables.iter().map(|variable| variable.name.as_str())
     }
 
+    /// Removes the variables for which `is_kept` returns `false`, and their problems.
+    pub(crate) fn retain(&mut self, is_kept: impl Fn(&str) -> bool) {
+        self.variables.retain(|variable| is_kept(&variable.name));
+        self.diagnostics
+            .retain(|it| matches!(&it.place, Location::Variable(name) if is_kept(name)));
+    }
+
     /// Parses each variable as its flag. Problems are added to `diagnostics` and `warnings`.
     pub(crate) fn assignments(&mut self, on_command_line: &BTreeSet<&str>) -> Vec<Assignment> {
         let mut assignments = Vec::new();

@@ -62,7 +62,7 @@ fn errors_have_line_and_column() {
 fn unrecognized_variables_are_ignored_with_a_warning() {
     let text = "ETCD_NAME=a\nETCD_DATA_DIR=d\nETCD_DATA_DRI=e\nGOGC=1\nETCD_VERSION=true\n";
     expect![[r#"
-        Info: loaded the configuration file; other flags and variables are ignored path=FILE
+        Info: loaded the configuration file; etcd's other flags and variables are ignored path=FILE
         Warn: variable in the configuration file is not etcd's place=FILE:4:1 variable=GOGC
         Warn: unrecognized environment variable environment-variable=ETCD_DATA_DRI place=FILE:3:1 perhaps=ETCD_DATA_DIR
         Warn: environment variable has no meaning here and is ignored environment-variable=ETCD_VERSION place=FILE:5:1
@@ -82,7 +82,7 @@ fn headings_exports_and_comments_are_skipped_with_any_line_ends() {
 #[test]
 fn a_comment_after_an_unquoted_value_causes_a_warning() {
     expect![[r#"
-        Info: loaded the configuration file; other flags and variables are ignored path=FILE
+        Info: loaded the configuration file; etcd's other flags and variables are ignored path=FILE
         Warn: a comment is part of the value; put it on a line of its own place=FILE:2:1 variable=ETCD_NAME
         Warn: gRPC and HTTP share the client listeners
     "#]].assert_eq(&with_file("ETCD_DATA_DIR=d#1\nETCD_NAME=a # first\n", warnings, &[], &[]));

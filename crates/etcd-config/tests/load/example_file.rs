@@ -30,7 +30,7 @@ fn the_file_is_loaded() {
 #[test]
 fn the_file_causes_only_the_expected_warnings() {
     expect![[r#"
-        Info: loaded the configuration file; other flags and variables are ignored path=FILE
+        Info: loaded the configuration file; etcd's other flags and variables are ignored path=FILE
         Warn: gRPC and HTTP share the client listeners
         Warn: the scheme is http, so that the certificate is not used on this listener side=client url=http://127.0.0.1:2379
         Warn: the scheme is http, so that no certificate is asked for on this listener side=client url=http://127.0.0.1:2379

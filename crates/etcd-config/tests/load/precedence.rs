@@ -1,5 +1,6 @@
 //! Precedence between flags, variables, files and defaults, and derived values.
 
+use etcd_config::Action;
 use expect_test::{Expect, expect};
 
 use crate::{load, outcome, warnings, with_file};
@@ -75,7 +76,7 @@ fn all_invalid_variables_are_reported() {
 }
 
 #[test]
-fn a_file_overrides_all_flags_and_variables() {
+fn a_file_overrides_all_of_etcd_s_flags_and_variables() {
     check_file(
         "max-txn-ops: 9\n",
         &["--snapshot-count=7"],
@@ -95,9 +96,43 @@ fn flags_and_variables_that_a_file_overrides_are_reported() {
         &[("ETCD_MAX_LEARNERS", "8")],
     );
     expect![[r#"
-        Info: loaded the configuration file; other flags and variables are ignored path=FILE ignored=--snapshot-count,ETCD_MAX_LEARNERS
+        Info: loaded the configuration file; etcd's other flags and variables are ignored path=FILE ignored=--snapshot-count,ETCD_MAX_LEARNERS
         Warn: gRPC and HTTP share the client listeners
     "#]].assert_eq(&output);
+}
+
+#[test]
+fn what_etcd_lacks_is_read_beside_a_file_and_the_file_wins() {
+    let show = |loaded| {
+        let Ok(Action::Run { config, warnings }) = loaded else { panic!("{loaded:?}") };
+        let (backup, audit) = (&config.backup, &config.audit);
+        let values = (&backup.backup_url, &backup.backup_key_file, &audit.audit_log);
+        format!("{values:?} {} {:?}", config.limits.max_watchers, warnings[0].fields[1].1)
+    };
+    let variables = [
+        ("ETCD_BACKUP_URL", "/variable"),
+        ("ETCD_BACKUP_KEY_FILE", "variable.key"),
+        ("ETCD_AUDIT_LOG", "variable.log"),
+        ("ETCD_MAX_WATCHERS", "many"),
+    ];
+    let arguments = ["--backup-key-file=flag.key", "--max-watchers=5"];
+    for file in
+        ["backup-url: /file\nmax-watchers: 0\n", "ETCD_BACKUP_URL=/file\nETCD_MAX_WATCHERS=0\n"]
+    {
+        expect![[r#"("/file", Some("flag.key"), Some("variable.log")) 0 "--max-watchers,ETCD_BACKUP_URL,ETCD_BACKUP_KEY_FILE,ETCD_MAX_WATCHERS""#]]
+            .assert_eq(&with_file(file, show, &arguments, &variables));
+    }
+    let turned_off = with_file("backup-url: ''\n", show, &[], &variables[..1]);
+    assert!(turned_off.starts_with(r#"("", "#), "{turned_off}");
+    check_file(
+        "name: a\n",
+        &[],
+        &variables,
+        expect![[r#"
+            exit 1
+            invalid value "many" for ETCD_MAX_WATCHERS: parse error; write a whole number from 0
+        "#]],
+    );
 }
 
 #[test]

@@ -215,7 +215,7 @@ fn unknown_and_duplicate_keys_cause_warnings() {
     let text = "name: b\nname: a\ndata-dir: d\ndata-dri: e\ncert-file: c\nsocket-options: {x: 1}\n\
                 raft-read-timeout: 1\n";
     expect![[r#"
-        Info: loaded the configuration file; other flags and variables are ignored path=FILE
+        Info: loaded the configuration file; etcd's other flags and variables are ignored path=FILE
         Warn: unrecognized key in the configuration file place=FILE:5:12 key=cert-file perhaps=client-transport-security.cert-file
         Warn: unrecognized key in the configuration file place=FILE:4:11 key=data-dri perhaps=data-dir
         Warn: unrecognized key in the configuration file place=FILE:7:20 key=raft-read-timeout
