@@ -8,6 +8,7 @@ pub(crate) mod options;
 mod handshake_limiter;
 pub(crate) mod handshake;
 mod rejected_connections;
+mod revocable;
 mod serve;
 
 use std::net::SocketAddr;

@@ -7,7 +7,7 @@ pub(crate) mod failure;
 mod trust_store;
 mod files;
 pub(crate) mod expiry;
-mod revocation;
+pub(crate) mod revocation;
 pub(crate) mod verify;
 pub(crate) mod client_check;
 pub(crate) mod sessions;
@@ -40,7 +40,7 @@ use crate::tls::settings::Tls;
 /// Every handshake checks whether the files have changed, and reloads them if so. If they are
 /// unusable, the previous configuration stays in use, and the error is logged once. The revocation
 /// list is an exception: while it cannot be read, every client that presents a certificate is
-/// rejected, as in etcd.
+/// rejected, as in etcd. A listener also closes the open connections of certificates that get onto the list.
 #[derive(Clone)]
 pub struct ServerTls {
     config: Arc<ReloadingConfig<ListenerConfig>>,

@@ -38,7 +38,7 @@ fn finding(server: &Server, kind: &str) -> Option<String> {
 }
 
 #[test]
-fn clients_of_a_removed_ca_and_revoked_ones_are_reported_while_they_are_connected() {
+fn a_revoked_client_is_disconnected_and_one_of_a_removed_ca_is_reported() {
     if !server_is_ours() {
         return;
     }
@@ -77,21 +77,56 @@ fn clients_of_a_removed_ca_and_revoked_ones_are_reported_while_they_are_connecte
     let message = finding(&server, "client-refused").expect("a finding");
     assert!(message.ends_with(": app at 127.0.0.1 (certificate of strange)\""), "{message}");
     fs::write(&list, server.trusted.revocation_list(77)).expect("written");
-    for (user, reason) in [("app", "unknown authority"), ("thief", "serial 4d revoked")] {
-        let refusal = watching(user).expect("it stays connected")["refusal"].to_string();
-        assert!(refusal.contains(reason), "{refusal}");
-    }
+    let line = server.member.process().wait_for_line("closed the connections of a revoked");
+    assert!(line.contains(r#""serial":"4d""#), "{line}");
+    eventually("the end of its watch", || watching("thief").is_none().then_some(()));
+    let refusal = watching("app").expect("it stays connected")["refusal"].to_string();
+    assert!(refusal.contains("unknown authority"), "{refusal}");
     drop(watches);
     eventually("no finding", || finding(&server, "client-refused").is_none().then_some(()));
 
     let refused =
         || Scrape::of(&metrics).value(r#"etcd_tls_refused_handshakes_total{listener="client"}"#);
+    // The revoked client has tried to connect again. A restart resets the count.
+    server.member.kill();
+    server.serve();
     drop(TcpStream::connect((Ipv4Addr::LOCALHOST, server.port)).expect("a listener"));
     for identity in [&app, &thief] {
         assert!(!server.accepts_client(&server.client().with_identity(identity), ""));
     }
     // Each check of a refusal provokes a second one.
     eventually("the refusals", || (refused() == 4.0).then_some(()));
+}
+
+#[test]
+fn a_watch_that_has_logged_in_with_a_certificate_outlives_a_new_password() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut server = Server::prepare();
+    server.require_client_certificates();
+    let metrics = format!("http://127.0.0.1:{}", ports::free());
+    for (flag, value) in [("--client-cert-auth", "true"), ("--listen-metrics-urls", &metrics)] {
+        server.member.set_flag(flag, value);
+    }
+    server.serve();
+    as_root(&server, "user add root:old");
+    as_root(&server, "auth enable");
+    let flags = flags(&server, &server.trusted.issue("root", &[]));
+    let with_flags = |words: &'static str| {
+        Vec::from_iter(words.split(' ').chain(flags.iter().map(String::as_str)))
+    };
+    let watch = etcdctl(&server).spawn(&with_flags("watch k"));
+    let value = |name| Scrape::of(&metrics).value(name);
+    eventually("a watcher", || (value("etcd_debugging_mvcc_watcher_total") == 1.0).then_some(()));
+    let output = etcdctl(&server).run(&with_flags("user passwd root --interactive=false"), "new\n");
+    assert!(output.status.success(), "{output:?}");
+    as_root(&server, "put k later");
+    watch.wait_for_line("later");
+    let scrape = Scrape::of(&metrics);
+    let started = scrape.with_prefix("grpc_server_started_total");
+    let watches = started.filter(|(series, _)| series.contains("etcdserverpb.Watch"));
+    assert_eq!(watches.map(|(_, count)| count).sum::<f64>(), 1.0);
 }
 
 #[test]

@@ -34,6 +34,7 @@ use crate::listener::header_timer::HeaderTimer;
 use crate::listener::mux::{Mux, Routers};
 use crate::listener::options::ListenOptions;
 use crate::listener::rejected_connections::{RejectedConnections, Role};
+use crate::listener::revocable::{RevocableConnections, RevocableStream};
 use crate::socket::Socket;
 use crate::socket::bind::Acceptor;
 use crate::socket::coalescing_writer::coalesce;
@@ -177,6 +178,8 @@ struct Shared {
     limits: Limits,
     role: Role,
     rejected: Arc<RejectedConnections>,
+    /// `None` without a revocation list.
+    revocable: Option<Arc<RevocableConnections>>,
     routers: Arc<Routers>,
     /// `None` for the connections of other members.
     scheduler: Option<Scheduler>,
@@ -201,10 +204,13 @@ pub(crate) async fn serve(
     let _guards = (shutdown.clone().drop_guard(), drop_now.clone().drop_guard());
     let grace = limits.shutdown_grace;
     let threads = Handle::current().metrics().num_workers();
+    // All addresses have the same TLS settings.
+    let list = listeners.iter().find_map(|it| it.policy.tls.as_ref()?.1.revocation().cloned());
     let shared = Arc::new(Shared {
         limits,
         role,
         rejected: RejectedConnections::new(role),
+        revocable: list.map(RevocableConnections::new),
         routers,
         scheduler: (role != Role::Peer).then(|| Scheduler::new(threads)),
         tasks: TaskTracker::new(),
@@ -214,6 +220,9 @@ pub(crate) async fn serve(
     for listener in listeners {
         log_listener(&listener, role);
         shared.tasks.spawn(accept_all(listener, Arc::clone(&shared)));
+    }
+    if let Some(revocable) = shared.revocable.clone() {
+        shared.tasks.spawn(shutdown.clone().run_until_cancelled_owned(revocable.keep_checking()));
     }
     shutdown.cancelled().await;
     shared.tasks.close();
@@ -367,6 +376,9 @@ async fn serve_http<S>(
     account.set_connection(connection.clone(), shared.limits.max_streams());
     let stream = WriteTimeout::new(stream, socket_of, Arc::clone(&account));
     let stream = CountedStream { stream, usage: connection.usage().cloned() };
+    let chain = connection.tls.as_ref().and_then(|tls| tls.chain.as_ref());
+    let access = shared.revocable.as_ref().zip(chain).map(|(open, chain)| open.add(chain));
+    let stream = RevocableStream { stream, access };
     let limit = shared.limits.header_read_timeout;
     let stream = PrefaceTimeout::new(stream, limit, permit);
     if let Some(upgrade) = serve_requests(stream, &connection, shared, &account).await

@@ -31,6 +31,13 @@ pub struct TlsInfo {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Chain(pub(crate) Arc<[CertificateDer<'static>]>);
 
+impl Chain {
+    /// The serial number of each certificate, big-endian without leading zeros.
+    pub(crate) fn serial_numbers(&self) -> Result<Vec<Vec<u8>>, String> {
+        self.0.iter().map(|der| Ok(trimmed(parse(der)?.serial_number()))).collect()
+    }
+}
+
 /// What an operator needs to know of a client's certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
@@ -71,12 +78,7 @@ pub(crate) fn shortened(name: &str) -> &str {
     &name[..name.floor_char_boundary(MAX_NAME_BYTES)]
 }
 
-/// The serial number, big-endian without leading zeros.
-pub(crate) fn serial_number(der: &[u8]) -> Result<Vec<u8>, String> {
-    Ok(trimmed(parse(der)?.serial_number()))
-}
-
-/// The serial numbers in one revocation list, or in several joined ones, in the format of [`serial_number`].
+/// The serial numbers in one revocation list, or in several joined ones, in the format of [`Chain::serial_numbers`].
 pub(crate) fn revoked_serials(mut der: &[u8]) -> Result<Vec<Vec<u8>>, String> {
     /// The first byte of a list. Like Go, this ignores other bytes after a list.
     const SEQUENCE: u8 = 0x30;

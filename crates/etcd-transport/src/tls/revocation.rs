@@ -86,13 +86,16 @@ impl LoadedList {
     /// Checks that no certificate of a client's chain is revoked.
     pub(crate) fn check(&self, chain: &Chain) -> Result<(), String> {
         let revoked = (*self.serials).as_ref().map_err(Clone::clone)?;
-        for certificate in &*chain.0 {
-            let serial = certificate::serial_number(certificate)?;
-            if revoked.contains(&serial) {
-                return Err(format!("transport: certificate serial {} revoked", hex(&serial)));
-            }
+        match chain.serial_numbers()?.iter().find(|serial| revoked.contains(*serial)) {
+            Some(serial) => Err(format!("transport: certificate serial {} revoked", hex(serial))),
+            None => Ok(()),
         }
-        Ok(())
+    }
+
+    /// The first of these serial numbers that is on the list, in hexadecimal. An unreadable list has none.
+    pub(crate) fn find(&self, serials: &[Vec<u8>]) -> Option<String> {
+        let revoked = (*self.serials).as_ref().ok()?;
+        serials.iter().find(|serial| revoked.contains(*serial)).map(|serial| hex(serial))
     }
 
     /// A list that rejects every certificate, and is read again for the next one.

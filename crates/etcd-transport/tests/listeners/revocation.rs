@@ -1,11 +1,51 @@
 //! Tests of certificate revocation lists.
 
-use etcd_transport::Tls;
+use etcd_transport::{Dialer, SanCheck, Tls, Upgrade, Upgraded};
+use http::HeaderMap;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::timeout;
 
 use crate::certificates::{presenting, revoke, trusting};
 use crate::identity::{TestPki, refused};
 use crate::log_capture::LogCapture;
-use crate::member::{Member, dialer, get_who};
+use crate::member::{Member, TIMEOUT, dialer, get_who, listen};
+
+/// A connection that the listener has handed to a task of its service.
+async fn upgraded(dialer: &Dialer, member: &Member) -> Upgraded {
+    let (echo, urls) = (Upgrade { path: "/other", protocol: "other" }, [member.url("https")]);
+    echo.dial(dialer, &urls, HeaderMap::new()).await.expect("a connection").expect("an upgrade").1
+}
+
+async fn echoes(connection: &mut Upgraded) -> bool {
+    let exchange = async {
+        connection.write_u8(7).await?;
+        connection.flush().await?;
+        connection.read_u8().await
+    };
+    timeout(TIMEOUT, exchange).await.expect("in time").is_ok()
+}
+
+#[tokio::test]
+async fn the_open_connections_of_a_revoked_certificate_are_closed_and_no_others() {
+    let pki = TestPki::new();
+    let list = revoke(&pki.trusted, 76);
+    let options =
+        listen(&["https://127.0.0.1:0"], Some(Tls { crl_file: Some(list), ..pki.server() }));
+    let members =
+        [Member::client_listener(options.clone()), Member::peer_listener(options, SanCheck::Skip)];
+    let [thief, other] = [("thief", 77), ("other", 78)].map(|(name, serial)| {
+        dialer(Some(trusting(&pki.trusted, &pki.trusted.issue_numbered(name, serial))))
+    });
+    let mut connections = Vec::new();
+    for member in &members {
+        connections.push([upgraded(&thief, member).await, upgraded(&other, member).await]);
+    }
+    revoke(&pki.trusted, 77);
+    for [mut of_thief, mut of_other] in connections {
+        timeout(TIMEOUT, of_thief.read_u8()).await.expect("in time").expect_err("closed");
+        assert!(echoes(&mut of_other).await);
+    }
+}
 
 #[tokio::test]
 async fn a_revoked_certificate_is_refused_from_the_next_connection_on() {
