@@ -4,6 +4,7 @@ mod audit;
 mod calls;
 mod fixture;
 mod listeners;
+mod passwords;
 mod revoked_watch;
 mod security_doc;
 

@@ -1,6 +1,7 @@
 //! The Auth service.
 
 pub(crate) mod login;
+mod password_change;
 pub(crate) mod service;
 #[cfg(test)]
 mod tests;
@@ -26,6 +27,7 @@ pub(crate) fn service(member: &Components) -> Arc<AuthService> {
         limits: member.limits.clone(),
         authentication: member.authentication.clone(),
         headers: member.headers.clone(),
+        authorizer: member.authorizer.clone(),
         admission: member.admission.clone(),
         writer: member.writer.clone(),
         login: login.clone(),

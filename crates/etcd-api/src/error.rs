@@ -17,6 +17,12 @@ macro_rules! table {
             /// A write would take a prefix over its quota, or its history fills the store. The text names it.
             #[error("{}", etcd_apply::Refusal::PrefixQuota(.0.clone()))]
             PrefixQuota(Box<str>),
+            /// A change has neither a password nor a hash.
+            #[error("etcdserver: the new password is empty")]
+            EmptyPassword,
+            /// A user that was added without a password is to get one. The text says what works.
+            #[error("etcdserver: a user that was added without a password cannot get one: {0}")]
+            UserWithoutPassword(&'static str),
             /// Any other error that etcd has no constant for.
             #[error("{0}")]
             Other(String),
@@ -35,6 +41,8 @@ macro_rules! table {
                     }
                     // The only code on which etcd's clients retry a read.
                     Error::Budget(_) | Error::RateLimited(_) => Code::Unavailable,
+                    Error::EmptyPassword => Code::InvalidArgument,
+                    Error::UserWithoutPassword(_) => Code::FailedPrecondition,
                     Error::Other(_) => Code::Unknown,
                 }
             }

@@ -104,8 +104,8 @@ impl Auth {
         self.shared.newest.load_full()
     }
 
-    /// A number that changes whenever somebody may have lost a right. A stream compares it before each response, and
-    /// checks its permissions again if it differs.
+    /// A number that changes whenever somebody may have lost a right or its password. A stream compares it before each
+    /// response, and checks its permissions again if it differs.
     pub fn revocations(&self) -> u64 {
         self.shared.revocations.load(Ordering::Acquire)
     }

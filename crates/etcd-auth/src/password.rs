@@ -1,6 +1,6 @@
 //! Hashes and verifies passwords. Both take tens of milliseconds on purpose.
 
-use bcrypt::Version;
+use bcrypt::{HashParts, Version};
 
 use crate::{Error, Refusal};
 
@@ -22,9 +22,22 @@ pub fn hash(password: &str, cost: u32) -> Result<String, Error> {
 }
 
 /// Whether a password matches a hash. As in etcd, bytes after the 72nd are ignored, and an invalid hash
-/// matches no password.
+/// matches no password. Unlike in etcd, the empty password matches no hash, since anybody can guess it.
 pub fn verify(password: &str, hash: &[u8]) -> bool {
-    std::str::from_utf8(hash).is_ok_and(|hash| bcrypt::verify(password, hash).unwrap_or(false))
+    let matches = |hash| bcrypt::verify(password, hash).unwrap_or(false);
+    !is_empty(password) && std::str::from_utf8(hash).is_ok_and(matches)
+}
+
+/// Whether bcrypt takes a password for the empty one. It repeats a password with a zero byte after it, so it cannot
+/// tell zero bytes from none.
+pub fn is_empty(password: &str) -> bool {
+    password.bytes().take(MAX_BYTES).all(|byte| byte == 0)
+}
+
+/// Whether a hash was made with this cost.
+pub fn has_cost(hash: &[u8], cost: u32) -> bool {
+    let parts = std::str::from_utf8(hash).ok().and_then(|hash| hash.parse::<HashParts>().ok());
+    parts.is_some_and(|parts| parts.get_cost() == cost)
 }
 
 #[cfg(test)]
@@ -35,12 +48,28 @@ mod tests {
 
     #[test]
     fn only_the_right_password_matches_a_hash() {
-        for password in ["secret", "", "\0", "p\u{e4}ss"] {
+        for password in ["secret", "\0x", "p\u{e4}ss"] {
             let hash = hash(password, CHEAP).expect("a hash");
             assert!(hash.starts_with("$2a$04$") && hash.len() == 60, "{hash}");
             assert!(verify(password, hash.as_bytes()), "{password:?}");
             assert!(!verify("secret2", hash.as_bytes()), "{password:?}");
         }
+    }
+
+    #[test]
+    fn nothing_matches_the_hash_of_the_empty_password() {
+        let hash = hash("", CHEAP).expect("a hash");
+        for password in ["", "\0", "\0\0\0", &("\0".repeat(MAX_BYTES) + "x")] {
+            assert!(bcrypt::verify(password, &hash).expect("a valid hash"), "{password:?}");
+            assert!(!verify(password, hash.as_bytes()), "{password:?}");
+        }
+    }
+
+    #[test]
+    fn a_hash_names_its_cost() {
+        let hash = hash("secret", CHEAP).expect("a hash");
+        assert!(has_cost(hash.as_bytes(), CHEAP));
+        assert!(!has_cost(hash.as_bytes(), CHEAP + 1) && !has_cost(b"", CHEAP));
     }
 
     #[test]

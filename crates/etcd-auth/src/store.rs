@@ -114,7 +114,7 @@ impl Store {
         self.increment_revision(batch);
     }
 
-    /// Notes a change after which somebody may lack a right that it had.
+    /// Notes a change after which somebody may lack a right that it had, or the password that it has logged in with.
     pub(crate) fn note_revocation(&mut self) {
         self.era = Arc::default();
     }

@@ -357,19 +357,20 @@ fn a_read_fails_if_users_or_roles_have_changed_meanwhile() {
 #[test]
 fn only_users_with_a_password_can_log_in_with_one() {
     let mut harness = Harness::new();
-    assert_eq!(harness.store.password_hash("root"), Err(Refusal::NotEnabled));
+    assert_eq!(harness.store.check_login("root"), Err(Refusal::NotEnabled));
     harness = Harness::enabled();
-    assert_eq!(harness.store.password_hash("x"), Err(Refusal::AuthFailed));
-    assert_eq!(harness.store.password_hash("ann").as_deref(), Ok(&b"hash"[..]));
+    assert_eq!(harness.store.check_login("x"), Err(Refusal::AuthFailed));
+    assert_eq!(harness.store.check_login("ann"), Ok(()));
+    assert_eq!(harness.store.password_hash("ann").expect("a user"), "hash");
     let options = Some(UserAddOptions { no_password: true });
     let name = "nopw".to_owned();
     let request = AuthUserAddRequest { name: name.clone(), options, ..Default::default() };
     harness.change(|store, batch| store.add_user(&request, batch)).expect("added");
-    assert_eq!(harness.store.password_hash("nopw"), Err(Refusal::NoPasswordUser));
+    assert_eq!(harness.store.check_login("nopw"), Err(Refusal::NoPasswordUser));
     let hashed_password = HASH.to_owned();
     let request = AuthUserChangePasswordRequest { name, hashed_password, ..Default::default() };
     harness.change(|store, batch| store.change_password(&request, batch)).expect("accepted");
-    assert_eq!(harness.store.password_hash("nopw"), Err(Refusal::NoPasswordUser));
+    assert_eq!(harness.store.check_login("nopw"), Err(Refusal::NoPasswordUser));
 }
 
 #[test]
@@ -382,7 +383,7 @@ fn a_changed_password_must_be_a_valid_hash_or_empty() {
             ..Default::default()
         };
         harness.change(|store, batch| store.change_password(&request, batch))?;
-        harness.store.password_hash("ann")
+        Ok(harness.store.password_hash("ann").expect("a user").clone())
     };
     assert_eq!(change("aGVsbG8=").as_deref(), Ok(&b"hello"[..]));
     assert_eq!(change("!!!"), Err(Refusal::NoPasswordUser));
@@ -451,6 +452,13 @@ fn streams_check_their_rights_again_only_after_a_change_that_can_take_one_away()
     assert!(!is_revocation(|it| it.grant(Type::Readwrite, "x", "y")));
     assert!(is_revocation(|it| it.grant(Type::Write, "x", "y")), "a narrowing grant");
     assert!(is_revocation(|it| it.revoke("x", "y")));
+    let set_password = |it: &mut Harness| {
+        let (name, hashed_password) = ("ann".to_owned(), "aGVsbG8=".to_owned());
+        let request = AuthUserChangePasswordRequest { name, hashed_password, ..Default::default() };
+        it.change(|store, batch| store.change_password(&request, batch))
+    };
+    assert!(is_revocation(set_password));
+    assert!(!is_revocation(set_password), "the same hash");
     assert!(is_revocation(|it| it.revoke_role("bob", "r")));
     assert!(is_revocation(|it| it.change(|store, batch| store.delete_user("bob", batch))));
     assert!(is_revocation(|it| it.change(|store, batch| store.delete_role("r", batch))));

@@ -73,7 +73,11 @@ impl Store {
             true => decode_hash(&request.hashed_password)?,
             false => Bytes::new(),
         };
+        let is_new = password != account.row.password;
         let user = User { password, ..account.row.clone() };
+        if is_new {
+            self.note_revocation();
+        }
         self.put_user(user, batch);
         self.increment_revision(batch);
         Ok(())
@@ -145,19 +149,15 @@ impl Store {
         self.users.get(name).is_some_and(|account| !account.has_password())
     }
 
-    /// The password hash of a user.
-    ///
-    /// # Errors
-    /// `NotEnabled`, `AuthFailed` for an unknown user, `NoPasswordUser`.
-    pub fn password_hash(&self, name: &str) -> Result<Bytes, Refusal> {
-        self.check_login(name)?;
-        Ok(self.account(name)?.row.password.clone())
+    /// The password hash of a user; empty if it has no password, and `None` for an unknown user.
+    pub fn password_hash(&self, name: &str) -> Option<&Bytes> {
+        self.users.get(name).map(|account| &account.row.password)
     }
 
     /// Checks that a user can log in with a password.
     ///
     /// # Errors
-    /// Fails like [`Store::password_hash`].
+    /// `NotEnabled`, `AuthFailed` for an unknown user, `NoPasswordUser`.
     pub fn check_login(&self, name: &str) -> Result<(), Refusal> {
         if !self.is_enabled {
             return Err(Refusal::NotEnabled);
@@ -169,10 +169,7 @@ impl Store {
     /// Whether a user exists in both stores with the same password hash. Hashes are salted, so a user that was
     /// deleted and added again differs even with the same password.
     pub(crate) fn has_same_password(&self, other: &Store, name: &str) -> bool {
-        match (self.users.get(name), other.users.get(name)) {
-            (Some(here), Some(there)) => here.row.password == there.row.password,
-            _ => false,
-        }
+        self.password_hash(name).is_some_and(|hash| other.password_hash(name) == Some(hash))
     }
 
     pub(crate) fn account(&self, name: &str) -> Result<&Arc<Account>, Refusal> {

@@ -18,7 +18,7 @@ printf '\xef\xbb\xbffrom notepad\r\n' | etcdctl user add ben --interactive=false
 etcdctl user add blank --interactive=false </dev/null
 etcdctl user add colon:
 etcdctl user add changed:old
-etcdctl user passwd changed --interactive=false </dev/null
+prints 'empty' fails etcdctl user passwd changed --interactive=false </dev/null
 etcdctl user add root:root
 etcdctl auth enable
 etcdctl member list --user 'ann:two words'

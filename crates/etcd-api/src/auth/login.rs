@@ -72,7 +72,8 @@ impl Login {
         request: &AuthenticateRequest,
     ) -> Result<u64, Error> {
         let store = self.views.auth.store();
-        let hash = store.password_hash(&request.name)?;
+        store.check_login(&request.name)?;
+        let hash = store.password_hash(&request.name).cloned().unwrap_or_default();
         if !self.authentication.verify(request.password.clone(), hash).await? {
             auth_log::wrong_password(caller, &request.name);
             return Err(Error::AuthFailed);

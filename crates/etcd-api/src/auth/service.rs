@@ -11,7 +11,9 @@ use tonic::{Request, Response, Status};
 
 use crate::admission::accounting::Admission;
 use crate::auth::login::Login;
+use crate::auth::password_change;
 use crate::authorization::auth_log;
+use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::response_header::ResponseHeaders;
 use crate::proposal::client_writes::ClientWrites;
@@ -35,6 +37,7 @@ pub(crate) struct AuthService {
     pub(super) limits: Limits,
     pub(super) authentication: Authentication,
     pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) authorizer: Arc<Authorizer>,
     pub(super) admission: Arc<Admission>,
     pub(super) writer: Arc<ClientWrites>,
     pub(super) login: Arc<Login>,
@@ -146,11 +149,6 @@ impl AuthService {
         Err(Error::TooManyRequests.into())
     }
 
-    /// The hash of a password, encoded for a command.
-    async fn hash(&self, password: String) -> Result<String, Error> {
-        Ok(BASE64_STANDARD.encode(self.authentication.hash(password).await?))
-    }
-
     pub(crate) async fn auth_enable(
         &self,
         request: Request<AuthEnableRequest>,
@@ -196,7 +194,8 @@ impl AuthService {
         let message = request.get_mut();
         let password = std::mem::take(&mut message.password);
         if !message.options.is_some_and(|options| options.no_password) {
-            message.hashed_password = self.hash(password).await?;
+            let hash = self.authentication.hash(password).await?;
+            message.hashed_password = BASE64_STANDARD.encode(hash);
         }
         let header = self.change("UserAdd", request, command!(auth_user_add)).await?;
         Ok(Response::new(AuthUserAddResponse { header }))
@@ -226,19 +225,17 @@ impl AuthService {
         Ok(Response::new(AuthUserDeleteResponse { header }))
     }
 
-    /// Without a password the hash of the request is stored, as in etcd. If that is empty, the user
-    /// has no valid password.
     pub(crate) async fn user_change_password(
         &self,
-        mut request: Request<AuthUserChangePasswordRequest>,
+        request: Request<AuthUserChangePasswordRequest>,
     ) -> Result<Response<AuthUserChangePasswordResponse>, Status> {
-        let message = request.get_mut();
-        let password = std::mem::take(&mut message.password);
-        if !password.is_empty() {
-            message.hashed_password = self.hash(password).await?;
-        }
-        let header =
-            self.change("UserChangePassword", request, command!(auth_user_change_password)).await?;
+        let (caller, message) = Caller::split(request);
+        let change = async {
+            let message =
+                password_change::prepare(&self.authorizer, &self.limits, &caller, message).await?;
+            self.propose(&caller, command!(auth_user_change_password)(message)).await
+        };
+        let (_, header) = self.logged("UserChangePassword", &caller, change).await?;
         Ok(Response::new(AuthUserChangePasswordResponse { header }))
     }
 

@@ -117,11 +117,11 @@ async fn a_password_is_stored_as_its_hash_and_never_put_into_the_log() {
     let row = row.expect("the storage works").expect("ann's row");
     let row = String::from_utf8_lossy(&row).into_owned();
     assert!(row.contains("$2a$04$"), "{row}");
+    let applied = harness.views.applied().index;
     let change = AuthUserChangePasswordRequest { name, ..Default::default() };
-    harness.auth().user_change_password(change).await.expect("changed");
-    let row = harness.views.storage.get(etcd_storage::Table::AuthUsers, b"ann");
-    let row = row.expect("the storage works").expect("ann's row");
-    assert_eq!(&row[..], b"\n\x03ann\"\0", "without a password no hash is kept");
+    let text = "etcdserver: the new password is empty";
+    check(harness.auth().user_change_password(change).await, Code::InvalidArgument, text);
+    assert_eq!(harness.views.applied().index, applied, "it is refused before the proposal");
 }
 
 #[tokio::test]
@@ -436,11 +436,11 @@ async fn a_watcher_is_canceled_with_the_reason_that_rejects_a_new_one() {
     let grant = AuthUserGrantRoleRequest { user: "ann".to_owned(), role: "r".to_owned() };
     harness.auth().user_grant_role(with_token(root, grant)).await.expect("granted");
     let mut client = WatchClient::start(&fixture, Some(&fixture.ann), &["a"]).await;
-    let (name, password) = ("ann".to_owned(), "new".to_owned());
+    let (name, password) = ("ann".to_owned(), "ann".to_owned());
     let change = AuthUserChangePasswordRequest { name, password, ..Default::default() };
     harness.auth().user_change_password(with_token(root, change)).await.expect("changed");
     write("a").await;
-    assert_eq!(client.event().await, 0, "a new password ends no watch");
+    assert_eq!(client.event().await, 0, "the same password ends no watch");
     let delete = etcd_proto::etcdserverpb::AuthUserDeleteRequest { name: "ann".to_owned() };
     harness.auth().user_delete(with_token(root, delete)).await.expect("deleted");
     write("a").await;

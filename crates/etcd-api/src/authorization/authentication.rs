@@ -91,6 +91,12 @@ impl Authentication {
         run_limited(&self.shared.hashing, move || password::verify(&password, &hash)).await
     }
 
+    /// Whether [`Authentication::hash`] could have returned this hash for this password.
+    pub(crate) async fn is_hash_of(&self, password: String, hash: Bytes) -> Result<bool, Error> {
+        let has_own_cost = password::has_cost(&hash, self.shared.options.bcrypt_cost);
+        Ok(has_own_cost && self.verify(password, hash).await?)
+    }
+
     /// Signs a JWT.
     pub(crate) async fn sign(&self, identity: Identity) -> Result<String, Error> {
         let this = self.clone();

@@ -85,6 +85,9 @@ impl ElectionObserver {
             return true;
         }
         permit.mark_checked(&services.authorizer);
+        if permit.is_password_replaced(&services.authorizer) {
+            return false;
+        }
         let range = KeyRange::new(self.prefix.clone(), end);
         permit.reauthorize(&services.authorizer, &self.caller, &range).await.is_ok()
     }

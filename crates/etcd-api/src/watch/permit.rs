@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
+use etcd_apply::Views;
 use etcd_auth::{Identity, Right, Store};
 use etcd_grpc::deadline::Deadline;
 use etcd_mvcc::KeyRange;
@@ -23,6 +25,8 @@ pub(crate) struct WatchPermit {
     next_change: FuturesUnordered<BoxFuture<'static, ()>>,
     /// The client's identity when it was last authenticated.
     identity: Identity,
+    /// The hash of its user's password at that time; `None` unless the client has logged in with that password.
+    password_hash: Option<Bytes>,
     request_timeout: Duration,
     /// Waits for the audit lines of all checks so far.
     unlogged: Option<Written>,
@@ -36,6 +40,7 @@ impl WatchPermit {
             revocations: authorizer.auth().revocations(),
             next_change: FuturesUnordered::new(),
             identity,
+            password_hash: None,
             request_timeout: limits.request_timeout,
             unlogged: None,
         }
@@ -64,6 +69,13 @@ impl WatchPermit {
         self.revocations = authorizer.auth().revocations();
     }
 
+    /// Whether the password with which the client has logged in was replaced. It may have leaked.
+    pub(crate) fn is_password_replaced(&self, authorizer: &Authorizer) -> bool {
+        let store = authorizer.auth().newest();
+        let hashes = self.password_hash.as_ref().zip(store.password_hash(&self.identity.user));
+        store.is_enabled() && hashes.is_some_and(|(used, current)| used != current)
+    }
+
     /// Whether a check has queued an audit line since [`WatchPermit::logged`].
     pub(crate) fn is_unlogged(&self) -> bool {
         self.unlogged.is_some()
@@ -88,11 +100,18 @@ impl WatchPermit {
         range_end: &[u8],
     ) -> Result<(), String> {
         let deadline = Deadline::of(caller.metadata(), self.request_timeout);
-        let permitted = authorizer.permit_read(caller, deadline, key, range_end).await;
+        let mut password_hash = None;
+        let check = |views: &Views, identity: &Identity| {
+            // It is read first, so that the check refuses an identity that is older than this hash.
+            password_hash = views.auth.store().password_hash(&identity.user).cloned();
+            views.check_range(identity, key, range_end)
+        };
+        let permitted = authorizer.permit(caller, deadline, check).await;
         let mut written = None;
         caller.audit(|call| written = call.log_watcher(key, range_end, permitted.as_ref().err()));
         self.unlogged = written.or(self.unlogged.take());
         self.identity = permitted.map_err(reason)?;
+        self.password_hash = password_hash.filter(|_| caller.token().is_some());
         Ok(())
     }
 

@@ -11,6 +11,10 @@ use proptest::prelude::*;
 /// The users that sequences add and delete.
 pub(super) const USERS: [&str; 4] = ["ann", "bob", "cat", "dan"];
 
+/// The only user that may be added without a password. Its password is never changed, since this server refuses that
+/// for such a user, and etcd ignores it.
+const WITHOUT_PASSWORD: &str = "dan";
+
 /// The roles that sequences add and delete.
 pub(super) const ROLES: [&str; 3] = ["r1", "r2", "r3"];
 
@@ -37,24 +41,27 @@ fn authenticate() -> impl Strategy<Value = Call> {
         (slot, name.to_owned())
     });
     let who = prop_oneof![4 => fitting, 1 => (0..TOKEN_SLOTS, user())];
-    let password = prop_oneof![6 => Just(PASSWORD.to_owned()), 1 => password()];
+    let password =
+        prop_oneof![180 => Just(PASSWORD.to_owned()), 30 => password(), 1 => Just(String::new())];
     (who, password).prop_map(|((slot, name), password)| {
         Call::Authenticate(slot, pb::AuthenticateRequest { name, password })
     })
 }
 
 fn user_change() -> impl Strategy<Value = Call> {
-    let add = (user(), password(), prop::option::weighted(0.3, any::<bool>()));
+    let add = (user(), password(), prop::option::weighted(0.6, any::<bool>()));
+    let changed = user().prop_filter("it may have no password", |name| name != WITHOUT_PASSWORD);
     let granted = (user(), role());
     prop_oneof![
         6 => add.prop_map(|(name, password, no_password)| {
+            let no_password = no_password.map(|it| it && name == WITHOUT_PASSWORD);
             let options = no_password.map(|no_password| UserAddOptions { no_password });
             let hashed_password = String::new();
             let user = pb::AuthUserAddRequest { name, password, options, hashed_password };
             Call::UserAdd(user)
         }),
         2 => user().prop_map(|name| Call::UserDelete(pb::AuthUserDeleteRequest { name })),
-        3 => (user(), password()).prop_map(|(name, password)| {
+        3 => (changed, password()).prop_map(|(name, password)| {
             let hashed_password = String::new();
             let user = pb::AuthUserChangePasswordRequest { name, password, hashed_password };
             Call::UserChangePassword(user)
@@ -118,12 +125,11 @@ fn role() -> impl Strategy<Value = String> {
     .prop_map(str::to_owned)
 }
 
-/// The long passwords are around bcrypt's limit of 72 bytes.
+/// The long passwords are around bcrypt's limit of 72 bytes. None is empty, since only etcd accepts that.
 fn password() -> impl Strategy<Value = String> {
     prop_oneof![
         30 => Just(PASSWORD.to_owned()),
         3 => Just("2".to_owned()),
-        1 => Just(String::new()),
         1 => Just("1\0".to_owned()),
         1 => (71..75usize).prop_map(|length| "x".repeat(length)),
     ]

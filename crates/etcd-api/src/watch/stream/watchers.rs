@@ -14,6 +14,8 @@ use crate::call::span_attributes;
 
 /// The reason for which a watcher beyond `--max-watchers` or its user's limit is rejected.
 const TOO_MANY_WATCHERS: &str = "etcdserver: too many watchers";
+/// The message with which a stream ends after a change of its user's password.
+const PASSWORD_REPLACED: &str = "etcdserver: the password of this stream's user has changed";
 
 impl WatchCall {
     pub(super) async fn create(&mut self, request: WatchCreateRequest) {
@@ -91,14 +93,23 @@ impl WatchCall {
     }
 
     /// Cancels watchers whose client has lost the permission to read their keys, with the reason
-    /// that would reject a new watcher. etcd lets such watchers continue.
+    /// that would reject a new watcher. Ends the call if the client's password was replaced: a client that has the new
+    /// one logs in again, and resumes. etcd lets all such watchers continue.
     pub(super) async fn reauthorize(&mut self) {
         let authorizer = &self.service.authorizer;
         if !self.permit.is_outdated(authorizer) {
             return;
         }
         self.permit.mark_checked(authorizer);
-        for id in Vec::from_iter(self.watchers.keys().copied()) {
+        let ids = Vec::from_iter(self.watchers.keys().copied());
+        if self.permit.is_password_replaced(authorizer) {
+            for id in ids {
+                self.remove(id);
+            }
+            self.end = Some(Status::unavailable(PASSWORD_REPLACED));
+            return;
+        }
+        for id in ids {
             let Some(range) = self.stream.range(id) else { continue };
             let check = self.permit.reauthorize(&self.service.authorizer, &self.caller, range);
             // Boxed: it is rare, and would make the future of every response larger.
