@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 /// After this time a member takes the file for stalled, and responds without the line.
-const STALL_TIMEOUT: Duration = Duration::from_millis(250);
+const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The complete lines of a log.
 pub(crate) fn lines(path: &Path) -> Vec<Value> {
@@ -117,17 +117,44 @@ fn the_line_of_an_acknowledged_put_survives_a_power_cut() {
 }
 
 #[test]
-fn lines_reach_the_file_while_its_sync_hangs() {
+fn lines_reach_the_file_while_its_sync_hangs_and_early_responses_are_counted() {
     let Some((home, mut member, path)) = prepare() else { return };
     let disk = StalledDisk::under(&mut member, home.path());
     member.set_flag("--audit-prefixes", "/secret/");
     let client = member.start_serving();
+    let held = Instant::now();
     disk.hold();
     for count in 1..=3 {
         client.get_prefix("/secret/").expect("a range");
+        assert!(held.elapsed() >= STALL_TIMEOUT, "the first response waits for the sync");
         eventually("the line", || (lines(&path).len() == count).then_some(()));
     }
     eventually("a sync", || disk.has_blocked_sync().then_some(()));
+    let early_responses =
+        || Scrape::of(&member.client_url).value("etcd_audit_early_responses_total");
+    assert_eq!(early_responses(), 3.0);
+    disk.release();
+    eventually("a response that waits for its line again", || {
+        let before = early_responses();
+        client.get_prefix("/secret/").expect("a range");
+        (early_responses() == before).then_some(())
+    });
+}
+
+#[test]
+fn half_a_line_of_an_earlier_process_is_ended_and_counted() {
+    let Some((_home, mut member, path)) = prepare() else { return };
+    for (earlier, lost) in [("", 0), ("{}\n", 0), ("{}\n{\"time\":\"20", 1)] {
+        fs::write(&path, earlier).expect("a file");
+        member.start_serving().put("k", "v").expect("a put");
+        let text = eventually("the line", || {
+            fs::read_to_string(&path).ok().filter(|it| it.contains("Put") && it.ends_with('\n'))
+        });
+        let broken = text.lines().filter(|line| serde_json::from_str::<Value>(line).is_err());
+        assert_eq!(Vec::from_iter(broken), Vec::from_iter(earlier.lines().skip(1)), "{text}");
+        assert_eq!(dropped(&member), lost);
+        member.kill();
+    }
 }
 
 #[test]

@@ -55,6 +55,11 @@ pub(crate) fn register(
 pub(crate) fn register_audit(registry: &Registry, log: Arc<AuditLog>) {
     families::register(registry, "audit", move |families| {
         let help = "Lines that the audit log has lost to a full queue or a failed write.";
-        families.counter("etcd_audit_dropped_lines_total", help, log.dropped());
+        families.counter("etcd_audit_dropped_lines_total", help, log.dropped().lines());
+        let help = "When the audit log has last lost a line; 0 if it has lost none.";
+        let last_drop = log.dropped().last_seconds();
+        families.int_gauge("etcd_audit_last_drop_timestamp_seconds", help, last_drop);
+        let help = "Responses that did not wait until their audit line was written and synced.";
+        families.counter("etcd_audit_early_responses_total", help, log.early_responses());
     });
 }

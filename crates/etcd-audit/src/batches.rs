@@ -1,15 +1,13 @@
 //! Work that one thread does in batches, and for which requests wait unless that thread stalls.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::watch;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout_at};
 
 /// How long the thread waits for work before it looks at its other duties.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
-/// The thread counts as stalled while one batch has taken longer than this.
-const STALL_TIMEOUT: Duration = Duration::from_millis(250);
 
 #[derive(Debug)]
 pub(crate) struct Batches<T> {
@@ -61,8 +59,9 @@ impl<T> Batches<T> {
         std::mem::replace(&mut pending.items, next)
     }
 
-    /// Completes when all that was added so far is finished, or the thread is stalled.
-    pub(crate) async fn finished(&self) {
+    /// Returns `true` when all that was added so far is finished. Returns `false` once one batch has taken the thread
+    /// longer than `stall_timeout`.
+    pub(crate) async fn finished(&self, stall_timeout: Duration) -> bool {
         let batch = {
             let pending = self.pending.lock();
             pending.taken + u64::from(!pending.items.is_empty())
@@ -70,14 +69,15 @@ impl<T> Batches<T> {
         let mut finished = self.finished.subscribe();
         while *finished.borrow_and_update() < batch {
             let since = self.pending.lock().busy_since.unwrap_or_else(Instant::now);
-            if timeout_at((since + STALL_TIMEOUT).into(), finished.changed()).await.is_err() {
-                return;
+            if timeout_at(since + stall_timeout, finished.changed()).await.is_err() {
+                return false;
             }
         }
+        true
     }
 
     /// Waits until all is finished. Returns whether that was before the `deadline`.
-    pub(crate) fn drain(&self, deadline: Instant) -> bool {
+    pub(crate) fn drain(&self, deadline: std::time::Instant) -> bool {
         let is_busy = |it: &mut Pending<T>| it.busy_since.is_some() || !it.items.is_empty();
         !self.changed.wait_while_until(&mut self.pending.lock(), is_busy, deadline).timed_out()
     }
@@ -90,13 +90,15 @@ mod tests {
 
     use super::*;
 
+    const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+
     #[tokio::test(start_paused = true)]
     async fn a_caller_waits_for_the_batch_with_its_item() {
         let batches = Batches::default();
         batches.add(|it| it.push("earlier"));
         assert_eq!(batches.take(), ["earlier"]);
         batches.add(|it| it.push("own"));
-        let mut finished = pin!(batches.finished());
+        let mut finished = pin!(batches.finished(STALL_TIMEOUT));
         let mut is_done =
             || finished.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready();
         assert!(!is_done());
@@ -112,10 +114,10 @@ mod tests {
         let batches = Batches::default();
         batches.add(|it| it.push("first"));
         batches.take();
-        batches.finished().await;
-        let stalled = tokio::time::Instant::now();
+        assert!(!batches.finished(STALL_TIMEOUT).await);
+        let stalled = Instant::now();
         batches.add(|it| it.push("second"));
-        batches.finished().await;
+        assert!(!batches.finished(STALL_TIMEOUT).await);
         assert_eq!(stalled.elapsed(), Duration::ZERO);
     }
 }

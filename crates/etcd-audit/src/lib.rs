@@ -10,6 +10,7 @@ mod line;
 mod policy;
 mod repeats;
 mod batches;
+mod losses;
 mod queue;
 mod output;
 mod writer;
@@ -18,4 +19,5 @@ mod audit_log;
 
 pub use audit_log::AuditLog;
 pub use error::Error;
+pub use losses::Losses;
 pub use record::{Class, Record};

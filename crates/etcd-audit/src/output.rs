@@ -47,6 +47,11 @@ impl Output {
         RotatingFile::open(path, &rotation).map(Output::File)
     }
 
+    /// Whether it is a file on a disk. Any other output can stall for as long as its reader likes.
+    pub(crate) fn is_regular_file(&self) -> bool {
+        matches!(self, Output::File(log) if log.file().metadata().is_ok_and(|it| it.is_file()))
+    }
+
     /// The file for the next lines. May block.
     pub(crate) fn current(&mut self) -> io::Result<&mut dyn Write> {
         match self {

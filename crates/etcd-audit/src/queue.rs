@@ -4,9 +4,9 @@ use std::fs::File;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
-use etcd_metrics::Counter;
 use parking_lot::Mutex;
 
+use crate::Losses;
 use crate::batches::Batches;
 use crate::repeats::Repeats;
 
@@ -21,7 +21,7 @@ pub(crate) struct Queue {
     /// Each with the number of its lines that wait.
     pub(crate) unsynced: Batches<(Arc<File>, u64)>,
     /// All lines that were lost, here, or in a failed write or sync.
-    pub(crate) dropped: Counter,
+    pub(crate) dropped: Losses,
     pub(crate) repeats: Mutex<Repeats>,
     is_closed: AtomicBool,
 }
@@ -39,7 +39,7 @@ impl Queue {
     pub(crate) fn push(&self, line: &str) {
         self.lines.add(|lines| match lines.len() + line.len() <= MAX_BYTES {
             true => lines.extend_from_slice(line.as_bytes()),
-            false => self.dropped.increment(),
+            false => self.dropped.add(1),
         });
     }
 

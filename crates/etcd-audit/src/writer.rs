@@ -1,6 +1,9 @@
 //! The thread that writes the queue to the file.
 
+use std::fs::File;
 use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 use std::sync::Weak;
 
 use crate::line;
@@ -26,6 +29,12 @@ impl AuditWriter {
         AuditWriter { output, is_durable, reported: 0, has_failed: false, is_torn: false }
     }
 
+    /// Takes over the half line that an earlier process may have left, and counts it as dropped.
+    pub(crate) fn check_last_line(&mut self, path: &Path, queue: &Queue) {
+        self.is_torn = self.output.is_regular_file() && ends_in_half_line(path);
+        queue.dropped.add(self.is_torn.into());
+    }
+
     /// Writes until the queue is closed.
     pub(crate) fn run(mut self, queue: &Weak<Queue>) {
         let is_end = |byte: &u8| *byte == b'\n';
@@ -42,7 +51,7 @@ impl AuditWriter {
                     queue.dropped.add(count);
                 }
             }
-            let dropped = queue.dropped.get();
+            let dropped = queue.dropped.lines().get();
             if dropped > self.reported
                 && self.write(line::of_dropped(dropped - self.reported).as_bytes(), 0, &queue)
             {
@@ -78,4 +87,15 @@ impl AuditWriter {
         self.is_torn = false;
         Ok(())
     }
+}
+
+/// It is `false` for an empty file, and for one that this user may only write.
+fn ends_in_half_line(path: &Path) -> bool {
+    let last_byte = || {
+        let file = File::open(path).ok()?;
+        let mut byte = [0];
+        file.read_exact_at(&mut byte, file.metadata().ok()?.len().checked_sub(1)?).ok()?;
+        Some(byte[0])
+    };
+    last_byte().is_some_and(|byte| byte != b'\n')
 }

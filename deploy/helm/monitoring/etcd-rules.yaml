@@ -222,6 +222,14 @@ groups:
           summary: 'The audit log of {{ $labels.instance }} has lost lines'
           description: 'Its file cannot be written, or is too slow. The requests were served all the same.'
           runbook_url: 'deploy/manual/history.md#the-audit-log'
+      - alert: EtcdAuditLogSlow
+        expr: 'increase(etcd_audit_early_responses_total[15m]) > 0'
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} has responded before its audit log had the lines'
+          description: 'Its file or pipe is too slow, so a crash can lose lines.'
+          runbook_url: 'deploy/manual/history.md#the-audit-log'
       - alert: EtcdDiskNearlyFull
         expr: 'etcd_member_disk_free_bytes < 256 * 1024 * 1024'
         for: 5m

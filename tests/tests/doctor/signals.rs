@@ -62,6 +62,7 @@ fn alerts_fire_for_the_metrics_of_other_faults() {
         ("EtcdDataKeptAside", "etcd_member_kept_data", "1x50 0x9", "1x60"),
         ("EtcdFileUnusable", "etcd_member_unusable_files", "1x50 0x9", "0x57 1x2"),
         ("EtcdAuditLinesDropped", "etcd_audit_dropped_lines_total", "0x9 1x50", "0x54 1x5"),
+        ("EtcdAuditLogSlow", "etcd_audit_early_responses_total", "0x9 1x50", "0x54 1x5"),
     ] {
         let firing = |values| Vec::from_iter(firing_alerts_if(&member, metric, values));
         assert_eq!(firing(faulty), [alert]);
@@ -122,6 +123,28 @@ fn the_doctor_cancels_no_call() {
         let lists = Vec::from_iter(lists);
         assert!(matches!(lists[..], [(series, _)] if series.contains(r#"code="OK""#)), "{lists:?}");
     }
+}
+
+#[test]
+fn an_audit_log_that_drops_lines_or_stalls_is_found() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(1));
+    cluster.members[0].set_flag("--audit-log", "/dev/full");
+    cluster.start_all();
+    Doctor::of(&cluster).finds(&[]);
+    cluster.members[0].client().put("k", "v").expect("a put");
+    Doctor::of(&cluster).finds(&["audit-gap m1"]);
+
+    let pipe = cluster.home.path().join("pipe");
+    rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, rustix::fs::Mode::RWXU).expect("a pipe");
+    cluster.members[0].kill();
+    cluster.members[0].set_flag("--audit-log", &pipe.to_string_lossy());
+    // Doctor's own reads then have lines.
+    cluster.members[0].set_flag("--audit-events", "reads");
+    cluster.start_all();
+    Doctor::of(&cluster).finds(&["audit-slow m1"]);
 }
 
 #[test]

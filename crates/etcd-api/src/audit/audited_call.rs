@@ -8,6 +8,7 @@ use etcd_audit::{AuditLog, Record};
 use etcd_proto::etcdserverpb::TxnRequest;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use crate::Error;
@@ -30,11 +31,17 @@ pub(crate) type Written = BoxFuture<'static, ()>;
 pub(crate) struct AuditedCall {
     log: Arc<AuditLog>,
     record: Mutex<Record>,
+    /// The client's deadline, if it has one.
+    deadline: Option<Instant>,
 }
 
 impl AuditedCall {
-    pub(crate) fn new(log: Arc<AuditLog>, record: Record) -> Arc<AuditedCall> {
-        Arc::new(AuditedCall { log, record: Mutex::new(record) })
+    pub(crate) fn new(
+        log: Arc<AuditLog>,
+        record: Record,
+        deadline: Option<Instant>,
+    ) -> Arc<AuditedCall> {
+        Arc::new(AuditedCall { log, record: Mutex::new(record), deadline })
     }
 
     pub(crate) fn note_request(&self, request: &impl Subject) {
@@ -127,6 +134,7 @@ impl AuditedCall {
         }
         self.log.write(&record);
         let log = self.log.clone();
-        Some(Box::pin(async move { log.written().await }))
+        let deadline = self.deadline;
+        Some(Box::pin(async move { log.written(deadline).await }))
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::http::{Request, Response};
 use etcd_audit::{AuditLog, Record};
+use etcd_grpc::deadline::Deadline;
 use etcd_grpc::header_lookup::find_header;
 use etcd_grpc::method_metrics::MethodMetrics;
 use etcd_grpc::methods::RpcType;
@@ -42,7 +43,7 @@ impl AuditGuard {
         caller.accounted_name().unwrap_or_default().clone_into(&mut record.certificate);
         let token = caller.token().and_then(|token| token.parse().ok());
         caller.put_back(request);
-        let call = AuditedCall::new(log.clone(), record);
+        let call = AuditedCall::new(log.clone(), record, Deadline::of_client(request.headers()));
         request.extensions_mut().insert(call.clone());
         let credentials =
             token.map(|token| Box::new((admission.clone(), Caller::forwarded(Some(token)))));

@@ -11,6 +11,7 @@ mod different_data;
 mod upkeep;
 mod tenants;
 mod clients;
+mod audit;
 mod backup;
 mod availability;
 mod report;
@@ -72,6 +73,7 @@ async fn doctor(args: &ParsedArgs) -> Result {
         findings.extend(upkeep::check(&survey, args.uint("max-history")));
         findings.extend(tenants::check(&survey, &findings));
         findings.extend(clients::check(&survey));
+        findings.extend(audit::check(&survey));
         findings.extend(backup::check(&survey, args.duration("max-backup-lag")));
     }
     print(render(&survey, &findings))?;

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set metrics.serviceMonitor.enabled=true,metrics.prometheusRule.enabled=true --set metrics.dashboard.enabled=true,tls.enabled=true --show-only templates/monitoring.yaml`. Checksum: c213233462a94f07
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set metrics.serviceMonitor.enabled=true,metrics.prometheusRule.enabled=true --set metrics.dashboard.enabled=true,tls.enabled=true --show-only templates/monitoring.yaml`. Checksum: 93d7014845b64dfc
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1
@@ -264,6 +264,15 @@ spec:
         runbook_url: deploy/manual/history.md#the-audit-log
         summary: The audit log of {{ $labels.instance }} has lost lines
       expr: increase(etcd_audit_dropped_lines_total[15m]) > 0
+      labels:
+        severity: warning
+    - alert: EtcdAuditLogSlow
+      annotations:
+        description: Its file or pipe is too slow, so a crash can lose lines.
+        runbook_url: deploy/manual/history.md#the-audit-log
+        summary: '{{ $labels.instance }} has responded before its audit log had the
+          lines'
+      expr: increase(etcd_audit_early_responses_total[15m]) > 0
       labels:
         severity: warning
     - alert: EtcdDiskNearlyFull
