@@ -7,6 +7,7 @@ mod damage;
 mod maintenance;
 mod clocks;
 mod bucket;
+mod key_file;
 mod careful_buckets;
 mod late_uploads;
 mod foreign_source;

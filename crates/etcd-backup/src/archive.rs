@@ -7,7 +7,6 @@ use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::task::spawn_blocking;
 
-use crate::Error;
 use crate::bucket::Bucket;
 use crate::catalog::Catalog;
 use crate::format::block::Block;
@@ -15,6 +14,7 @@ use crate::format::builder::{OBJECT_BYTES, Sealed};
 use crate::format::keys::Keys;
 use crate::format::name::Name;
 use crate::format::object::Object;
+use crate::{Error, known_timeline};
 
 /// Enough for nearly every header.
 const HEADER_BYTES: usize = 8 << 10;
@@ -48,6 +48,19 @@ impl Archive {
     pub fn open(url: &str, key_file: Option<&Path>) -> Result<Archive, Error> {
         let keys = Keys::load(key_file)?.into();
         Ok(Archive { keys, has_key_file: key_file.is_some(), bucket: Bucket::open(url)? })
+    }
+
+    /// Whether a URL names a bucket, and not a directory.
+    pub fn is_bucket(url: &str) -> bool {
+        url::Url::parse(url).is_ok_and(|url| url.scheme() != "file")
+    }
+
+    /// Whether a member would begin to upload plain data to a bucket, although nobody has chosen that in a key file.
+    /// `timeline_file` is that of [`Backup::of_member`](crate::Backup::of_member). Blocks.
+    pub fn needs_key_file(&self, timeline_file: &Path) -> bool {
+        self.bucket.is_remote()
+            && !self.has_key_file
+            && !known_timeline::names_bucket(timeline_file, self.bucket.id)
     }
 
     /// Makes each read outlast up to ten minutes of a bucket's trouble. `report` gets a line for each

@@ -22,7 +22,7 @@ use crate::backoff::Backoff;
 use crate::catalog::Catalog;
 use crate::format::keys::NO_KEY;
 use crate::format::state::{retention_micros, retention_text};
-use crate::known_timeline::KnownTimeline;
+use crate::known_timeline::{self, KnownTimeline};
 use crate::read::damage::Damage;
 use crate::read::time_search::{plans_for_time, state_at};
 use crate::read::timeline::LISTINGS;
@@ -58,7 +58,8 @@ pub struct Backup {
 
 impl Backup {
     /// The backup of a member. It uploads while that member leads. In the small file `timeline_file` it remembers
-    /// its timeline, to notice if that is deleted.
+    /// its timeline, to notice if that is deleted. From now on that member [needs no key file](Archive::needs_key_file)
+    /// that it lacks. Blocks.
     pub fn of_member<R: Send + 'static>(
         archive: Archive,
         schedule: Schedule,
@@ -67,6 +68,11 @@ impl Backup {
         raft: RaftInternals<R>,
         timeline_file: PathBuf,
     ) -> Backup {
+        if archive.needs_key_file(&timeline_file)
+            && let Err(error) = known_timeline::note_bucket(&timeline_file, archive.bucket.id)
+        {
+            tracing::warn!(path = ?timeline_file, %error, "cannot note the bucket of the backup");
+        }
         let source = Source::new(cluster_id, journal, Box::new(raft));
         Backup::new(archive, schedule, source, Some(KnownTimeline::load(timeline_file)))
     }

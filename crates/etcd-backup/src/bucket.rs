@@ -82,6 +82,10 @@ impl Bucket {
         })
     }
 
+    pub(crate) fn is_remote(&self) -> bool {
+        matches!(*self.place, Place::Remote(_))
+    }
+
     pub(crate) fn with_retries(self, report: impl Fn(&str) + Send + Sync + 'static) -> Bucket {
         Bucket { retries: Some(Retries::new(report).into()), ..self }
     }

@@ -1,10 +1,10 @@
 //! Lets a member notice that its timeline was deleted while it did not run. Each upload says which objects must exist,
-//! but that is of no use once all are gone.
+//! but that is of no use once all are gone. The same file shows that a member already backs up to a bucket.
 
 use std::fs::{self, File};
-use std::io::Write as _;
+use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -49,13 +49,31 @@ impl KnownTimeline {
             return;
         }
         let path = Arc::clone(&self.path);
-        let write = move || {
-            let mut options = File::options();
-            options.write(true).create(true).truncate(true).mode(0o600);
-            options.open(&*path)?.write_all(format!("{bucket} {timeline}\n").as_bytes())
-        };
-        if let Ok(Err(error)) = spawn_blocking(write).await {
+        let line = format!("{bucket} {timeline}\n");
+        if let Ok(Err(error)) = spawn_blocking(move || write(&path, &line)).await {
             tracing::warn!(path = ?self.path, %error, "cannot note the timeline of the backup");
         }
     }
+}
+
+/// Whether the file shows that its member has backed up to this bucket. A damaged file may have, so it counts. Blocks.
+pub(crate) fn names_bucket(path: &Path, bucket: u32) -> bool {
+    fs::read(path).is_ok_and(|bytes| {
+        let text = String::from_utf8_lossy(&bytes);
+        let named = text.split_whitespace().next().and_then(|id| id.parse::<u32>().ok());
+        named.is_none_or(|named| named == bucket)
+    })
+}
+
+/// Notes a bucket in which the member has seen no timeline yet. The next start depends on that, so it is synced. Blocks.
+pub(crate) fn note_bucket(path: &Path, bucket: u32) -> io::Result<()> {
+    write(path, &format!("{bucket}\n"))?.sync_all()?;
+    File::open(path.with_file_name("."))?.sync_all()
+}
+
+fn write(path: &Path, line: &str) -> io::Result<File> {
+    let mut file =
+        File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
+    file.write_all(line.as_bytes())?;
+    Ok(file)
 }

@@ -38,6 +38,8 @@ pub struct DataLoader<'c> {
     force_new_cluster: bool,
     budget: Budget,
     asks_founders: watch::Sender<bool>,
+    /// Why the member must not start, unless it joins a running cluster.
+    refusal: Option<&'c str>,
 }
 
 /// The data of a member.
@@ -83,7 +85,15 @@ impl<'c> DataLoader<'c> {
             force_new_cluster: unsafe_flags.force_new_cluster,
             budget,
             asks_founders: watch::Sender::new(false),
+            refusal: None,
         }
+    }
+
+    /// With a `refusal`, only a member without data that joins a running cluster is loaded. Any other fails with that
+    /// text, before it imports or changes data, or founds a cluster.
+    #[must_use]
+    pub fn refusing_unless_joining(self, refusal: Option<&'c str>) -> DataLoader<'c> {
+        DataLoader { refusal, ..self }
     }
 
     /// True while [`DataLoader::load`] has found no data, and asks the other initial members whether they serve a
@@ -106,7 +116,11 @@ impl<'c> DataLoader<'c> {
                 quota_bytes: self.member.quota_backend_bytes,
                 force_new_cluster: self.force_new_cluster,
             };
-            self.explain(Import::prepare(options, self.dialer).await).await
+            let import = self.explain(Import::prepare(options, self.dialer).await).await?;
+            if import.is_some() {
+                self.check_refusal()?;
+            }
+            Ok(import)
         })
     }
 
@@ -126,6 +140,10 @@ impl<'c> DataLoader<'c> {
                 loaded => loaded,
             }
         })
+    }
+
+    fn check_refusal(&self) -> Result<(), Error> {
+        self.refusal.map_or(Ok(()), |reason| Err(Error::Configuration(reason.to_owned())))
     }
 
     /// Adds the remedy to an error that files of another user have caused.
@@ -205,6 +223,7 @@ impl<'c> DataLoader<'c> {
     /// Returns the identity of this member. If the data have none, determines it and stores it.
     async fn identify(&self, data: &mut DataDirectory) -> Result<Bootstrapped, Error> {
         if let Some(identity) = data.identity {
+            self.check_refusal()?;
             // Raft uses the initial members only if the log is empty, because the first start was
             // interrupted.
             let first_start = data
@@ -244,6 +263,9 @@ impl<'c> DataLoader<'c> {
                 .await?
             }
         };
+        if matches!(bootstrapped.first_start, FirstStart::Found(_)) {
+            self.check_refusal()?;
+        }
         data.set_identity(&bootstrapped).await?;
         Ok(bootstrapped)
     }

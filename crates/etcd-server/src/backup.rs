@@ -12,6 +12,12 @@ use etcd_journal::Journal;
 
 use crate::Error;
 
+/// In the directory `member`.
+const TIMELINE_FILE: &str = "backup-timeline";
+const NO_KEY_FILE: &str = "a backup in a bucket needs --backup-key-file, or whoever reads the bucket could \
+    read all data: give all members a file with a key from `openssl rand -base64 32`, or with the word \
+    none for an unencrypted backup";
+
 /// The backup of a member. Its parts are set one by one while the member starts. Without
 /// `--backup-url` it does nothing.
 #[derive(Clone, Default)]
@@ -35,6 +41,13 @@ impl MemberBackup {
         Ok(MemberBackup { archive: Some((archive, schedule)), ..MemberBackup::default() })
     }
 
+    /// Why the member in this directory must not start, unless it joins a cluster. That cluster has made its choice
+    /// already, and may need the member for its quorum.
+    pub(crate) fn refusal(&self, member: &Path) -> Option<&'static str> {
+        let (archive, _) = self.archive.as_ref()?;
+        archive.needs_key_file(&member.join(TIMELINE_FILE)).then_some(NO_KEY_FILE)
+    }
+
     pub(crate) fn keep_journal(&mut self, mut applier: Applier) -> Applier {
         self.journal = self.archive.is_some().then(|| applier.keep_journal());
         applier
@@ -44,7 +57,7 @@ impl MemberBackup {
     pub(crate) fn connect(mut self, state: &AppState, member: &Path) -> MemberBackup {
         if let Some(((archive, schedule), journal)) = self.archive.take().zip(self.journal.take()) {
             let (cluster, raft) = (state.cluster.0, state.raft.clone());
-            let file = member.join("backup-timeline");
+            let file = member.join(TIMELINE_FILE);
             let backup = Backup::of_member(archive, schedule, cluster, journal, raft, file);
             self.backup.insert(backup).register(&state.registry);
         }

@@ -1,5 +1,7 @@
 //! Takes the place of `backup.rs` in a build without the feature `backup`.
 
+use std::path::Path;
+
 use crate::Error;
 
 #[derive(Clone, Default)]
@@ -15,11 +17,15 @@ impl MemberBackup {
             .ok_or(Error::Configuration(reason.into()))
     }
 
+    pub(crate) fn refusal(&self, _: &Path) -> Option<&'static str> {
+        None
+    }
+
     pub(crate) fn keep_journal<A>(&mut self, applier: A) -> A {
         applier
     }
 
-    pub(crate) fn connect<S>(self, _: &S) -> MemberBackup {
+    pub(crate) fn connect<S>(self, _: &S, _: &Path) -> MemberBackup {
         self
     }
 

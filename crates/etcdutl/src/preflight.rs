@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use chrono::{DateTime, Utc};
 use etcd_auth::{Jwt, JwtOptions};
+use etcd_backup::Archive;
 use etcd_bootstrap::tls::{Generate, is_used_for_clients, open_client, open_peer};
 use etcd_cli::{Failure, ParsedArgs, size};
 use etcd_config::{Action, AuthToken, LogOutput, ServerConfig, TlsSettings, Url, WarningLevel};
@@ -149,13 +150,16 @@ impl Checks {
         opened.ok()?.0.filter(|_| urls.iter().any(|url| url.scheme().is_tls()))
     }
 
-    /// A member starts without one, so this fails no check.
+    /// Without a key file, a member that imports etcd's data starts with a directory, but not with a bucket.
     fn backup_key(&mut self, backup: &etcd_config::Backup) {
-        if !backup.backup_url.is_empty() && backup.backup_key_file.is_none() {
-            self.note(
-                "whoever reads the backup can read all data: give --backup-key-file a file with a \
-                 key, or with the word none to accept that",
-            );
+        if backup.backup_url.is_empty() || backup.backup_key_file.is_some() {
+            return;
+        }
+        let advice = "whoever reads the backup can read all data: give --backup-key-file a file with \
+                      a key, or with the word none to accept that";
+        match Archive::is_bucket(&backup.backup_url) {
+            true => self.add("backup", Err(advice.to_owned())),
+            false => self.note(advice),
         }
     }
 

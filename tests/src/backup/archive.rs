@@ -52,11 +52,15 @@ impl Archive {
         self
     }
 
-    /// Makes a member back up to it from its next start on.
+    /// Makes a member back up to it from its next start on. For a bucket it chooses no key, unless it has a key file.
     pub fn configure(&self, member: &mut Member, interval: &str) {
         member.set_flag("--backup-url", &self.url);
         member.set_flag("--backup-interval", interval);
         member.environment.extend(self.environment.clone());
+        let has_key_file = member.arguments.iter().any(|it| it.starts_with("--backup-key-file="));
+        if !self.url.starts_with("file:") && !has_key_file {
+            choose_no_key(member);
+        }
     }
 
     /// `etcdutl backup` with these arguments and the URL.

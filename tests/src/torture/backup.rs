@@ -37,7 +37,11 @@ impl BackupCheck {
         let server = S3Server::start(nemesis.cluster.home.path());
         let proxy = BucketProxy::start(BRIDGE.into(), server.address);
         proxy.set(BucketFault::Flaky);
+        // The faults spare this file, since it is on no member's disk.
+        let key_file = nemesis.cluster.home.path().join("backup.key");
+        std::fs::write(&key_file, "none").expect("a writable directory");
         for member in &mut nemesis.cluster.members {
+            member.set_flag("--backup-key-file", &key_file.to_string_lossy());
             Archive::in_bucket(proxy.address).configure(member, "200ms");
             member.set_flag("--bcrypt-cost", "4");
         }

@@ -98,7 +98,7 @@ impl Bound {
         runtime: Option<Arc<OwnRuntime>>,
     ) -> Result<Server, Error> {
         let Bound { config, listeners, allocator, waits_for_lock, parts, limits, dialers } = self;
-        let load_data = || load(&config, &dialers, &listeners.peers);
+        let load_data = || load(&config, &dialers, &listeners.peers, &parts.backup);
         let data = if waits_for_lock {
             etcd_bootstrap::load_when_unlocked(&config.member, load_data).await?
         } else {
@@ -160,11 +160,14 @@ async fn load(
     config: &ServerConfig,
     dialers: &Dialers,
     peers: &PeerListener,
+    backup: &MemberBackup,
 ) -> Result<LoadedData, Error> {
     let (budget, options) = (Budget::default(), memory::budget_options(&config.limits));
     let storage = memory::storage_options(&options);
     budget.configure(options);
     let loader = DataLoader::for_member(config, storage, budget, &dialers.known, &dialers.initial);
+    let paths = DataPaths { data_dir: config.member.data_dir.clone(), wal_dir: None };
+    let loader = loader.refusing_unless_joining(backup.refusal(&paths.member()));
     if let Some(import) = loader.prepare_import().await? {
         peers.serve_during(import.routes(), import.finish()).await?;
     }

@@ -3,7 +3,7 @@
 use crate::program::{etcdutl, fixture_dir, restore_two};
 
 #[test]
-fn only_an_archive_without_a_key_file_gets_a_note_and_it_fails_no_check() {
+fn without_a_key_file_a_directory_gets_a_note_and_a_bucket_fails() {
     let directory = fixture_dir();
     restore_two(directory.path(), "");
     let report = |flags: &str| {
@@ -16,4 +16,7 @@ fn only_an_archive_without_a_key_file_gets_a_note_and_it_fails_no_check() {
     assert!(!has_note);
     assert_eq!(report(" --backup-url=/archive"), (true, failures));
     assert_eq!(report(" --backup-url=/archive --backup-key-file=key"), (false, failures));
+    assert_eq!(report(" --backup-url=file:///archive"), (true, failures));
+    assert_eq!(report(" --backup-url=s3://bucket/prod"), (false, failures + 1));
+    assert_eq!(report(" --backup-url=s3://bucket/prod --backup-key-file=key"), (false, failures));
 }
