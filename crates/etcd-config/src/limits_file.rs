@@ -8,7 +8,6 @@ use std::path::PathBuf;
 
 use serde::Deserialize;
 
-use crate::file::config_file;
 use crate::file::yaml_merge::unique_keys;
 use crate::limits_file::entry::LimitsEntry;
 
@@ -139,9 +138,7 @@ impl LimitsFile {
     /// # Errors
     /// As [`LimitsFile::parse`].
     pub fn from_bytes(bytes: &[u8]) -> Result<LimitsFile, String> {
-        let text = config_file::decode(bytes).map_err(|valid| {
-            format!("line {} is not UTF-8 text: save it as UTF-8", valid.split('\n').count())
-        })?;
+        let text = etcd_input::decode(bytes).map_err(|error| error.to_string())?;
         LimitsFile::parse(&text)
     }
 

@@ -17,15 +17,6 @@ pub fn read_file(path: impl AsRef<Path>, max_bytes: u64) -> io::Result<Vec<u8>> 
     read_to_end(file, max_bytes)
 }
 
-/// Like [`read_file`], for text.
-///
-/// # Errors
-/// Also if it is not UTF-8.
-pub fn read_text(path: impl AsRef<Path>, max_bytes: u64) -> io::Result<String> {
-    String::from_utf8(read_file(path, max_bytes)?)
-        .map_err(|_| io::Error::new(ErrorKind::InvalidData, "it is not UTF-8 text"))
-}
-
 /// Reads all input.
 ///
 /// # Errors
@@ -76,7 +67,7 @@ mod tests {
     fn a_large_file_and_an_endless_one_are_refused() {
         let file = tempfile::NamedTempFile::new().unwrap();
         file.as_file().set_len(1 << 20).unwrap();
-        assert_eq!(read_text(file.path(), 1 << 20).unwrap().len(), 1 << 20);
+        assert_eq!(read_file(file.path(), 1 << 20).unwrap().len(), 1 << 20);
         file.as_file().set_len(400 << 20).unwrap();
         for path in [file.path(), Path::new("/dev/zero")] {
             let error = read_file(path, 1 << 20).unwrap_err();

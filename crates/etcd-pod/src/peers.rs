@@ -7,7 +7,7 @@ use std::time::Duration;
 use etcd_cli::Failure;
 use etcd_client_core::Client;
 use etcd_client_core::config::{Config, Credentials};
-use etcd_input::{MAX_FILE_BYTES, read_text};
+use etcd_input::{MAX_PASSWORD_BYTES, read_file};
 use etcd_transport::{DialOptions, Dialer, ServerVerification, Tls};
 use futures_util::future::{join_all, select_ok};
 use serde_json::Value;
@@ -121,11 +121,13 @@ impl Peers {
         Client::connect(self.config(&self.names.client_url(pod))).await
     }
 
-    /// With the current password.
+    /// With the current password. The file is the Secret that the jobs get as `ETCDCTL_PASSWORD`, so each of its
+    /// bytes counts, as in that variable.
     pub(super) fn config(&self, endpoint: &str) -> Config {
         let mut config = self.client.only(endpoint);
         if let Credentials::Password { password, .. } = &mut config.credentials
-            && let Ok(current) = read_text(&self.password_file, MAX_FILE_BYTES)
+            && let Ok(bytes) = read_file(&self.password_file, MAX_PASSWORD_BYTES)
+            && let Ok(current) = String::from_utf8(bytes)
         {
             *password = current;
         }

@@ -1,7 +1,7 @@
 //! Standard input and output, password prompts, progress bars and Ctrl-C.
 
 use std::fs::File;
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, BufRead, BufReader, Read as _, Write as _};
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,6 +9,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use etcd_cli::Failure;
+use etcd_input::MAX_PASSWORD_BYTES;
 use indicatif::{ProgressBar, ProgressStyle};
 use rustix::process::getpgrp;
 use rustix::termios::{
@@ -27,7 +28,6 @@ const SPINNER_INTERVAL: Duration = Duration::from_secs(1);
 static EXITS_AT_SIGNALS: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(true.into()));
 /// The bound of a value or a line on standard input, unless `--max-request-bytes` needs more.
 pub(crate) const MAX_INPUT_BYTES: u64 = 16 << 20;
-pub(crate) const MAX_PASSWORD_BYTES: u64 = 64 << 10;
 
 static PROMPTS_ON_STDERR: AtomicBool = AtomicBool::new(false);
 static PROMPTS_ON_TERMINAL: AtomicBool = AtomicBool::new(false);
@@ -67,31 +67,42 @@ pub(crate) fn prompt_on_terminal() {
 /// Prompts for a password, which a terminal does not echo.
 pub(crate) fn ask_password(prompt: &str) -> Result<String> {
     if !PROMPTS_ON_TERMINAL.load(Ordering::Relaxed) {
-        return ask_at(io::stdin().lock(), prompt);
+        return ask_at(io::stdin(), io::stdin().lock(), prompt);
     }
     let terminal = File::open("/dev/tty").map_err(|_| {
         Failure::bad_arguments(
             "standard input has the file, and no terminal can ask: give --password",
         )
     })?;
-    ask_at(terminal, prompt)
+    ask_at(&terminal, BufReader::new(&terminal), prompt)
 }
 
-fn ask_at(mut input: impl io::Read + AsFd, prompt: &str) -> Result<String> {
-    let Ok(original) = tcgetattr(&input) else { return read_password(&mut input, prompt, None) };
+/// Reads a password without a prompt.
+pub(crate) fn read_password(input: impl BufRead) -> Result<String> {
+    etcd_input::read_password(input).map_err(|error| {
+        Failure::invalid_input(match error.kind() {
+            io::ErrorKind::FileTooLarge => "the password is longer than 64 KiB".to_owned(),
+            _ => format!("cannot read the password: {error}"),
+        })
+    })
+}
+
+/// `input` reads from `device`, which may be a terminal.
+fn ask_at(device: impl AsFd, input: impl BufRead, prompt: &str) -> Result<String> {
+    let Ok(original) = tcgetattr(&device) else { return prompted(prompt, || read_password(input)) };
     // Ctrl-C ends the line instead of the process, which would leave the echo off.
     let interrupt = original.special_codes[SpecialCodeIndex::VINTR];
     let mut hidden = original.clone();
     hidden.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
     hidden.special_codes[SpecialCodeIndex::VEOL] = interrupt;
-    tcsetattr(&input, OptionalActions::Now, &hidden)?;
-    let password = read_password(&mut input, prompt, Some(interrupt));
-    tcsetattr(&input, OptionalActions::Now, &original)?;
+    tcsetattr(&device, OptionalActions::Now, &hidden)?;
+    let password = prompted(prompt, || read_password(&typed_line(input, interrupt)?[..]));
+    tcsetattr(&device, OptionalActions::Now, &original)?;
     password
 }
 
-#[expect(clippy::unbuffered_bytes, reason = "what follows the line is for the next reader")]
-fn read_password(input: &mut impl io::Read, prompt: &str, interrupt: Option<u8>) -> Result<String> {
+/// Shows the prompt, and ends its line after `read`.
+fn prompted(prompt: &str, read: impl FnOnce() -> Result<String>) -> Result<String> {
     let show = |text: &str| {
         if !PROMPTS_ON_STDERR.load(Ordering::Relaxed) {
             return print(text);
@@ -100,19 +111,22 @@ fn read_password(input: &mut impl io::Read, prompt: &str, interrupt: Option<u8>)
         Ok(())
     };
     show(prompt)?;
+    let password = read()?;
+    show("\n")?;
+    Ok(password)
+}
+
+/// Reads a line from a terminal, and fails if the character `interrupt` ends it.
+fn typed_line(input: impl BufRead, interrupt: u8) -> Result<Vec<u8>> {
     let mut line = Vec::new();
-    for byte in input.bytes() {
+    for byte in input.take(MAX_PASSWORD_BYTES + 1).bytes() {
         match byte? {
             b'\n' => break,
-            byte if Some(byte) == interrupt => return Err(Failure::silent(u8::MAX)),
-            _ if line.len() as u64 == MAX_PASSWORD_BYTES => {
-                return Err(Failure::invalid_input("the password is longer than 64 KiB"));
-            }
+            byte if byte == interrupt => return Err(Failure::silent(u8::MAX)),
             byte => line.push(byte),
         }
     }
-    show("\n")?;
-    Ok(str::from_utf8(&line)?.trim().to_owned())
+    Ok(line)
 }
 
 /// A progress bar on stderr, which is drawn only on a terminal.

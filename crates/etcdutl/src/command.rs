@@ -441,7 +441,7 @@ const PASSWORD_FILE: Flag = Flag::new(
     "password-file",
     Kind::Text,
     "",
-    "File with the password (default $ETCDCTL_PASSWORD)",
+    "File whose first line is the password (default $ETCDCTL_PASSWORD)",
 );
 const USER: Flag = Flag::new("user", Kind::Text, "", "username[:password] with the role root");
 const NEW_WAL_DIR: Flag =

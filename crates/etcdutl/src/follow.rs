@@ -1,8 +1,11 @@
 //! The command `follow`.
 
+use std::fs::File;
+use std::io::BufReader;
+
 use etcd_cli::{Failure, ParsedArgs};
 use etcd_follow::{Credentials, CutOverOptions, Error, NewCluster, Options, SourceOptions};
-use etcd_input::{MAX_FILE_BYTES, read_text};
+use etcd_input::read_password;
 
 use crate::arguments;
 use crate::progress::{print, print_error};
@@ -86,9 +89,8 @@ fn credentials(parsed: &ParsedArgs) -> Result<Option<Credentials>, Failure> {
         return Ok(None);
     }
     if let Some(path) = arguments::path(parsed, "password-file") {
-        let text =
-            read_text(&path, MAX_FILE_BYTES).map_err(|it| Failure::io("open", &path, &it))?;
-        password = text.lines().next().unwrap_or_default().to_owned();
+        let read = File::open(&path).and_then(|file| read_password(BufReader::new(file)));
+        password = read.map_err(|error| Failure::io("open", &path, &error))?;
     } else if password.is_empty() && !user.contains(':') {
         password = std::env::var("ETCDCTL_PASSWORD").unwrap_or_default();
     }

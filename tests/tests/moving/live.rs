@@ -340,7 +340,7 @@ fn check_change(release: Release, change: fn(&Client), check: fn(&Client)) {
             .expect("a role");
     }
     client.grant_role("root", "root").expect("a grant");
-    fs::write(&password, "secret\n").expect("a file");
+    fs::write(&password, "\u{feff}secret \r\n").expect("a file");
     let mut host = follow(
         &source,
         &target,

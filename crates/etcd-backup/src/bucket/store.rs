@@ -187,10 +187,8 @@ impl Variables {
 }
 
 fn read_secret(path: &str) -> io::Result<String> {
-    let text = read_text(path, MAX_SECRET_BYTES)?;
-    match text.trim_start_matches('\u{feff}').trim() {
+    match read_text(path, MAX_SECRET_BYTES)?.trim() {
         "" => Err(io::Error::other("it is empty")),
-        secret if secret.contains('\0') => Err(io::Error::other("it is not UTF-8 text")),
         secret => Ok(secret.to_owned()),
     }
 }
@@ -217,8 +215,7 @@ mod tests {
                 std::fs::write(&file, text).unwrap();
                 assert_eq!(read().unwrap(), "key");
             }
-            for (bytes, cause) in [(&b"\n"[..], "empty"), (b"k\0", "UTF-8"), (b"\xff\xfe", "UTF-8")]
-            {
+            for (bytes, cause) in [(&b"\n"[..], "empty"), (b"k\0", "UTF-8"), (b"k\xe9", "UTF-8")] {
                 std::fs::write(&file, bytes).unwrap();
                 assert!(read().unwrap_err().contains(cause));
             }

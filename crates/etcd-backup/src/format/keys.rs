@@ -1,5 +1,6 @@
 //! The keys of an archive, and the encryption of an object.
 
+use std::fs::File;
 use std::path::Path;
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
@@ -24,7 +25,9 @@ pub(crate) struct Cipher(Option<LessSafeKey>);
 impl Keys {
     pub(crate) fn load(path: Option<&Path>) -> Result<Keys, Error> {
         let Some(path) = path else { return Ok(Keys(vec![(0, None)])) };
-        etcd_input::read_file(path, MAX_FILE_BYTES)
+        // Keys are ASCII, so a comment may be in any code page.
+        File::open(path)
+            .and_then(|file| etcd_input::read_to_end(etcd_input::decoder(file), MAX_FILE_BYTES))
             .map_err(|error| error.to_string())
             .and_then(|bytes| Keys::parse(&String::from_utf8_lossy(&bytes)))
             .map_err(|reason| Error::Options(format!("key file {}: {reason}", path.display())))
@@ -35,7 +38,7 @@ impl Keys {
             return Err(format!("it is not UTF-8 text: {ADVICE}"));
         }
         let mut keys = Vec::new();
-        for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
+        for (number, line) in (1..).zip(text.lines()) {
             let uncommented = line.split('\r').filter_map(|line| line.split('#').next());
             for word in uncommented.flat_map(str::split_whitespace) {
                 keys.push(parse_key(word).ok_or(format!("line {number} is no key: {ADVICE}"))?);
@@ -121,7 +124,14 @@ mod tests {
         let expected = ids(&format!("{key}\nnone")).unwrap();
         for end in ["\n", "\r\n", "\r"] {
             let text = format!("\u{feff}# new{end} {key} # June{end}{end}none{end}");
-            assert_eq!(ids(&text).unwrap(), expected);
+            let utf16 = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+            let with_latin_comment = [text.as_bytes(), b"# caf\xe9"].concat();
+            for bytes in [text.into_bytes(), utf16, with_latin_comment] {
+                let file = tempfile::NamedTempFile::new().unwrap();
+                std::fs::write(&file, bytes).unwrap();
+                let Keys(keys) = Keys::load(Some(file.path())).unwrap();
+                assert_eq!(Vec::from_iter(keys.iter().map(|it| it.0)), expected);
+            }
         }
         assert!(ids("# nothing\n").unwrap_err().contains("no key"));
         let error = ids(&format!("{key}\nsecret")).unwrap_err();

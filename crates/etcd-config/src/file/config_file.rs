@@ -3,6 +3,8 @@
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
+use etcd_input::NotText;
+
 use crate::diagnostic::{Diagnostic, Location, Position};
 use crate::file::env_file::without_export;
 use crate::file::yaml;
@@ -41,10 +43,10 @@ impl ConfigFile {
     /// and all line ends become `\n`.
     pub(crate) fn from_bytes(path: PathBuf, bytes: Vec<u8>) -> Result<ConfigFile, Diagnostic> {
         let with_newlines = |text: String| text.replace("\r\n", "\n").replace('\r', "\n");
-        match decode(&bytes) {
+        match etcd_input::decode(&bytes) {
             Ok(text) => Ok(ConfigFile { path, text: with_newlines(text) }),
-            Err(valid) => Err(Diagnostic::new(
-                Location::File { path, position: Some(position_after(&with_newlines(valid))) },
+            Err(NotText { before }) => Err(Diagnostic::new(
+                Location::File { path, position: Some(position_after(&with_newlines(before))) },
                 "the configuration file is not UTF-8 text",
                 "save it as UTF-8",
             )),
@@ -70,25 +72,6 @@ impl ConfigFile {
         };
         Location::File { path: self.path.clone(), position }
     }
-}
-
-/// Decodes UTF-8, or UTF-16 with a byte order mark. The error is the text before the first invalid byte.
-pub(crate) fn decode(bytes: &[u8]) -> Result<String, String> {
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => match str::from_utf8(rest) {
-            Ok(text) => Ok(text.to_owned()),
-            Err(error) => Err(String::from_utf8_lossy(&rest[..error.valid_up_to()]).into()),
-        },
-    }
-}
-
-fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, String> {
-    let (pairs, odd) = bytes.as_chunks();
-    let letters = char::decode_utf16(pairs.iter().copied().map(unit));
-    let text: String = letters.map_while(Result::ok).collect();
-    if odd.is_empty() && text.encode_utf16().count() == pairs.len() { Ok(text) } else { Err(text) }
 }
 
 fn position_after(text: &str) -> Position {

@@ -10,7 +10,7 @@ use crate::Result;
 use crate::arguments::exactly;
 use crate::output::lines;
 use crate::settings::{connect, send};
-use crate::terminal::{MAX_PASSWORD_BYTES, ask_password, print};
+use crate::terminal::{ask_password, print, read_password};
 
 pub(super) const USER: Command = Command {
     name: "user",
@@ -187,9 +187,7 @@ async fn revoke_role(args: &ParsedArgs) -> Result {
 /// Prompts twice, or with `--interactive=false` reads a line. Both drop outer blanks, as the login does.
 fn new_password(args: &ParsedArgs, name: &str) -> Result<String> {
     if !args.is_true("interactive") {
-        let line = etcd_input::read_line(std::io::stdin().lock(), MAX_PASSWORD_BYTES)?;
-        let line = str::from_utf8(&line)?;
-        return Ok(line.trim_start_matches('\u{feff}').trim().to_owned());
+        return read_password(std::io::stdin().lock());
     }
     let password = ask_password(&format!("Password of {name}: "))?;
     if password.is_empty() {

@@ -1,7 +1,7 @@
 //! The file of contexts: a TOML table for each, with the names and values of flags.
 
 use std::fs::{self, DirBuilder, File};
-use std::io::{ErrorKind, Read as _, Write as _};
+use std::io::{ErrorKind, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::{env, fmt};
@@ -50,9 +50,8 @@ impl ContextFile {
             }
             file => file.map_err(|error| Failure::io("open", &path, &error))?,
         };
-        let mut bytes = Vec::new();
-        let read = (&file).take(MAX_BYTES + 1).read_to_end(&mut bytes);
-        read.map_err(|error| Failure::io("read", &path, &error))?;
+        let bytes = etcd_input::read_to_end(&file, MAX_BYTES)
+            .map_err(|error| invalid(&path, error.to_string()))?;
         let document = parse(&bytes).map_err(|reason| invalid(&path, reason))?;
         let is_shared = file.metadata()?.mode() & 0o077 != 0;
         if is_shared && document.iter().any(|(_, context)| has_secret(context)) {
@@ -156,14 +155,10 @@ fn path() -> Result<PathBuf> {
 
 /// An error quotes no line, since that may have a password.
 fn parse(bytes: &[u8]) -> Result<DocumentMut, String> {
-    if bytes.len() as u64 > MAX_BYTES {
-        return Err(format!("it has more than {MAX_BYTES} bytes"));
-    }
-    let text = str::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
-    let text = text.ok_or("it is not UTF-8: save it with that encoding")?;
+    let text = etcd_input::decode(bytes).map_err(|error| error.to_string())?;
     let document = text.parse::<DocumentMut>().map_err(|error| {
-        let before = bytes.iter().take(error.span().map_or(0, |span| span.start));
-        format!("line {}: {}", 1 + before.filter(|byte| **byte == b'\n').count(), error.message())
+        let before = text.bytes().take(error.span().map_or(0, |span| span.start));
+        format!("line {}: {}", 1 + before.filter(|byte| *byte == b'\n').count(), error.message())
     })?;
     if let Some((key, _)) = document.iter().find(|(_, item)| !item.is_table_like()) {
         return Err(format!("{} is in no context: put a line [NAME] above it", quote(key)));

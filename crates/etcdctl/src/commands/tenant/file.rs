@@ -1,13 +1,13 @@
 //! Reads and checks the file of `tenant apply`, with the passwords that it names.
 
 use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::path::Path;
 
-use encoding_rs_io::DecodeReaderBytesBuilder;
 use etcd_client_core::log::log;
 use etcd_client_core::users::ROOT;
 use etcd_config::{LimitsFile, UserLimits};
+use etcd_input::{read_password, read_text};
 use etcd_proto::authpb::permission::Type;
 use etcd_proto::etcdserverpb::TenantUser;
 
@@ -84,19 +84,16 @@ fn rights(
     })
 }
 
-/// The only line of a file.
+/// The password in a file that has only one line.
 fn password(path: &Path) -> Result<String, String> {
-    let file = File::open(path).map_err(|error| error.to_string())?.take(MAX_PASSWORD_FILE_BYTES);
-    let mut decoder =
-        DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(file);
-    let mut text = String::new();
-    decoder.read_to_string(&mut text).map_err(|error| error.to_string())?;
-    match text.trim_end_matches(['\r', '\n']) {
-        "" => Err("it is empty".to_owned()),
-        line if line.contains(['\r', '\n']) => Err("it has more than one line".to_owned()),
-        line if line.len() > MAX_PASSWORD_BYTES => {
-            Err(format!("the password has more than {MAX_PASSWORD_BYTES} bytes"))
-        }
-        line => Ok(line.to_owned()),
+    let text = read_text(path, MAX_PASSWORD_FILE_BYTES).map_err(|error| error.to_string())?;
+    if text.trim_end().contains(['\r', '\n']) {
+        return Err("it has more than one line".to_owned());
+    }
+    let password = read_password(text.as_bytes()).map_err(|error| error.to_string())?;
+    match password.len() {
+        0 => Err("it is empty".to_owned()),
+        1..=MAX_PASSWORD_BYTES => Ok(password),
+        _ => Err(format!("the password has more than {MAX_PASSWORD_BYTES} bytes")),
     }
 }
