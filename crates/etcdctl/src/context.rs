@@ -4,9 +4,9 @@
 
 pub(crate) mod file;
 
-use etcd_cli::{Flag, Kind, ParsedArgs};
+use etcd_cli::{Failure, Flag, Kind, ParsedArgs, quote};
 
-use self::file::ContextFile;
+use self::file::{ADDRESSES, ContextFile};
 use crate::Result;
 
 pub(crate) const FLAG: Flag = Flag::new(
@@ -18,6 +18,12 @@ pub(crate) const FLAG: Flag = Flag::new(
 pub(crate) const VARIABLE: &str = "ETCDCTL_CONTEXT";
 
 const LOGIN: [&str; 3] = ["user", "password", "auth-jwt-token"];
+/// The flags that say where a command goes, with their variables.
+pub(crate) const TARGETS: [(&str, &str); 3] = [
+    ("endpoints", "ETCDCTL_ENDPOINTS"),
+    ("discovery-srv", "ETCDCTL_DISCOVERY_SRV"),
+    ("discovery-srv-name", "ETCDCTL_DISCOVERY_SRV_NAME"),
+];
 
 /// The name of the context that the flag chooses, or else the variable.
 pub(crate) fn chosen(args: &ParsedArgs) -> Option<String> {
@@ -32,7 +38,11 @@ pub(crate) fn chosen(args: &ParsedArgs) -> Option<String> {
 pub(crate) fn apply(name: &str, given: &ParsedArgs) -> Result<ParsedArgs> {
     let file = ContextFile::read()?;
     let mut args = given.clone();
-    let flags = file.flags(name)?;
+    let mut flags = file.flags(name)?;
+    let is_target_given = given.is_set(FLAG.name) || ADDRESSES.iter().any(|it| given.is_set(it));
+    if !is_target_given {
+        narrow_to_variables(name, &mut flags)?;
+    }
     let is_elsewhere = is_elsewhere(&flags, given);
     for (key, mut value) in flags {
         if is_overridden(key, given) || is_elsewhere && LOGIN.contains(&key) {
@@ -46,6 +56,35 @@ pub(crate) fn apply(name: &str, given: &ParsedArgs) -> Result<ParsedArgs> {
         args.set(flag, &value).map_err(|reason| file.invalid(name, reason))?;
     }
     Ok(args)
+}
+
+/// Keeps those of a context's addresses that the variables name. Fails if they name another one, since either
+/// that variable or the context's may be left over from other work.
+fn narrow_to_variables(name: &str, flags: &mut [(&str, String)]) -> Result {
+    for (key, variable) in TARGETS {
+        let Some(value) = std::env::var_os(variable).filter(|it| !it.is_empty()) else { continue };
+        let value = value.to_string_lossy();
+        let named = Vec::from_iter(value.split(',').map(address));
+        let has_all =
+            |list: &str| named.iter().all(|it| list.split(',').any(|own| address(own) == *it));
+        let Some((_, list)) = flags.iter_mut().find(|(flag, list)| *flag == key && has_all(list))
+        else {
+            return Err(Failure::bad_arguments(format!(
+                "{VARIABLE} names the context {}, and {variable} names {}, which that context \
+                 lacks: unset one of them, or give --context",
+                quote(name),
+                quote(&*value)
+            )));
+        };
+        *list = Vec::from_iter(list.split(',').filter(|it| named.contains(&address(it)))).join(",");
+    }
+    Ok(())
+}
+
+/// An endpoint without its scheme.
+fn address(endpoint: &str) -> &str {
+    let endpoint = endpoint.trim().trim_end_matches('/');
+    endpoint.split_once("://").map_or(endpoint, |(_, address)| address)
 }
 
 /// Whether the command line names an address that the context lacks. That must not get the context's password.

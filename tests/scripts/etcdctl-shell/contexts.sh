@@ -16,13 +16,22 @@ prints "prod, $URL0, root" etcdctl context list
 # A context replaces all variables of its kind, also those that it does not set.
 export ETCDCTL_ENDPOINTS=$DEAD ETCDCTL_USER=root:right ETCDCTL_CACERT=missing
 etcdctl --context prod put key one
-ETCDCTL_CONTEXT=tls etcdctl put key two
+ETCDCTL_CONTEXT=tls ETCDCTL_ENDPOINTS= etcdctl put key two
 prints 'user name is empty' fails etcdctl --context anonymous get key
 ETCDCTL_CONTEXT=anonymous etcdctl --context prod get key
 ETCDCTL_WRITE_OUT=json prints '"kvs"' etcdctl --context prod get key
 for name in '' prd; do
     prints 'no context.*"prod".*exit 128' fails etcdctl --context "$name" get key
 done
+
+# Two variables must name the same cluster. The endpoints may then be some of the context's.
+ETCDCTL_CONTEXT=prod prints 'ETCDCTL_CONTEXT.*ETCDCTL_ENDPOINTS.*exit 128' fails etcdctl del key
+ETCDCTL_CONTEXT=prod ETCDCTL_ENDPOINTS=$URL0,$DEAD prints 'exit 128' fails etcdctl del key
+ETCDCTL_CONTEXT=prod ETCDCTL_ENDPOINTS=$URL0 ETCDCTL_DISCOVERY_SRV=other.invalid \
+    prints 'ETCDCTL_DISCOVERY_SRV.*exit 128' fails etcdctl del key
+ETCDCTL_CONTEXT=prod prints two etcdctl --endpoints "$URL0" get key
+etcdctl context add pair --endpoints "$DEAD,$URL0" --user root:right
+ETCDCTL_CONTEXT=pair ETCDCTL_ENDPOINTS=${URL0#http://} etcdctl snapshot save of-one-member.db
 
 # Flags override it, and another user does not get its password.
 prints 'permission denied' fails etcdctl --context prod --user ann:other get key
@@ -34,7 +43,7 @@ etcdctl --context prod --endpoints "$URL0" get key
 prints 'user name is empty' fails etcdctl --context prod --endpoints "${URL0/127.0.0.1/localhost}" get key
 prints 'not --command-timeout' fails etcdctl context add slow --endpoints "$URL0" --command-timeout 30s
 
-ETCDCTL_CONTEXT=prod prints 'To undo this: .*--context=prod' etcdctl import <(echo '{"key": "k", "value": ""}') --yes
+ETCDCTL_CONTEXT=prod ETCDCTL_ENDPOINTS=$URL0 prints 'To undo this: .*--context=prod' etcdctl import <(echo '{"key": "k", "value": ""}') --yes
 prints 'in the context prod\? .*To undo this: .*--context=prod' fails etcdctl --context prod undo --revision 3 <<<y
 etcdctl context delete tls
 grep -q 'a note' $file
@@ -43,6 +52,8 @@ prints 'no context' fails etcdctl --context tls get key
 # A file as an editor saves it.
 printf '\xef\xbb\xbf[mine]\r\nendpoints = ["%s"]\r\nuser = "root:right"\r\ncacert = "ca.pem"\r\n' "$URL0" >$file
 cp "$CA" config/etcdctl/ca.pem
+prints one etcdctl --context mine get key
+iconv -f UTF-8 -t UTF-16LE $file >wide && cat wide >$file
 prints one etcdctl --context mine get key
 chmod 644 $file
 prints 'chmod 600' fails etcdctl --context mine get key
@@ -57,4 +68,4 @@ refuses 'line 3' '[mine]\nendpoints = "a:1"\npassword = secret\n'
 refuses '"pasword" is none of' '[mine]\nendpoints = "a:1"\npasword = "secret"\n'
 refuses 'no endpoints' '[mine]\nuser = "root:secret"\n'
 refuses 'in no context' 'password = "secret"\n'
-refuses 'not UTF-8' '\xff\xfe[\0m\0'
+refuses 'line 2 is not UTF-8' '[mine]\npassword = "secret\xe9"\n'

@@ -16,7 +16,7 @@ pub(super) const CONTEXT: Command = Command {
     about: "Keeps the endpoints, TLS and login of clusters under names",
     description: "A context keeps the endpoints, TLS and login of a cluster under a name. --context or ETCDCTL_CONTEXT\n\
                   chooses one. It replaces all variables for those settings, and flags override it.\n\
-                  Its login goes only to its own endpoints.\n\
+                  Its login goes only to its own endpoints. ETCDCTL_CONTEXT fails beside an ETCDCTL_ENDPOINTS that names others.\n\
                   The contexts are in etcdctl/contexts.toml below $XDG_CONFIG_HOME or ~/.config. You may edit that file.",
     examples: "  etcdctl context add staging --endpoints https://10.0.1.1:2379 --cacert ca.pem --user ann\n  \
                etcdctl --context staging ls /\n  \

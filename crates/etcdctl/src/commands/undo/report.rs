@@ -9,7 +9,7 @@ use crate::commands::history::listing;
 use crate::output::{Printer, lines, unsupported};
 use crate::past::reader::Values;
 use crate::terminal::print;
-use crate::{Result, context, environment};
+use crate::{Result, context};
 
 pub(crate) struct Report {
     printer: Printer,
@@ -123,10 +123,10 @@ impl Report {
 /// An undo of the same keys in the same cluster from another source, for a shell. It has no secret.
 pub(super) fn command_line(args: &ParsedArgs, scope: Scope, source: &str) -> String {
     // A later shell may name another cluster. These stay variables, since a flag must not meet its variable.
-    let places = ["endpoints", "discovery-srv", "discovery-srv-name"].map(environment::variable);
+    let places = context::TARGETS.map(|(_, variable)| variable);
     let places = places.into_iter().filter(|_| context::chosen(args).is_none());
     let mut words = Vec::from_iter(places.filter_map(|name| {
-        let value = std::env::var_os(&name).filter(|value| !value.is_empty())?;
+        let value = std::env::var_os(name).filter(|value| !value.is_empty())?;
         Some(format!("{name}={}", shell_word(value.as_encoded_bytes())))
     }));
     words.push(format!("etcdctl undo {source}"));
