@@ -17,7 +17,7 @@ use crate::proxies::setup::{grpc_proxy, single};
 type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// What JSON, UTF-8, base64, ranges or editors treat specially.
-const PIECES: [&[u8]; 16] = [
+const PIECES: [&[u8]; 17] = [
     b"\0",
     b"\xff",
     b"\"",
@@ -33,6 +33,7 @@ const PIECES: [&[u8]; 16] = [
     b"{\"end\":{\"prefix\":\"\"}}",
     "\u{feff}".as_bytes(),
     "\u{2028}".as_bytes(),
+    "\u{202e}".as_bytes(),
     "é😀".as_bytes(),
 ];
 
@@ -100,7 +101,7 @@ fn any_bytes_are_carried(mut members: [&Member; 2]) {
         let output = etcdctl(to).run(&["import", "-", "--prune", "--yes"], &lines.join("\n"));
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         assert_eq!(contents(to), contents(from));
-        assert_eq!(lines.len(), contents(to).len() + 1);
+        assert_eq!(lines.len(), contents(to).len() + 2);
         members.reverse();
     }
 }
@@ -123,6 +124,32 @@ mod with_etcd {
         etcd.program = Some(Release::V3_7.server());
         etcd.start_serving();
         any_bytes_are_carried([&etcd, &fixtures[1].start(&[])]);
+    }
+
+    #[test]
+    fn an_import_leaves_room_for_the_half_empty_pages_of_bbolt() {
+        const QUOTA_BYTES: usize = 16 << 20;
+        // Two such values take two pages.
+        const VALUE_BYTES: usize = 2100;
+        let quota = format!("--quota-backend-bytes={QUOTA_BYTES}");
+        let import = |member: &Member, percent_of_quota: usize| {
+            let value = "v".repeat(VALUE_BYTES);
+            let keys = 0..QUOTA_BYTES * percent_of_quota / 100 / VALUE_BYTES;
+            let lines = keys.map(|at| format!(r#"{{"key":"k/{at}","value":"{value}"}}"#));
+            let file = tempfile::NamedTempFile::new().expect("a file");
+            std::fs::write(&file, String::from_iter(lines)).expect("it has room");
+            let path = file.path().to_string_lossy();
+            let output = etcdctl(member).run(&["import", &path, "--yes"], "");
+            member.client().put("other", "").expect("there is no alarm");
+            output.status.success()
+        };
+        let fixtures = [Fixture::new(), Fixture::new()];
+        let mut etcd = fixtures[0].member(&[&quota]);
+        etcd.program = Some(Release::V3_7.server());
+        etcd.start_serving();
+        assert!(!import(&etcd, 60));
+        assert!(import(&etcd, 40));
+        assert!(!server_is_ours() || import(&fixtures[1].start(&[&quota]), 60));
     }
 }
 
@@ -176,14 +203,15 @@ fn an_export_that_a_compaction_overtakes_goes_on_in_the_archive() {
     client.put("early", "2").expect("a put");
 
     let (text, is_success) = overtaken_export(&member, |revision| drop(archive.wait_for(revision)));
-    assert!(is_success && text.lines().count() == 5001, "{} lines", text.lines().count());
+    assert!(is_success && text.lines().count() == 5002, "{} lines", text.lines().count());
     let is_in_place =
         |(at, line): (usize, &str)| line.starts_with(&format!("{{\"key\":\"k/{at:07}\""));
-    assert!(text.lines().take(5000).enumerate().all(is_in_place));
+    assert!(text.lines().skip(1).take(5000).enumerate().all(is_in_place));
     assert_eq!(
         etcdctl(&member).succeed(&["export", "--prefix", "", "--at", time]),
-        "{\"key\":\"early\",\"value\":\"1\"}\n\
-         {\"end\":{\"prefix\":\"\",\"revision\":2,\"leased_keys_left_out\":0}}\n"
+        "{\"begin\":{\"with_leases\":false}}\n\
+         {\"key\":\"early\",\"value\":\"1\"}\n\
+         {\"end\":{\"prefix\":\"\"}}\n"
     );
 }
 
@@ -206,6 +234,6 @@ fn a_million_keys_are_exported_in_constant_memory() {
     let late = peak_kib_after(KEYS * 89 / 100);
     // The keys in between have 100 MB.
     assert!(late < early + (16 << 10), "{early} KiB, and then {late} KiB");
-    assert_eq!(lines.count(), KEYS / 100 + 1);
+    assert_eq!(lines.count(), KEYS / 100 + 2);
     assert!(child.wait().expect("it ends").success());
 }

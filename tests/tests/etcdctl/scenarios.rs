@@ -132,6 +132,16 @@ fn import_writes_only_what_it_has_shown_of_an_export() {
 }
 
 #[test]
+fn import_reads_what_people_have_and_doubts_their_slips() {
+    check("import_slips", &ClusterConfig::loopback(1));
+}
+
+#[test]
+fn a_password_file_has_one_password_for_all_commands() {
+    check("passwords", &ClusterConfig::loopback(1).flag("--bcrypt-cost=4"));
+}
+
+#[test]
 fn history_shows_who_changed_what_and_where_it_ends() {
     check("history", &ClusterConfig::loopback(1).client_tls().flag("--bcrypt-cost=4"));
 }

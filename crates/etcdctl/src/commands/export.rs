@@ -47,7 +47,6 @@ pub(super) const EXPORT: Command = Command {
 };
 
 /// Prints keys, and counts them.
-#[derive(Default)]
 struct Output {
     writer: Writer,
     has_leases: bool,
@@ -66,7 +65,9 @@ async fn export(args: &ParsedArgs) -> Result {
         return Err(Failure::bad_arguments("give only one of --at, --from-snapshot and --rev"));
     }
     let keys = Keys::with_prefix(prefix);
-    let mut output = Output { has_leases: args.is_true("with-leases"), ..Output::default() };
+    let has_leases = args.is_true("with-leases");
+    let mut output =
+        Output { writer: Writer::open(has_leases)?, has_leases, exported: 0, left_out: 0 };
     let revision = if args.is_set("from-snapshot") {
         let path = args.text("from-snapshot");
         let (revision, values) = snapshot_file::read(Path::new(&path), &keys, Memory::BOUNDED)?;
@@ -76,7 +77,7 @@ async fn export(args: &ParsedArgs) -> Result {
         from_cluster(args, keys, &mut output).await?
     };
     let Output { writer, exported, left_out, .. } = output;
-    writer.close(prefix, revision, left_out)?;
+    writer.close(prefix)?;
     let leased = match left_out {
         0 => String::new(),
         _ => format!(", {left_out} with a lease left out (--with-leases exports them)"),

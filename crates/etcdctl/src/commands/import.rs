@@ -1,5 +1,7 @@
 //! The command `import`: makes keys what an export has, by undo's plan and guarded writes.
 
+mod slips;
+
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
@@ -7,9 +9,10 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use bytes::Bytes;
-use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error, quote};
+use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error};
 use etcd_proto::mvccpb::KeyValue;
 
+use self::slips::Pruning;
 use super::undo::report::{Report, Scope};
 use super::undo::step::{Status, Step};
 use super::undo::{self, plan, room};
@@ -56,18 +59,17 @@ pub(super) const IMPORT: Command = Command {
 };
 
 async fn import(args: &ParsedArgs) -> Result {
-    let export = read(args)?;
+    let mut export = read(args)?;
     let is_whole = export.prefix.is_some();
-    let (is_empty, lacks_leased_keys) = (export.kvs.is_empty(), export.lacks_leased_keys);
-    let is_piped = args.raw_arguments[0] == b"-";
-    let is_cut = (is_piped && !is_whole)
-        .then(|| "the pipe has no closing line, so its export may have failed".to_owned());
-    let doubt = lost_slash(args, &export).or(is_cut);
+    let lacks_leased_keys = export.lacks_leased_keys;
+    let mut doubts = std::mem::take(&mut export.doubts);
+    doubts.extend(slips::other_slash(args, &export));
     prompt_on_stderr();
-    if is_piped {
+    if args.raw_arguments[0] == b"-" {
         prompt_on_terminal();
     }
     let (prefix, values) = destination(args, export)?;
+    let pruning = Pruning::new(&prefix, &values, lacks_leased_keys);
     let (reader, printer) = PastReader::connect(args, Keys::with_prefix(&prefix)).await?;
     print_error(&format!("Comparing the file with {}.\n", reader.keys));
     let (steps, others) = steps(args, &reader, values).await?;
@@ -78,21 +80,21 @@ async fn import(args: &ParsedArgs) -> Result {
     } else {
         report.show_plan(&steps)?;
     }
-    if !is_whole {
-        print_error("The file has no closing line. If it is an export, it was cut short.\n");
-    } else if others > 0 {
+    if is_whole && others > 0 {
         print_error(&format!(
             "Keys that the file lacks are kept: {others}. --prune deletes them.\n"
         ));
     }
     undo::explain_leased(&steps);
-    let doubt = doubt.or(deletion_doubt(&steps, is_empty, lacks_leased_keys).map(str::to_owned));
+    doubts.extend(pruning.doubts(&steps));
+    // --force overrides them all, so all are shown.
+    let doubt = (!doubts.is_empty()).then(|| doubts.join("; "));
     if args.is_true("dry-run") {
         doubt.iter().for_each(|doubt| print_error(&format!("This needs --force: {doubt}.\n")));
         return report.result(&steps, None);
     }
     undo::check(args, doubt)?;
-    let shortage = room::shortage(&reader.client, &steps).await;
+    let shortage = room::shortage(&reader, &steps).await;
     undo::check(args, shortage.map(|shortage| format!("{shortage}. {ROOM_ADVICE}")))?;
     let scope = Scope { arguments: &[prefix.into()], is_prefix: true };
     let advice = async { ROOM_ADVICE };
@@ -121,30 +123,6 @@ fn read(args: &ParsedArgs) -> Result<Export> {
     })
 }
 
-fn deletion_doubt(steps: &[Step], is_empty: bool, lacks_leased_keys: bool) -> Option<&'static str> {
-    let mut deletions =
-        steps.iter().filter(|it| it.status == Status::Planned && it.target.is_none());
-    if is_empty {
-        return deletions
-            .next()
-            .map(|_| "the export has no keys, so all of the prefix would be deleted");
-    }
-    (lacks_leased_keys && deletions.any(|step| step.is_leased))
-        .then_some("the export has left out the keys with a lease, so live locks would be deleted")
-}
-
-/// `--dest-prefix /b` for an export of `/a/` would write `/bkey`, and prune `/bar/` too.
-fn lost_slash(args: &ParsedArgs, export: &Export) -> Option<String> {
-    let given = args.text("dest-prefix");
-    let had_slash = export.prefix.as_ref()?.ends_with(b"/");
-    (had_slash && !given.is_empty() && !given.ends_with('/')).then(|| {
-        format!(
-            "the export's prefix ends with a slash, and --dest-prefix {} does not",
-            quote(given)
-        )
-    })
-}
-
 /// The keys as they are to be written, and a prefix of them all.
 fn destination(args: &ParsedArgs, Export { kvs, prefix, .. }: Export) -> Result<(Bytes, Values)> {
     args.check_once(&["dest-prefix"])?;
@@ -155,8 +133,8 @@ fn destination(args: &ParsedArgs, Export { kvs, prefix, .. }: Export) -> Result<
                 .into_iter();
         if let Some((flag, _)) = flags.find(|(_, is_given)| *is_given) {
             return Err(Failure::invalid_input(format!(
-                "nothing was written: --{flag} needs the closing line, and the file has none. The \
-                 export may have been cut short"
+                "nothing was written: --{flag} needs the closing line of an export, which names \
+                 the prefix, and the file has none"
             )));
         }
         return Ok((common_prefix(&kvs), kvs.into_iter().map(entry).collect()));

@@ -161,7 +161,7 @@ async fn undo(args: &ParsedArgs) -> Result {
     let report = Report::new(printer, &steps, "restore")?;
     report.show_plan(&steps)?;
     check(doubt)?;
-    if let Some(shortage) = room::shortage(&reader.client, &steps).await {
+    if let Some(shortage) = room::shortage(&reader, &steps).await {
         check(Some(format!("{shortage}. {}", room::advice(&reader, &sources).await)))?;
     }
     if steps.is_empty() {

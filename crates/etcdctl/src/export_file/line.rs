@@ -1,18 +1,20 @@
-//! One line of an export.
+//! One object of a file: a line of an export, or the output of `get -w json`.
 
 use std::borrow::Cow;
+use std::fmt::Display;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
-use etcd_cli::quote;
 use etcd_proto::mvccpb::KeyValue;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use crate::output::lease_id;
 
 type Text<'t> = Option<Cow<'t, str>>;
 
-/// The fields of a key's line, or `end` alone. A key and a value are each either text or base64.
+/// The fields of a key's line, those of a range, or `begin` or `end` alone. A key and a value are each either text
+/// or base64.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with a key and a value")]
 pub(super) struct Line<'t> {
@@ -28,66 +30,115 @@ pub(super) struct Line<'t> {
     #[serde(skip_serializing_if = "Option::is_none")]
     lease: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    begin: Option<Begin>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     end: Option<End<'t>>,
+    #[serde(skip_serializing)]
+    header: Option<IgnoredAny>,
+    #[serde(skip_serializing)]
+    kvs: Option<Vec<RangeKey>>,
+    #[serde(skip_serializing)]
+    more: Option<bool>,
+    #[serde(skip_serializing)]
+    count: Option<IgnoredAny>,
 }
 
 #[derive(PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, expecting = "an object with a prefix")]
+#[serde(deny_unknown_fields, expecting = "an object with \"with_leases\"")]
+struct Begin {
+    with_leases: bool,
+}
+
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, expecting = "an object with a prefix")]
 struct End<'t> {
     #[serde(skip_serializing_if = "Option::is_none")]
     prefix: Text<'t>,
     #[serde(skip_serializing_if = "Option::is_none")]
     prefix_base64: Text<'t>,
-    #[serde(default)]
+    /// Only the exports of 0.2.0, which have no opening line, have these two.
+    #[serde(skip_serializing)]
     revision: i64,
-    #[serde(default)]
+    #[serde(skip_serializing)]
     leased_keys_left_out: u64,
 }
 
-/// What a line says.
+/// A key as `get -w json` prints it: in base64, and without the fields that are empty.
+#[derive(Default, PartialEq, Deserialize)]
+#[serde(default, deny_unknown_fields, expecting = "an object with a key")]
+struct RangeKey {
+    key: String,
+    value: String,
+    lease: i64,
+    create_revision: IgnoredAny,
+    mod_revision: IgnoredAny,
+    version: IgnoredAny,
+}
+
+/// What an object says.
 pub(super) enum Content {
+    Begin { lacks_leased_keys: bool },
     Key(KeyValue),
     End { prefix: Bytes, lacks_leased_keys: bool },
+    Range { kvs: Vec<KeyValue>, has_more: bool },
 }
 
 impl<'t> Line<'t> {
+    pub(super) fn opening(with_leases: bool) -> Line<'t> {
+        Line { begin: Some(Begin { with_leases }), ..Line::default() }
+    }
+
     pub(super) fn of_key(kv: &'t KeyValue) -> Line<'t> {
         let (key, key_base64) = encode(&kv.key);
         let (value, value_base64) = encode(&kv.value);
         let lease = (kv.lease != 0).then(|| lease_id(kv.lease));
-        Line { key, key_base64, value, value_base64, lease, end: None }
+        Line { key, key_base64, value, value_base64, lease, ..Line::default() }
     }
 
-    pub(super) fn closing(prefix: &'t [u8], revision: i64, leased_keys_left_out: u64) -> Line<'t> {
+    pub(super) fn closing(prefix: &'t [u8]) -> Line<'t> {
         let (prefix, prefix_base64) = encode(prefix);
-        let end = End { prefix, prefix_base64, revision, leased_keys_left_out };
-        Line { end: Some(end), ..Line::default() }
+        Line { end: Some(End { prefix, prefix_base64, ..End::default() }), ..Line::default() }
     }
 
-    /// Reads a line. The error says what is wrong with it.
-    pub(super) fn parse(bytes: &[u8]) -> Result<Content, String> {
-        let text = str::from_utf8(bytes).map_err(|_| "it is not UTF-8: save the file as UTF-8")?;
-        if !text.trim_ascii_start().starts_with('{') {
-            return Err("it is no JSON object, as each line of an export is".to_owned());
-        }
-        let mut line: Line = serde_json::from_str(text).map_err(|error| describe(&error))?;
-        if let Some(End { prefix, prefix_base64, leased_keys_left_out, .. }) = line.end.take() {
-            if line != Line::default() {
-                return Err("the closing line has more than \"end\"".to_owned());
+    /// The error says what is wrong with the object.
+    pub(super) fn content(mut self) -> Result<Content, String> {
+        let content = if let Some(Begin { with_leases }) = self.begin.take() {
+            Content::Begin { lacks_leased_keys: !with_leases }
+        } else if let Some(end) = self.end.take() {
+            Content::End {
+                prefix: decode("prefix", end.prefix, end.prefix_base64)?,
+                lacks_leased_keys: end.leased_keys_left_out > 0,
             }
-            return Ok(Content::End {
-                prefix: decode("prefix", prefix, prefix_base64)?,
-                lacks_leased_keys: leased_keys_left_out > 0,
-            });
+        } else if self.header.take().is_some() || self.kvs.is_some() {
+            self.take_range()?
+        } else {
+            Content::Key(self.take_key()?)
+        };
+        if self != Line::default() {
+            return Err("it mixes the fields of different kinds of line".to_owned());
         }
-        let key = decode("key", line.key, line.key_base64)?;
-        if key.is_empty() {
-            return Err("the key is empty".to_owned());
-        }
-        let value = decode("value", line.value, line.value_base64)?;
-        let lease = line.lease.map_or(Ok(0), |id| i64::from_str_radix(&id, 16));
+        Ok(content)
+    }
+
+    fn take_key(&mut self) -> Result<KeyValue, String> {
+        let key = not_empty(decode("key", self.key.take(), self.key_base64.take())?)?;
+        let value = decode("value", self.value.take(), self.value_base64.take())?;
+        let lease = self.lease.take().map_or(Ok(0), |id| i64::from_str_radix(&id, 16));
         let lease = lease.map_err(|_| "the lease is no hexadecimal id")?;
-        Ok(Content::Key(KeyValue { key, value, lease, ..KeyValue::default() }))
+        Ok(KeyValue { key, value, lease, ..KeyValue::default() })
+    }
+
+    fn take_range(&mut self) -> Result<Content, String> {
+        let decode_key = |kv: RangeKey| -> Result<KeyValue, String> {
+            let key = not_empty(from_base64("a key in \"kvs\"", &kv.key)?)?;
+            let value = from_base64("a value in \"kvs\"", &kv.value)?;
+            Ok(KeyValue { key, value, lease: kv.lease, ..KeyValue::default() })
+        };
+        self.count = None;
+        Ok(Content::Range {
+            kvs: self.kvs.take().into_iter().flatten().map(decode_key).collect::<Result<_, _>>()?,
+            has_more: self.more.take().unwrap_or_default(),
+        })
     }
 }
 
@@ -107,19 +158,15 @@ fn encode(bytes: &[u8]) -> (Text<'_>, Text<'_>) {
 fn decode(name: &str, text: Text, base64: Text) -> Result<Bytes, String> {
     match (text, base64) {
         (Some(text), None) => Ok(text.into_owned().into()),
-        (None, Some(base64)) => match BASE64_STANDARD.decode(&*base64) {
-            Ok(bytes) => Ok(bytes.into()),
-            Err(_) => Err(format!("\"{name}_base64\" is not base64")),
-        },
+        (None, Some(base64)) => from_base64(format_args!("\"{name}_base64\""), &base64),
         _ => Err(format!("it needs exactly one of \"{name}\" and \"{name}_base64\"")),
     }
 }
 
-/// serde's message without its line number, which is always 1. It may repeat a part of the file.
-fn describe(error: &serde_json::Error) -> String {
-    if error.is_eof() {
-        return "it ends too early: each JSON object needs exactly one line".to_owned();
-    }
-    let message = error.to_string().replace(" at line 1 column ", " at column ");
-    if message.contains(char::is_control) { quote(message) } else { message }
+fn from_base64(what: impl Display, base64: &str) -> Result<Bytes, String> {
+    BASE64_STANDARD.decode(base64).map(Bytes::from).map_err(|_| format!("{what} is not base64"))
+}
+
+fn not_empty(key: Bytes) -> Result<Bytes, String> {
+    if key.is_empty() { Err("the key is empty".to_owned()) } else { Ok(key) }
 }

@@ -41,6 +41,9 @@ const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(300);
 const QUIET_TIME: Duration = Duration::from_secs(10);
 /// The version of a key-value that has no value and no lease, since damage has destroyed them.
 const LOST: i64 = -1;
+/// The cheapest request to the history service.
+const LATEST_REVISION: RevisionAtRequest =
+    RevisionAtRequest { time_micros: i64::MAX, age_micros: 0 };
 
 /// Live keys at one revision. Some may be [lost](is_lost).
 pub(crate) type Values = BTreeMap<Bytes, KeyValue>;
@@ -112,8 +115,12 @@ impl PastReader {
     }
 
     pub(crate) async fn has_history(&self) -> bool {
-        let request = RevisionAtRequest { time_micros: i64::MAX, age_micros: 0 };
-        self.client.timed().call(request).await.is_ok()
+        self.client.timed().call(LATEST_REVISION).await.is_ok()
+    }
+
+    /// Whether the server is etcd, which lacks the history service.
+    pub(crate) async fn is_etcd(&self) -> bool {
+        self.client.timed().call(LATEST_REVISION).await.is_err_and(|it| it.is_unknown_method())
     }
 
     /// Whether this user can still read a revision after a compaction.

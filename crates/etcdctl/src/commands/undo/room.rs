@@ -1,7 +1,6 @@
 //! Checks that the quota has room for a plan. An undo that exceeds it would stop all writes of the cluster.
 
 use etcd_cli::size;
-use etcd_client_core::Client;
 use etcd_proto::etcdserverpb::StatusRequest;
 
 use super::step::{Status, Step};
@@ -12,9 +11,11 @@ use crate::past::reader::PastReader;
 const ROW_BYTES: usize = 96;
 /// What a member adds for each put of a txn, when it checks that txn against its quota.
 const CHECKED_PUT_BYTES: usize = 256;
+/// etcd's quota counts the pages of bbolt, which may be half empty: two values of 2.1 kB take two pages of 4 KiB.
+const BBOLT_GROWTH: u64 = 2;
 
 /// Says why the plan does not fit. `None` if it does, or if the member does not tell its quota.
-pub(crate) async fn shortage(client: &Client, steps: &[Step]) -> Option<String> {
+pub(crate) async fn shortage(reader: &PastReader, steps: &[Step]) -> Option<String> {
     let planned = || steps.iter().filter(|step| step.status == Status::Planned);
     // The quota lets deletions pass.
     let puts = planned().filter(|step| step.target.is_some()).count();
@@ -24,14 +25,18 @@ pub(crate) async fn shortage(client: &Client, steps: &[Step]) -> Option<String> 
     let row = |step: &Step| {
         ROW_BYTES + step.key.len() + step.target.as_ref().map_or(0, |kv| kv.value.len())
     };
-    let needed =
-        (planned().map(row).sum::<usize>() + puts.min(TXN_KEYS) * CHECKED_PUT_BYTES) as u64;
-    let status = client.timed().call(StatusRequest {}).await.ok()?;
+    let stored = planned().map(row).sum::<usize>() as u64;
+    let checked = (puts.min(TXN_KEYS) * CHECKED_PUT_BYTES) as u64;
+    let status = reader.client.timed().call(StatusRequest {}).await.ok()?;
     let quota = u64::try_from(status.db_size_quota).ok().filter(|quota| *quota > 0)?;
     let free = quota.saturating_sub(status.db_size_in_use.unsigned_abs());
+    let (needed, extent, verb) = match reader.is_etcd().await {
+        true => (stored * BBOLT_GROWTH + checked, "up to", "could"),
+        false => (stored + checked, "about", "would"),
+    };
     (needed >= free).then(|| {
         format!(
-            "the plan needs about {}, and the quota has only {} left, so it would raise NOSPACE",
+            "the plan needs {extent} {}, and the quota has only {} left, so it {verb} raise NOSPACE",
             size(needed),
             size(free)
         )
