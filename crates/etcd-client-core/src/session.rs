@@ -11,6 +11,7 @@ use etcd_proto::etcdserverpb::{
     WatchCreateRequest,
 };
 use etcd_proto::mvccpb::event::EventType;
+use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::Client;
@@ -22,6 +23,8 @@ use crate::watcher::Watcher;
 
 /// The TTL of a session's lease in etcd's client library.
 pub const DEFAULT_TTL_SECONDS: i64 = 60;
+/// The pause after a holder's watch of its own key has failed.
+const REWATCH_PAUSE: Duration = Duration::from_secs(1);
 
 /// A contender, with its lease.
 pub struct Session {
@@ -67,17 +70,7 @@ impl Session {
             let mut older = self.client.call(predecessor.clone()).await?;
             let Some(kv) = older.kvs.pop() else { break };
             has_waited = true;
-            let start_revision = older.header.unwrap_or_default().revision + 1;
-            let request =
-                WatchCreateRequest { key: kv.key, start_revision, ..WatchCreateRequest::default() };
-            let mut watcher = Watcher::create(&self.client, WATCH, request).await?;
-            while !watcher
-                .changes()
-                .await?
-                .events
-                .iter()
-                .any(|event| event.r#type() == EventType::Delete)
-            {}
+            await_deletion(&self.client, kv.key, older.header.unwrap_or_default().revision).await?;
         }
         let own = self
             .client
@@ -87,6 +80,14 @@ impl Session {
             revision = own.header.unwrap_or_default().revision;
         }
         Ok((revision, own))
+    }
+
+    /// Completes once the key, which existed at `revision`, is deleted, or its lease is lost.
+    pub async fn lost(&mut self, revision: i64) {
+        tokio::select! {
+            _ = &mut self.renewals => {}
+            () = deleted(&self.client, &self.key, revision) => {}
+        }
     }
 
     /// A request for the oldest or the newest key in the queue.
@@ -105,4 +106,27 @@ impl Session {
         let delete = DeleteRangeRequest { key: self.key, ..DeleteRangeRequest::default() };
         Ok(client.call(delete).await?.deleted > 0)
     }
+}
+
+/// Like [`await_deletion`], but goes on after errors, which say nothing about the key.
+async fn deleted(client: &Client, key: &Bytes, mut revision: i64) {
+    while await_deletion(client, key.clone(), revision).await.is_err() {
+        sleep(REWATCH_PAUSE).await;
+        // The revision may be compacted by now.
+        match client.call(RangeRequest { key: key.clone(), ..RangeRequest::default() }).await {
+            Ok(read) if read.kvs.is_empty() => return,
+            Ok(read) => revision = read.header.unwrap_or_default().revision,
+            Err(_) => {}
+        }
+    }
+}
+
+/// Waits until a key is deleted after `revision`.
+async fn await_deletion(client: &Client, key: Bytes, revision: i64) -> Result<(), Error> {
+    let request =
+        WatchCreateRequest { key, start_revision: revision + 1, ..WatchCreateRequest::default() };
+    let mut watcher = Watcher::create(client, WATCH, request).await?;
+    while !watcher.changes().await?.events.iter().any(|event| event.r#type() == EventType::Delete) {
+    }
+    Ok(())
 }

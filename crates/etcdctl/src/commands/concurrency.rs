@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs};
 use etcd_client_core::Client;
+use etcd_client_core::log::log;
 use etcd_client_core::method::WATCH;
 use etcd_client_core::session::{DEFAULT_TTL_SECONDS, Session};
 use etcd_client_core::watcher::Watcher;
@@ -16,6 +17,9 @@ use crate::child;
 use crate::output::Printer;
 use crate::settings::connect;
 use crate::terminal::interruption;
+
+const LOCK_LOST: &str =
+    "the lock was lost while the command ran, so another client may have held it";
 
 pub(super) const LOCK: Command = Command {
     name: "lock",
@@ -71,13 +75,33 @@ async fn lock(args: &ParsedArgs) -> Result {
         ];
         // With nested locks, etcd's program passes on the variables of the outermost.
         variables.retain(|(name, _)| std::env::var_os(name).is_none());
-        child::run(command, &variables).await
+        let held_at = own.header.unwrap_or_default().revision;
+        run_while_held(command, &variables, session.lost(held_at)).await
     };
     match leave(outcome.await, session).await? {
-        false if !command.is_empty() => Err(Failure::error(
-            "the lock was lost while the command ran, so another client may have held it",
-        )),
+        false if !command.is_empty() => Err(Failure::error(LOCK_LOST)),
         _ => Ok(()),
+    }
+}
+
+/// Runs a command, and ends it if the lock is lost. It has then failed, whatever it returns.
+async fn run_while_held(
+    command: &[Vec<u8>],
+    variables: &[(&str, Vec<u8>)],
+    lost: impl Future<Output = ()>,
+) -> Result {
+    let mut is_lost = false;
+    let stop = async {
+        lost.await;
+        is_lost = true;
+        log("warn", "the lock is lost; sending SIGTERM to the command", &[]);
+    };
+    match child::run(command, variables, stop).await {
+        Ok(()) if is_lost => Err(Failure::error(LOCK_LOST)),
+        Err(Failure { status, message }) if is_lost => {
+            Err(Failure { status, message: format!("{LOCK_LOST}: {message}") })
+        }
+        outcome => outcome,
     }
 }
 

@@ -210,7 +210,9 @@ async fn run_for_events(command: &Words, response: WatchResponse) -> Result {
             ("ETCD_WATCH_KEY", quote(kv.key).into()),
             ("ETCD_WATCH_VALUE", quote(kv.value).into()),
         ];
-        if let Err(Failure { message, .. }) = child::run(command, &variables).await {
+        if let Err(Failure { message, .. }) =
+            child::run(command, &variables, std::future::pending()).await
+        {
             let words = command.iter().map(quote).collect::<Vec<_>>().join(" ");
             print_error(&format!("command [{words}] error ({message})\n"));
             return Err(Failure::silent(1));
