@@ -3,6 +3,9 @@
 //! The protocol is that of Cobra, so that etcd's own completion scripts work too: one line for each
 //! candidate, with a tab before its description, and a last line with a colon and a directive.
 
+use icu_properties::CodePointMapData;
+use icu_properties::props::{GeneralCategory, GeneralCategoryGroup};
+
 use crate::command::{Action, Arguments, Program};
 use crate::command_line::Invocation;
 use crate::failure::print_error;
@@ -135,16 +138,33 @@ fn candidates<T>(
 }
 
 /// Others have chosen these words, and shells insert or even evaluate a candidate as it is. So a word that would need
-/// quotes is left out.
+/// quotes is left out. None is offered if the shell would then insert something that rules such a word out.
 fn looked_up(words: &[String], typed: &str) -> (Completions, Directive) {
-    let is_plain = |char: char| char.is_alphanumeric() || "/._-:,=@+%".contains(char);
-    let fits = |word: &&String| {
-        word.starts_with(typed) && word.chars().all(is_plain) && !word.starts_with(['-', '='])
-    };
-    let words = words.iter().filter(|word| !word.is_empty()).filter(fits);
-    let completions = Completions::from_iter(words.map(|word| plain(word)));
+    let matching = words.iter().map(String::as_str).filter(|word| word.starts_with(typed));
+    let (offered, hidden): (Vec<_>, Vec<_>) = matching.partition(|word| needs_no_quotes(word));
+    let inserted = offered.iter().copied().reduce(common_start).unwrap_or_default();
+    let is_only_choice = offered.iter().all(|word| *word == inserted);
+    if hidden.iter().any(|word| is_only_choice || !word.starts_with(inserted)) {
+        return (Completions::new(), Directive::NoFiles);
+    }
+    let completions = Completions::from_iter(offered.into_iter().map(plain));
     let goes_on = completions.iter().any(|(word, _)| word.ends_with('/'));
     (completions, if goes_on { Directive::Unfinished } else { Directive::NoFiles })
+}
+
+fn needs_no_quotes(word: &str) -> bool {
+    let category = |char| CodePointMapData::<GeneralCategory>::new().get(char);
+    let is_plain = |char: char| {
+        char.is_alphanumeric()
+            || GeneralCategoryGroup::Mark.contains(category(char))
+            || "/._-:,=@+%".contains(char)
+    };
+    !word.is_empty() && word.chars().all(is_plain) && !word.starts_with(['-', '='])
+}
+
+fn common_start<'w>(one: &'w str, other: &'w str) -> &'w str {
+    let same = one.chars().zip(other.chars()).take_while(|(one, other)| one == other);
+    &one[..same.map(|(char, _)| char.len_utf8()).sum()]
 }
 
 impl<'w> Cursor<'w> {

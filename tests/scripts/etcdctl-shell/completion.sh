@@ -21,6 +21,15 @@ offers 'staging :4' get --context ''
 offers 'staging :4' context delete s
 ETCDCTL_ENDPOINTS=$DEAD offers '/apple :4' get --context staging /appl
 
+# The shell inserts nothing that rules out a key which cannot be offered.
+for key in /a/prod '/a/old copy' /b/prod /b/हिन्दी /c/prod1 /c/prod2 $'/c/\xff' /d/prod '/d/prod copy' '$odd'; do
+    etcdctl put "$key" v
+done
+for typed in /a/ /c/ /d/ ''; do offers ':4' del "$typed"; done
+offers '/a/prod :4' del /a/p
+offers '/c/prod1 /c/prod2 :4' del /c/p
+offers '/b/prod /b/हिन्दी :4' del /b/
+
 # It asks for no password, and gives up on a cluster that does not answer.
 offers ':4' get --user ann /app
 prints '^:4$' env ETCDCTL_ENDPOINTS=$DEAD etcdctl __complete get /app

@@ -96,7 +96,8 @@ async fn keys(client: &Client, typed: &str) -> Result<Vec<String>> {
     let mut words = Vec::new();
     while let Some(page) = scan.next(client).await? {
         let entries = scan.entries(&page).into_iter();
-        words.extend(entries.filter_map(|(name, _)| String::from_utf8(name.into()).ok()));
+        // A name that is not UTF-8 is never offered, but the shell must not rule it out.
+        words.extend(entries.map(|(name, _)| String::from_utf8_lossy(&name).into_owned()));
         if words.len() >= MAX_KEYS {
             // The shell must not insert a start that only these first keys share.
             words.push(typed.to_owned());
