@@ -92,6 +92,7 @@
     - "durability::an_installed_snapshot_survives_a_kill"
     - "etcdctl::export::a_million_keys"
     - "etcdctl::outages::a_certificates_user_outlasts_changes_of_other_users"
+    - "etcdctl::outages::a_snapshot_of_a_member_without_a_quorum"
     - "etcdctl::scenarios::check_perf_reports_and_leaves_no_keys"
     - "foreign_peers::a_member_with_another_cluster_token_is_rejected_on_both_sides"
     - "foreign_peers::a_member_with_another_initial_cluster_is_rejected_on_both_sides"

@@ -112,6 +112,11 @@ impl Client {
         Client { deadline: Instant::now().checked_add(limit), ..self.clone() }
     }
 
+    /// Like [`Client::within`], but each call is one attempt, which a member without a leader refuses.
+    pub(crate) fn pinned_within(&self, limit: Duration) -> Client {
+        Client { is_pinned: true, ..self.within(limit) }
+    }
+
     /// Calls the method of a request.
     pub async fn call<R: Unary>(&self, request: R) -> Result<R::Response, Error> {
         self.call_method(R::METHOD, request).await

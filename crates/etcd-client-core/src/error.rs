@@ -58,6 +58,11 @@ impl Error {
             || matches!(self, Error::Status(_, text) if text.contains("message larger than max"))
     }
 
+    /// Whether the client or the server has given up at the deadline.
+    pub(crate) fn is_deadline(&self) -> bool {
+        matches!(self, Error::DeadlineExceeded | Error::Status(Code::DeadlineExceeded, _))
+    }
+
     /// Whether the connection has failed.
     pub fn is_transport(&self) -> bool {
         matches!(self, Error::Unreachable(_) | Error::Disconnected(_))

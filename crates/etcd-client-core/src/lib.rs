@@ -17,6 +17,7 @@ mod diagnosis;
 mod balancer;
 mod client;
 pub mod failover;
+pub mod freshness;
 pub mod member_urls;
 pub mod metrics;
 pub mod metrics_urls;

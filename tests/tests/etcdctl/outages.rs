@@ -1,5 +1,6 @@
-//! Commands succeed while a member is cut off, and while users change.
+//! Commands while a member is cut off, and while users change.
 
+use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Signal};
 
 #[test]
@@ -24,6 +25,56 @@ fn commands_avoid_a_member_that_is_cut_off_and_write_once() {
     cluster.members[(first + 1) % 3].stop(Signal::KILL);
     etcdctl.succeed(&["get", "key", "--consistency=s"]);
     etcdctl.succeed(&["member", "list", "--consistency=s"]);
+}
+
+#[test]
+fn a_snapshot_of_a_member_without_a_quorum_fails_only_while_another_one_is_ahead() {
+    let mut cluster = Cluster::start(&ClusterConfig::namespaces().default_timeouts());
+    let first = cluster.leader();
+    let others = [(first + 1) % 3, (first + 2) % 3];
+    let urls = cluster.client_urls();
+    let home = cluster.home.path().to_owned();
+    let save = |member: usize, name: &str| {
+        let file = home.join(name);
+        let etcdctl = Etcdctl::ours().with_endpoints(&[&urls[member]]);
+        let output = etcdctl.run(&["snapshot", "save", &file.to_string_lossy()], "");
+        let log = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(file.is_file(), "{log}");
+        (output.status.success(), log)
+    };
+    let network = cluster.network.as_ref().expect("the members have namespaces");
+    for other in others {
+        network.block(first, other);
+        network.block(other, first);
+    }
+    let majority = Etcdctl::ours().with_endpoints(&others.map(|other| &urls[other]));
+    majority.succeed(&["get", "key"]);
+
+    // The majority may be in another election at any moment.
+    let log = eventually("a save that fails", || match save(first, "cut-off.db") {
+        (false, log) => Some(log),
+        (true, log) => {
+            assert!(log.contains("no other member was found that serves"), "{log}");
+            None
+        }
+    });
+    assert!(others.iter().any(|other| log.contains(&urls[*other])), "{log}");
+    eventually("a save without a warning", || {
+        let (is_success, log) = save(others[0], "current.db");
+        assert!(is_success, "{log}");
+        (!log.contains("no quorum")).then_some(())
+    });
+
+    // Without a quorum, the other member still has the later write. The put is repeated after an election.
+    let writer = Etcdctl::ours().with_endpoints(&[&urls[others[0]]]);
+    eventually("a put", || writer.run(&["put", "key", "later"], "").status.success().then_some(()));
+    cluster.members[others[1]].stop(Signal::KILL);
+    let (is_success, log) = save(first, "behind.db");
+    assert!(!is_success && log.contains(&urls[others[0]]), "{log}");
+
+    cluster.members[others[0]].stop(Signal::KILL);
+    let (is_success, log) = save(first, "survivor.db");
+    assert!(is_success && log.contains("no other member was found that serves"), "{log}");
 }
 
 #[test]

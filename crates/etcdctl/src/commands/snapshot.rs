@@ -7,8 +7,9 @@ use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _}
 use std::path::Path;
 use std::time::Instant;
 
-use etcd_cli::{Failure, ParsedArgs, size};
+use etcd_cli::{Failure, ParsedArgs, printable, size};
 use etcd_client_core::Client;
+use etcd_client_core::freshness::Freshness;
 use etcd_client_core::log::log;
 use etcd_client_core::method;
 use etcd_config::duration;
@@ -67,21 +68,45 @@ pub(super) async fn save_to(
     }
     let interrupted = |failure: Failure| Failure::interrupted(failure.message);
     let client = Client::connect(config).await.map_err(interrupted)?;
-    let client = if args.is_set("command-timeout") { client.timed() } else { client };
+    let limited = || if args.is_set("command-timeout") { client.timed() } else { client.clone() };
+    // A snapshot that begins afterwards has all that the check has seen.
+    let freshness = Freshness::of(&limited()).await;
+    let freshness = freshness.map_err(|error| Failure::interrupted(error.with_code()))?;
+    let client = limited();
     let version = if let Some(stdout) = stdout {
+        download(&client, stdout, path).await.map_err(interrupted)?;
         // Any message would become part of the snapshot.
-        return download(&client, stdout, path).await.map(drop).map_err(interrupted);
+        return judge(freshness, path);
     } else if is_stream(path) {
         let file = create(path).map_err(interrupted)?;
         download(&client, file, path).await.map_err(interrupted)?
     } else {
         replace_file(&client, path, before_replacing).await.map_err(interrupted)?
     };
+    judge(freshness, path)?;
     print(format!("Snapshot saved at {path}\n"))?;
     if !version.is_empty() {
         print(format!("Server version {version}\n"))?;
     }
     Ok(())
+}
+
+/// Fails if a later snapshot can be had. A survivor's is the best there is, and launchers recover from it.
+fn judge(freshness: Freshness, path: &str) -> Result {
+    match freshness {
+        Freshness::Current => Ok(()),
+        Freshness::NoQuorum => {
+            let message = "the member has no quorum, and no other member was found that serves, \
+                           so the snapshot may lack the latest writes";
+            log("warn", message, &[("path", path)]);
+            Ok(())
+        }
+        Freshness::Behind { ahead } => Err(Failure::error(format!(
+            "the snapshot was written to {path}, but may lack acknowledged writes: its member has \
+             no quorum, while another one serves or has a later revision. Save a snapshot from {}",
+            printable(&ahead.join(" or "))
+        ))),
+    }
 }
 
 /// The standard output, if `path` is `-` or another name of it.
