@@ -8,6 +8,7 @@ use std::process::{Child, Command, Stdio};
 use etcd_tests::process::{
     command_without_etcd_env, kill_on_parent_exit, server_is_ours, server_program,
 };
+use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Fixture, Signal};
 use rustix::process::{Pid, kill_process};
 
@@ -66,6 +67,39 @@ fn members_run_side_by_side_and_remove_their_data() {
         member.stop(signal);
     }
     assert!(entries(fixture.home()).is_empty());
+}
+
+#[test]
+fn a_member_ends_once_its_parent_has_died_and_its_output_has_no_reader() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    // The shell stands for a test. It lives until its input is closed.
+    let start = || {
+        let mut shell = command_without_etcd_env("sh");
+        shell.args(["-c", r#""$0" --dev & read -r line"#]).arg(server_program());
+        shell.env("TMPDIR", fixture.home()).stdin(Stdio::piped());
+        let mut child =
+            shell.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts");
+        let mut output = BufReader::new(child.stdout.take().expect("the stream is piped")).lines();
+        let url = output.next().expect("a first line").expect("text");
+        (Dev { child, url }, output)
+    };
+    let await_members = |count: usize| {
+        eventually("a member's end", || (entries(fixture.home()).len() <= count).then_some(()));
+    };
+    let (mut without_parent, output) = start();
+    without_parent.child.wait().expect("the shell ends");
+    let (mut without_reader, _) = start();
+    let (mut without_both, _) = start();
+    without_both.child.wait().expect("the shell ends");
+    await_members(2);
+    without_parent.assert_serves_and_advertises();
+    without_reader.assert_serves_and_advertises();
+    drop(output);
+    without_reader.child.wait().expect("the shell ends");
+    await_members(0);
 }
 
 #[test]

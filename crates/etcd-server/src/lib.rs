@@ -28,6 +28,7 @@ mod start_files;
 mod server;
 mod embedded;
 mod dev_directory;
+mod dev_owner;
 mod process;
 mod proxies;
 

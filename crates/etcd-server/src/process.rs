@@ -16,6 +16,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::allocator_metrics::AllocatedBytes;
 use crate::dev_directory::DevDirectory;
+use crate::dev_owner::DevOwner;
 use crate::server::background::Process;
 use crate::server::runtime;
 use crate::server::start::bind;
@@ -159,11 +160,10 @@ async fn serve(
     let [Ok(mut terminate), Ok(mut interrupt), Ok(mut drain)] = signals else {
         return fail(&Error::Configuration("cannot listen for signals".to_owned()), None);
     };
-    // A throwaway member also removes its data when its terminal closes.
-    let mut hangup = dev.and_then(|_| signal(SignalKind::hangup()).ok());
+    let mut owner = dev.and_then(|_| DevOwner::new().ok());
     let mut received = async || {
         let signal = tokio::select! {
-            Some(_) = OptionFuture::from(hangup.as_mut().map(|it| it.recv())) => SIGTERM,
+            Some(()) = OptionFuture::from(owner.as_mut().map(DevOwner::gone)) => SIGTERM,
             _ = terminate.recv() => SIGTERM,
             _ = interrupt.recv() => SIGINT,
         };
