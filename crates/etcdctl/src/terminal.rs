@@ -79,12 +79,8 @@ pub(crate) fn ask_password(prompt: &str) -> Result<String> {
 
 /// Reads a password without a prompt.
 pub(crate) fn read_password(input: impl BufRead) -> Result<String> {
-    etcd_input::read_password(input).map_err(|error| {
-        Failure::invalid_input(match error.kind() {
-            io::ErrorKind::FileTooLarge => "the password is longer than 64 KiB".to_owned(),
-            _ => format!("cannot read the password: {error}"),
-        })
-    })
+    etcd_input::read_password(input)
+        .map_err(|error| Failure::invalid_input(format!("cannot read the password: {error}")))
 }
 
 /// `input` reads from `device`, which may be a terminal.

@@ -44,7 +44,7 @@ fn each_program_names_the_bound_of_a_wrong_file() {
         ("put k", "standard input is too large"),
         ("txn", "standard input is too large"),
         ("user add u --interactive=false", large),
-        ("--user=u get k", "the password is longer"),
+        ("--user=u get k", "password: a line is larger than"),
     ] {
         check(etcdctl.program(), &huge, &format!("--endpoints={url} {arguments}"), reason);
     }
