@@ -43,6 +43,8 @@ pub use crate::diagnostic::{Diagnostic, Location, Position};
 pub use crate::error::Error;
 pub use crate::feature_gates::FeatureGates;
 pub use crate::file::env_file::variables_of_environment_file;
+#[doc(hidden)]
+pub use crate::file::yaml_parser::parse_yaml;
 pub use crate::limits_file::{LimitsFile, PrefixLimits, UserLimits};
 pub use crate::load::Action;
 pub use crate::sections::audit::Audit;

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use serde::Deserialize;
 
 use crate::file::yaml_merge::unique_keys;
+use crate::file::yaml_parser::parse_yaml;
 use crate::limits_file::entry::LimitsEntry;
 
 /// Limits of single users and key prefixes. A limit is `None` if the file leaves it out, and zero if it is turned off.
@@ -151,8 +152,7 @@ impl LimitsFile {
         if text.is_empty() {
             return Err("the file is empty: write {} for no limits".to_owned());
         }
-        etcd_input::check_yaml_depth(text)?;
-        yaml_serde::from_str(text).map_err(|error| error.to_string())
+        parse_yaml(text)
     }
 }
 
@@ -198,15 +198,49 @@ prefixes:
             ("prefixes: {/a/: {max-keys: 1, max-keys: 2}}", "duplicate field"),
             ("users: {ann: {max-keys: 1}}", "only a prefix"),
             ("prefixes: {/a/: {read: [/a/]}}", "only a user"),
-            ("users: {ann: {read: /a/}}", "a sequence"),
+            ("users: {ann: {read: /a/}}", "expected a list"),
             ("users: {ann: {read: [/a/, ~]}}", "has no prefix"),
             ("users: {ann: {read-write: [\"\", null]}}", "has no prefix"),
             ("prefixes: {/a/: {max-keys: 1.000}}", "a whole number"),
             ("prefixes: {/a/: {<<: {max-key: 1}}}", "unknown field"),
-            ("prefixes: {/a/: &a {<<: *a}}", "recursion limit"),
+            ("prefixes: {/a/: &a {<<: *a}}", "Recursive reference"),
         ] {
             let error = LimitsFile::parse(text).expect_err(text);
             assert!(error.contains(expected) && error.contains("line 1"), "{error}");
         }
+    }
+
+    #[test]
+    fn an_entry_a_section_and_the_whole_file_may_be_blank() {
+        for text in ["# none\n", "---\n", "users:\nprefixes:\n"] {
+            assert_eq!(LimitsFile::parse(text), Ok(LimitsFile::default()), "{text}");
+        }
+        let file = LimitsFile::parse("users:\n  ann:\n").expect("valid");
+        assert_eq!(file.users["ann"].requests_per_second, Some(0));
+    }
+
+    /// A file in which 3,000 users share one list of prefixes.
+    fn shared_list(prefixes: &[String]) -> Result<LimitsFile, String> {
+        let users: String = (0..3000).map(|number| format!(" u{number}: *a\n")).collect();
+        LimitsFile::parse(&format!("users:\n a: &a {{read: [{}]}}\n{users}", prefixes.join(",")))
+    }
+
+    #[test]
+    fn thousands_of_users_may_share_an_entry_unless_it_is_huge() {
+        let prefixes: Vec<String> = (0..8000).map(|number| format!("/{number}/")).collect();
+        assert_eq!(shared_list(&prefixes[..10]).expect("valid").users.len(), 3001);
+        for huge in [prefixes, vec!["/".repeat(100_000)]] {
+            let error = shared_list(&huge).map(drop).expect_err("too large");
+            assert!(error.contains("once its aliases are expanded at line"), "{error}");
+        }
+    }
+
+    #[test]
+    fn only_brackets_that_nest_count_against_the_depth() {
+        let deep = format!("users: {{a: {}", "{<<: [{read: [\"]}]}\"], <<: ".repeat(10_000));
+        let error = LimitsFile::parse(&deep).expect_err("too deep");
+        assert!(error.contains("nested more than 64 levels deep at line 1"), "{error}");
+        let brackets = format!("prefixes: {{'{}': {{}}}}", "[".repeat(1000));
+        assert_eq!(LimitsFile::parse(&brackets).expect("valid").prefixes.len(), 1);
     }
 }

@@ -7,9 +7,7 @@
 mod bounded;
 mod text;
 mod password;
-mod yaml_depth;
 
 pub use bounded::{MAX_FILE_BYTES, read_file, read_line, read_to_end};
 pub use password::{MAX_PASSWORD_BYTES, read_password};
 pub use text::{NotText, decode, decoder, read_text};
-pub use yaml_depth::check_yaml_depth;

@@ -25,8 +25,10 @@ fn each_program_names_the_bound_of_a_wrong_file() {
     let member = fixture.start(&[]);
     let huge = files.path().join("huge");
     File::create(&huge).and_then(|file| file.set_len(400 << 20)).expect("a sparse file");
-    std::fs::write(files.path().join("deep"), "[".repeat(200_000)).expect("a file");
-    let (large, deep) = ("is larger than", "brackets are open in line 1");
+    // The brackets in its texts close nothing.
+    let nested = format!("users: {{a: {}", r#"{read: ["]}"], <<: "#.repeat(20_000));
+    std::fs::write(files.path().join("deep"), nested).expect("a file");
+    let (large, deep) = ("is larger than", "nested more than 64 levels deep");
 
     let listen = "--listen-peer-urls=unix://peer:1 --listen-client-urls=unixs://client:1 \
                   --advertise-client-urls=unixs://client:1";

@@ -57,12 +57,11 @@ fn read(deploy: &Path) -> Result<RequiredMetrics> {
     };
     let mut required = RequiredMetrics::new();
     let rules: Rules =
-        yaml_serde::from_str(&text("etcd-rules.yaml")?).context("etcd-rules.yaml")?;
+        serde_saphyr::from_str(&text("etcd-rules.yaml")?).context("etcd-rules.yaml")?;
     check_rules(&rules, &mut required)?;
     let rendered = text("../../kubernetes/overlays/monitoring/etcd.yaml")?;
-    let mut resources =
-        yaml_serde::Deserializer::from_str(&rendered).map_while(|it| Value::deserialize(it).ok());
-    let resource = resources.find(|it| it["kind"] == "PrometheusRule");
+    let resources: Vec<Value> = serde_saphyr::from_multiple(&rendered)?;
+    let resource = resources.iter().find(|it| it["kind"] == "PrometheusRule");
     let same = Rules::deserialize(&resource.context("there is no PrometheusRule")?["spec"])?;
     if rules != same {
         bail!("etcd-rules.yaml and the PrometheusRule differ");
@@ -242,7 +241,7 @@ mod tests {
         let alert = "{alert: A, expr: a, labels: {severity: x}, \
                      annotations: {summary: x, runbook_url: x}}";
         let rules = format!("groups: [{{name: g, rules: [{alert}, {alert}]}}]");
-        let rules: Rules = yaml_serde::from_str(&rules).unwrap();
+        let rules: Rules = serde_saphyr::from_str(&rules).unwrap();
         let error = check_rules(&rules, &mut RequiredMetrics::new()).unwrap_err();
         assert_eq!(error.to_string(), "alert A is defined twice");
     }

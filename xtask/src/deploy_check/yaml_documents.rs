@@ -4,7 +4,6 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
-use serde::Deserialize;
 use serde_json::Value;
 
 /// Resources in file order.
@@ -17,11 +16,8 @@ impl Documents {
     /// Parses multi-document YAML. Each document must have a kind and a name.
     pub(crate) fn parse(text: &str) -> Result<Documents> {
         let mut all = Vec::new();
-        for document in yaml_serde::Deserializer::from_str(text) {
-            let document = Value::deserialize(document)?;
-            if document.is_null() {
-                continue;
-            }
+        for document in serde_saphyr::iter_from_str::<Value>(text) {
+            let document = document?;
             if kind(&document).is_empty() || name(&document).is_empty() {
                 bail!("a document has no kind or no name: {document}");
             }

@@ -50,7 +50,7 @@ impl Plan {
         server: Option<PathBuf>,
     ) -> Result<Plan> {
         let text = fs::read_to_string(checkout.root.join(tiers::FILE)).context(tiers::FILE)?;
-        let tiers: Tiers = yaml_serde::from_str(&text).context(tiers::FILE)?;
+        let tiers: Tiers = serde_saphyr::from_str(&text).context(tiers::FILE)?;
         let namespaces = Namespaces::probe();
         // Outside of a namespace, a probe could change the machine.
         let fails = |probe: &String| {

@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn a_test_is_in_the_highest_tier_that_lists_it_and_else_in_the_base() {
-        let tiers: Tiers = yaml_serde::from_str(TEXT).unwrap();
+        let tiers: Tiers = serde_saphyr::from_str(TEXT).unwrap();
         let found = ["leases::expire", "takeover::new", "takeover::old"].map(|it| tiers.of(it));
         assert_eq!(found, [Tier::Base, Tier::Extended, Tier::Full]);
     }
@@ -118,7 +118,7 @@ mod tests {
     fn a_test_that_is_only_slow_needs_no_programs() {
         let slow =
             "\n        - {tier: full, needs: time, only_slow: true, tests: ['leases::long']}";
-        let tiers: Tiers = yaml_serde::from_str(&format!("{TEXT}{slow}")).unwrap();
+        let tiers: Tiers = serde_saphyr::from_str(&format!("{TEXT}{slow}")).unwrap();
         assert_eq!(tiers.of("leases::long"), Tier::Full);
         assert_eq!(tiers.programs_of("leases::long"), Tier::Base);
         let needs = ["leases", "take", "takeover::new"].map(|it| tiers.may_need_programs(it));
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn a_prefix_without_a_test_is_reported() {
-        let tiers: Tiers = yaml_serde::from_str(TEXT).unwrap();
+        let tiers: Tiers = serde_saphyr::from_str(TEXT).unwrap();
         tiers.check_prefixes(&["takeover::old_member"]).unwrap();
         let error = tiers.check_prefixes(&["takeover::new"]).unwrap_err().to_string();
         assert!(error.contains("takeover::old"), "{error}");

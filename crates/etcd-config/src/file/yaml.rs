@@ -1,20 +1,19 @@
 //! Parses YAML and JSON into figment values, and finds the position of a value in the text.
 
-use std::cell::Cell;
 use std::fmt;
 
 use figment::value::{Dict, Empty, Value};
 use serde::Deserialize;
 use serde::de::{
     DeserializeOwned, DeserializeSeed, Deserializer, IgnoredAny, IntoDeserializer, MapAccess,
-    SeqAccess, Visitor,
+    SeqAccess, Unexpected, Visitor,
 };
+use serde_saphyr::Spanned;
 
 use crate::diagnostic::Position;
 use crate::file::yaml_merge::{MERGE_KEY, Merged};
+use crate::file::yaml_parser::{options, position};
 
-/// The maximum number of occurrences of a duplicate key that are searched.
-const MAX_REPEATS: usize = 16;
 /// The maximum number of documents after the first that are looked at.
 const MAX_LATER_DOCUMENTS: usize = 16;
 
@@ -22,20 +21,26 @@ const MAX_LATER_DOCUMENTS: usize = 16;
 ///
 /// As in etcd, only the first document counts, and the keys of a merge count as if they were written
 /// in its place: of two equal keys, the later one wins.
-pub(crate) fn read(text: &str) -> Result<Dict, yaml_serde::Error> {
-    etcd_input::check_yaml_depth(text).map_err(<yaml_serde::Error as serde::de::Error>::custom)?;
-    Ok(Option::<Mapping>::deserialize(first_document(text))?.unwrap_or_default().0)
+pub(crate) fn read(text: &str) -> Result<Dict, serde_saphyr::Error> {
+    let mut documents = serde_saphyr::iter_from_str_with_options(text, options());
+    let first: Option<Mapping> = documents.next().unwrap_or(Ok(None))?;
+    Ok(first.unwrap_or_default().0)
 }
 
 /// Whether a document after the first has any content.
 pub(crate) fn has_later_document(text: &str) -> bool {
-    let mut later = yaml_serde::Deserializer::from_str(text).skip(1).take(MAX_LATER_DOCUMENTS);
-    later.any(|document| !matches!(Option::<IgnoredAny>::deserialize(document), Ok(None)))
+    let documents = serde_saphyr::iter_from_str_with_options::<Option<IgnoredAny>>(text, options());
+    documents.skip(1).take(MAX_LATER_DOCUMENTS).any(|document| !matches!(document, Ok(None)))
 }
 
-fn first_document(text: &str) -> yaml_serde::Deserializer<'_> {
-    let mut documents = yaml_serde::Deserializer::from_str(text);
-    documents.next().unwrap_or_else(|| yaml_serde::Deserializer::from_str(""))
+/// Passes the first document to a visitor. Returns `None` if the visitor fails.
+fn visit_first_document<'t>(text: &'t str, seed: impl DeserializeSeed<'t>) -> Option<()> {
+    let mut visited = None;
+    // The parser's own result is an error also if further documents follow.
+    let _ = serde_saphyr::with_deserializer_from_str_with_options(text, options(), |document| {
+        seed.deserialize(document).map(|_| visited = Some(()))
+    });
+    visited
 }
 
 /// A mapping whose merges are resolved.
@@ -44,7 +49,7 @@ struct Mapping(Dict);
 
 impl<'de> Deserialize<'de> for Mapping {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Mapping, D::Error> {
-        deserializer.deserialize_map(Mapping::default())
+        deserializer.deserialize_any(Mapping::default())
     }
 }
 
@@ -52,7 +57,12 @@ impl<'de> Visitor<'de> for Mapping {
     type Value = Mapping;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a map")
+        f.write_str("a mapping of keys to values")
+    }
+
+    /// The error must not quote the text, which may be a secret if the wrong file was given.
+    fn visit_str<E: serde::de::Error>(self, _: &str) -> Result<Mapping, E> {
+        Err(E::invalid_type(Unexpected::Other("a text"), &self))
     }
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Mapping, A::Error> {
@@ -116,7 +126,7 @@ impl<'de> Visitor<'de> for AnyValue {
 /// also where [`read`] finds a number.
 pub(crate) fn read_at<T: DeserializeOwned>(text: &str, keys: &[String]) -> Option<T> {
     let mut found = None;
-    Extract { keys, found: &mut found }.deserialize(first_document(text)).ok()?;
+    visit_first_document(text, Extract { keys, found: &mut found })?;
     found
 }
 
@@ -174,18 +184,10 @@ impl<'de, T: DeserializeOwned> Visitor<'de> for Extract<'_, T> {
     }
 }
 
-pub(crate) fn position(error: &yaml_serde::Error) -> Option<Position> {
-    let location = error.location()?;
-    Some(Position { line: location.line(), column: location.column() })
-}
-
 /// Returns the position of the value under nested keys; for duplicate keys, of the last value. For a
 /// key that only a merge gives, it is the position of the mapping that has the merge.
-///
-/// The parser reports positions only in errors, so this parses the text again and fails on purpose
-/// at the value.
 pub(crate) fn locate(text: &str, keys: &[String]) -> Option<Position> {
-    let last = |keys| (0..MAX_REPEATS).map_while(|earlier| occurrence(text, keys, earlier)).last();
+    let last = |keys| occurrences(text, keys).pop();
     last(keys).or_else(|| {
         read_at::<IgnoredAny>(text, keys)?;
         (0..keys.len()).rev().find_map(|depth| last(&keys[..depth]))
@@ -194,45 +196,41 @@ pub(crate) fn locate(text: &str, keys: &[String]) -> Option<Position> {
 
 /// Whether the nested keys occur more than once.
 pub(crate) fn is_repeated(text: &str, keys: &[String]) -> bool {
-    occurrence(text, keys, 1).is_some()
+    occurrences(text, keys).len() > 1
 }
 
-/// Returns the position of the value under `keys`, after skipping `earlier` occurrences.
-fn occurrence(text: &str, keys: &[String], earlier: usize) -> Option<Position> {
-    let document = first_document(text);
-    let earlier = Cell::new(earlier);
-    Seek { keys, earlier: &earlier }.deserialize(document).err().as_ref().and_then(position)
+/// Returns the position of each value under `keys`.
+fn occurrences(text: &str, keys: &[String]) -> Vec<Position> {
+    let mut found = Vec::new();
+    visit_first_document(text, Seek { keys, found: &mut found });
+    found
 }
 
-/// A visitor that descends along `keys` and fails at their value, after skipping `earlier`
-/// occurrences.
-#[derive(Clone, Copy)]
+/// A visitor that descends along `keys` and collects the positions of their values.
 struct Seek<'k> {
     keys: &'k [String],
-    earlier: &'k Cell<usize>,
+    found: &'k mut Vec<Position>,
 }
 
 impl<'de> DeserializeSeed<'de> for Seek<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
-        deserializer.deserialize_any(self)
+        if !self.keys.is_empty() {
+            return deserializer.deserialize_any(self);
+        }
+        let value = Spanned::<IgnoredAny>::deserialize(deserializer)?;
+        self.found.push(position(value.defined));
+        Ok(())
     }
 }
 
-impl Seek<'_> {
-    fn end<E: serde::de::Error>(self) -> Result<(), E> {
-        if !self.keys.is_empty() {
-            return Ok(());
+macro_rules! skip_scalars {
+    ($($method:ident: $scalar:ty),*) => {$(
+        fn $method<E: serde::de::Error>(self, _: $scalar) -> Result<(), E> {
+            Ok(())
         }
-        match self.earlier.get() {
-            0 => Err(E::custom("found")),
-            earlier => {
-                self.earlier.set(earlier - 1);
-                Ok(())
-            }
-        }
-    }
+    )*};
 }
 
 impl<'de> Visitor<'de> for Seek<'_> {
@@ -243,57 +241,28 @@ impl<'de> Visitor<'de> for Seek<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        self.end()?;
         while let Some(key) = map.next_key::<String>()? {
-            match self.keys.split_first() {
-                Some((head, keys)) if *head == key => {
-                    map.next_value_seed(Seek { keys, ..self })?;
-                }
-                _ => {
-                    map.next_value::<IgnoredAny>()?;
-                }
+            if key == self.keys[0] {
+                map.next_value_seed(Seek { keys: &self.keys[1..], found: &mut *self.found })?;
+            } else {
+                map.next_value::<IgnoredAny>()?;
             }
         }
         Ok(())
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
-        self.end()?;
-        while items.next_element::<IgnoredAny>()?.is_some() {}
-        Ok(())
+    fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<(), A::Error> {
+        IgnoredAny.visit_seq(items).map(drop)
     }
 
     fn visit_unit<E: serde::de::Error>(self) -> Result<(), E> {
-        self.end()
+        Ok(())
     }
 
-    fn visit_bool<E: serde::de::Error>(self, _: bool) -> Result<(), E> {
-        self.end()
-    }
-
-    fn visit_i64<E: serde::de::Error>(self, _: i64) -> Result<(), E> {
-        self.end()
-    }
-
-    fn visit_u64<E: serde::de::Error>(self, _: u64) -> Result<(), E> {
-        self.end()
-    }
-
-    fn visit_i128<E: serde::de::Error>(self, _: i128) -> Result<(), E> {
-        self.end()
-    }
-
-    fn visit_u128<E: serde::de::Error>(self, _: u128) -> Result<(), E> {
-        self.end()
-    }
-
-    fn visit_f64<E: serde::de::Error>(self, _: f64) -> Result<(), E> {
-        self.end()
-    }
-
-    fn visit_str<E: serde::de::Error>(self, _: &str) -> Result<(), E> {
-        self.end()
-    }
+    skip_scalars!(
+        visit_bool: bool, visit_i64: i64, visit_u64: u64, visit_i128: i128, visit_u128: u128,
+        visit_f64: f64, visit_str: &str
+    );
 }
 
 #[cfg(test)]

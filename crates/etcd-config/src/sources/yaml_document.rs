@@ -2,9 +2,9 @@
 
 use figment::value::{Dict, Empty, Value};
 
-use crate::diagnostic::{Diagnostic, Location, Position};
+use crate::diagnostic::{Diagnostic, Location};
 use crate::file::config_file::ConfigFile;
-use crate::file::yaml;
+use crate::file::{yaml, yaml_parser};
 use crate::flag::Flag;
 use crate::flag::kind::Kind;
 use crate::flag_table;
@@ -36,15 +36,10 @@ impl Document {
                 document.walk(file, &mapping, &[]);
             }
             Err(error) => {
-                let position = yaml::position(&error);
-                let mut message = error.to_string();
-                if let Some(Position { line, column }) = position {
-                    message = message.replace(&format!(" at line {line} column {column}"), "");
-                }
-                // The parser quotes the content, which may be a secret if the wrong file was given.
-                if let Some((kind, _)) = message.split_once("string \"") {
-                    message = format!("{kind}a text, expected a mapping of keys to values");
-                }
+                // The parser gives no position if the whole document has the wrong type.
+                let position =
+                    yaml_parser::error_position(&error).or_else(|| yaml::locate(&file.text, &[]));
+                let message = yaml_parser::reason(&error);
                 let location = Location::File { path: file.path.clone(), position };
                 let advice = match file.text.contains('\u{a0}') {
                     true => "replace its no-break spaces (U+00A0) with spaces",

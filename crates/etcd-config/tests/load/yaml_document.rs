@@ -205,7 +205,7 @@ fn a_file_that_is_not_a_mapping_is_one_error() {
         "- a\n",
         expect![[r#"
             exit 1
-            FILE:1:1: invalid type: sequence, expected a map; write YAML, JSON, or lines ETCD_NAME="value"
+            FILE:1:1: invalid type: sequence, expected a mapping of keys to values; write YAML, JSON, or lines ETCD_NAME="value"
         "#]],
     );
 }

@@ -23,8 +23,7 @@ pub(super) struct Container {
 
 /// Takes the container that runs etcd. Paths in its volumes become those of the host.
 pub(super) fn read(yaml: &str) -> Result<Container, String> {
-    etcd_input::check_yaml_depth(yaml)?;
-    let pod: Value = yaml_serde::from_str(yaml).map_err(|error| error.to_string())?;
+    let pod: Value = etcd_config::parse_yaml(yaml)?;
     let runs_etcd = |container: &&Value| {
         let program = container["command"][0].as_str().unwrap_or_default();
         matches!(program.rsplit('/').next(), Some("etcd" | "etcd-server"))
