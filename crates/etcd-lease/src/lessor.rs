@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_storage::Storage;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 use crate::clock::{Clock, Timestamp};
@@ -16,6 +16,9 @@ use crate::state::{LeaderState, State};
 use crate::{Error, LeaseWriter, Metrics};
 
 /// How many leases or keys are visited while the state is locked: some hundred microseconds.
+///
+/// After each step, [`MutexGuard::bump`] hands the lock to a waiting thread. After a plain unlock, the loop would have
+/// the lock again before that thread has woken up.
 const STEP: usize = 1024;
 
 /// The leases, for everybody but the applier. It is cheap to clone.
@@ -134,12 +137,13 @@ impl Lessor {
     /// so all leases are extended by as much as the total has grown. That takes long if there are many, but does not
     /// block other calls.
     pub fn set_time_without_quorum(&self, term: u64, total: Duration) {
-        let (state, now) = (&self.shared.state, self.shared.clock.now());
-        let Some(added) = state.lock().add_time_without_quorum(term, total, now) else { return };
+        let now = self.shared.clock.now();
+        let mut state = self.shared.state.lock();
+        let Some(added) = state.add_time_without_quorum(term, total, now) else { return };
         let mut from = Bound::Unbounded;
-        loop {
-            let Some(last) = state.lock().extend(from, STEP, added, now) else { return };
+        while let Some(last) = state.extend(from, STEP, added, now) {
             from = Bound::Excluded(last);
+            MutexGuard::bump(&mut state);
         }
     }
 
@@ -220,13 +224,15 @@ impl Lessor {
     /// The keys of a lease in order; empty if the lease does not exist.
     pub fn keys(&self, id: i64) -> Vec<Bytes> {
         let mut keys: Vec<Bytes> = Vec::new();
+        let mut state = self.shared.state.lock();
         loop {
             let last = keys.last().map(|key| &key[..]);
-            let state = self.shared.state.lock();
             let page = state.leases.get(&id).map(|lease| lease.keys.page(last, STEP));
-            drop(state);
             match page {
-                Some(page) if !page.is_empty() => keys.extend(page),
+                // A long list takes a while to grow.
+                Some(page) if !page.is_empty() => {
+                    MutexGuard::unlocked_fair(&mut state, || keys.extend(page))
+                }
                 _ => return keys,
             }
         }
@@ -265,8 +271,8 @@ impl Lessor {
         let now = self.shared.clock.now();
         let retry_at = now.after(retry);
         let mut due = Due::default();
+        let mut state = self.shared.state.lock();
         loop {
-            let mut state = self.shared.state.lock();
             match state.leader() {
                 Some(leader) if due.ids.is_empty() || due.term == leader.term => {
                     due.term = leader.term
@@ -277,6 +283,7 @@ impl Lessor {
             if !state.take_expired(now, retry_at, &mut due.ids, limit, STEP) {
                 return due;
             }
+            MutexGuard::bump(&mut state);
         }
     }
 
@@ -336,8 +343,8 @@ impl Lessor {
         if count >= SPREAD_MIN {
             spread(&mut expiries);
         }
+        let mut state = self.shared.state.lock();
         for step in expiries.chunks(STEP) {
-            let mut state = self.shared.state.lock();
             if state.epoch() != epoch {
                 return;
             }
@@ -348,8 +355,8 @@ impl Lessor {
                 }
                 state.schedule_checkpoint(id, now);
             }
+            MutexGuard::bump(&mut state);
         }
-        let mut state = self.shared.state.lock();
         if state.epoch() == epoch {
             state.set_all_queued();
         }
@@ -359,11 +366,11 @@ impl Lessor {
     /// time.
     fn walk(&self, mut visit: impl FnMut(&State, i64)) {
         let mut from = Bound::Unbounded;
+        let mut state = self.shared.state.lock();
         loop {
-            let state = self.shared.state.lock();
-            let mut ids = state.leases.range((from, Bound::Unbounded)).map(|(id, _)| *id);
+            let ids = state.leases.range((from, Bound::Unbounded)).map(|(id, _)| *id);
             let mut last = None;
-            for id in ids.by_ref().take(STEP) {
+            for id in ids.take(STEP) {
                 visit(&state, id);
                 last = Some(id);
             }
@@ -371,6 +378,56 @@ impl Lessor {
                 Some(last) => from = Bound::Excluded(last),
                 None => return,
             }
+            MutexGuard::bump(&mut state);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+    use std::sync::mpsc;
+
+    use etcd_storage::{Batch, StorageOptions};
+
+    use super::*;
+
+    #[test]
+    fn a_thread_that_waits_for_the_lock_gets_it_after_one_step() {
+        const STEPS: usize = 20;
+        let directory = tempfile::tempdir().expect("a directory");
+        let storage = Storage::open(directory.path(), StorageOptions::default()).expect("opened");
+        let (lessor, mut writer) = Lessor::open(&storage, [], Clock::manual()).expect("no leases");
+        for id in 1..=STEPS * STEP {
+            writer.grant(id as i64, 60, &mut Batch::new()).expect("granted");
+        }
+        let visited = AtomicUsize::new(0);
+        std::thread::scope(|scope| {
+            let mut waiters = Vec::new();
+            lessor.walk(|_, _| {
+                if !visited.fetch_add(1, SeqCst).is_multiple_of(STEP) {
+                    return;
+                }
+                let (sender, thread_path) = mpsc::channel();
+                let (state, visited) = (&lessor.shared.state, &visited);
+                waiters.push(scope.spawn(move || {
+                    sender.send(std::fs::read_link("/proc/thread-self")).expect("sent");
+                    let _state = state.lock();
+                    visited.load(SeqCst)
+                }));
+                wait_until_asleep(&thread_path.recv().expect("sent").expect("a path"));
+            });
+            let served_after = waiters.into_iter().map(|waiter| waiter.join().expect("it ends"));
+            let step_ends = (1..=STEPS).map(|step| step * STEP);
+            assert_eq!(Vec::from_iter(served_after), Vec::from_iter(step_ends));
+        });
+    }
+
+    /// Waits until a thread has stopped spinning for a lock. Its path is relative to `/proc`.
+    fn wait_until_asleep(thread: &std::path::Path) {
+        let status = std::path::Path::new("/proc").join(thread).join("status");
+        while !std::fs::read_to_string(&status).expect("it runs").contains("State:\tS") {
+            std::thread::yield_now();
         }
     }
 }

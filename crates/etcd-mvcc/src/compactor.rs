@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use etcd_metrics::Stopwatch;
 use etcd_storage::{Batch, Storage, Table};
+use parking_lot::RwLockWriteGuard;
 
 use crate::hash::Hasher;
 use crate::load::FINISHED;
@@ -176,7 +177,13 @@ impl Compactor {
         let mut from = Some(Vec::new());
         let mut stopwatch = Stopwatch::start();
         while let Some(start) = from {
-            let step = || self.store.index.write().compact_from(&start, job.revision, &mut dropped);
+            let step = || {
+                let mut index = self.store.index.write();
+                let next = index.compact_from(&start, job.revision, &mut dropped);
+                // After a plain unlock, the next step would have the lock before a waiting request has woken up.
+                RwLockWriteGuard::unlock_fair(index);
+                next
+            };
             let Some(next) = self.store.unless_abandoned(epoch, step) else { return Ok(None) };
             from = next;
             if dropped.len() < self.options.batch_limit && from.is_some() {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use arc_swap::{ArcSwap, Guard};
 use etcd_storage::{FrozenRevisions, Storage};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use crate::index::Index;
 use crate::load::Loaded;
@@ -147,8 +147,11 @@ impl Store {
     /// Runs a short step of the compaction of `epoch`, unless that must be abandoned. No snapshot replaces
     /// the state meanwhile: the new one may still need the records that the compaction removes.
     pub(crate) fn unless_abandoned<T>(&self, epoch: u64, step: impl FnOnce() -> T) -> Option<T> {
-        let _step = self.compaction_step.lock();
-        (self.schedule.pause(epoch, Duration::ZERO) == Pause::Resumed).then(step)
+        let stepping = self.compaction_step.lock();
+        let result = (self.schedule.pause(epoch, Duration::ZERO) == Pause::Resumed).then(step);
+        // A snapshot that waits goes before the next step.
+        MutexGuard::unlock_fair(stepping);
+        result
     }
 
     /// Fails with `Compacted` if a read at `revision` may miss compacted records.
