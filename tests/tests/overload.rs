@@ -14,3 +14,4 @@ mod open_files;
 mod threads;
 mod honest_loads;
 mod decoded_size;
+mod deletes;

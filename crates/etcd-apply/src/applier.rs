@@ -454,7 +454,7 @@ impl Applier {
     /// Revokes a lease, and deletes its keys in one revision. Without keys there is no new revision.
     fn revoke(&mut self, id: i64, batch: &mut Batch) -> Result<LeaseRevokeResponse, Error> {
         let keys = self.leases.revoke(id, batch)?;
-        self.write(batch, |txn| leases::delete_keys(txn, keys))?;
+        self.write(batch, |txn| txn.delete_keys(keys))?;
         Ok(LeaseRevokeResponse { header: range::header(self.writer.revision()) })
     }
 

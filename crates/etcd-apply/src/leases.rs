@@ -2,13 +2,12 @@
 
 use bytes::Bytes;
 use etcd_lease::LeaseWriter;
-use etcd_mvcc::{KeyRange, Mvcc, Previous};
+use etcd_mvcc::Mvcc;
 use etcd_proto::etcdserverpb::{
     LeaseCheckpointRequest, LeaseExpireRequest, LeaseGrantRequest, LeaseGrantResponse,
 };
 use etcd_storage::Batch;
 
-use crate::kv::leased_txn::LeasedTxn;
 use crate::kv::range;
 use crate::{Error, Refusal};
 
@@ -29,14 +28,6 @@ pub(crate) fn grant(
 /// appended. In another term, another leader may have renewed the lease.
 pub(crate) fn check_term(request: &LeaseExpireRequest, term: u64) -> Result<(), Refusal> {
     if request.term == term { Ok(()) } else { Err(Refusal::LeaderChanged) }
-}
-
-/// Deletes the keys of a revoked lease.
-pub(crate) fn delete_keys(txn: &mut LeasedTxn<'_>, keys: Vec<Bytes>) -> Result<(), Error> {
-    for key in keys {
-        txn.delete_range(KeyRange::new(key, Bytes::new()), Previous::Ignored)?;
-    }
-    Ok(())
 }
 
 /// Stores the remaining time to live of leases.

@@ -1,5 +1,6 @@
 //! The only writer of a store: transactions, compactions, and their publication.
 
+mod tombstones;
 pub(crate) mod write_txn;
 
 use std::sync::Arc;

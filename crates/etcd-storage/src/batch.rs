@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use crc32c::{crc32c_append, crc32c_combine};
 use rocksdb::{ColumnFamily, WriteBatch};
 
 use crate::TableId;
@@ -18,6 +19,8 @@ use crate::sizes::ChangeCounts;
 pub struct Batch {
     /// The encoded rows that are put into [`Table::Key`](crate::Table::Key).
     pub(crate) rows: Vec<u8>,
+    /// Further such rows, which are not in memory. They are ordered by their places in `rows`.
+    pub(crate) lazy_rows: Vec<LazyRows>,
     /// The rows that are deleted from [`Table::Key`](crate::Table::Key).
     pub(crate) deletions: Deletions,
     /// The changes of all other tables, in order. Most batches have few.
@@ -33,7 +36,18 @@ pub struct Batch {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct BatchPosition {
     row_bytes: usize,
+    lazy_rows: usize,
     other_changes: usize,
+}
+
+/// Rows of [`Table::Key`](crate::Table::Key) that are made while they are committed.
+pub(crate) struct LazyRows {
+    /// They follow this many bytes of the batch's own rows.
+    pub(crate) place: usize,
+    pub(crate) parts: Box<dyn Iterator<Item = Batch> + Send + Sync>,
+    count: usize,
+    bytes: usize,
+    crc: u32,
 }
 
 /// A change in RocksDB. Keys include the prefix of their table.
@@ -65,7 +79,7 @@ impl std::fmt::Debug for Batch {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter
             .debug_struct("Batch")
-            .field("rows", &Rows::new(&self.rows).count())
+            .field("rows", &self.revisions_since(BatchPosition::default()))
             .field("deletions", &self.deletions)
             .field("other_changes", &self.other_changes.len())
             .field("bytes", &self.byte_size())
@@ -98,6 +112,28 @@ impl Batch {
             self.other_changes.push(Change::Put(table.row(key), value.to_vec()));
             self.counts.put(table, key, value);
         }
+    }
+
+    /// Adds the puts into [`Table::Key`](crate::Table::Key) that `parts` have, and keeps none of them in memory. It
+    /// measures a clone of `parts` now, and the commit takes them one at a time. Both must yield the same rows.
+    ///
+    /// # Panics
+    /// If a part has any other change.
+    pub fn put_lazily(
+        &mut self,
+        parts: impl Iterator<Item = Batch> + Clone + Send + Sync + 'static,
+    ) {
+        let place = self.rows.len();
+        let mut lazy =
+            LazyRows { place, parts: Box::new(parts.clone()), count: 0, bytes: 0, crc: 0 };
+        for part in parts {
+            assert_eq!(part.byte_size(), part.rows.len(), "a part has only puts of revisions");
+            self.invalid_key_len = self.invalid_key_len.or(part.invalid_key_len);
+            lazy.count += Rows::new(&part.rows).count();
+            lazy.bytes += part.rows.len();
+            lazy.crc = crc32c_append(lazy.crc, &part.rows);
+        }
+        self.lazy_rows.push(lazy);
     }
 
     /// Deletes `key` from `table`, if it exists.
@@ -136,17 +172,29 @@ impl Batch {
 
     /// The place after the changes so far.
     pub fn position(&self) -> BatchPosition {
-        BatchPosition { row_bytes: self.rows.len(), other_changes: self.other_changes.len() }
+        BatchPosition {
+            row_bytes: self.rows.len(),
+            lazy_rows: self.lazy_rows.len(),
+            other_changes: self.other_changes.len(),
+        }
     }
 
     /// The number of puts into [`Table::Key`](crate::Table::Key) after a place of this batch.
     pub fn revisions_since(&self, position: BatchPosition) -> usize {
-        Rows::new(&self.rows[position.row_bytes..]).count()
+        let lazy: usize = self.lazy_rows[position.lazy_rows..].iter().map(|lazy| lazy.count).sum();
+        Rows::new(&self.rows[position.row_bytes..]).count() + lazy
     }
 
     /// The CRC-32C of the puts into [`Table::Key`](crate::Table::Key) after a place of this batch.
     pub fn revisions_crc_since(&self, position: BatchPosition) -> u32 {
-        crc32c::crc32c(&self.rows[position.row_bytes..])
+        let mut crc = 0;
+        let mut start = position.row_bytes;
+        for lazy in &self.lazy_rows[position.lazy_rows..] {
+            crc = crc32c_append(crc, &self.rows[start..lazy.place]);
+            crc = crc32c_combine(crc, lazy.crc, lazy.bytes);
+            start = lazy.place;
+        }
+        crc32c_append(crc, &self.rows[start..])
     }
 
     /// The table, key and new value of each put and single deletion after `position`, in all tables
@@ -175,13 +223,17 @@ impl Batch {
 
     /// Whether the batch changes nothing.
     pub fn is_empty(&self) -> bool {
-        self.rows.is_empty() && self.deletions.is_empty() && self.other_changes.is_empty()
+        self.rows.is_empty()
+            && self.lazy_rows.is_empty()
+            && self.deletions.is_empty()
+            && self.other_changes.is_empty()
     }
 
     /// The size of all changes in bytes.
     pub fn byte_size(&self) -> usize {
         let deletions = self.deletions.keys.len() * size_of::<RowKey>();
         let others = self.other_changes.iter().map(Change::byte_size).sum::<usize>();
-        self.rows.len() + deletions + others
+        let lazy = self.lazy_rows.iter().map(|lazy| lazy.bytes).sum::<usize>();
+        self.rows.len() + lazy + deletions + others
     }
 }

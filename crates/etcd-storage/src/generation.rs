@@ -15,7 +15,7 @@ use rocksdb::{
     WriteOptions,
 };
 
-use crate::batch::Change;
+use crate::batch::{Change, LazyRows};
 use crate::conversion_pause::Pauses;
 use crate::revisions::{
     Appender, Contents, IndexedFile, ReclaimPolicy, Replacement, Revisions, RowLocation,
@@ -219,7 +219,8 @@ impl Generation {
     pub(crate) fn commit(&self, batch: Batch) -> Result<Maintenance, Error> {
         self.check_failure()?;
         let started = Stopwatch::start();
-        let Batch { rows, other_changes, mut deletions, counts, defers_reclaim, .. } = batch;
+        let Batch { rows, lazy_rows, other_changes, mut deletions, counts, defers_reclaim, .. } =
+            batch;
         let deletion_lock = (!deletions.is_empty()).then(|| self.revisions.lock_deletions());
         let deleted = match deletion_lock {
             Some(_) => {
@@ -229,7 +230,7 @@ impl Generation {
             None => Vec::new(),
         };
         let mut appender = self.revisions.appender();
-        let written = self.write_batch(&mut appender, &rows, &deleted, other_changes);
+        let written = self.write_batch(&mut appender, &rows, lazy_rows, &deleted, other_changes);
         // After an error, a flush would make only a part of the batch durable.
         let bytes = written.inspect_err(|error| self.fail(error))?;
         let is_sync_due = appender.is_sync_due();
@@ -277,14 +278,22 @@ impl Generation {
         &self,
         appender: &mut Appender,
         rows: &[u8],
+        lazy_rows: Vec<LazyRows>,
         deleted: &[RowLocation],
         other_changes: Vec<Change>,
     ) -> Result<u64, Error> {
         let family = Family::Others.handle(&self.db);
         let mut write = WriteBatch::default();
-        appender.append(rows)?;
+        let has_rows = !rows.is_empty() || !lazy_rows.is_empty();
+        let mut appended = 0;
+        for mut lazy in lazy_rows {
+            appender.append(&rows[appended..lazy.place])?;
+            lazy.parts.try_for_each(|part| appender.append(&part.rows))?;
+            appended = lazy.place;
+        }
+        appender.append(&rows[appended..])?;
         appender.mark_deleted(deleted);
-        if !rows.is_empty() || !deleted.is_empty() {
+        if has_rows || !deleted.is_empty() {
             appender.put_change_counter(&mut write, family);
         }
         other_changes.into_iter().for_each(|change| change.write(&mut write, family));

@@ -25,7 +25,7 @@ pub struct Change {
     pub kind: Kind,
     /// After a put the whole key-value, after a delete only the key and the delete's revision.
     pub kv: KeyValue,
-    /// `kv` in its encoded form. After a put these are the stored bytes, and `kv` shares their memory.
+    /// `kv` in its encoded form. `kv` shares its memory. After a put these are the stored bytes.
     pub record: Bytes,
     /// The size in memory, in bytes.
     byte_size: usize,
@@ -43,7 +43,10 @@ impl Change {
             Kind::Put => record,
             Kind::Tombstone => {
                 kv.mod_revision = revision.main;
-                kv.encode_to_vec().into()
+                let record = Bytes::from(kv.encode_to_vec());
+                // The stored record is freed, so that a large delete has its keys only once.
+                kv = KeyValue::decode(record.clone())?;
+                record
             }
         };
         Ok(Change { kind, kv, record, byte_size, previous: OnceLock::new() })

@@ -1,5 +1,6 @@
 //! A write transaction that also attaches keys to leases and detaches them.
 
+use bytes::Bytes;
 use etcd_mvcc::{
     DeleteOutcome, KeyRange, LeaseChange, Previous, PutArgs, PutOutcome, RangeQuery, RangeResult,
     Reader, TxnOutcome, WriteTxn,
@@ -93,10 +94,17 @@ impl<'a> LeasedTxn<'a> {
         previous: Previous,
     ) -> Result<DeleteOutcome, Error> {
         self.quotas.delete(&self.keys.reader(), &range)?;
-        let outcome = self.keys.delete_range(range, previous)?;
-        for (lease, key) in &outcome.detached {
-            self.leases.detach(*lease, key);
+        let detach = |lease, key: &[u8]| self.leases.detach(lease, key);
+        Ok(self.keys.delete_ranges([range], previous, detach)?)
+    }
+
+    /// Deletes keys, which must ascend, and detaches them from their leases.
+    pub(crate) fn delete_keys(&mut self, keys: Vec<Bytes>) -> Result<(), Error> {
+        for key in &keys {
+            self.quotas.delete(&self.keys.reader(), &KeyRange::One(key.clone()))?;
         }
-        Ok(outcome)
+        let detach = |lease, key: &[u8]| self.leases.detach(lease, key);
+        self.keys.delete_ranges(keys.into_iter().map(KeyRange::One), Previous::Ignored, detach)?;
+        Ok(())
     }
 }

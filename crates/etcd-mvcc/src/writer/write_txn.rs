@@ -1,5 +1,7 @@
 //! Write transactions.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use etcd_storage::{Batch, Table};
 
@@ -9,8 +11,9 @@ use crate::query::{RangeQuery, RangeResult};
 use crate::read::cursor::Cursor;
 use crate::read::reader::{Reader, parse};
 use crate::record::{self, Record};
-use crate::revision::{Kind, RecordKey};
+use crate::revision::Kind;
 use crate::writer::Writer;
+use crate::writer::tombstones::{PART_BYTES, Tombstones, put_tombstone};
 use crate::{Error, KeyRange, Operations, Revision};
 
 /// The arguments of a put.
@@ -62,8 +65,6 @@ pub struct DeleteOutcome {
     pub deleted: i64,
     /// The previous key-values in key order, if they were wanted.
     pub previous: Vec<Bytes>,
-    /// The lease and the key of each deleted key that had a lease, in key order.
-    pub detached: Vec<(i64, Bytes)>,
 }
 
 /// The result of a transaction.
@@ -99,6 +100,14 @@ pub struct WriteTxn<'a> {
     /// See [`WriteTxn::omit_lost_results`].
     omits_lost_results: bool,
     lost_result: Option<Error>,
+}
+
+/// How the tombstones of one delete get into the batch.
+enum DeleteRows {
+    /// The first ones are copied. They have this many bytes so far.
+    Copied { bytes: usize },
+    /// The others stay in the index until the commit.
+    Lazy(Tombstones),
 }
 
 impl Writer {
@@ -216,29 +225,46 @@ impl WriteTxn<'_> {
         range: KeyRange,
         previous: Previous,
     ) -> Result<DeleteOutcome, Error> {
+        self.delete_ranges([range], previous, |_, _| {})
+    }
+
+    /// Deletes all keys of several ranges, which must ascend. `detach` gets the lease and the key of each deleted key
+    /// that had a lease. However many keys there are, only their events take memory.
+    ///
+    /// # Errors
+    /// `Storage` if reading fails. The batch must not be committed then.
+    pub fn delete_ranges(
+        &mut self,
+        ranges: impl IntoIterator<Item = KeyRange>,
+        previous: Previous,
+        mut detach: impl FnMut(i64, &[u8]),
+    ) -> Result<DeleteOutcome, Error> {
         let mut outcome = DeleteOutcome::default();
-        self.operations.ranges += u64::from(previous == Previous::Wanted);
-        self.operations.deletes += 1;
-        let mut cursor = Cursor::new(range, i64::MAX);
-        while !cursor.is_done() {
-            let mut found = Vec::new();
-            cursor.step(&self.writer.store, usize::MAX, |key, state| {
-                found.push((Bytes::copy_from_slice(key), state));
-            })?;
-            if previous == Previous::Wanted {
-                let revisions: Vec<_> = found.iter().map(|(_, state)| state.revision).collect();
-                let reader = self.reader();
-                let records = reader.records(reader.current, &revisions);
-                outcome.previous.extend(self.unless_lost(records)?.unwrap_or_default());
-            }
-            for (key, state) in found {
-                self.delete(&key);
-                outcome.deleted += 1;
-                match state.lease {
-                    None | Some(0) => {}
-                    Some(lease) => outcome.detached.push((lease, key)),
+        let mut rows = DeleteRows::Copied { bytes: 0 };
+        for range in ranges {
+            self.operations.ranges += u64::from(previous == Previous::Wanted);
+            self.operations.deletes += 1;
+            let mut cursor = Cursor::new(range, i64::MAX);
+            while !cursor.is_done() {
+                let found = self.next_keys(&mut cursor)?;
+                if previous == Previous::Wanted {
+                    let revisions: Vec<_> = found.iter().map(|(_, state)| state.revision).collect();
+                    let reader = self.reader();
+                    let records = reader.records(reader.current, &revisions);
+                    outcome.previous.extend(self.unless_lost(records)?.unwrap_or_default());
+                }
+                for (key, state) in found {
+                    self.delete(&key, &mut rows);
+                    outcome.deleted += 1;
+                    match state.lease {
+                        None | Some(0) => {}
+                        Some(lease) => detach(lease, &key),
+                    }
                 }
             }
+        }
+        if let DeleteRows::Lazy(tombstones) = rows {
+            self.batch.put_lazily(tombstones);
         }
         Ok(outcome)
     }
@@ -280,13 +306,35 @@ impl WriteTxn<'_> {
         Ok(PutOutcome { previous: old, previous_lease, lease })
     }
 
+    /// Copies the live keys of one step, which also ends after [`PART_BYTES`] of them.
+    fn next_keys(&self, cursor: &mut Cursor) -> Result<Vec<(Vec<u8>, KeyState)>, Error> {
+        let mut found = Vec::new();
+        let mut bytes = 0;
+        // The step ends after the first key for which the filter is true.
+        cursor.step_filtered(&self.writer.store, 1, |key, state| {
+            found.push((key.to_vec(), state));
+            bytes += key.len();
+            bytes >= PART_BYTES
+        })?;
+        Ok(found)
+    }
+
     /// Writes the tombstone of a live key.
-    fn delete(&mut self, key: &[u8]) {
+    fn delete(&mut self, key: &[u8], rows: &mut DeleteRows) {
         let revision = self.next_revision();
         self.writer.change(key, revision, Change::Tombstone);
         let record = record::tombstone(key);
-        let row = RecordKey { revision, kind: Kind::Tombstone }.encode();
-        self.batch.put(Table::Key, &row, &record);
+        if matches!(rows, DeleteRows::Copied { bytes } if *bytes >= PART_BYTES) {
+            let store = Arc::clone(&self.writer.store);
+            *rows = DeleteRows::Lazy(Tombstones::starting_with(store, key, revision));
+        }
+        match rows {
+            DeleteRows::Copied { bytes } => {
+                put_tombstone(self.batch, revision, &record);
+                *bytes += record.len();
+            }
+            DeleteRows::Lazy(tombstones) => tombstones.count += 1,
+        }
         if let Some(events) = &mut self.events {
             events.push(event(Kind::Tombstone, revision, record));
         }

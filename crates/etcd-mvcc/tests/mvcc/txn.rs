@@ -1,6 +1,6 @@
 //! Puts, deletes and revisions (behaviour of etcd's Put, DeleteRange and Txn below the API).
 
-use etcd_mvcc::{Content, Error, LeaseChange, Previous, PutArgs, RangeQuery};
+use etcd_mvcc::{Content, Error, KeyRange, LeaseChange, Previous, PutArgs, RangeQuery, WriteTxn};
 use etcd_proto::mvccpb::KeyValue;
 use etcd_storage::Batch;
 
@@ -174,10 +174,56 @@ fn a_delete_returns_the_leases_of_the_deleted_keys() {
         }
     });
     store.txn(|txn| {
-        let deleted = txn.delete_range(span("a", "\0"), Previous::Ignored).unwrap();
-        assert_eq!(deleted.detached, [(5, bytes("a")), (6, bytes("c"))]);
+        let mut detached = Vec::new();
+        let detach = |lease, key: &[u8]| detached.push((lease, key.to_vec()));
+        let deleted = txn.delete_ranges([span("a", "\0")], Previous::Ignored, detach).unwrap();
+        assert_eq!(detached, [(5, b"a".to_vec()), (6, b"c".to_vec())]);
         assert!(deleted.previous.is_empty());
     });
+}
+
+/// Runs two transactions in one batch. Each deletes megabytes of keys, between puts of those keys. Returns the
+/// measures of the batch, and the hash of the stored rows.
+fn large_deletes(delete: fn(&mut WriteTxn<'_>, Vec<KeyRange>)) -> ([usize; 4], u32) {
+    let key = |number: usize| format!("{number:04}{}", "k".repeat(1000));
+    let one = |number: usize| KeyRange::One(key(number).into());
+    let mut store = TestStore::new();
+    store.txn(|txn| (0..4000).for_each(|number| drop(txn.put(put(&key(number), "")).unwrap())));
+    let mut batch = Batch::new();
+    let start = batch.position();
+    let mut last = start;
+    // The first one leaves gaps that are longer than a step through the index.
+    let sparse = (0..4000).filter(|number| number % 1000 < 400);
+    for numbers in [Vec::from_iter(sparse), Vec::from_iter(0..4000)] {
+        last = batch.position();
+        let mut txn = store.writer.begin(&mut batch);
+        txn.put(put(&key(3100), "before")).unwrap();
+        delete(&mut txn, numbers.into_iter().map(one).collect());
+        txn.put(put(&key(3200), "after")).unwrap();
+        txn.finish();
+    }
+    let measures = [
+        batch.byte_size(),
+        batch.revisions_since(last),
+        batch.revisions_crc_since(start) as usize,
+        batch.revisions_crc_since(last) as usize,
+    ];
+    store.commit(batch);
+    (measures, store.restarted().mvcc.hash_kv(0).unwrap().hash)
+}
+
+/// Members compare the checksums of their batches, also with those of other releases.
+#[test]
+fn a_large_delete_has_the_rows_and_the_checksum_of_many_small_ones() {
+    let at_once = large_deletes(|txn, ranges| {
+        txn.delete_ranges(ranges, Previous::Ignored, |_, _| {}).unwrap();
+    });
+    let one_by_one = large_deletes(|txn, ranges| {
+        for range in ranges {
+            txn.delete_range(range, Previous::Ignored).unwrap();
+        }
+    });
+    assert_eq!(at_once, one_by_one);
 }
 
 #[test]
