@@ -23,6 +23,22 @@ pub fn is_python(request: &HeaderMap) -> bool {
     user_agent(request).contains("grpc-python")
 }
 
+/// Whether a request comes from gRPC for Node or Java. Their clients for etcd, `etcd3` and jetcd, resume a watcher from
+/// the revision in its `created` response until it has had an event.
+pub fn resumes_from_created(request: &HeaderMap) -> bool {
+    let agent = user_agent(request);
+    agent.contains("grpc-node") || agent.contains("grpc-java-")
+}
+
+/// The revision in `created` for such a client. If its watcher starts in the past, the store's revision would make it
+/// skip all past events when its connection breaks before the first.
+pub fn revision_before_start(start_revision: i64, store_revision: i64) -> i64 {
+    match start_revision {
+        1.. => store_revision.min(start_revision - 1),
+        _ => store_revision,
+    }
+}
+
 /// Whether a request comes from a library that is known to read all messages of a DATA frame: gRPC's own for Go,
 /// Java, .NET, Node and C, on which those for Python, Ruby and PHP build, or tonic.
 pub fn reads_joined_messages(request: &HeaderMap) -> bool {

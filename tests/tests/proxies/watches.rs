@@ -154,6 +154,26 @@ fn a_client_that_resumes_after_the_revision_of_each_header_gets_every_event() {
 }
 
 #[test]
+fn a_library_that_resumes_from_created_gets_the_revision_before_its_start() {
+    let cluster = single();
+    let proxy = grpc_proxy(&cluster, &[]);
+    let client = cluster.members[0].client();
+    assert_eq!([(); 4].map(|()| client.put("other", "v").unwrap()), [2, 3, 4, 5]);
+    for server in [&cluster.members[0], &proxy] {
+        for (user_agent, expected) in [
+            ("grpc-node-js/1.14.0", [0, 2, 4, 5, 5, 5]),
+            ("grpc-java-netty/1.76.0", [0, 2, 4, 5, 5, 5]),
+            ("grpc-go/1.80.0", [5; 6]),
+        ] {
+            let mut stream = WatchStream::open(server, &[("user-agent", user_agent)]);
+            let created = [1, 3, 5, 6, 100, 0].map(|start| stream.create("k", start));
+            let revisions = created.map(|response| response.header.unwrap().revision);
+            assert_eq!(revisions, expected, "{user_agent} at {}", server.name);
+        }
+    }
+}
+
+#[test]
 fn a_watcher_that_no_member_takes_is_not_confirmed() {
     let cluster = Cluster::start(&ClusterConfig::loopback(1).flag("--max-watchers=1"));
     let proxy = grpc_proxy(&cluster, &[]);

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use crate::config::GrpcProxyFlags;
 use bytes::Bytes;
-use etcd_grpc::client_library::status_for_revocation;
 use etcd_grpc::proxy;
 use etcd_grpc::response_body::ResponseBody;
 use etcd_proto::etcdserverpb::LeaseTimeToLiveResponse;
@@ -33,7 +32,7 @@ use crate::grpc::methods;
 use crate::grpc::metrics::Metrics;
 use crate::grpc::renewals::Renewals;
 use crate::grpc::upstream::Upstream;
-use crate::grpc::watch::call;
+use crate::grpc::watch::call::{self, ClientLibrary};
 use crate::grpc::watch::watcher::Watchers;
 
 /// gRPC's limit of a request. A larger `--max-send-bytes` raises it.
@@ -58,8 +57,8 @@ struct Call {
     caller: Caller,
     time_limit: Duration,
     log: Option<MessageLog>,
-    /// How a watch reports that it has lost its permission.
-    revocation: Option<Status>,
+    /// It is determined only for a call of Watch.
+    library: ClientLibrary,
 }
 
 impl Services {
@@ -89,9 +88,10 @@ impl Services {
             caller: Caller::of(request.headers()),
             time_limit: time_limit.unwrap_or(Duration::MAX),
             log: self.logs_messages.then(|| MessageLog::of(&request)).flatten(),
-            revocation: (request.uri().path() == methods::WATCH)
-                .then(|| status_for_revocation(request.headers()))
-                .flatten(),
+            library: match request.uri().path() {
+                methods::WATCH => ClientLibrary::of(request.headers()),
+                _ => ClientLibrary::default(),
+            },
         });
         let mut grpc = Grpc::new(BytesCodec)
             .accept_compressed(CompressionEncoding::Gzip)
@@ -122,13 +122,8 @@ impl Services {
         }
         match path {
             methods::WATCH => {
-                let revocation = call.revocation.clone();
-                return Ok(call::serve(
-                    self.watchers.clone(),
-                    caller.clone(),
-                    revocation,
-                    requests,
-                ));
+                let library = call.library.clone();
+                return Ok(call::serve(self.watchers.clone(), caller.clone(), library, requests));
             }
             methods::LEASE_KEEP_ALIVE => return Ok(self.renewals.serve(caller, requests)),
             _ => {}

@@ -1,7 +1,7 @@
 //! Ends a call of Watch so that its client resumes where it should.
 //!
-//! `created` has the store's revision, as in etcd. The clients for Node and Java resume from there until they get
-//! an event. If a call ended between the two, they would skip all history that their watcher has asked for.
+//! `created` has the store's revision, as in etcd, unless the client's library is known to resume from there. Other
+//! programs may do that too. If a call ended before their first event, they would skip all history that they asked for.
 
 use std::mem::take;
 

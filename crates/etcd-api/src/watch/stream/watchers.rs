@@ -1,7 +1,9 @@
 //! Creates and cancels the watchers of a call, also when their client loses a permission.
 
 use etcd_budget::Pool;
-use etcd_grpc::client_library::{is_python, status_for_revocation};
+use etcd_grpc::client_library::{
+    is_python, resumes_from_created, revision_before_start, status_for_revocation,
+};
 use etcd_mvcc::KeyRange;
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
@@ -38,6 +40,10 @@ impl WatchCall {
                 let traced = self.caller.traced().zip(attributes);
                 let step = traced.map(|(call, attributes)| call.long_step("watch", attributes));
                 self.steps.extend(step.map(|step| (id, step)));
+                let revision = match resumes_from_created(self.caller.metadata().as_ref()) {
+                    true => revision_before_start(start, revision),
+                    false => revision,
+                };
                 let response = WatchResponse { watch_id: id, ..self.response(revision) };
                 WatchResponse { created: true, ..response }
             }

@@ -5,6 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use etcd_grpc::client_library::{
+    resumes_from_created, revision_before_start, status_for_revocation,
+};
 use etcd_grpc::status_compat::convert_stream_status;
 use etcd_grpc::watch_fragments::fragments;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
@@ -12,6 +15,7 @@ use etcd_proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchRequest,
 use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::stream::{self, Fuse};
 use futures_util::{FutureExt as _, StreamExt as _};
+use http::HeaderMap;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
@@ -31,6 +35,23 @@ const PROGRESS_BACKOFF: Duration = Duration::from_secs(20);
 const FRAGMENT_OVERHEAD_BYTES: usize = 512 << 10;
 /// The task yields after this many requests without a response, which flow control does not interrupt.
 const REQUESTS_PER_YIELD: usize = 64;
+
+/// What the library of a client needs from a call of Watch.
+#[derive(Clone, Default)]
+pub(crate) struct ClientLibrary {
+    /// Ends the call in place of a response that cancels a watcher for its permission.
+    revocation: Option<Status>,
+    resumes_from_created: bool,
+}
+
+impl ClientLibrary {
+    pub(crate) fn of(request: &HeaderMap) -> ClientLibrary {
+        ClientLibrary {
+            revocation: status_for_revocation(request),
+            resumes_from_created: resumes_from_created(request),
+        }
+    }
+}
 
 struct WatchCall {
     factory: Arc<Watchers>,
@@ -54,8 +75,7 @@ struct WatchCall {
     progress_timed_out: Option<Instant>,
     /// The start revisions of watchers that start in the past, and have had nothing but `created`.
     unserved: BTreeMap<i64, i64>,
-    /// Ends the call in place of a response that cancels a watcher for its permission.
-    revocation: Option<Status>,
+    library: ClientLibrary,
     /// Follows `responses`.
     end: Option<Status>,
 }
@@ -64,7 +84,7 @@ struct WatchCall {
 pub(crate) fn serve(
     factory: Arc<Watchers>,
     caller: Caller,
-    revocation: Option<Status>,
+    library: ClientLibrary,
     requests: Messages,
 ) -> Messages {
     let call = Box::new(WatchCall {
@@ -82,7 +102,7 @@ pub(crate) fn serve(
         resume_revision: 0,
         progress_timed_out: None,
         unserved: BTreeMap::new(),
-        revocation,
+        library,
         end: None,
     });
     stream::try_unfold(call, async |mut call| Ok(Some((call.next().await?, call)))).boxed()
@@ -174,7 +194,12 @@ impl WatchCall {
                 let is_past = (1..=header.revision).contains(&start);
                 self.watchers.insert(watch_id, watcher);
                 self.ready.add(watch_id);
-                self.send(WatchResponse { watch_id, ..response });
+                let revision = match self.library.resumes_from_created {
+                    true => revision_before_start(start, header.revision),
+                    false => header.revision,
+                };
+                let header = Some(ResponseHeader { revision, ..header });
+                self.send(WatchResponse { header, watch_id, ..response });
                 return self.unserved.extend(is_past.then_some((watch_id, start)));
             }
             Ok(_) => "mvcc: duplicate watch ID provided on the WatchStream".to_owned(),
@@ -197,7 +222,9 @@ impl WatchCall {
         let Some(watcher) = self.watchers.get_mut(&id) else { return Ok(()) };
         if let Some(response) = watcher.next_response()? {
             if response.head.canceled {
-                if let (0, Some(status)) = (response.head.compact_revision, &self.revocation) {
+                if let (0, Some(status)) =
+                    (response.head.compact_revision, &self.library.revocation)
+                {
                     return Err(status.clone());
                 }
                 self.watchers.remove(&id);
