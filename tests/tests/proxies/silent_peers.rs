@@ -22,9 +22,11 @@ fn keepalive_closes_the_connection_of_a_silent_client() {
 #[test]
 fn a_hung_member_fails_keepalive_and_suspends_progress_requests() {
     let cluster = single();
-    let flags =
-        ["--dial-keepalive-time=10s", "--dial-keepalive-timeout=1s", "--permit-without-stream"];
-    let (pinging, proxy) = (grpc_proxy(&cluster, &flags), grpc_proxy(&cluster, &[]));
+    let pinging = grpc_proxy(&cluster, &["--dial-keepalive-timeout=1s"]);
+    // A proxy pings only on connections with open calls.
+    let mut open_call = WatchStream::open(&pinging, &[]);
+    assert!(open_call.create("quiet", 0).created);
+    let proxy = grpc_proxy(&cluster, &["--dial-keepalive-time=0s"]);
     let mut stream = WatchStream::open(&proxy, &[]);
     let [_, first, second] = [(); 3].map(|()| stream.create("k", 0).watch_id);
     let member = cluster.members[0].process();

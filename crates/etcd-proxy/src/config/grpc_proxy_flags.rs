@@ -70,13 +70,13 @@ const FLAGS: &[Definition] = &[
     (
         "dial-keepalive-time",
         Kind::Duration,
-        "0s",
+        "10s",
         "keepalive time for connections to etcd servers (at least 10s; 0 to disable)",
     ),
     (
         "dial-keepalive-timeout",
         Kind::Duration,
-        "20s",
+        "10s",
         "keepalive timeout for connections to etcd servers",
     ),
     (

@@ -152,7 +152,8 @@ impl Upstream {
         }
     }
 
-    async fn unary(
+    /// Makes a unary call at one member.
+    pub(crate) async fn unary(
         &self,
         connection: &SharedConnection,
         request: Request<Body>,
@@ -164,7 +165,8 @@ impl Upstream {
         Ok(response)
     }
 
-    fn request(
+    /// The request of a unary call. Fails if the message is too large.
+    pub(crate) fn request(
         &self,
         caller: &Caller,
         path: &str,

@@ -4,6 +4,7 @@ mod encoded_events;
 mod event_log;
 mod member_call;
 mod shared_call;
+mod restore_check;
 mod member_watch;
 mod group;
 mod ready_set;

@@ -12,7 +12,7 @@ use crate::grpc::watch::member_watch::{MemberWatch, Source};
 /// The watches at members for such watchers. There is more than one only while some watchers read
 /// history: those that have caught up move to the oldest watch.
 pub(crate) struct WatchGroup {
-    source: Arc<Source>,
+    pub(crate) source: Arc<Source>,
     /// The oldest first. Lock order: this, then an event log.
     watches: Mutex<Vec<Weak<Running>>>,
 }

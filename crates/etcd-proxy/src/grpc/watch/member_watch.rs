@@ -7,8 +7,11 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
-use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
+use etcd_proto::etcdserverpb::{
+    RangeRequest, RangeResponse, ResponseHeader, WatchCreateRequest, WatchResponse,
+};
 use etcd_transport::SharedConnection;
 use futures_util::{StreamExt as _, stream};
 use parking_lot::Mutex;
@@ -18,12 +21,15 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 
 use crate::grpc::caller::Caller;
+use crate::grpc::codec::{decode, encode};
+use crate::grpc::methods;
 use crate::grpc::metrics::Metrics;
 use crate::grpc::namespace::Namespace;
 use crate::grpc::upstream::connector::DIAL_TIMEOUT;
 use crate::grpc::upstream::{Upstream, ended_early};
 use crate::grpc::watch::event_log::{AllBytes, EventLog, Phase};
 use crate::grpc::watch::member_call::{MemberCall, NO_WATCHER, PROGRESS_REQUEST, RETRY_INTERVAL};
+use crate::grpc::watch::restore_check::RestoreCheck;
 use crate::grpc::watch::shared_call::{End, Seat, SharedCalls};
 
 /// How long a watch may be without a member before its clients are told.
@@ -38,6 +44,7 @@ pub(crate) struct Source {
     pub(crate) namespace: Namespace,
     pub(crate) caller: Caller,
     pub(crate) request: WatchCreateRequest,
+    pub(crate) restore_check: RestoreCheck,
 }
 
 /// What the task of a watch shares with its watchers.
@@ -58,6 +65,14 @@ enum Connection {
     Synced(Seat, End),
     /// The log has to catch up first.
     Behind(Seat, OwnCall),
+}
+
+/// Why a member that has answered does not serve the watch.
+enum Refusal {
+    /// It has rejected the watch for this reason.
+    Rejected(String),
+    /// It belongs to another cluster, or has lost revisions that the watchers have seen.
+    OtherPast,
 }
 
 /// A call of Watch with one watcher.
@@ -86,6 +101,7 @@ impl MemberWatch {
 
     /// Fills the log until the watch is canceled or fails.
     pub(crate) async fn run(self: Arc<Self>) {
+        let start = self.log.lock().next;
         let end = loop {
             // Boxed, so that the task of an idle watch is small.
             let result = match Box::pin(self.connect()).await {
@@ -99,6 +115,11 @@ impl MemberWatch {
                 }
                 Err(status) => break Phase::Failed(status),
             };
+            let next = self.log.lock().next;
+            // The start itself may be in the future.
+            if next > start {
+                self.source.restore_check.record_revision(next - 1);
+            }
             match result {
                 Ok(Phase::Paused) => {
                     let drained = self.drained.notified();
@@ -128,8 +149,11 @@ impl MemberWatch {
                 Ok(Ok(connection)) => return Ok(connection),
                 // The caller's token has expired, for example. Clients reconnect with a new one, as they do
                 // when they lose a member, and then learn whether they may still watch.
-                Ok(Err(reason)) => {
+                Ok(Err(Refusal::Rejected(reason))) => {
                     return Err(Status::unavailable(format!("grpc-proxy: cannot watch: {reason}")));
+                }
+                Ok(Err(Refusal::OtherPast)) => {
+                    return Err(self.source.restore_check.mark_restored());
                 }
                 Err(status) if status.code() == Code::ResourceExhausted => return Err(status),
                 Err(_) if !self.source.caller.requires_leader && started.elapsed() < MAX_OUTAGE => {
@@ -140,16 +164,18 @@ impl MemberWatch {
         }
     }
 
-    /// The inner error is the reason for which a member has rejected the watch.
-    async fn try_members(self: &Arc<Self>) -> Result<Result<Connection, String>, Status> {
+    /// The endpoints may belong to two clusters, as during a live move. The watch stays in its own while that answers.
+    async fn try_members(self: &Arc<Self>) -> Result<Result<Connection, Refusal>, Status> {
         let mut failure = etcd_grpc::statuses::timeout();
+        let mut has_other_past = false;
         for connection in self.source.upstream.watch_pool.connections().await? {
             match self.resume_at(&connection).await {
+                Ok(Err(Refusal::OtherPast)) => has_other_past = true,
                 Ok(answer) => return Ok(answer),
                 Err(status) => failure = status,
             }
         }
-        Err(failure)
+        if has_other_past { Ok(Err(Refusal::OtherPast)) } else { Err(failure) }
     }
 
     /// Names a start revision only if the member has reached it, since members report no progress
@@ -157,13 +183,18 @@ impl MemberWatch {
     async fn resume_at(
         self: &Arc<Self>,
         connection: &Arc<SharedConnection>,
-    ) -> Result<Result<Connection, String>, Status> {
-        let Source { upstream, calls, namespace, caller, request, .. } = &*self.source;
+    ) -> Result<Result<Connection, Refusal>, Status> {
+        let Source { upstream, calls, namespace, caller, request, restore_check, .. } =
+            &*self.source;
         let mut create = WatchCreateRequest { progress_notify: true, ..request.clone() };
         namespace.prefix_range(&mut create.key, &mut create.range_end);
         let seat = calls.join(caller, connection, create.clone()).await?;
         if seat.created().canceled {
-            return Ok(Err(seat.created().cancel_reason.clone()));
+            return Ok(Err(Refusal::Rejected(seat.created().cancel_reason.clone())));
+        }
+        let read = in_time(self.read_header(connection, create.key.clone()));
+        if !restore_check.has_same_past(seat.created().header.unwrap_or_default(), read).await? {
+            return Ok(Err(Refusal::OtherPast));
         }
         if let Some(end) = self.attach(&seat)? {
             return Ok(Ok(Connection::Synced(seat, end)));
@@ -176,10 +207,25 @@ impl MemberWatch {
         let mut responses = in_time(MemberCall::open(upstream, connection, caller, all)).await?;
         let created = in_time(responses.next()).await?;
         if created.canceled {
-            return Ok(Err(created.cancel_reason));
+            return Ok(Err(Refusal::Rejected(created.cancel_reason)));
         }
         self.update(|log| log.phase = Phase::Unsynced(created.header.unwrap_or_default().revision));
         Ok(Ok(Connection::Behind(seat, OwnCall { requests, responses, _turn: turn })))
+    }
+
+    /// Makes a linearizable read at one member. The caller may read the first key of its watch.
+    async fn read_header(
+        &self,
+        connection: &SharedConnection,
+        key: Bytes,
+    ) -> Result<ResponseHeader, Status> {
+        let Source { upstream, caller, .. } = &*self.source;
+        let count = encode(&RangeRequest { key, count_only: true, ..RangeRequest::default() });
+        let request = upstream.request(caller, methods::RANGE, &count)?;
+        let response = upstream.unary(connection, request).await;
+        // Whatever the read has met, clients must resume their watches.
+        let response = response.map_err(|status| Status::unavailable(status.message()))?;
+        Ok(decode::<RangeResponse>(response)?.header.unwrap_or_default())
     }
 
     /// Lets the seat fill the log, if that leaves no gap.

@@ -23,6 +23,7 @@ use crate::grpc::watch::event_log::{AllBytes, Phase, Read};
 use crate::grpc::watch::group::{Subscription, WatchGroup};
 use crate::grpc::watch::member_call::RETRY_INTERVAL;
 use crate::grpc::watch::member_watch::{MemberWatch, Source};
+use crate::grpc::watch::restore_check::RestoreCheck;
 use crate::grpc::watch::shared_call::SharedCalls;
 
 /// How long a new watcher waits for a quorum, and then for a single member.
@@ -94,6 +95,7 @@ impl Watchers {
         if !contains(&request.key, &request.range_end, &request.key) {
             return rejected("mvcc: watcher range is empty");
         }
+        group.value.source.restore_check.record_header(header.unwrap_or_default());
         let subscription = group.value.subscribe(start, &waker);
         // Otherwise a compaction right after the response could cancel the watcher.
         connected(subscription.watch()).await?;
@@ -135,7 +137,8 @@ impl Watchers {
             filters: Vec::from_iter(known.into_iter().filter(|it| request.filters.contains(it))),
             ..request.clone()
         };
-        self.groups.get_or_make(&(caller.clone(), request.clone()), || {
+        let key = (caller.clone(), request.clone());
+        let make = || {
             WatchGroup::new(Source {
                 upstream: self.upstream.clone(),
                 calls: self.calls.clone(),
@@ -143,9 +146,17 @@ impl Watchers {
                 metrics: self.metrics.clone(),
                 namespace: self.kv.namespace.clone(),
                 caller: caller.clone(),
-                request,
+                request: request.clone(),
+                restore_check: RestoreCheck::default(),
             })
-        })
+        };
+        let group = self.groups.get_or_make(&key, make);
+        if !group.value.source.restore_check.is_restored() {
+            return group;
+        }
+        // A client that has stopped reading may keep the old group for long.
+        self.groups.forget(&group);
+        self.groups.get_or_make(&key, make)
     }
 }
 
