@@ -6085,7 +6085,7 @@ pub struct UserRates {
 /// All limits, sorted by prefix and by name. The state stores them so.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TenantLimits {
-    /// False while they come from limits files. Release 0.1.7 has a message in this field, and so refuses the record.
+    /// False while they come from limits files. The stored form of a file's quotas has a message in this field.
     #[prost(bool, tag = "1")]
     pub is_replicated: bool,
     #[prost(message, repeated, tag = "2")]

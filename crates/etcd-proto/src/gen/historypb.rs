@@ -97,7 +97,7 @@ pub struct RevisionAtResponse {
     /// False if the time of the next revision is unknown.
     #[prost(bool, tag = "3")]
     pub exact: bool,
-    /// The leader's present as a Unix time; zero up to release 0.1.7.
+    /// The leader's present as a Unix time.
     #[prost(int64, tag = "4")]
     pub now_micros: i64,
 }

@@ -311,7 +311,7 @@ pub enum MessageType {
     /// The result of a MsgMemberChange: done at `index`, or refused; `context` says why.
     MsgMemberChangeResp = 67,
     /// A ping, or the response to one. `index` is the number of messages sent before it on its stream.
-    /// `reject` reports to the leader that the sender cannot connect to it.
+    /// With a `context` it asks for a checksum, or carries a gRPC call.
     MsgGreeting = 68,
     /// A ProposalBatch for the leader, in `entries`. The leader may append it only in `term`.
     MsgBoundProp = 69,
