@@ -64,8 +64,7 @@ fn too_old(survey: &Survey, member: &Member) -> Option<Finding> {
     let predicate = format!("runs a release that is too old for {witness}");
     Some(
         Finding::about(member, "too-old", &predicate)
-            .note("If it runs 0.1.7, upgrade only that member: the limits of `etcdctl tenant apply` need a later release.")
-            .note("From an earlier release, a cluster cannot be upgraded one member at a time. Stop all members, and start them with the new one.")
+            .note("A rolling upgrade works from 0.2.0. Upgrade a cluster of 0.1.7 to 0.2.0 first, or stop all members and start them with the new release.")
             .note("If its release is not old, a proxy between the members drops the header x-raft-handshake-bin."),
     )
 }
