@@ -29,22 +29,22 @@ fn check_restore(age: SnapshotAge, new_token: Option<&str>) {
     let snapshot = cluster.home.path().join("snapshot.db");
     let member = &mut cluster.members[0];
     let mut early = WatchStream::open(&proxy, &[]);
-    let cluster_id = early.create("k", 0).header.unwrap().cluster_id;
-    member.client().save_snapshot(&snapshot).unwrap();
+    let cluster_id = early.create("k", 0).header.expect("a header").cluster_id;
+    member.client().save_snapshot(&snapshot).expect("a snapshot");
     member.stop(Signal::TERM);
-    let revision = member.start_serving().put("k", "old").unwrap();
+    let revision = member.start_serving().put("k", "old").expect("a put");
     assert_eq!(early.revisions_until(revision), [revision], "a restart ends no stream");
     // This one has had no event, but starts after a revision that the snapshot may lack.
     let mut quiet = WatchStream::open(&proxy, &[]);
     assert!(!quiet.create("quiet", 0).canceled);
     if age == SnapshotAge::AfterTheEvents {
-        member.client().save_snapshot(&snapshot).unwrap();
+        member.client().save_snapshot(&snapshot).expect("a snapshot");
     }
 
     restore(member, &snapshot, new_token);
     let client = member.start_serving();
     let mut direct = WatchStream::open(member, &[]);
-    let new_id = direct.create("k", 0).header.unwrap().cluster_id;
+    let new_id = direct.create("k", 0).header.expect("a header").cluster_id;
     assert_eq!(new_id == cluster_id, new_token.is_none());
     for mut stream in [early, quiet] {
         let status = stream.next().expect_err("the stream ends");
@@ -53,7 +53,7 @@ fn check_restore(age: SnapshotAge, new_token: Option<&str>) {
     }
     let mut resumed = WatchStream::open(&proxy, &[]);
     assert!(!resumed.create("k", 0).canceled);
-    let revision = client.put("k", "new").unwrap();
+    let revision = client.put("k", "new").expect("a put");
     assert_eq!(resumed.revisions_until(revision), [revision]);
 }
 
@@ -70,6 +70,6 @@ fn restore(member: &mut Member, snapshot: &Path, new_token: Option<&str>) {
     for flag in ["--initial-cluster", "--initial-cluster-token", "--initial-advertise-peer-urls"] {
         command.args([flag, member.flag(flag)]);
     }
-    let output = command.output().unwrap();
+    let output = command.output().expect("it can be run");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
