@@ -72,9 +72,13 @@ fn check_unreachable_leader(size: usize) {
     let leader = cluster.leader();
     let follower = cluster.members[(leader + 1) % size].client();
     let lease = follower.grant(0, 600).expect("a lease");
+    // Together they exceed gRPC's default limit of a message.
+    for digit in ["1", "2", "3", "4", "5"] {
+        eventually("a put", || follower.put_leased(&digit.repeat(1 << 20), "", lease).ok());
+    }
     proxies.set(leader, Traffic::Held);
     assert_eq!(within(LIMIT * 2, "a renewal", || follower.keep_alive(lease).ok()), 600);
-    assert_eq!(eventually("a time to live", || follower.time_to_live(lease).ok()).granted_ttl, 600);
+    assert_eq!(eventually("a time to live", || follower.time_to_live(lease).ok()).keys.len(), 5);
     assert_eq!(eventually("an answer", || follower.keep_alive(lease + 1).ok()), 0);
     cluster.members.iter().for_each(wait_for_put);
     for member in &cluster.members {

@@ -50,7 +50,7 @@ impl Client {
     ///
     /// [`Failure`].
     pub fn time_to_live(&self, id: i64) -> Result<pb::LeaseTimeToLiveResponse, Failure> {
-        let mut client = LeaseClient::new(self.channel.clone());
+        let mut client = LeaseClient::new(self.channel.clone()).max_decoding_message_size(1 << 30);
         self.call(client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: true }))
     }
 

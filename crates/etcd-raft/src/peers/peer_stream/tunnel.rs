@@ -1,9 +1,10 @@
 //! Carries unary gRPC calls to a member that this one cannot dial, on a stream which that member has opened.
 //!
-//! A call and its response are each a ping with two entries: the headers, and the body. A member that has no tunnel
+//! A call and its response are each a ping with two entries: the head, and the body. A member that has no tunnel
 //! answers with a plain ping, so the call fails at once.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
+use std::future::ready;
 use std::task::{Context, Poll};
 
 use axum::http::{HeaderMap, Request, Response};
@@ -33,8 +34,8 @@ pub struct Tunnel(pub(crate) PeerConnection);
 struct Head {
     /// Empty in a response.
     path: String,
-    /// Those of a response include its trailers.
-    headers: BTreeMap<String, String>,
+    headers: HashMap<String, String>,
+    trailers: HashMap<String, String>,
 }
 
 impl Service<Request<Body>> for Tunnel {
@@ -53,7 +54,8 @@ impl Service<Request<Body>> for Tunnel {
             let call = to_wire(parts.uri.path(), parts.headers, body).await?;
             let answer = connection.call(call).await;
             let answer = answer.map_err(|error| Status::unavailable(error.to_string()))?;
-            let (parts, body) = from_wire(answer)?.into_parts();
+            let refusal = || Status::unavailable("the member takes no calls on its own stream");
+            let (parts, body) = from_wire(answer).ok_or_else(refusal)?.into_parts();
             let mut response = Response::new(body);
             *response.headers_mut() = parts.headers;
             Ok(response)
@@ -68,32 +70,37 @@ pub(crate) fn is_call(ping: &Message) -> bool {
 /// Serves a call. Without services, or if the call is unreadable, the answer is a plain ping.
 pub(crate) async fn respond(services: Option<Routes>, call: Message) -> Message {
     let answer = async {
-        let Ok(response) = services?.oneshot(from_wire(call).ok()?).await;
+        let Ok(response) = services?.oneshot(from_wire(call)?).await;
         let (parts, body) = response.into_parts();
         to_wire("", parts.headers, body).await.ok()
     };
     answer.await.unwrap_or_else(ping_request)
 }
 
-async fn to_wire(path: &str, mut headers: HeaderMap, body: Body) -> Result<Message, Status> {
+async fn to_wire(path: &str, headers: HeaderMap, body: Body) -> Result<Message, Status> {
     let body = body.collect().await?;
-    headers.extend(body.trailers().cloned().unwrap_or_default());
-    let as_text = |(name, value): (&_, &axum::http::HeaderValue)| {
-        Some((ToString::to_string(name), value.to_str().ok()?.to_owned()))
+    let head = Head {
+        path: path.to_owned(),
+        headers: as_text(&headers),
+        trailers: body.trailers().map(as_text).unwrap_or_default(),
     };
-    let head =
-        Head { path: path.to_owned(), headers: headers.iter().filter_map(as_text).collect() };
     let entries = [encode(&head), body.to_bytes()].map(|data| Entry { data, ..Entry::default() });
     Ok(Message { context: Bytes::from_static(TUNNEL), entries: entries.into(), ..ping_request() })
 }
 
-fn from_wire(message: Message) -> Result<Request<Body>, Status> {
-    let refusal = || Status::unavailable("the member takes no calls on its own stream");
-    let [head, body] = <[Entry; 2]>::try_from(message.entries).map_err(|_| refusal())?;
-    let Head { path, headers } = serde_json::from_slice(&head.data).map_err(|_| refusal())?;
-    let mut request = Request::post(format!("http://peer{path}"));
-    for (name, value) in headers {
-        request = request.header(name, value);
-    }
-    request.body(Body::new(Full::new(body.data))).map_err(|_| refusal())
+fn from_wire(message: Message) -> Option<Request<Body>> {
+    let [head, body] = <[Entry; 2]>::try_from(message.entries).ok()?;
+    let head: Head = serde_json::from_slice(&head.data).ok()?;
+    let trailers = HeaderMap::try_from(&head.trailers).ok()?;
+    let body = Full::new(body.data).with_trailers(ready(Some(Ok(trailers))));
+    let mut request =
+        Request::post(format!("http://peer{}", head.path)).body(Body::new(body)).ok()?;
+    *request.headers_mut() = HeaderMap::try_from(&head.headers).ok()?;
+    Some(request)
+}
+
+/// gRPC's headers are ASCII.
+fn as_text(headers: &HeaderMap) -> HashMap<String, String> {
+    let texts = headers.iter().map(|(name, value)| (name.to_string(), value.to_str()));
+    texts.filter_map(|(name, value)| Some((name, value.ok()?.to_owned()))).collect()
 }
