@@ -254,8 +254,8 @@ impl Rejoin {
                     .to_owned()
             }
             Undecided::Silent { members, best } if is_newcomer => format!(
-                "the others have no quorum without this member, and these members do not answer: {}; one of them \
-                 may know that this member has lost writes, so start them; if they are lost, {}",
+                "no leader admits this member, and these members do not answer: {}; start them, and let this \
+                 member reach them; only if they are lost and the cluster takes no writes, {}",
                 names(members),
                 force(best)
             ),
