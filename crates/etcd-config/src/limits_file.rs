@@ -194,6 +194,7 @@ prefixes:
     fn a_limit_that_would_be_lost_or_misread_is_refused_with_its_line() {
         for (text, expected) in [
             ("prefixes: {/a/: {max-keys: 1}, '/a/': {}}", "\"/a/\" is listed twice"),
+            ("prefixes: { : {max-keys: 1}}", "has no name"),
             ("users: {ann: {}, ann: {}}", "\"ann\" is listed twice"),
             ("prefixes: {/a/: {max-keys: 1, max-keys: 2}}", "duplicate field"),
             ("users: {ann: {max-keys: 1}}", "only a prefix"),

@@ -59,7 +59,9 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for UniqueKeys<V> {
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut merged = Vec::new();
-        while let Some(key) = map.next_key::<String>()? {
+        while let Some(key) = map.next_key::<Option<String>>()? {
+            // An unset variable in a template leaves that. As a prefix, it would stand for all keys.
+            let key = key.ok_or_else(|| A::Error::custom("an entry has no name"))?;
             if key == MERGE_KEY {
                 merged.extend(map.next_value::<Merged<UniqueKeys<V>>>()?.0);
             } else if self.0.insert(key.clone(), map.next_value()?).is_some() {
