@@ -81,6 +81,10 @@ impl AuditLog {
     /// wait at all while the output is stalled. If it gives up, it counts an [early response](AuditLog::early_responses).
     pub async fn written(&self, deadline: Option<Instant>) {
         let time_left = deadline.map_or(Duration::MAX, |it| it.duration_since(Instant::now()));
+        // Such a call has timed out, as an attempt to get a held lock does. That says nothing about the output.
+        if time_left.is_zero() {
+            return;
+        }
         let synced = async {
             self.queue.lines.finished(self.write_timeout).await
                 && self.queue.unsynced.finished(SYNC_TIMEOUT).await
@@ -163,6 +167,7 @@ mod tests {
         assert_eq!(wait(&log, None).await, (0, 2));
         begin_sync(&log);
         assert_eq!(wait(&log, Some(1000)).await, (500, 3), "half of the client's time");
+        assert_eq!(wait(&log, Some(0)).await, (0, 3), "a call that has timed out is not early");
     }
 
     #[tokio::test(start_paused = true)]
