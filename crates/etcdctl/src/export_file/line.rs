@@ -80,7 +80,7 @@ pub(super) enum Content {
     Begin { lacks_leased_keys: bool },
     Key(KeyValue),
     End { prefix: Bytes, lacks_leased_keys: bool },
-    Range { kvs: Vec<KeyValue>, has_more: bool },
+    Range { kvs: Vec<KeyValue>, has_more: bool, has_header: bool },
 }
 
 impl<'t> Line<'t> {
@@ -109,7 +109,7 @@ impl<'t> Line<'t> {
                 prefix: decode("prefix", end.prefix, end.prefix_base64)?,
                 lacks_leased_keys: end.leased_keys_left_out > 0,
             }
-        } else if self.header.take().is_some() || self.kvs.is_some() {
+        } else if self.header.is_some() || self.kvs.is_some() {
             self.take_range()?
         } else {
             Content::Key(self.take_key()?)
@@ -138,6 +138,7 @@ impl<'t> Line<'t> {
         Ok(Content::Range {
             kvs: self.kvs.take().into_iter().flatten().map(decode_key).collect::<Result<_, _>>()?,
             has_more: self.more.take().unwrap_or_default(),
+            has_header: self.header.take().is_some(),
         })
     }
 }

@@ -34,6 +34,10 @@ struct Parts {
     has_opening: bool,
     has_range: bool,
     has_more: bool,
+    /// Whether some output of get has keys, but no value.
+    has_keys_only: bool,
+    /// Whether a list that lacks get's header has keys that give no text when they are decoded.
+    has_false_base64: bool,
 }
 
 impl Export {
@@ -77,9 +81,11 @@ impl Parts {
                 memory.hold(&kv)?;
                 self.numbered.push((number, kv));
             }
-            Content::Range { kvs, has_more } => {
+            Content::Range { kvs, has_more, has_header } => {
                 self.has_range = true;
+                self.has_false_base64 |= !has_header && !kvs.iter().all(|kv| is_text(&kv.key));
                 self.has_more |= has_more;
+                self.has_keys_only |= !kvs.is_empty() && kvs.iter().all(|kv| kv.value.is_empty());
                 kvs.into_iter().try_for_each(|kv| self.add(number, Content::Key(kv), memory))?;
             }
         }
@@ -122,8 +128,15 @@ impl Parts {
         if self.has_more {
             doubts.push("the output of get has \"more\", so it lacks keys".to_owned());
         }
-        if self.has_range && kvs().all(|kv| kv.value.is_empty()) {
+        if self.has_keys_only {
             doubts.push("the output of get has no value, as with --keys-only".to_owned());
+        }
+        if self.has_false_base64 {
+            doubts.push(
+                "the list \"kvs\" was not written by get, and its keys may not be base64: for plain \
+                 text, write one object for each key"
+                    .to_owned(),
+            );
         }
         let is_by_hand = !self.has_range && self.prefix.is_none();
         if is_by_hand && kvs().all(|kv| is_base64_of_text(&kv.key)) {
@@ -138,8 +151,11 @@ impl Parts {
 }
 
 fn is_base64_of_text(key: &[u8]) -> bool {
-    let text = BASE64_STANDARD.decode(key).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-    text.is_some_and(|text| !text.contains(char::is_control))
+    BASE64_STANDARD.decode(key).is_ok_and(|bytes| is_text(&bytes))
+}
+
+fn is_text(bytes: &[u8]) -> bool {
+    str::from_utf8(bytes).is_ok_and(|text| !text.contains(char::is_control))
 }
 
 #[cfg(test)]
@@ -236,6 +252,10 @@ mod tests {
         assert_eq!(range(&format!(r#"{kvs},"count":2"#)), r#"b"/a"=b""@0 b"/b"=b"1"@7 "#);
         assert!(range(&format!(r#"{kvs},"more":true"#)).contains("lacks keys"));
         assert!(range(r#""kvs":[{"key":"L2E="}]"#).contains("--keys-only"));
+        let joined = r#"{"kvs":[{"key":"L2E="}]} {"kvs":[{"key":"L2I=","value":"MQ=="}]}"#;
+        assert!(read(joined).contains("--keys-only"));
+        let by_hand = r#"{"kvs":[{"key":"/app/db1","value":"postgres"}]}"#;
+        assert!(read(by_hand).contains("not written by get"));
         assert_eq!(range(r#""count":2"#), "it has no keys");
     }
 
