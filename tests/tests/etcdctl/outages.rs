@@ -69,8 +69,12 @@ fn a_snapshot_of_a_member_without_a_quorum_fails_only_while_another_one_is_ahead
     let writer = Etcdctl::ours().with_endpoints(&[&urls[others[0]]]);
     eventually("a put", || writer.run(&["put", "key", "later"], "").status.success().then_some(()));
     cluster.members[others[1]].stop(Signal::KILL);
-    let (is_success, log) = save(first, "behind.db");
+    let read = |name| std::fs::read(home.join(name)).expect("a snapshot");
+    let good = read("current.db");
+    let (is_success, log) = save(first, "current.db");
     assert!(!is_success && log.contains(&urls[others[0]]), "{log}");
+    assert!(read("current.db") == good, "the good snapshot was replaced");
+    assert!(log.contains("current.db.stale") && !read("current.db.stale").is_empty(), "{log}");
 
     cluster.members[others[0]].stop(Signal::KILL);
     let (is_success, log) = save(first, "survivor.db");

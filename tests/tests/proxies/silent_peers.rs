@@ -1,11 +1,11 @@
 //! What the gRPC proxy does when a client or a member stops responding.
 
-use super::setup::{grpc_proxy, single, wait_for_watchers};
+use super::setup::{grpc_proxy, prepare, single, start, wait_for_connections, wait_for_watchers};
 use super::watch_stream::WatchStream;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCancelRequest, WatchProgressRequest};
-use etcd_tests::Signal;
 use etcd_tests::wait::eventually;
+use etcd_tests::{Cluster, ClusterConfig, Signal};
 
 #[test]
 fn keepalive_closes_the_connection_of_a_silent_client() {
@@ -53,4 +53,22 @@ fn reports_progress(stream: &mut WatchStream, watch_id: i64) -> bool {
     stream.send(RequestUnion::ProgressRequest(WatchProgressRequest {}));
     stream.send(RequestUnion::CancelRequest(WatchCancelRequest { watch_id }));
     !stream.next().expect("a response").canceled
+}
+
+#[test]
+fn a_snapshot_comes_from_a_member_that_has_a_quorum() {
+    const MARK: &str = "only the member with a quorum has this";
+    let serving = single();
+    serving.members[0].client().put("key", MARK).expect("a put");
+    let mut pair = Cluster::start(&ClusterConfig::loopback(2));
+    pair.members[1].kill();
+    let endpoints = [&pair, &serving].map(|cluster| cluster.members[0].client_url.clone());
+    let proxy = start(prepare("grpc-proxy", serving.home.path(), &endpoints, &[]));
+    wait_for_connections(&proxy, endpoints.len());
+    let file = serving.home.path().join("snapshot.db");
+    for _ in &endpoints {
+        proxy.client().save_snapshot(&file).expect("a snapshot");
+        let snapshot = std::fs::read(&file).expect("a file");
+        assert!(String::from_utf8_lossy(&snapshot).contains(MARK));
+    }
 }

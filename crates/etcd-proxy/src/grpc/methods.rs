@@ -10,6 +10,7 @@ pub(crate) const LEASE_GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
 pub(crate) const LEASE_REVOKE: &str = "/etcdserverpb.Lease/LeaseRevoke";
 pub(crate) const LEASE_KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 pub(crate) const LEASE_TIME_TO_LIVE: &str = "/etcdserverpb.Lease/LeaseTimeToLive";
+pub(crate) const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 pub(crate) const CHANGES: &str = "/historypb.History/Changes";
 pub(crate) const ARCHIVED_RANGE: &str = "/historypb.History/ArchivedRange";
 pub(crate) const MEMBER_LIST: &str = "/etcdserverpb.Cluster/MemberList";

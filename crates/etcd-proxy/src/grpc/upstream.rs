@@ -5,20 +5,25 @@ mod pool;
 mod fence;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::config::GrpcProxyFlags;
 use bytes::Bytes;
 use etcd_grpc::status_compat::convert_stream_status;
+use etcd_proto::etcdserverpb::MemberListRequest;
 use etcd_proto::grpc_framing::with_prefix;
 use etcd_transport::SharedConnection;
+use futures_util::stream::FuturesUnordered;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http::Request;
 use http_body_util::{BodyExt as _, Full};
+use tokio::time::{Instant, timeout_at};
 use tonic::body::Body;
 use tonic::{Code, Status, Streaming};
 
 use crate::grpc::caller::Caller;
-use crate::grpc::codec::{BytesCodec, Messages};
+use crate::grpc::codec::{BytesCodec, Messages, encode};
+use crate::grpc::methods;
 use crate::grpc::upstream::connector::Connector;
 use crate::grpc::upstream::fence::Fence;
 use crate::grpc::upstream::pool::Pool;
@@ -27,6 +32,9 @@ use crate::grpc::upstream::pool::Pool;
 const FALLBACK_SEND_BYTES: usize = 2 << 20;
 /// Caps both limits, and is that of received messages if its flag is zero or negative.
 const MAX_MESSAGE_BYTES: usize = i32::MAX as usize;
+
+/// How long a snapshot waits for a member that has a quorum. That outlasts an election.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The services whose calls have no effect if a fence refuses them.
 const FENCED_SERVICES: [&str; 2] = ["/etcdserverpb.KV/", "/etcdserverpb.Lease/"];
@@ -130,7 +138,34 @@ impl Upstream {
         message: &[u8],
     ) -> Result<Messages, Status> {
         let request = self.request(caller, path, message)?;
-        self.open(&self.streaming_pool.connections().await?[0], request).await
+        let connections = self.streaming_pool.connections().await?;
+        // A member that is cut off still sends a snapshot, and the client cannot tell which member has sent it.
+        let current = match path == methods::SNAPSHOT && connections.len() > 1 {
+            true => self.first_with_quorum(caller, &connections).await,
+            false => None,
+        };
+        self.open(current.unwrap_or(&connections[0]), request).await
+    }
+
+    /// The first member that answers a linearizable read.
+    async fn first_with_quorum<'c>(
+        &self,
+        caller: &Caller,
+        connections: &'c [Arc<SharedConnection>],
+    ) -> Option<&'c Arc<SharedConnection>> {
+        let probe = encode(&MemberListRequest { linearizable: true });
+        let mut probes = FuturesUnordered::new();
+        for connection in connections {
+            let request = self.request(caller, methods::MEMBER_LIST, &probe).ok()?;
+            probes.push(async move { (connection, self.unary(connection, request).await) });
+        }
+        let deadline = Instant::now() + QUORUM_TIMEOUT;
+        while let Some((connection, answer)) = timeout_at(deadline, probes.next()).await.ok()? {
+            if answer.is_ok() {
+                return Some(connection);
+            }
+        }
+        None
     }
 
     /// Starts a call at one member. Dropping the responses cancels it. A broken connection is

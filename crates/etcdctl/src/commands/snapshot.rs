@@ -80,6 +80,11 @@ pub(super) async fn save_to(
     } else if is_stream(path) {
         let file = create(path).map_err(interrupted)?;
         download(&client, file, path).await.map_err(interrupted)?
+    } else if matches!(freshness, Freshness::Behind { .. }) && Path::new(path).exists() {
+        // The earlier snapshot may have later writes.
+        let aside = format!("{path}.stale");
+        replace_file(&client, &aside, |_| Ok(())).await.map_err(interrupted)?;
+        return judge(freshness, &aside);
     } else {
         replace_file(&client, path, before_replacing).await.map_err(interrupted)?
     };
