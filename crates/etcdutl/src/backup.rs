@@ -233,6 +233,15 @@ pub(crate) fn run(parsed: &ParsedArgs) -> Result<String, Failure> {
     schedule.replaced_retention = flags.replaced_retention().map_err(Failure::bad_arguments)?;
     let (source, archive) = (follow::source(parsed)?, open(parsed)?);
     etcd_logging::init(&etcd_config::ServerConfig::default().logging).map_err(Failure::error)?;
+    let lacks_key_file =
+        Archive::is_bucket(&parsed.arguments[0]) && !parsed.is_set("backup-key-file");
+    if lacks_key_file && block_on(Timeline::describe(&archive, None)).is_err() {
+        return Err(Failure::bad_arguments(
+            "a new backup in a bucket needs --backup-key-file, or whoever reads the bucket could read all \
+             data: give a file with a key from `openssl rand -base64 32`, or with the word none for an \
+             unencrypted backup",
+        ));
+    }
     let directory = parsed.text("data-dir");
     block_on(etcd_follow::back_up(&source, directory.as_ref(), &archive, schedule))?;
     Ok(String::new())

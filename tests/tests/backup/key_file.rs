@@ -5,7 +5,7 @@ use std::fs;
 use etcd_tests::backup::{VersionedBucket, choose_no_key};
 use etcd_tests::process::{built_program, command_without_etcd_env};
 use etcd_tests::wait::eventually;
-use etcd_tests::{Cluster, ClusterConfig, Member};
+use etcd_tests::{Cluster, ClusterConfig, Member, Process};
 
 use super::setup::Setup;
 
@@ -99,4 +99,16 @@ fn a_member_that_joins_needs_none_even_after_a_restart_or_damage() {
     start_and_kill(member);
     assert!(member.data_dir.join("member.damaged").exists());
     start_and_kill(member);
+}
+
+#[test]
+fn etcdutl_begins_no_backup_in_a_bucket_without_a_key_file() {
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
+    let bucket = VersionedBucket::start();
+    let mut command = bucket.archive().command(&["run", "--from", &cluster.members[0].client_url]);
+    command.arg("--data-dir").arg(cluster.home.path().join("copy"));
+    let log = fs::File::create(cluster.home.path().join("run.log")).expect("a file");
+    let mut run = Process::start("backup", &command, log);
+    run.wait_for_line("needs --backup-key-file");
+    assert!(!run.wait_for_exit().success());
 }
