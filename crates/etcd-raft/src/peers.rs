@@ -5,3 +5,4 @@ pub(crate) mod gate;
 pub(crate) mod peer_stream;
 pub(crate) mod snapshot;
 pub(crate) mod outbound;
+pub(crate) mod links;

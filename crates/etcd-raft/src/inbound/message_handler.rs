@@ -20,6 +20,7 @@ use crate::inbound::channels::Channels;
 use crate::leader::watch::LeaderWatch;
 use crate::log::store::LogView;
 use crate::member_change::report::{self, ReportResponse};
+use crate::peers::links;
 use crate::peers::outbound::Peers;
 use crate::peers::outbound::priorities::Priorities;
 use crate::peers::peer_stream::call::ping_request;
@@ -32,7 +33,7 @@ use crate::requests::read_index::leader_confirmation::confirm_leader;
 use crate::runtime::tasks::Tasks;
 use crate::runtime::timing::Timing;
 use crate::state_machine::adapter::OpenRaft;
-use crate::types::openraft_types::{AppendEntriesRequest, AppendResult, Vote};
+use crate::types::openraft_types::{AppendEntriesRequest, AppendResult, Vote, addresses};
 use crate::{Position, RunningChecksum};
 
 /// Handles the messages of other members.
@@ -92,6 +93,10 @@ impl MessageHandler {
             }
             MessageType::MsgGreeting if tunnel::is_call(&message) => {
                 Box::pin(tunnel::respond(self.services.get().cloned(), message)).await
+            }
+            MessageType::MsgGreeting if links::is_request(&message) => {
+                let members = self.leader.servers.with(|it| addresses(&it.membership_config));
+                Box::pin(links::respond(&self.peers, members)).await
             }
             MessageType::MsgGreeting => ChecksumRequest::from_wire(&message)
                 .map_or_else(ping_request, |it| self.checksum(it)),

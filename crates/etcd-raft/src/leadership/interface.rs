@@ -121,6 +121,11 @@ pub(crate) enum Event {
         leader: u64,
         result: Ping,
     },
+    /// The result of [`Action::CompareLinks`].
+    LinksCompared {
+        follower: u64,
+        has_more: bool,
+    },
     /// A caller asks for a leadership transfer.
     Transfer {
         target: u64,
@@ -157,6 +162,8 @@ pub(crate) enum Action {
     /// Campaign as the only voter. The member cannot lose, so its data count as its own from here on.
     CampaignAlone,
     PingLeader(u64),
+    /// Find out whether this follower has links to all voters that this member has, and to a further one.
+    CompareLinks(u64),
     /// Campaign without waiting for an election timeout, if a quorum also misses this leader.
     ReplaceLeader(u64),
     /// Tell the callers that there has been no leader for long.
@@ -195,4 +202,12 @@ pub(crate) enum Reason {
     DiskHangs(Duration),
     ApplyLags(Duration),
     Priority { own: u32, target: u32 },
+    MoreLinks,
+}
+
+impl Reason {
+    /// Whether the leader can serve, so that only this one successor is worth a transfer.
+    pub(super) fn is_preference(self) -> bool {
+        matches!(self, Reason::Priority { .. } | Reason::MoreLinks)
+    }
 }

@@ -1,5 +1,6 @@
 //! What a member remembers in each of its roles.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -64,6 +65,8 @@ pub(super) struct Leading {
     pub(super) responded: Option<Instant>,
     pub(super) silent_checks: u32,
     pub(super) have_followers_ended: bool,
+    /// In how many comparisons in a row each follower has had more links than this leader.
+    pub(super) more_links: BTreeMap<u64, u32>,
     pub(super) transfer: Option<Transfer>,
 }
 

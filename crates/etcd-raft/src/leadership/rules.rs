@@ -7,7 +7,7 @@
 //! | [campaigns early](Leadership::replacement_due) | the leader's port refuses connections, and a quorum misses two heartbeats |
 //! | [refuses a candidate](Leadership::refuses) | its leader was alive within T, and has neither handed over nor failed |
 //! | [steps down](Leadership::check_quorum) | no quorum has responded for 2 T |
-//! | [hands over](Leadership::hand_over) | its disk hangs, its apply lags, or a voter has a higher priority |
+//! | [hands over](Leadership::hand_over) | its disk hangs, its apply lags, a voter has a higher priority, or a voter has links to more voters |
 //! | [transfers leadership](Leadership::transfer) | it hands over, or a caller asks: an operator, or the server if the member stops, is removed, or has a full or damaged disk |
 
 use std::ops::Range;
@@ -28,6 +28,9 @@ const STABLE_TIMEOUTS: [u32; 5] = [10, 40, 160, 640, 2560];
 /// After this many election timeouts of one write the leader hands over even while it applies entries, since it keeps
 /// all unsynced ones in memory.
 const MAX_WRITE_TIMEOUTS: u32 = 8;
+/// A voter leads for its links once it has had more in this many comparisons in a row, one in each election timeout. A
+/// member that starts may connect to one peer seconds before the other.
+const LINK_COMPARISONS: u32 = 4;
 /// A member with more committed entries to apply would stall its clients as the leader.
 const MAX_LEADER_BACKLOG: u64 = 1000;
 
@@ -49,6 +52,13 @@ impl Leadership {
                 }
             }
             Event::Pinged { leader, result } => self.pinged(leader, result),
+            Event::LinksCompared { follower, has_more: true } => {
+                let in_a_row = self.leading.more_links.entry(follower).or_default();
+                *in_a_row = in_a_row.saturating_add(1);
+            }
+            Event::LinksCompared { follower, has_more: false } => {
+                self.leading.more_links.remove(&follower);
+            }
             Event::Transfer { target, fallback } if self.view.leads => {
                 self.transfer(target, fallback);
             }
@@ -72,6 +82,7 @@ impl Leadership {
                 self.progress.sample(self.now, &self.view, &self.quorum, timeout);
             }
             self.check_quorum();
+            self.compare_links();
             self.hand_over();
         }
     }
@@ -366,15 +377,25 @@ impl Leadership {
             })
     }
 
-    /// A leader hands over if another voter would serve better. That nobody can dial it is no reason: all requests reach
-    /// it on its own streams, and its successor might reach fewer members.
+    /// A voter without a link to the leader serves no client. While there is one, the leader asks the others for their links.
+    fn compare_links(&mut self) {
+        let is_linked = |(_, peer): &(u64, &Peer)| peer.connected_since.is_some();
+        if self.view.other_voters().all(|it| is_linked(&it)) {
+            self.leading.more_links.clear();
+        } else if self.checks.is_multiple_of(CHECKS_PER_TIMEOUT) {
+            let followers = self.view.other_voters().filter(is_linked);
+            self.actions.extend(followers.map(|(id, _)| Action::CompareLinks(id)));
+        }
+    }
+
+    /// A leader hands over if another voter would serve better.
     fn hand_over(&mut self) {
         if self.leading.transfer.is_some() || self.leader().is_none() {
             return;
         }
         let Some((target, reason)) = self.reason_to_hand_over() else { return };
         let mut fallback = Fallback::TransferToAnother;
-        if let Reason::Priority { .. } = reason {
+        if reason.is_preference() {
             // A transfer that fails counts as a short tenure of its target.
             self.tenures.observe(self.now, target, &self.view.voters);
             fallback = Fallback::Campaign;
@@ -385,7 +406,16 @@ impl Leadership {
     }
 
     fn reason_to_hand_over(&self) -> Option<(u64, Reason)> {
-        self.for_disk().or_else(|| self.for_apply()).or_else(|| self.for_priority())
+        let urgent = self.for_disk().or_else(|| self.for_apply());
+        // A failed transfer may have stopped writes for an election timeout.
+        let pause = self.timing.election_timeout * STABLE_TIMEOUTS[0];
+        let has_just_failed =
+            self.tenures.failed_transfer_at.is_some_and(|at| self.now - at < pause);
+        // While states differ, an operator chooses among them by choosing the leader.
+        if urgent.is_some() || has_just_failed || self.view.has_difference {
+            return urgent;
+        }
+        self.for_priority().or_else(|| self.for_links())
     }
 
     /// A quorum commits without the leader's sync, so a slow log alone harms nobody, while an election would. The leader
@@ -424,14 +454,6 @@ impl Leadership {
     /// Elections know no priorities. A leader hands over to the voter of the highest one that has kept up for long enough.
     fn for_priority(&self) -> Option<(u64, Reason)> {
         let own = self.view.priority;
-        // A failed transfer may have stopped writes for an election timeout.
-        let pause = self.timing.election_timeout * STABLE_TIMEOUTS[0];
-        let has_just_failed =
-            self.tenures.failed_transfer_at.is_some_and(|at| self.now - at < pause);
-        // While states differ, an operator chooses among them by choosing the leader.
-        if has_just_failed || self.view.has_difference {
-            return None;
-        }
         let short = |id| self.tenures.short_tenures(id).min(STABLE_TIMEOUTS.len() - 1);
         let is_stable = |id| self.has_kept_up(id, STABLE_TIMEOUTS[short(id)]);
         let is_ready = |id| match own {
@@ -446,6 +468,17 @@ impl Leadership {
         let rank = |(id, peer): &(u64, &Peer)| (short(*id) == 0 || is_stable(*id), peer.priority);
         let (target, peer) = ready.max_by_key(rank)?;
         Some((target, Reason::Priority { own, target: peer.priority }))
+    }
+
+    /// More members serve under a voter that has links to all of the leader's voters, and to a further one. Who has dialed
+    /// does not matter, since all requests can take either member's stream. A voter of a lower priority would hand back.
+    fn for_links(&self) -> Option<(u64, Reason)> {
+        let is_better = |id| {
+            self.leading.more_links.get(&id) >= Some(&LINK_COMPARISONS)
+                && self.view.peers[&id].priority >= self.view.priority.max(1)
+                && self.has_kept_up(id, 0)
+        };
+        Some((self.successor_with_space(is_better)?, Reason::MoreLinks))
     }
 
     /// The best of the other voters for which `is_eligible` holds; `None` unless this member leads. Those that keep up and
@@ -528,7 +561,7 @@ impl Leadership {
     /// On a slow link the target takes seconds to be ready, and the reason for a hand-over may have gone by then.
     fn begin_transfer(&mut self, transfer: Transfer) {
         let holds = |(target, reason): &(u64, Reason)| {
-            *target == transfer.target || !matches!(reason, Reason::Priority { .. })
+            *target == transfer.target || !reason.is_preference()
         };
         match self.reason_to_hand_over().filter(holds) {
             None if transfer.is_hand_over => {

@@ -1,7 +1,7 @@
 //! Runs the scripts in `testdata` against the state machine of member 1. `UPDATE_EXPECT=1` records their output.
 //!
-//! A block has commands, `----`, and the actions that they cause, each with its time in milliseconds. Heartbeats, pings
-//! and syncs of the vote are left out. The election timeout is 1000 and the heartbeat interval 100, and a random timeout
+//! A block has commands, `----`, and the actions that they cause, each with its time in milliseconds. Heartbeats, pings,
+//! comparisons of links and syncs of the vote are left out. The election timeout is 1000 and the heartbeat interval 100, and a random timeout
 //! lies in the middle of its range. Each command but `run` and `pause` takes no time.
 //!
 //! | command | effect |
@@ -13,7 +13,7 @@
 //! | `transfer ID`, `step-down ID` | a caller asks for a transfer |
 //! | `status` | prints the leader, the time without a quorum, and whether the apply is stalled |
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
@@ -53,6 +53,8 @@ struct Script {
     is_sync_pending: bool,
     /// The followers that respond to heartbeats, with their applied indexes.
     responding: BTreeMap<u64, u64>,
+    /// The followers that have more links than member 1.
+    more_links: BTreeSet<u64>,
     round_trip: Duration,
     /// Each line with its first and last time, and how often it came in a row.
     output: Vec<(String, u128, u128, u32)>,
@@ -71,6 +73,7 @@ impl Script {
             is_writing_vote: false,
             is_sync_pending: false,
             responding: BTreeMap::new(),
+            more_links: BTreeSet::new(),
             round_trip: Duration::ZERO,
             output: Vec::new(),
         };
@@ -196,6 +199,8 @@ impl Script {
             ("applied", _) => drop(self.responding.insert(id, value.parse().unwrap())),
             ("matched", _) => peer.matched = value.parse().unwrap(),
             ("priority", _) => peer.priority = value.parse().unwrap(),
+            ("links", "more") => drop(self.more_links.insert(id)),
+            ("links", _) => drop(self.more_links.remove(&id)),
             ("space", _) => peer.has_disk_space = value == "yes",
             ("connected", _) => peer.connected_since = (value == "yes").then_some(self.now),
             _ => panic!("unknown setting {name}"),
@@ -229,6 +234,10 @@ impl Script {
                 Action::SyncVote => self.is_sync_pending = true,
                 Action::PingLeader(leader) => {
                     self.step(Event::Pinged { leader, result: self.ping });
+                }
+                Action::CompareLinks(follower) => {
+                    let has_more = self.more_links.contains(&follower);
+                    self.step(Event::LinksCompared { follower, has_more });
                 }
                 Action::Heartbeat => self.respond(),
                 action => self.print(format!("{action:?}")),

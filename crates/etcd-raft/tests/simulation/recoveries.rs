@@ -74,6 +74,44 @@ fn a_leader_that_reaches_one_follower_of_four_makes_way() {
 }
 
 #[test]
+fn leadership_moves_to_the_only_member_that_reaches_all_and_stays_there() {
+    check(2, async {
+        let cluster = Cluster::new(TRIO).await;
+        let first = cluster.leader();
+        let [bridge, far] = followers(&cluster);
+        cluster.cut(|from, to| ![from, to].contains(&bridge));
+        eventually("a hand-over", || cluster.leader() == bridge).await;
+        // Now nobody can dial the leader either.
+        cluster.network.change(|faults| faults.firewalled.insert(bridge));
+        cluster.network.reset(bridge, 1.0);
+        for id in [first, far] {
+            cluster.assert_serves(id).await;
+        }
+        sleep(Duration::from_secs(20)).await;
+        assert_eq!(cluster.leader(), bridge);
+    });
+}
+
+#[test]
+fn a_leader_stays_while_a_follower_is_dead() {
+    check(2, async {
+        for is_framed in [true, false] {
+            let cluster = Cluster::new(Config { is_framed, ..TRIO }).await;
+            let leader = cluster.member(cluster.leader()).expect("it runs");
+            sleep(Duration::from_secs(2)).await;
+            let term = leader.raft.status().term;
+            cluster.crash([followers::<2>(&cluster)[0]], Crash::PowerCut).await;
+            sleep(Duration::from_secs(20)).await;
+            cluster.recover().await;
+            assert_eq!(leader.raft.status().term, term);
+            drop(leader);
+            cluster.crash(cluster.ids(), Crash::Kill).await;
+            cluster.ids().into_iter().for_each(|id| cluster.wipe(id));
+        }
+    });
+}
+
+#[test]
 fn a_forced_member_goes_on_and_the_others_stop() {
     check(2, async {
         let cluster = Cluster::new(TRIO).await;

@@ -8,6 +8,7 @@
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use etcd_membership::MemberId;
@@ -23,6 +24,7 @@ use crate::Position;
 use crate::leadership::{self, Action, Event, Ping, Reason};
 use crate::log::status_record::StatusRecord;
 use crate::openraft_metrics::{Ended, ServerMetrics};
+use crate::peers::links;
 use crate::peers::outbound::{Peers, Purpose};
 use crate::peers::peer_stream::call::CallError;
 use crate::peers::peer_stream::codec;
@@ -105,6 +107,10 @@ impl Adapter {
                 return Some(Event::VoteSynced(leadership::Vote::from(vote)));
             }
             Action::PingLeader(leader) => return Some(self.ping(leader).await),
+            Action::CompareLinks(follower) => {
+                let has_more = self.has_more_links(own, follower).await.unwrap_or(false);
+                return Some(Event::LinksCompared { follower, has_more });
+            }
             Action::PreVote => ask_for_pre_votes(raft, vote).await.ok()?,
             Action::Campaign => raft.trigger().elect(false).await.ok()?,
             Action::CampaignAlone => {
@@ -149,6 +155,18 @@ impl Adapter {
             None => Ping::Failed,
         };
         Event::Pinged { leader, result }
+    }
+
+    /// `None` if the follower does not answer.
+    async fn has_more_links(&self, own: u64, follower: u64) -> Option<bool> {
+        let call = self.connection(follower)?.call(links::request());
+        let response = timeout(self.peers.timing().disk_timeout(), call).await.ok()?.ok()?;
+        let voters: BTreeSet<u64> =
+            self.servers.with(|it| it.membership_config.voter_ids().collect());
+        let theirs = &links::from_wire(&response) & &voters;
+        let is_linked = |id: &u64| *id == own || self.peers.peer(*id).connected_since.is_some();
+        let ours: BTreeSet<u64> = voters.into_iter().filter(is_linked).collect();
+        Some(theirs.is_superset(&ours) && theirs.len() > ours.len())
     }
 
     /// Asks for pre-votes that report the leader's failure, and campaigns if a quorum grants them.
@@ -273,6 +291,9 @@ fn log(own: MemberId, timing: Timing, action: Action) {
 
 fn log_reason(transferee: MemberId, reason: Reason) {
     match reason {
+        Reason::MoreLinks => tracing::warn!(
+            %transferee, "this leader has no connection to a voter that another member reaches; transferring leadership"
+        ),
         Reason::DiskHangs(took) => tracing::warn!(
             ?took, %transferee,
             "this leader's disk hangs: a write to the raft log has not returned; transferring leadership"
