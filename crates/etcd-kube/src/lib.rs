@@ -1,0 +1,27 @@
+//! How Kubernetes stores its objects in etcd.
+//!
+//! [`Stored`] recognizes a value, [`Object`] decodes it, and [`Comparison`] prepares two values for a diff.
+//! A [`Resource`] has kubectl's names, and a [`Place`] is what a key says about its object.
+//!
+//! Never in this crate: the network, storage, a clock, decryption.
+
+mod schema;
+mod protobuf;
+mod cbor;
+mod stored;
+mod error;
+mod yaml;
+mod object;
+mod resource;
+mod place;
+mod managers;
+mod comparison;
+#[cfg(test)]
+mod samples;
+
+pub use comparison::{Comparison, Text};
+pub use error::Error;
+pub use object::Object;
+pub use place::Place;
+pub use resource::Resource;
+pub use stored::{Encryption, Head, Stored};
