@@ -16,6 +16,7 @@ mod history;
 mod undo;
 mod export;
 mod import;
+mod kube;
 mod lease;
 mod replace;
 mod member;
@@ -78,6 +79,7 @@ const ROOT: Command = Command {
         undo::UNDO,
         export::EXPORT,
         import::IMPORT,
+        kube::KUBE,
         VERSION,
         lease::LEASE,
         member::MEMBER,

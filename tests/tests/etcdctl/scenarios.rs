@@ -142,6 +142,11 @@ fn a_password_file_has_one_password_for_all_commands() {
 }
 
 #[test]
+fn kube_shows_objects_and_their_changes_under_kubectls_names() {
+    check("kube", &ClusterConfig::loopback(1));
+}
+
+#[test]
 fn history_shows_who_changed_what_and_where_it_ends() {
     check("history", &ClusterConfig::loopback(1).client_tls().flag("--bcrypt-cost=4"));
 }

@@ -14,7 +14,7 @@ use etcd_proto::mvccpb::KeyValue;
 
 use self::slips::Pruning;
 use super::undo::report::{Report, Scope};
-use super::undo::step::{Status, Step};
+use super::undo::step::Step;
 use super::undo::{self, plan, room};
 use super::{Command, KEY_VALUE};
 use crate::Result;
@@ -23,8 +23,6 @@ use crate::past::keys::Keys;
 use crate::past::reader::{PastReader, Values};
 use crate::terminal::{prompt_on_stderr, prompt_on_terminal};
 
-/// `--diff` holds the current values of this many keys at a time.
-const DIFF_KEYS: usize = 500;
 const ROOM_ADVICE: &str = "Compact and defragment, which discards earlier values. Or raise \
                            --quota-backend-bytes on all members, or make room if a disk is full";
 
@@ -75,8 +73,7 @@ async fn import(args: &ParsedArgs) -> Result {
     let (steps, others) = steps(args, &reader, values).await?;
     let report = Report::new(printer, &steps, "create")?;
     if args.is_true("diff") {
-        show_diff(&reader, &report, &steps).await?;
-        report.show_sum(&steps)?;
+        report.show_plan_with_diffs(&reader, &steps).await?;
     } else {
         report.show_plan(&steps)?;
     }
@@ -173,15 +170,4 @@ async fn steps(args: &ParsedArgs, reader: &PastReader, values: Values) -> Result
     let (mut steps, _) = plan::to_values(reader, values, is_wanted).await?;
     plan::check_leases(&reader.client, &mut steps, has_leases).await?;
     Ok((steps, others))
-}
-
-/// Shows each step, and under a planned one how it changes the value.
-async fn show_diff(reader: &PastReader, report: &Report, steps: &[Step]) -> Result {
-    for steps in steps.chunks(DIFF_KEYS) {
-        let present =
-            steps.iter().filter(|it| it.status == Status::Planned && it.mod_revision != 0);
-        let current = reader.values(present.map(|it| it.key.clone()).collect(), reader.current);
-        report.show_diffs(steps, &current.await?.ok_or_else(plan::overtaken)?)?;
-    }
-    Ok(())
 }

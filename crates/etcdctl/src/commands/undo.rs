@@ -36,6 +36,7 @@ pub(super) const UNDO: Command = Command {
     group: KEY_VALUE,
     action: run!(undo),
     flags: &[
+        Flag::new("diff", Kind::Bool, "false", "show how each value would change"),
         Flag::new("dry-run", Kind::Bool, "false", "only show what would be written"),
         Flag::new("force", Kind::Bool, "false", "go on although the command looks like a slip"),
         Flag::new("from-snapshot", Kind::Text, "", "go back to the values in this snapshot file"),
@@ -159,7 +160,11 @@ async fn undo(args: &ParsedArgs) -> Result {
     let (reader, printer) = PastReader::connect(args, keys).await?;
     let Plan { steps, doubt, sources } = source.plan(args, &reader).await?;
     let report = Report::new(printer, &steps, "restore")?;
-    report.show_plan(&steps)?;
+    if args.is_true("diff") {
+        report.show_plan_with_diffs(&reader, &steps).await?;
+    } else {
+        report.show_plan(&steps)?;
+    }
     check(doubt)?;
     if let Some(shortage) = room::shortage(&reader, &steps).await {
         check(Some(format!("{shortage}. {}", room::advice(&reader, &sources).await)))?;

@@ -1,15 +1,10 @@
 //! Prints the pages of a history as they arrive. Only a table waits for the last one.
 
-use std::time::{Duration, Instant};
-
-use console::style;
 use etcd_cli::{Format, printable_json, table, time};
 use etcd_proto::historypb::{Change, ChangesResponse, Gap};
-use etcd_proto::mvccpb::Event;
-use etcd_proto::mvccpb::event::EventType;
 use prost::Message as _;
-use similar::{Algorithm, ChangeTag, capture_diff_slices_deadline};
 
+use super::diff;
 use crate::Result;
 use crate::output::json::Json as _;
 use crate::output::{Printer, escape, lease_id, unsupported, word};
@@ -17,8 +12,6 @@ use crate::terminal::print;
 
 const COLUMNS: [&str; 6] = ["revision", "time", "who", "from", "change", "key"];
 const UNKNOWN: &str = "-";
-/// After this time, the lines of a value that are not compared yet count as changed.
-const DIFF_TIME: Duration = Duration::from_secs(1);
 
 pub(super) struct Listing {
     printer: Printer,
@@ -66,7 +59,9 @@ impl Listing {
                     &mut text,
                 );
                 if self.has_diff {
-                    self.add_diff(event, &mut text);
+                    for (sign, line) in diff::of_change(self.printer, event) {
+                        self.add_row(["", "", "", "", sign, &line], &mut text);
+                    }
                 }
             }
         }
@@ -84,32 +79,8 @@ impl Listing {
     fn add_row(&mut self, row: [&str; COLUMNS.len()], text: &mut String) {
         match (self.printer.format, row) {
             (Format::Table, _) => self.rows.push(row.map(str::to_owned).into()),
-            (_, ["", .., sign, line]) => *text += &diff_line(sign, line),
+            (_, ["", .., sign, line]) => *text += &diff::coloured(sign, line),
             _ => *text += &(row.join(", ") + "\n"),
-        }
-    }
-
-    fn add_diff(&mut self, event: &Event, text: &mut String) {
-        let new = event.kv.as_ref().filter(|_| event.r#type() == EventType::Put);
-        if event.prev_kv.is_none() && new.is_none_or(|kv| kv.version != 1) {
-            self.add_row(["", "", "", "", "?", "the value before is unknown"], text);
-        }
-        let [old, new] = [event.prev_kv.as_ref(), new].map(|kv| kv.map(|kv| &kv.value[..]));
-        // Such as the protobuf of a Kubernetes Secret, which nobody wants on the screen by accident.
-        let is_binary = |value: &[u8]| value.contains(&0) || str::from_utf8(value).is_err();
-        if !self.printer.is_hex && [old, new].into_iter().flatten().any(is_binary) {
-            for (sign, value) in [("-", old), ("+", new)] {
-                let Some(len) = value.map(<[u8]>::len) else { continue };
-                self.add_row(
-                    ["", "", "", "", sign, &format!("({len} bytes; --hex shows them)")],
-                    text,
-                );
-            }
-            return;
-        }
-        for (sign, line) in changed_lines(old, new) {
-            let line = self.printer.text(line);
-            self.add_row(["", "", "", "", &sign.to_string(), &line], text);
         }
     }
 
@@ -127,13 +98,6 @@ impl Listing {
     }
 }
 
-/// The lines that `--diff` shows below an event.
-pub(crate) fn diff(printer: Printer, event: &Event) -> Result<String> {
-    let mut text = String::new();
-    Listing::new(Printer { format: Format::Simple, ..printer }, true)?.add_diff(event, &mut text);
-    Ok(text)
-}
-
 /// The cells that the events of a revision share.
 pub(crate) fn describe(change: &Change) -> [String; 4] {
     let author = change.author.clone().unwrap_or_default();
@@ -149,31 +113,4 @@ pub(crate) fn describe(change: &Change) -> [String; 4] {
     let time = (change.time_micros != 0).then(|| time::format(change.time_micros));
     [Some(change.revision.to_string()), time, who, name(&author.address)]
         .map(|cell| cell.unwrap_or_else(|| UNKNOWN.to_owned()))
-}
-
-/// The lines that were removed (`-`) and added (`+`), in order.
-fn changed_lines<'v>(old: Option<&'v [u8]>, new: Option<&'v [u8]>) -> Vec<(char, &'v [u8])> {
-    let [old, new] = [old, new].map(|value| {
-        Vec::from_iter(value.into_iter().flat_map(|value| value.split(|byte| *byte == b'\n')))
-    });
-    let deadline = Instant::now() + DIFF_TIME;
-    let edits = capture_diff_slices_deadline(Algorithm::Myers, &old, &new, Some(deadline));
-    let changes = edits.iter().flat_map(|edit| edit.iter_changes(&old, &new));
-    let signed = changes.filter_map(|change| match change.tag() {
-        ChangeTag::Equal => None,
-        ChangeTag::Delete => Some(('-', change.value())),
-        ChangeTag::Insert => Some(('+', change.value())),
-    });
-    signed.collect()
-}
-
-/// A line of a diff, with its colour if stdout is a terminal.
-fn diff_line(sign: &str, line: &str) -> String {
-    let text = style(format!("{sign} {line}"));
-    let coloured = match sign {
-        "-" => text.red(),
-        "+" => text.green(),
-        _ => text,
-    };
-    format!("  {coloured}\n")
 }

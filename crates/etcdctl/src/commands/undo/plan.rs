@@ -30,7 +30,7 @@ struct Touched {
 }
 
 /// The keys as they were at a revision.
-pub(super) async fn values_at(reader: &PastReader, revision: i64) -> Result<Values> {
+pub(crate) async fn values_at(reader: &PastReader, revision: i64) -> Result<Values> {
     reader.all_values(revision).await?.ok_or_else(|| compacted(revision))
 }
 

@@ -4,12 +4,16 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use etcd_cli::{Format, ParsedArgs, print_error, shell_word, table};
 use serde_json::json;
 
+use super::plan;
 use super::step::{Status, Step};
-use crate::commands::history::listing;
+use crate::commands::history::diff;
 use crate::output::{Printer, lines, unsupported};
-use crate::past::reader::Values;
+use crate::past::reader::PastReader;
 use crate::terminal::print;
 use crate::{Result, context};
+
+/// Diffs are made for this many keys at a time, whose current values are held.
+const DIFF_KEYS: usize = 500;
 
 pub(crate) struct Report {
     printer: Printer,
@@ -44,20 +48,27 @@ impl Report {
         self.show_sum(steps)
     }
 
-    /// Shows a part of the plan, and how each planned step changes the value that its key has in `current`.
-    pub(crate) fn show_diffs(&self, steps: &[Step], current: &Values) -> Result {
-        let mut text = String::new();
-        for step in steps {
-            text += &(self.row(step).join(", ") + "\n");
-            if step.status == Status::Planned {
-                text += &listing::diff(self.printer, &step.event(current.get(&step.key)))?;
+    /// Shows each step, and under a planned one how it changes the value.
+    pub(crate) async fn show_plan_with_diffs(&self, reader: &PastReader, steps: &[Step]) -> Result {
+        for steps in steps.chunks(DIFF_KEYS) {
+            let present =
+                steps.iter().filter(|it| it.status == Status::Planned && it.mod_revision != 0);
+            let current = reader.values(present.map(|it| it.key.clone()).collect(), reader.current);
+            let current = current.await?.ok_or_else(plan::overtaken)?;
+            let mut text = String::new();
+            for step in steps {
+                text += &(self.row(step).join(", ") + "\n");
+                if step.status == Status::Planned {
+                    text += &diff::of_plan(self.printer, &step.event(current.get(&step.key)));
+                }
             }
+            self.show(&text)?;
         }
-        self.show(&text)
+        self.show_sum(steps)
     }
 
     /// Shows the last line of the plan.
-    pub(crate) fn show_sum(&self, steps: &[Step]) -> Result {
+    fn show_sum(&self, steps: &[Step]) -> Result {
         let creation = self.creation;
         let [create, overwrite, delete] = [creation, "overwrite", "delete"].map(|action| {
             let planned = steps.iter().filter(|step| step.status == Status::Planned);

@@ -1,0 +1,25 @@
+//! The commands below `kube`, which read the objects of Kubernetes under kubectl's names.
+
+mod selection;
+mod get;
+mod history;
+
+use super::{Command, KEY_VALUE};
+
+/// The command is hidden so that it is not suggested in place of etcd's commands.
+pub(super) const KUBE: Command = Command {
+    name: "kube",
+    about: "Shows the objects of Kubernetes as they were, and who changed them",
+    examples: "  # What changed last night?
+  etcdctl kube history --since 'yesterday 18:00'
+
+  # What was deleted in a namespace, and when?
+  etcdctl kube history -n prod --deleted --since 1h
+
+  # An object as it was at three o'clock
+  etcdctl kube get deploy/web -n prod --at 03:00",
+    is_hidden: true,
+    group: KEY_VALUE,
+    subcommands: &[get::GET, history::HISTORY],
+    ..Command::EMPTY
+};
