@@ -2,6 +2,7 @@
 //!
 //! [`Stored`] recognizes a value, [`Object`] decodes it, and [`Comparison`] prepares two values for a diff.
 //! A [`Resource`] has kubectl's names, and a [`Place`] is what a key says about its object.
+//! [`Write`], [`stages`] and [`Services`] have the rules for writing objects behind the API server's back.
 //!
 //! Never in this crate: the network, storage, a clock, decryption.
 
@@ -16,12 +17,18 @@ mod resource;
 mod place;
 mod managers;
 mod comparison;
+mod write;
+mod order;
+mod services;
 #[cfg(test)]
 mod samples;
 
 pub use comparison::{Comparison, Text};
 pub use error::Error;
 pub use object::Object;
+pub use order::{Stage, stages};
 pub use place::Place;
 pub use resource::Resource;
+pub use services::{Address, Conflict, Services};
 pub use stored::{Encryption, Head, Stored};
+pub use write::{Objection, Write};

@@ -20,6 +20,14 @@ pub struct Place<'k> {
 }
 
 impl<'k> Place<'k> {
+    /// Reads a key whose prefix is unknown. It takes the shortest prefix that fits, and the empty one last.
+    pub fn guess(key: &'k [u8]) -> Option<Place<'k>> {
+        let text = str::from_utf8(key).ok()?;
+        let prefixes =
+            text.match_indices('/').map(|(at, _)| &text[..at]).filter(|it| !it.is_empty());
+        prefixes.chain([""]).find_map(|prefix| Place::below(prefix, key))
+    }
+
     /// Reads a key whose prefix is known. `None` if it is not the key of an object.
     pub fn below(prefix: &str, key: &'k [u8]) -> Option<Place<'k>> {
         let (start, rest) = str::from_utf8(key).ok()?.split_at_checked(prefix.len())?;
@@ -60,20 +68,22 @@ impl<'k> Place<'k> {
     pub fn is_routine(&self) -> bool {
         self.is("Event") || self.is("Lease")
     }
+
+    /// The arguments by which kubectl finds the object, such as `deployment/web -n prod`.
+    pub fn arguments(&self) -> Vec<String> {
+        let resource = match self.built_in {
+            Some(resource) => resource.kind.to_lowercase(),
+            None => Vec::from_iter(self.directory.rsplit('/')).join("."),
+        };
+        let namespace = self.namespace.into_iter().flat_map(|it| ["-n".to_owned(), it.to_owned()]);
+        [format!("{resource}/{}", self.name)].into_iter().chain(namespace).collect()
+    }
 }
 
-/// The arguments by which kubectl finds the object, such as `deployment/web -n prod`.
+/// Its arguments, as printable text.
 impl fmt::Display for Place<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (self.built_in, self.directory.split_once('/')) {
-            (Some(resource), _) => f.write_str(&resource.kind.to_lowercase()),
-            (None, Some((group, plural))) => {
-                write!(f, "{}.{}", plural.escape_debug(), group.escape_debug())
-            }
-            (None, None) => unreachable!("the directory of a custom resource has two parts"),
-        }?;
-        write!(f, "/{}", self.name.escape_debug())?;
-        self.namespace.map_or(Ok(()), |namespace| write!(f, " -n {}", namespace.escape_debug()))
+        self.arguments().join(" ").escape_debug().fmt(f)
     }
 }
 
@@ -99,5 +109,19 @@ mod tests {
             let place = Place::below("/registry", key.as_bytes());
             assert_eq!(place.map(|it| it.to_string()).as_deref(), name, "{key}");
         }
+    }
+
+    #[test]
+    fn the_prefix_is_guessed() {
+        let cases = [
+            ("/registry/example.com/secrets/prod/a", "/registry"),
+            ("/kubernetes.io/secrets/prod/a", "/kubernetes.io"),
+            ("/tenants/a/services/specs/prod/web", "/tenants/a"),
+            ("/secrets/prod/a", ""),
+        ];
+        for (key, prefix) in cases {
+            assert_eq!(Place::guess(key.as_bytes()).unwrap().prefix, prefix);
+        }
+        assert!(Place::guess(b"/config/db/url").is_none());
     }
 }

@@ -95,8 +95,8 @@ struct AnyKind {
 impl Stored {
     /// `None` if the value is not Kubernetes'. Protobuf counts by its first bytes, even if the rest is malformed.
     pub fn of(value: &[u8]) -> Option<Stored> {
-        if let Some(rest) = value.strip_prefix(ENCRYPTED_MAGIC) {
-            return Some(Stored::Encrypted(Encryption::of(rest)));
+        if let Some(encryption) = Encryption::of(value) {
+            return Some(Stored::Encrypted(encryption));
         }
         if value.starts_with(PROTOBUF_MAGIC) {
             return Some(Stored::Plain(Head::of_protobuf(value).unwrap_or_default()));
@@ -110,9 +110,28 @@ impl Stored {
         };
         head.map(Stored::Plain)
     }
+
+    /// `None` if it is encrypted.
+    pub(crate) fn metadata(&self) -> Option<&Metadata> {
+        match self {
+            Stored::Plain(head) => Some(&head.metadata),
+            Stored::Encrypted(_) => None,
+        }
+    }
+
+    /// Whether the object is known to be marked for deletion.
+    pub fn is_terminating(&self) -> bool {
+        self.metadata().is_some_and(|metadata| metadata.deletion_timestamp.is_some())
+    }
 }
 
 impl Head {
+    /// Whether the object has this built-in kind. A custom resource may have a kind of the same name.
+    pub(crate) fn is(&self, kind: &str) -> bool {
+        let group = self.api_version.split_once('/').map_or("", |(group, _)| group);
+        self.kind == kind && (!group.contains('.') || group.ends_with(".k8s.io"))
+    }
+
     fn of_protobuf(value: &[u8]) -> Option<Head> {
         let Envelope { type_meta: TypeMeta { api_version, kind }, raw } = Envelope::of(value)?;
         Some(Head { api_version, kind, metadata: AnyKind::decode(&raw[..]).ok()?.metadata })
@@ -132,12 +151,13 @@ impl From<serde::de::IgnoredAny> for Present {
 }
 
 impl Encryption {
-    /// Reads `PROVIDER:VERSION:KEY:`.
-    fn of(rest: &[u8]) -> Encryption {
+    /// Reads `k8s:enc:PROVIDER:VERSION:KEY:`. `None` if the value is not encrypted.
+    pub fn of(value: &[u8]) -> Option<Encryption> {
+        let rest = value.strip_prefix(ENCRYPTED_MAGIC)?;
         let start = &rest[..rest.len().min(ENCRYPTION_BYTES)];
         let mut parts = start.split(|byte| *byte == b':').map(<[u8]>::escape_ascii);
         let mut part = || parts.next().map(|part| part.to_string()).unwrap_or_default();
-        Encryption { provider: format!("{}:{}", part(), part()), key_name: part() }
+        Some(Encryption { provider: format!("{}:{}", part(), part()), key_name: part() })
     }
 }
 

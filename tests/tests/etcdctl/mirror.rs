@@ -48,3 +48,26 @@ fn a_destination_with_lower_limits_gets_all_keys() {
     });
     assert_eq!(count(&destination), 202, "{:?}", mirror.lines());
 }
+
+#[test]
+fn each_object_of_kubernetes_gets_its_own_revision() {
+    let fixtures = [Fixture::new(), Fixture::new()];
+    let [source, destination] = fixtures.each_ref().map(|fixture| fixture.start(&[]));
+    let client = source.client();
+    for at in 0..3 {
+        client.put(&format!("k/secrets/prod/{at}"), "k8s:enc:aescbc:v1:key:").expect("a put");
+        client.put(&format!("k/secrets/plain/{at}"), "no object").expect("a put");
+    }
+    let command = ["make-mirror", "--prefix=k/", "--dest-prefix=k/copy/", &destination.client_url];
+    let mirror = etcdctl(&source).spawn(&command);
+    let revision_with = |keys: usize| {
+        eventually("the mirror has caught up", || (count(&destination) == keys).then_some(()));
+        destination.client().status().expect("a status").header.expect("a header").revision
+    };
+    assert_eq!(revision_with(6), 1 + 3 + 1);
+    client.delete_prefix("k/").expect("a deletion");
+    assert_eq!(revision_with(0), 1 + 2 * (3 + 1));
+    eventually("the mirror warns", || {
+        mirror.lines().iter().any(|line| line.contains("bound to their names")).then_some(())
+    });
+}

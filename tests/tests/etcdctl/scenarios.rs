@@ -147,6 +147,11 @@ fn kube_shows_objects_and_their_changes_under_kubectls_names() {
 }
 
 #[test]
+fn undo_and_import_do_kubernetes_no_harm() {
+    check("undo_objects", &ClusterConfig::loopback(1));
+}
+
+#[test]
 fn history_shows_who_changed_what_and_where_it_ends() {
     check("history", &ClusterConfig::loopback(1).client_tls().flag("--bcrypt-cost=4"));
 }

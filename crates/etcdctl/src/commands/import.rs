@@ -13,6 +13,8 @@ use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error};
 use etcd_proto::mvccpb::KeyValue;
 
 use self::slips::Pruning;
+use super::undo::kubernetes::services::Past;
+use super::undo::kubernetes::{self, Findings};
 use super::undo::report::{Report, Scope};
 use super::undo::step::Step;
 use super::undo::{self, plan, room};
@@ -60,8 +62,9 @@ async fn import(args: &ParsedArgs) -> Result {
     let mut export = read(args)?;
     let is_whole = export.prefix.is_some();
     let lacks_leased_keys = export.lacks_leased_keys;
-    let mut doubts = std::mem::take(&mut export.doubts);
-    doubts.extend(slips::other_slash(args, &export));
+    let mut findings = Findings { doubts: std::mem::take(&mut export.doubts), notes: Vec::new() };
+    findings.doubts.extend(slips::other_slash(args, &export));
+    findings.doubts.extend(slips::renamed_encryption(args, &export));
     prompt_on_stderr();
     if args.raw_arguments[0] == b"-" {
         prompt_on_terminal();
@@ -70,7 +73,8 @@ async fn import(args: &ParsedArgs) -> Result {
     let pruning = Pruning::new(&prefix, &values, lacks_leased_keys);
     let (reader, printer) = PastReader::connect(args, Keys::with_prefix(&prefix)).await?;
     print_error(&format!("Comparing the file with {}.\n", reader.keys));
-    let (steps, others) = steps(args, &reader, values).await?;
+    let (mut steps, others) = steps(args, &reader, values).await?;
+    kubernetes::check(args, &reader, &mut steps, Past::Nowhere, &mut findings).await;
     let report = Report::new(printer, &steps, "create")?;
     if args.is_true("diff") {
         report.show_plan_with_diffs(&reader, &steps).await?;
@@ -83,9 +87,9 @@ async fn import(args: &ParsedArgs) -> Result {
         ));
     }
     undo::explain_leased(&steps);
-    doubts.extend(pruning.doubts(&steps));
-    // --force overrides them all, so all are shown.
-    let doubt = (!doubts.is_empty()).then(|| doubts.join("; "));
+    findings.print_notes();
+    findings.doubts.extend(pruning.doubts(&steps));
+    let doubt = findings.doubt();
     if args.is_true("dry-run") {
         doubt.iter().for_each(|doubt| print_error(&format!("This needs --force: {doubt}.\n")));
         return report.result(&steps, None);

@@ -1,19 +1,22 @@
 //! The command `make-mirror`.
 
+use std::sync::Once;
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_cli::{Failure, Flag, Kind, ParsedArgs};
+use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error};
 use etcd_client_core::config::Config;
 use etcd_client_core::key_range::{prefix_request, successor, with_prefix};
 use etcd_client_core::method::WATCH;
 use etcd_client_core::watcher::Watcher;
 use etcd_client_core::{Client, TXN_BYTES};
+use etcd_kube::{Encryption, Place, Stored};
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::mvccpb::event::EventType;
 use etcd_proto::mvccpb::{Event, KeyValue};
 use futures_util::FutureExt as _;
+use futures_util::future::{join_all, try_join_all};
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -26,6 +29,8 @@ use crate::settings::{connect, credentials, tls_files};
 use crate::terminal::{print, progress_bar};
 
 const PAGE_KEYS: i64 = 1000;
+/// So many of Kubernetes' objects are read or written at once.
+const OBJECTS_IN_FLIGHT: usize = 128;
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(super) const MAKE_MIRROR: Command = Command {
@@ -153,7 +158,7 @@ impl Mirror {
         };
         let write = async {
             while let Some((kvs, _memory)) = pages.recv().await {
-                self.copy(&kvs).await?;
+                self.copy(kvs).await?;
             }
             let style = ProgressStyle::with_template("{spinner} following, {pos} keys mirrored")?;
             self.progress.set_style(style);
@@ -199,8 +204,14 @@ impl Mirror {
         }
     }
 
-    /// Puts keys in txns. One that the destination refuses for its size is halved, down to a plain put.
-    async fn copy(&self, kvs: &[KeyValue]) -> Result {
+    /// Puts keys in txns. One that the destination refuses for its size is halved, down to a plain put. Each of
+    /// Kubernetes' objects gets a revision of its own.
+    async fn copy(&self, mut kvs: Vec<KeyValue>) -> Result {
+        let objects = Vec::from_iter(kvs.extract_if(.., |kv| Stored::of(&kv.value).is_some()));
+        for objects in objects.chunks(OBJECTS_IN_FLIGHT) {
+            try_join_all(objects.iter().map(|kv| self.destination.call(self.put(kv)))).await?;
+            self.progress.inc(objects.len() as u64);
+        }
         let mut pending: Vec<_> = kvs.chunks(self.max_txn_ops).rev().collect();
         while let Some(batch) = pending.pop() {
             if self.put_all(batch).await? {
@@ -231,15 +242,57 @@ impl Mirror {
         }
     }
 
-    /// Applies each revision as one transaction, unless it has too many changes.
+    /// Applies each revision as one transaction, unless it has too many changes or Kubernetes' objects.
     async fn apply(&self, events: &[Event]) -> Result {
         let revision = |event: &Event| event.kv.as_ref().map(|kv| kv.mod_revision);
-        let revisions = events.chunk_by(|one, next| revision(one) == revision(next));
-        for batch in revisions.flat_map(|events| events.chunks(self.max_txn_ops)) {
-            let success = batch.iter().map(|event| self.operation(event)).collect();
-            self.destination.call(pb::TxnRequest { success, ..pb::TxnRequest::default() }).await?;
-            self.progress.inc(batch.len() as u64);
+        for events in events.chunk_by(|one, next| revision(one) == revision(next)) {
+            let (objects, others) = self.split(events).await;
+            for batch in others.chunks(self.max_txn_ops) {
+                self.write(batch).await?;
+            }
+            for objects in objects.chunks(OBJECTS_IN_FLIGHT) {
+                try_join_all(objects.chunks(1).map(|object| self.write(object))).await?;
+            }
         }
+        Ok(())
+    }
+
+    /// The events of a revision that need one of their own, and the others.
+    async fn split<'e>(&self, events: &'e [Event]) -> (Vec<&'e Event>, Vec<&'e Event>) {
+        let mut objects = Vec::new();
+        let mut others = Vec::new();
+        if let [only] = events {
+            return (objects, vec![only]);
+        }
+        for events in events.chunks(OBJECTS_IN_FLIGHT) {
+            let answers = join_all(events.iter().map(|event| self.is_object(event))).await;
+            for (event, is_object) in events.iter().zip(answers) {
+                if is_object { objects.push(event) } else { others.push(event) }
+            }
+        }
+        (objects, others)
+    }
+
+    /// Whether an event puts or deletes an object of Kubernetes. A deletion has no value, so the destination is asked
+    /// if the key looks like an object's.
+    async fn is_object(&self, event: &Event) -> bool {
+        let Some(kv) = &event.kv else { return false };
+        if event.r#type() == EventType::Put {
+            return Stored::of(&kv.value).is_some();
+        }
+        let key = self.rename(&kv.key);
+        if Place::guess(&key).is_none() {
+            return false;
+        }
+        let found =
+            self.destination.call(pb::RangeRequest { key, ..pb::RangeRequest::default() }).await;
+        found.is_ok_and(|found| found.kvs.iter().any(|kv| Stored::of(&kv.value).is_some()))
+    }
+
+    async fn write(&self, events: &[&Event]) -> Result {
+        let success = events.iter().map(|event| self.operation(event)).collect();
+        self.destination.call(pb::TxnRequest { success, ..pb::TxnRequest::default() }).await?;
+        self.progress.inc(events.len() as u64);
         Ok(())
     }
 
@@ -263,6 +316,16 @@ impl Mirror {
     }
 
     fn put(&self, kv: &KeyValue) -> pb::PutRequest {
+        // A mirror under another prefix is also a way to keep a copy, so this is no error.
+        static WARNING: Once = Once::new();
+        if self.prefix != self.destination_prefix && Encryption::of(&kv.value).is_some() {
+            WARNING.call_once(|| {
+                print_error(
+                    "Kubernetes' encrypted values are bound to their names: kube-apiserver may be unable to \
+                     read them under the new prefix.\n",
+                );
+            });
+        }
         pb::PutRequest {
             key: self.rename(&kv.key),
             value: kv.value.clone(),

@@ -6,6 +6,7 @@ mod later;
 pub(super) mod plan;
 mod slips;
 mod writes;
+pub(super) mod kubernetes;
 pub(super) mod room;
 pub(super) mod report;
 
@@ -14,6 +15,8 @@ use std::path::PathBuf;
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error, time};
 use etcd_client_core::key_range::NUL;
 
+use self::kubernetes::Findings;
+use self::kubernetes::services::{self, Past};
 use self::report::{Report, Scope};
 use self::revisions::Revisions;
 use self::step::{Status, Step};
@@ -41,7 +44,12 @@ pub(super) const UNDO: Command = Command {
         Flag::new("force", Kind::Bool, "false", "go on although the command looks like a slip"),
         Flag::new("from-snapshot", Kind::Text, "", "go back to the values in this snapshot file"),
         Keys::MATCH,
-        Flag::new("only-deleted", Kind::Bool, "false", "leave keys that exist as they are"),
+        Flag::new(
+            "only-deleted",
+            Kind::Bool,
+            "false",
+            "leave keys that exist as they are, unless Kubernetes is deleting them",
+        ),
         Flag::new("prefix", Kind::Bool, "false", "undo all keys with this prefix"),
         Flag::new("revision", Kind::Text, "", "take back what these revisions did (7 or 7,9-12)"),
         Flag::new("to", Kind::Text, "", "go back to this age (10m) or time ('2026-12-28 09:41')"),
@@ -92,10 +100,10 @@ impl Source {
     }
 
     /// Says how the command is understood, and makes its plan.
-    async fn plan(self, args: &ParsedArgs, reader: &PastReader) -> Result<Plan> {
+    async fn plan(&self, args: &ParsedArgs, reader: &PastReader) -> Result<Plan> {
         let keys = &reader.keys;
         let mut sources = Vec::new();
-        let (values, snapshot_revision, is_before_all) = match self {
+        let (values, snapshot_revision, is_before_all) = match *self {
             Source::Time(time) => {
                 let Found { revision, time_micros, .. } =
                     time.exactly(reader, "--to-revision").await?;
@@ -111,14 +119,14 @@ impl Source {
                 sources.push(revision);
                 (plan::values_at(reader, revision).await?, None, false)
             }
-            Source::Before(revisions) => {
+            Source::Before(ref revisions) => {
                 print_error(&format!("Taking back what revision {revisions} did to {keys}.\n"));
-                let (steps, doubt) = plan::before(reader, &revisions).await?;
+                let (steps, doubt) = plan::before(reader, revisions).await?;
                 sources.extend(revisions.0.iter().flat_map(|it| [it.start() - 1, *it.end()]));
                 return Ok(Plan { steps: select(args, reader, steps).await?, doubt, sources });
             }
-            Source::Snapshot(path) => {
-                let (revision, values) = snapshot_file::read(&path, keys, Memory::UNBOUNDED)?;
+            Source::Snapshot(ref path) => {
+                let (revision, values) = snapshot_file::read(path, keys, Memory::UNBOUNDED)?;
                 print_error(&format!(
                     "Taking {keys} back to the snapshot {path:?} of revision {revision}.\n"
                 ));
@@ -142,7 +150,7 @@ impl Source {
 /// Applies `--only-deleted` and `--with-leases`.
 async fn select(args: &ParsedArgs, reader: &PastReader, mut steps: Vec<Step>) -> Result<Vec<Step>> {
     if args.is_true("only-deleted") {
-        steps.retain(|step| step.mod_revision == 0);
+        steps.retain(Step::undoes_deletion);
     }
     plan::check_leases(&reader.client, &mut steps, args.is_true("with-leases")).await?;
     Ok(steps)
@@ -158,14 +166,21 @@ async fn undo(args: &ParsedArgs) -> Result {
     };
     check(slips::stray_word(args))?;
     let (reader, printer) = PastReader::connect(args, keys).await?;
-    let Plan { steps, doubt, sources } = source.plan(args, &reader).await?;
+    let Plan { mut steps, doubt, sources } = source.plan(args, &reader).await?;
+    let past = match &source {
+        Source::Snapshot(path) => Past::Snapshot(path),
+        _ => sources.first().map_or(Past::Nowhere, |revision| Past::Revision(*revision)),
+    };
+    let mut findings = Findings { doubts: Vec::from_iter(doubt), notes: Vec::new() };
+    kubernetes::check(args, &reader, &mut steps, past, &mut findings).await;
     let report = Report::new(printer, &steps, "restore")?;
     if args.is_true("diff") {
         report.show_plan_with_diffs(&reader, &steps).await?;
     } else {
         report.show_plan(&steps)?;
     }
-    check(doubt)?;
+    findings.print_notes();
+    check(findings.doubt())?;
     if let Some(shortage) = room::shortage(&reader, &steps).await {
         check(Some(format!("{shortage}. {}", room::advice(&reader, &sources).await)))?;
     }
@@ -223,6 +238,7 @@ pub(super) async fn carry_out(
         }
     }
     let ended = writes::execute(&reader.client, &mut steps, advice).await;
+    services::accept_repairs(reader, &mut steps).await;
     let written: Revisions = steps.iter().filter_map(Step::written_at).collect();
     let reverse = written.0.first().map(|first| match has_history {
         true => report::command_line(args, scope, &format!("--revision {written}")),

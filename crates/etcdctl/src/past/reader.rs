@@ -287,7 +287,7 @@ impl PastReader {
     }
 
     /// Reads a range. If a value in it is damaged, lists the keys and reads each value alone.
-    async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
+    pub(crate) async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let read = async |request: RangeRequest| self.store().call(request).await;
         match read(request.clone()).await {
             Err(error) if error.is_damage() => {}

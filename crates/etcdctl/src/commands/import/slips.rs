@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use etcd_cli::{ParsedArgs, quote};
+use etcd_kube::Encryption;
 
 use crate::commands::undo::step::{Status, Step};
 use crate::export_file::reader::Export;
@@ -25,6 +26,19 @@ pub(super) fn other_slash(args: &ParsedArgs, export: &Export) -> Option<String> 
         )),
         _ => None,
     }
+}
+
+/// Kubernetes authenticates an encrypted value together with its key.
+pub(super) fn renamed_encryption(args: &ParsedArgs, export: &Export) -> Option<String> {
+    let is_renamed =
+        args.is_set("dest-prefix") && *export.prefix.as_ref()? != args.text("dest-prefix");
+    let encrypted =
+        export.kvs.iter().find(|kv| is_renamed && Encryption::of(&kv.value).is_some())?;
+    Some(format!(
+        "the encrypted value of {} is bound to its name, so kube-apiserver may be unable to read it under \
+         --dest-prefix",
+        quote(&encrypted.key)
+    ))
 }
 
 /// What the file says about the keys that `--prune` may delete.

@@ -1,6 +1,7 @@
 //! What an undo or an import does to one key.
 
 use bytes::Bytes;
+use etcd_kube::Write;
 use etcd_proto::mvccpb::event::EventType;
 use etcd_proto::mvccpb::{Event, KeyValue};
 
@@ -14,8 +15,10 @@ pub(crate) struct Step {
     pub(crate) mod_revision: i64,
     /// The revision that created the key as it is now; zero if it does not exist.
     pub(crate) create_revision: i64,
-    /// Whether the key has a lease now, or would get one.
+    /// Whether the key has a lease now, would get one, or is a Lease of Kubernetes.
     pub(crate) is_leased: bool,
+    /// Set if the key is Kubernetes'.
+    pub(crate) kubernetes: Option<Box<Write>>,
     pub(crate) status: Status,
 }
 
@@ -33,6 +36,14 @@ pub(crate) enum Status {
     TooLarge,
     /// Damage has destroyed the value that it should get.
     Damaged,
+    /// Kubernetes keeps it up to date itself.
+    Bookkeeping,
+    /// Deleting it would skip Kubernetes' finalizers.
+    NeedsKubectl,
+    /// Another Service has its cluster IP or its node port.
+    AddressTaken,
+    /// kube-apiserver has restored this IPAddress first.
+    Repaired,
 }
 
 impl Step {
@@ -43,7 +54,10 @@ impl Step {
         let is_target_lost = target.as_ref().is_some_and(is_lost);
         let differs = have != want || is_target_lost || now.is_some_and(is_lost);
         let key = Bytes::copy_from_slice(&now.or(target.as_ref()).filter(|_| differs)?.key);
-        let is_leased = [have, want].into_iter().flatten().any(|(_, lease)| lease != 0);
+        let [old, new] = [have, want].map(|it| it.map(|(value, _)| &value[..]));
+        let kubernetes = Write::new(&key, old, new).map(Box::new);
+        let has_lease = [have, want].into_iter().flatten().any(|(_, lease)| lease != 0);
+        let is_leased = has_lease || kubernetes.as_ref().is_some_and(|write| write.is_lock());
         let (mod_revision, create_revision) =
             (mod_revision(now), now.map_or(0, |kv| kv.create_revision));
         Some(Step {
@@ -52,6 +66,7 @@ impl Step {
             mod_revision,
             create_revision,
             is_leased,
+            kubernetes,
             status: if is_target_lost { Status::Damaged } else { Status::Planned },
         })
     }
@@ -76,6 +91,16 @@ impl Step {
         }
     }
 
+    /// Whether the key is absent, or has an object that Kubernetes has begun to delete.
+    pub(crate) fn undoes_deletion(&self) -> bool {
+        self.mod_revision == 0 || self.kubernetes.as_ref().is_some_and(|it| it.ends_termination())
+    }
+
+    /// The write of one of Kubernetes' keys, unless it is done or the key is left.
+    pub(crate) fn planned_object(&self) -> Option<&Write> {
+        self.kubernetes.as_deref().filter(|_| self.status == Status::Planned)
+    }
+
     pub(crate) fn written_at(&self) -> Option<i64> {
         if let Status::Written(revision) = self.status { Some(revision) } else { None }
     }
@@ -92,12 +117,23 @@ impl Status {
             Status::Leased => "has a lease",
             Status::TooLarge => "too large for a txn",
             Status::Damaged => "value is damaged",
+            Status::Bookkeeping => "kept by Kubernetes",
+            Status::NeedsKubectl => "needs kubectl",
+            Status::AddressTaken => "address is taken",
+            Status::Repaired => "restored by Kubernetes",
         }
     }
 
     /// A key whose lease is gone would be gone without the mistake, too.
     pub(crate) fn is_failure(self) -> bool {
-        !matches!(self, Status::Written(_) | Status::LeaseGone | Status::Leased)
+        !matches!(
+            self,
+            Status::Written(_)
+                | Status::LeaseGone
+                | Status::Leased
+                | Status::Bookkeeping
+                | Status::Repaired
+        )
     }
 }
 

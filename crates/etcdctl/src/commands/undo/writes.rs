@@ -1,5 +1,7 @@
 //! Writes the steps of a plan in guarded txns.
 
+use std::collections::BTreeMap;
+
 use etcd_cli::Failure;
 use etcd_client_core::error::Error;
 use etcd_client_core::{Client, TXN_BYTES};
@@ -7,6 +9,7 @@ use etcd_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnio
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 use futures_util::FutureExt as _;
+use futures_util::future::join_all;
 
 use super::step::{Status, Step};
 use crate::Result;
@@ -15,44 +18,86 @@ use crate::terminal::{interruption, progress_bar};
 /// This fits etcd's default limit. A txn that a member refuses is halved.
 pub(super) const TXN_KEYS: usize = 128;
 
-/// Sets the status of each step that it tries. A signal ends it after the txn in flight. `advice` says what to
+/// Sets the status of each step that it tries. A signal ends it after the txns in flight. `advice` says what to
 /// do for a lack of space.
 pub(super) async fn execute(
     client: &Client,
     steps: &mut [Step],
     advice: impl Future<Output = &'static str>,
 ) -> Result {
-    let mut planned: Vec<_> = steps.iter_mut().filter(|it| it.status == Status::Planned).collect();
-    let (bar, mut interrupted) =
-        (progress_bar(planned.len() as u64, "{wide_bar} {pos}/{len}"), interruption()?);
-    let mut pending: Vec<_> = planned.chunks_mut(TXN_KEYS).rev().collect();
+    let mut stages = stages(steps);
+    let count = stages.iter().map(Vec::len).sum::<usize>();
+    let bar = progress_bar(count as u64, "{wide_bar} {pos}/{len}");
+    let mut interrupted = interruption()?;
+    let mut pending =
+        Vec::from_iter(stages.iter_mut().flat_map(|it| it.chunks_mut(TXN_KEYS)).rev());
     while let Some(batch) = pending.pop() {
         if (&mut interrupted).now_or_never().is_some() {
             return Err(Failure::interrupted("interrupted: run it again to write the rest"));
         }
-        let status = match write(client, batch).await {
-            Ok(status) => status,
-            Err(error) if error.is_unavailable() || error == Error::DeadlineExceeded => {
-                batch.iter_mut().for_each(|step| step.status = Status::Unknown);
-                return Err(Failure::error(format!("{error}: run it again to write the rest")));
+        // Each of Kubernetes' objects gets a txn of its own, and those of a batch are in flight together. A batch
+        // with more bytes than that may have is too large for one txn as well, and so gets halved.
+        let is_apart = batch[0].kubernetes.is_some() && value_bytes(batch) <= TXN_BYTES;
+        let txns = if is_apart { batch.chunks_mut(1).collect() } else { vec![batch] };
+        let outcomes = join_all(txns.iter().map(|txn| write(client, txn))).await;
+        let mut first_error = None;
+        for (txn, outcome) in txns.into_iter().zip(outcomes) {
+            match outcome {
+                Ok(status) if txn.len() == 1 || matches!(status, Status::Written(_)) => {
+                    txn.iter_mut().for_each(|step| step.status = status);
+                    bar.inc(txn.len() as u64);
+                }
+                Ok(_) => {
+                    let (first, second) = txn.split_at_mut(txn.len() / 2);
+                    pending.extend([second, first]);
+                }
+                Err(error) => {
+                    if is_unanswered(&error) {
+                        txn.iter_mut().for_each(|step| step.status = Status::Unknown);
+                    }
+                    first_error.get_or_insert(error);
+                }
             }
-            Err(error) if error.is("mvcc: database space exceeded") => {
-                return Err(Failure::error(format!(
-                    "{error}. {}. Then disarm the alarm, and run this again to write the rest",
-                    advice.await
-                )));
-            }
-            Err(error) => return Err(error.into()),
-        };
-        if batch.len() == 1 || matches!(status, Status::Written(_)) {
-            batch.iter_mut().for_each(|step| step.status = status);
-            bar.inc(batch.len() as u64);
-        } else {
-            let (first, second) = batch.split_at_mut(batch.len() / 2);
-            pending.extend([second, first]);
+        }
+        if let Some(error) = first_error {
+            return Err(explain(error, advice).await);
         }
     }
     Ok(())
+}
+
+/// The planned steps, in groups that are written one after the other: the keys that are not Kubernetes', and then
+/// each stage of its objects.
+fn stages(steps: &mut [Step]) -> Vec<Vec<&mut Step>> {
+    let objects = Vec::from_iter(steps.iter().filter_map(Step::planned_object));
+    let mut of_objects = etcd_kube::stages(&objects).into_iter();
+    let mut stages = BTreeMap::<_, Vec<_>>::new();
+    for step in steps.iter_mut().filter(|step| step.status == Status::Planned) {
+        let stage = step.kubernetes.as_ref().and_then(|_| of_objects.next());
+        stages.entry(stage).or_default().push(step);
+    }
+    stages.into_values().collect()
+}
+
+fn value_bytes(batch: &[&mut Step]) -> usize {
+    batch.iter().flat_map(|step| &step.target).map(|kv| kv.value.len()).sum()
+}
+
+fn is_unanswered(error: &Error) -> bool {
+    error.is_unavailable() || *error == Error::DeadlineExceeded
+}
+
+async fn explain(error: Error, advice: impl Future<Output = &'static str>) -> Failure {
+    if is_unanswered(&error) {
+        Failure::error(format!("{error}: run it again to write the rest"))
+    } else if error.is("mvcc: database space exceeded") {
+        Failure::error(format!(
+            "{error}. {}. Then disarm the alarm, and run this again to write the rest",
+            advice.await
+        ))
+    } else {
+        error.into()
+    }
 }
 
 /// Writes all steps in one txn, or none. After a failure, the status applies to at least one step,
