@@ -20,6 +20,8 @@ pub struct Comparison {
     pub managers: Vec<String>,
     /// Whether nothing has changed but the status, and who manages which field.
     pub is_status_only: bool,
+    /// Whether the change came through the subresource `status`, by which controllers also write annotations.
+    pub(crate) is_by_status_writers: bool,
 }
 
 /// What a diff shows of a value.
@@ -43,6 +45,8 @@ impl Comparison {
             [Some(Ok(old)), Some(Ok(new))] => managers::of_change(Some(old), new),
             _ => Vec::new(),
         };
+        let is_by_status_writers =
+            !entries.is_empty() && entries.iter().all(|it| it["subresource"] == "status");
         let names = entries.iter().filter_map(|entry| entry["manager"].as_str());
         let mut managers = Vec::from_iter(names.map(str::to_owned));
         managers.sort();
@@ -50,7 +54,7 @@ impl Comparison {
         sides.iter_mut().flatten().flatten().for_each(Object::remove_managed_fields);
         let is_status_only =
             matches!(&sides, [Some(Ok(old)), Some(Ok(new))] if is_status_only(old, new));
-        Some(Comparison { sides, managers, is_status_only })
+        Some(Comparison { sides, managers, is_status_only, is_by_status_writers })
     }
 
     /// Whether this write has marked the object for deletion.

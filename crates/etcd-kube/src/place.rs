@@ -64,6 +64,18 @@ impl<'k> Place<'k> {
         self.namespace == Some(namespace) || self.is("Namespace") && self.name == namespace
     }
 
+    /// Whether it is a namespace or a custom resource definition, whose deletion deletes the objects in it.
+    pub fn is_container(&self) -> bool {
+        self.is("Namespace") || self.is("CustomResourceDefinition")
+    }
+
+    /// Whether the deletion of this object may delete or release the other one, other than an Event or a Lease.
+    pub fn may_take_along(&self, other: &Place) -> bool {
+        let namespace = if self.is("Namespace") { Some(self.name) } else { self.namespace };
+        let is_near = namespace.zip(other.namespace).is_none_or(|(one, other)| one == other);
+        is_near && (!other.is_routine() || other.directory == self.directory)
+    }
+
     /// Whether it is an Event or a Lease, which a cluster writes all the time.
     pub fn is_routine(&self) -> bool {
         self.is("Event") || self.is("Lease")

@@ -152,6 +152,11 @@ fn undo_and_import_do_kubernetes_no_harm() {
 }
 
 #[test]
+fn kube_undo_brings_back_a_deletion_or_the_changes_of_one_manager() {
+    check("kube_undo", &ClusterConfig::loopback(1));
+}
+
+#[test]
 fn history_shows_who_changed_what_and_where_it_ends() {
     check("history", &ClusterConfig::loopback(1).client_tls().flag("--bcrypt-cost=4"));
 }

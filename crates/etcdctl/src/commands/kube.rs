@@ -1,15 +1,16 @@
-//! The commands below `kube`, which read the objects of Kubernetes under kubectl's names.
+//! The commands below `kube`, which read and restore the objects of Kubernetes under kubectl's names.
 
 mod selection;
 mod get;
 mod history;
+mod undo;
 
 use super::{Command, KEY_VALUE};
 
 /// The command is hidden so that it is not suggested in place of etcd's commands.
 pub(super) const KUBE: Command = Command {
     name: "kube",
-    about: "Shows the objects of Kubernetes as they were, and who changed them",
+    about: "Shows the objects of Kubernetes as they were and who changed them, and takes changes back",
     examples: "  # What changed last night?
   etcdctl kube history --since 'yesterday 18:00'
 
@@ -17,9 +18,15 @@ pub(super) const KUBE: Command = Command {
   etcdctl kube history -n prod --deleted --since 1h
 
   # An object as it was at three o'clock
-  etcdctl kube get deploy/web -n prod --at 03:00",
+  etcdctl kube get deploy/web -n prod --at 03:00
+
+  # Bring a namespace back. First stop kube-controller-manager, AT ONCE, or its volumes are erased
+  etcdctl kube undo namespace/prod
+
+  # Take back a bad apply
+  etcdctl kube undo -n prod --to 10m --manager helm",
     is_hidden: true,
     group: KEY_VALUE,
-    subcommands: &[get::GET, history::HISTORY],
+    subcommands: &[get::GET, history::HISTORY, undo::UNDO],
     ..Command::EMPTY
 };

@@ -269,7 +269,12 @@ pub(super) fn confirm(args: &ParsedArgs) -> Result {
         true => format!(" at {}", word(args.list("endpoints").join(","))),
         false => format!(" in the context {}", word(name)),
     });
-    print_error(&format!("Write these changes{}? [y/N] ", place.unwrap_or_default()));
+    ask(&format!("Write these changes{}?", place.unwrap_or_default()))
+}
+
+/// Fails unless the answer is yes.
+pub(super) fn ask(question: &str) -> Result {
+    print_error(&format!("{question} [y/N] "));
     match read_line().unwrap_or_default().to_ascii_lowercase().trim_ascii() {
         b"y" | b"yes" => Ok(()),
         _ => Err(Failure::error("nothing was written: answer y, or use --yes")),

@@ -144,7 +144,7 @@ pub(crate) async fn check_leases(client: &Client, steps: &mut [Step], is_wanted:
     Ok(())
 }
 
-fn compacted(revision: i64) -> Failure {
+pub(crate) fn compacted(revision: i64) -> Failure {
     Failure::error(format!(
         "revision {revision} is compacted, and in no archive of the member: use --from-snapshot"
     ))

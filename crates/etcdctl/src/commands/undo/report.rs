@@ -145,7 +145,8 @@ pub(super) fn command_line(args: &ParsedArgs, scope: Scope, source: &str) -> Str
     let chosen = context::chosen(args).filter(|_| !args.is_set("context"));
     words.extend(chosen.map(|name| format!("--context={}", shell_word(name.as_bytes()))));
     words.extend(scope.is_prefix.then(|| "--prefix".to_owned()));
-    let switches = ["with-leases", "force"].into_iter().filter(|name| args.is_true(name));
+    let switches =
+        ["with-leases", "force"].into_iter().filter(|name| args.is_set(name) && args.is_true(name));
     words.extend(switches.map(|name| format!("--{name}")));
     words.extend(
         args.texts("match").iter().map(|it| format!("--match={}", shell_word(it.as_bytes()))),

@@ -44,7 +44,7 @@ pub(crate) async fn shortage(reader: &PastReader, steps: &[Step]) -> Option<Stri
 }
 
 /// What to do for a lack of space, if the plan was read from the revisions `sources`.
-pub(super) async fn advice(reader: &PastReader, sources: &[i64]) -> &'static str {
+pub(crate) async fn advice(reader: &PastReader, sources: &[i64]) -> &'static str {
     for revision in sources {
         if !reader.is_archived(*revision).await {
             return "Raise --quota-backend-bytes on all members, or make room if a disk is full. Do not \
