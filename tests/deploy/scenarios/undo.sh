@@ -10,8 +10,13 @@ objects() { stored deployment,replicaset,pod,service,secret,configmap,serviceacc
 widgets() { stored crd widgets.example.com && stored widget --all-namespaces; }
 phase() { kubectl get namespace prod --output jsonpath='{.status.phase}'; }
 now() { date --utc +%FT%T.%6NZ; }
-# puts_since TIME KEY: prints their revisions.
-puts_since() { etcdctl history "$2" | awk -F ', ' -v time="$1" '$2 >= time && $5 == "PUT" {print $1}'; }
+# Once an orphan is gone, the garbage collector has had its chance. The namespace's controller waits five seconds.
+await_controllers() {
+  kubectl create --filename - <<< '{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "orphan",
+    "ownerReferences": [{"apiVersion": "v1", "kind": "Secret", "name": "none", "uid": "none"}]}}'
+  kubectl wait --for delete configmap/orphan --timeout 5m
+  sleep 10
+}
 
 kubectl create --filename - <<END
 apiVersion: apiextensions.k8s.io/v1
@@ -60,7 +65,7 @@ items:
 END
   kubectl rollout status deployment/web --namespace $namespace
 done
-# More than fit into one txn, and undo writes them before their owner.
+# More than undo has in flight at once, and their keys come before their owner's.
 jq --null-input --arg uid "$(uids widget large --namespace prod)" 'range(130) | {apiVersion: "v1", kind: "ConfigMap",
   metadata: {name: "part-\(.)", ownerReferences: [{apiVersion: "example.com/v1", kind: "Widget", name: "large", $uid}]}}' |
   kubectl create --namespace prod --filename - > /dev/null
@@ -70,33 +75,21 @@ kubectl delete secret leaked --namespace prod
 before=$(stored namespace prod && objects prod)
 address=$(kubectl get service web --namespace prod --output jsonpath='{.spec.clusterIP}')
 
-time=$(now)
+say "a namespace comes back after it is gone"
 kubectl delete namespace prod --wait=false
 kubectl delete secret leaked --namespace prod-eu
 other=$(objects prod-eu)
-checked runbook-deleted-keys/a-kubernetes-namespace-1
-mapfile -t puts < <(puts_since "$time" /registry/namespaces/prod)
-
-say "after too late a revision, the namespace vanishes again"
+kubectl wait --for delete namespace/prod --timeout 10m
+refuses "stopped? [y/N]" etcdctl kube undo namespace/prod <<< n
 stop_controllers
-DELETED=${puts[1]} documented runbook-deleted-keys/a-kubernetes-namespace-2 <<< y
-prints Terminating phase
+documented runbook-deleted-keys/a-kubernetes-namespace-1 <<< $'y\ny'
 start_controllers
-documented runbook-deleted-keys/a-kubernetes-namespace-1
-
-say "after the right one, it stays"
-stop_controllers
-DELETED=${puts[0]} documented runbook-deleted-keys/a-kubernetes-namespace-2 <<< y
-start_controllers
-# Once an orphan is gone, the garbage collector has had its chance. The namespace's controller waits five seconds.
-kubectl create --filename - <<< '{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "orphan",
-  "ownerReferences": [{"apiVersion": "v1", "kind": "Secret", "name": "none", "uid": "none"}]}}'
-kubectl wait --for delete configmap/orphan --timeout 5m
-sleep 10
+await_controllers
+documented runbook-deleted-keys/a-kubernetes-namespace-2
 prints Active phase
 diff <(echo "$before") <(stored namespace prod && objects prod)
 diff <(echo "$other") <(objects prod-eu)
-eventually prints prod/web kubectl get ipaddress "$address" --output jsonpath='{.spec.parentRef.namespace}/{.spec.parentRef.name}'
+prints prod/web kubectl get ipaddress "$address" --output jsonpath='{.spec.parentRef.namespace}/{.spec.parentRef.name}'
 eventually kubectl exec deployment/web --namespace prod -- etcdctl endpoint health
 
 say "an earlier time brings back what was deleted before the namespace"
@@ -105,19 +98,34 @@ etcdctl undo --match /registry/namespaces/prod --match '/registry/*/prod/*' --to
 kubectl get secret leaked --namespace prod
 refuses NotFound kubectl get secret leaked --namespace prod-eu
 
+say "a namespace that hangs on a finalizer comes back with its volume"
+kubectl create --namespace prod --filename - <<END
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: data, finalizers: [example.com/hold]}
+spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+END
+kubectl wait --for jsonpath='{.status.phase}'=Bound pvc/data --namespace prod --timeout 5m
+before=$(stored namespace prod && stored pvc,pv --namespace prod)
+kubectl delete namespace prod --wait=false
+kubectl wait --for jsonpath='{.metadata.deletionTimestamp}' pvc/data --namespace prod --timeout 5m
+kubectl wait --for delete deployment/web --namespace prod --timeout 5m
+stop_controllers
+checked runbook-deleted-keys/a-kubernetes-namespace-1 <<< $'y\ny'
+start_controllers
+await_controllers
+diff <(echo "$before") <(stored namespace prod && stored pvc,pv --namespace prod)
+eventually kubectl exec deployment/web --namespace prod -- etcdctl endpoint health
+
+say "a definition comes back with its objects, and with what they owned"
 kubectl delete widget small --namespace prod-eu
-before=$(widgets)
-time=$(now)
-kubectl delete crd widgets.example.com --wait=false
-documented runbook-deleted-keys/a-custom-resource-definition-1
-mapfile -t puts < <(puts_since "$time" /registry/apiextensions.k8s.io/customresourcedefinitions/widgets.example.com)
-
-say "after too late a revision, the definition vanishes again"
-DELETED=${puts[1]} documented runbook-deleted-keys/a-custom-resource-definition-2 <<< y
-documented runbook-deleted-keys/a-custom-resource-definition-1
-
-say "after the right one, it stays"
-DELETED=${puts[0]} documented runbook-deleted-keys/a-custom-resource-definition-2 <<< y
-sleep 10
-diff <(echo "$before") <(widgets)
+before=$(widgets && stored configmap --namespace prod)
+kubectl delete crd widgets.example.com
+kubectl wait --for delete configmap/part-0 --namespace prod --timeout 5m
+stop_controllers
+documented runbook-deleted-keys/a-custom-resource-definition-1 <<< $'y\ny'
+start_controllers
+await_controllers
+documented runbook-deleted-keys/a-custom-resource-definition-2
+diff <(echo "$before") <(widgets && stored configmap --namespace prod)
 kubectl patch widget large --namespace prod --type merge --patch '{"spec": {"size": 10}}'
