@@ -2,6 +2,7 @@
 
 pub(crate) mod archive;
 mod stored;
+mod encrypted;
 pub(crate) mod service;
 mod turns;
 

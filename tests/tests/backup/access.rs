@@ -52,6 +52,45 @@ fn only_root_reads_compacted_values_unless_a_feature_gate_is_off() {
     assert!(history("--user=ann:password").contains("secret value"));
 }
 
+#[test]
+fn compacted_plain_secrets_are_withheld_once_all_are_encrypted() {
+    let setup = Setup::start(1);
+    let client = setup.client();
+    let etcdctl = Etcdctl::ours().with_endpoints(&setup.cluster.client_urls());
+    let put = |key: &str, value: &str| {
+        let revision = client.put(&format!("/registry/{key}"), value).expect("a put");
+        setup.wait_for_metric("etcd_backup_revision", revision as f64);
+        revision
+    };
+    let plain = r#"{"apiVersion": "v1", "kind": "Any", "metadata": {}, "data": "hunter2"}"#;
+    let [.., before] =
+        ["secrets/prod/a", "secrets/prod/b", "configmaps/prod/a"].map(|key| put(key, plain));
+    put("configmaps/prod/a", "changed");
+    let revision = put("secrets/prod/a", "k8s:enc:aescbc:v1:key:a");
+    client.compact(CompactionRequest { revision, physical: true }).expect("a compaction");
+    let at = format!("--rev={before}");
+    let get = |name| ["kube", "get", name, "-n", "prod", &at];
+    assert!(etcdctl.succeed(&get("secret/a")).contains("hunter2"));
+
+    put("secrets/prod/b", "k8s:enc:aescbc:v1:key:b");
+    assert!(etcdctl.fail(&get("secret/a")).contains("withheld"));
+    assert!(etcdctl.succeed(&get("configmap/a")).contains("hunter2"));
+    let history = etcdctl.succeed(&["history", "--prefix", "/registry/secrets/", "--diff"]);
+    assert_eq!(history.matches("is withheld").count(), 2, "{history}");
+    assert!(!history.contains("hunter2"), "{history}");
+    let source = format!("--to-revision={before}");
+    let undo = etcdctl.run(&["undo", "--prefix", "/registry/", &source, "--yes", "--force"], "");
+    let output = String::from_utf8_lossy(&undo.stdout);
+    assert!(output.contains("1 to overwrite, 0 to delete, 2 to leave"), "{output}");
+    assert!(!undo.status.success());
+
+    let home = tempfile::tempdir().expect("a directory");
+    let mut restored = Member::standalone(home.path());
+    setup.archive.restore(&restored, &[&source]).expect("a restore");
+    let secrets = restored.start_serving().get_prefix("/registry/secrets/").expect("a range");
+    assert_eq!(Vec::from_iter(secrets.iter().map(|kv| &kv.value)), [plain, plain]);
+}
+
 /// Who can read `key0` after a restore with these flags.
 fn readers(setup: &Setup, flags: &[&str]) -> Vec<&'static str> {
     let home = tempfile::tempdir().expect("a directory");

@@ -22,6 +22,7 @@ use crate::call::caller::Caller;
 use crate::call::read_index::make_linearizable;
 use crate::call::response_header::ResponseHeaders;
 use crate::history::archive::{Archive, ArchiveRead};
+use crate::history::encrypted::withhold_plain;
 use crate::history::stored::{self, EMPTY_REVISION};
 use crate::history::turns::Turns;
 use crate::kv::reader::RangeReader;
@@ -126,7 +127,9 @@ impl HistoryService {
         let size =
             |page: &Option<ArchivedRangeResponse>| page.as_ref().map_or(0, Message::encoded_len);
         let (page, memory) = self.read_archive(&caller, read, size).await?;
-        let mut page = page.ok_or_else(|| Error::other(UNREADABLE))?.ok_or(Error::Compacted)?;
+        let page = page.ok_or_else(|| Error::other(UNREADABLE))?.ok_or(Error::Compacted)?;
+        let mut page =
+            self.edit(page, |views, page| withhold_plain(views, page.kvs.iter_mut())).await?;
         self.authorizer.check_unchanged(&identity)?;
         page.header = self.headers.complete_header(None);
         Ok(self.respond(&caller, &request.key, page, Some(memory)))
@@ -207,7 +210,11 @@ impl HistoryService {
                 let read = archive
                     .changes(ChangesRequest { last_revision, ..request.clone() }, PAGE_BYTES);
                 let (page, memory) = self.read_archive(caller, read, Message::encoded_len).await?;
-                (page.unwrap_or_else(|| gap(UNREADABLE)), Some(memory))
+                let page = self.edit(page.unwrap_or_else(|| gap(UNREADABLE)), |views, page| {
+                    let events = page.changes.iter_mut().flat_map(|change| &mut change.events);
+                    withhold_plain(views, events.flat_map(|event| &mut event.kv))
+                });
+                (page.await?, Some(memory))
             }
         };
         if page.next_revision == 0 {
@@ -234,6 +241,18 @@ impl HistoryService {
         let account = (self.admission.budget(), self.admission.client(caller));
         let page = timeout(2 * ARCHIVE_TIMEOUT, self.turns.read(account, PAGE_MEMORY_BYTES, read));
         page.await.map_err(|_| Error::TooManyRequests)?
+    }
+
+    /// Changes a page on a blocking thread. It reserves no memory, since it must not wait for more while it holds the
+    /// page's.
+    async fn edit<P: Send + 'static>(
+        &self,
+        mut page: P,
+        edit: fn(&Views, &mut P) -> Result<(), etcd_apply::Error>,
+    ) -> Result<P, Error> {
+        let views = self.views.clone();
+        let edited = self.admission.budget().read(move || edit(&views, &mut page).map(|()| page));
+        Ok(edited.await.ok_or(Error::Stopped)??)
     }
 
     /// The response keeps its memory until it is sent, so that further reads wait for a stalled client.

@@ -126,7 +126,7 @@ async fn from_cluster(args: &ParsedArgs, keys: Keys, output: &mut Output) -> Res
     let Some(first) = lost.keys().next() else { return Ok(revision) };
     output.writer.flush()?;
     Err(Failure::error(format!(
-        "the export has no closing line, since it lacks damaged values: {} in all, first {}",
+        "the export has no closing line, since it lacks damaged or withheld values: {} in all, first {}",
         lost.len(),
         quote(first)
     )))

@@ -41,6 +41,9 @@ const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(300);
 const QUIET_TIME: Duration = Duration::from_secs(10);
 /// The version of a key-value that has no value and no lease, since damage has destroyed them.
 const LOST: i64 = -1;
+/// Replaces that version in a value from the archive. There it means that the member withholds a plain value of a
+/// resource that Kubernetes encrypts now, so asking the archive again is of no use.
+const WITHHELD: i64 = -2;
 /// The cheapest request to the history service.
 const LATEST_REVISION: RevisionAtRequest =
     RevisionAtRequest { time_micros: i64::MAX, age_micros: 0 };
@@ -273,7 +276,7 @@ impl PastReader {
 
     /// Replaces the lost ones of the values at a revision by those of the archive, as far as it has them.
     pub(crate) async fn recover_lost(&self, values: &mut Values, revision: i64) {
-        for (key, kv) in values.iter_mut().filter(|(_, kv)| is_lost(kv)) {
+        for (key, kv) in values.iter_mut().filter(|(_, kv)| kv.version == LOST) {
             let found = self.archived(Keys::range(key.clone(), Bytes::new()), revision, |_| true);
             match found.await.map(|found| found?.remove(key)) {
                 Ok(Some(archived)) if archived.mod_revision == kv.mod_revision => *kv = archived,
@@ -346,6 +349,7 @@ impl PastReader {
                 memory.release(values.remove(key));
             }
             for kv in page.kvs.into_iter().filter(|kv| is_wanted(&kv.key)).map(detach) {
+                let kv = if is_lost(&kv) { KeyValue { version: WITHHELD, ..kv } } else { kv };
                 memory.hold(&kv)?;
                 memory.release(values.insert(kv.key.clone(), kv));
             }
@@ -357,9 +361,14 @@ impl PastReader {
     }
 }
 
-/// Whether the member cannot read this value. The key and its revisions are right.
+/// Whether the member cannot read this value, or withholds it. The key and its revisions are right.
 pub(crate) fn is_lost(kv: &KeyValue) -> bool {
-    kv.version == LOST
+    kv.version == LOST || is_withheld(kv)
+}
+
+/// Whether the value is [lost](is_lost) only because it was plain, and Kubernetes encrypts its resource now.
+pub(crate) fn is_withheld(kv: &KeyValue) -> bool {
+    kv.version == WITHHELD
 }
 
 /// Copies a key-value, so that it does not keep its whole page in memory.

@@ -9,6 +9,7 @@ use etcd_proto::mvccpb::event::EventType;
 use similar::{Algorithm, ChangeTag, capture_diff_slices_deadline};
 
 use crate::output::{Printer, escape, word};
+use crate::past::reader::is_lost;
 
 /// After this time, the lines of a value that are not compared yet count as changed.
 const DIFF_TIME: Duration = Duration::from_secs(1);
@@ -24,7 +25,10 @@ pub(crate) type Line = (&'static str, String);
 
 /// The lines below an event of the history.
 pub(crate) fn of_change(printer: Printer, event: &Event) -> Vec<Line> {
-    let mut lines = Vec::from_iter(unknown_past(event));
+    let mut lines = Vec::from_iter(unknown_value(event));
+    if event.kv.as_ref().is_some_and(is_lost) {
+        return lines;
+    }
     let Some(comparison) = objects(printer, event) else {
         lines.extend(of_bytes(printer, event));
         return lines;
@@ -40,7 +44,7 @@ pub(crate) fn of_change(printer: Printer, event: &Event) -> Vec<Line> {
 pub(crate) fn of_plan(printer: Printer, event: &Event) -> String {
     let lines =
         objects(printer, event).map_or_else(|| of_bytes(printer, event), unless_status_only);
-    render(unknown_past(event).into_iter().chain(lines))
+    render(unknown_value(event).into_iter().chain(lines))
 }
 
 /// The values before and after an event.
@@ -49,8 +53,14 @@ pub(crate) fn values(event: &Event) -> [Option<&[u8]>; 2] {
     [event.prev_kv.as_ref(), new].map(|kv| kv.map(|kv| &kv.value[..]))
 }
 
-/// A line if the key had a value before the event, and that cannot be read.
-pub(crate) fn unknown_past(event: &Event) -> Option<Line> {
+/// A line if the event's value cannot be read, or the one that the key had before.
+pub(crate) fn unknown_value(event: &Event) -> Option<Line> {
+    if event.kv.as_ref().is_some_and(is_lost) {
+        return Some((
+            UNKNOWN,
+            "the plain value is withheld, since its resource is encrypted now".to_owned(),
+        ));
+    }
     let is_creation =
         event.r#type() == EventType::Put && event.kv.as_ref().is_some_and(|kv| kv.version == 1);
     (event.prev_kv.is_none() && !is_creation)

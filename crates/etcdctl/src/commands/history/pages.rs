@@ -164,6 +164,7 @@ async fn add_previous_values(
             EventType::Put => values.insert(kv.key.to_vec().into(), detach(kv.clone())),
             EventType::Delete => values.remove(&kv.key),
         };
+        event.prev_kv.take_if(|kv| is_lost(kv));
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use crate::commands::undo::plan;
 use crate::output::{unsupported, word};
 use crate::past::keys::Keys;
 use crate::past::memory::Memory;
-use crate::past::reader::{PastReader, Values, is_lost};
+use crate::past::reader::{PastReader, Values, is_lost, is_withheld};
 use crate::past::snapshot_file;
 use crate::past::time::GivenTime;
 use crate::terminal::{print, prompt_on_stderr};
@@ -93,6 +93,10 @@ fn decode(selection: &Selection, values: &Values) -> (Vec<Object>, Vec<String>) 
         let name = || selection.place(key).map_or_else(|| word(key), |place| place.to_string());
         match Object::decode(&kv.value) {
             Ok(object) => objects.push(object.into_served(kv.mod_revision)),
+            Err(_) if is_withheld(kv) => failures.push(format!(
+                "{} is withheld: it was plain, and its resource is encrypted now",
+                name()
+            )),
             Err(_) if is_lost(kv) => failures.push(format!("{} is damaged", name())),
             Err(error) => failures.push(format!("{} is {error}", name())),
         }

@@ -107,7 +107,7 @@ impl Listing<'_> {
             return None;
         }
         let action = if kv.version == 1 { "created" } else { "changed" };
-        if let Some(unknown) = diff::unknown_past(event) {
+        if let Some(unknown) = diff::unknown_value(event) {
             return Some(line("", action) + &diff::render([unknown]));
         }
         let [old, new] = diff::values(event);

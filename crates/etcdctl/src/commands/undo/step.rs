@@ -5,7 +5,7 @@ use etcd_kube::Write;
 use etcd_proto::mvccpb::event::EventType;
 use etcd_proto::mvccpb::{Event, KeyValue};
 
-use crate::past::reader::is_lost;
+use crate::past::reader::{is_lost, is_withheld};
 
 pub(crate) struct Step {
     pub(crate) key: Bytes,
@@ -36,6 +36,8 @@ pub(crate) enum Status {
     TooLarge,
     /// Damage has destroyed the value that it should get.
     Damaged,
+    /// The value that it should get is plain, and Kubernetes encrypts its resource now.
+    Withheld,
     /// Kubernetes keeps it up to date itself.
     Bookkeeping,
     /// Deleting it would skip Kubernetes' finalizers.
@@ -60,15 +62,12 @@ impl Step {
         let is_leased = has_lease || kubernetes.as_ref().is_some_and(|write| write.is_lock());
         let (mod_revision, create_revision) =
             (mod_revision(now), now.map_or(0, |kv| kv.create_revision));
-        Some(Step {
-            key,
-            target,
-            mod_revision,
-            create_revision,
-            is_leased,
-            kubernetes,
-            status: if is_target_lost { Status::Damaged } else { Status::Planned },
-        })
+        let status = match &target {
+            Some(kv) if is_withheld(kv) => Status::Withheld,
+            _ if is_target_lost => Status::Damaged,
+            _ => Status::Planned,
+        };
+        Some(Step { key, target, mod_revision, create_revision, is_leased, kubernetes, status })
     }
 
     /// `creation` is the word for a key that does not exist.
@@ -117,6 +116,7 @@ impl Status {
             Status::Leased => "has a lease",
             Status::TooLarge => "too large for a txn",
             Status::Damaged => "value is damaged",
+            Status::Withheld => "plain value is withheld",
             Status::Bookkeeping => "kept by Kubernetes",
             Status::NeedsKubectl => "needs kubectl",
             Status::AddressTaken => "address is taken",

@@ -94,7 +94,7 @@ async fn verdicts(
             let Some(kv) = &event.kv else { continue };
             let attribution = attributions.entry(Bytes::copy_from_slice(&kv.key)).or_default();
             match diff::values(event) {
-                _ if diff::unknown_past(event).is_some() => attribution.add_unknown(),
+                _ if diff::unknown_value(event).is_some() => attribution.add_unknown(),
                 [old, new] => attribution.add(manager, old, new),
             }
         }

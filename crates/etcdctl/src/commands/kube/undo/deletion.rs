@@ -45,7 +45,9 @@ pub(super) async fn plan(reader: &mut PastReader, selection: &Selection) -> Resu
     for (key, kv) in &then {
         let Some(place) = place_of(key) else { continue };
         if is_lost(kv) {
-            plan.findings.notes.push(format!("{place} is left out: its earlier value is damaged."));
+            plan.findings
+                .notes
+                .push(format!("{place} is left out: its earlier value is damaged or withheld."));
         } else if let Some(object) =
             Changed::new(place, &kv.value, now.get(key).map(|it| &it.value[..]))
         {
