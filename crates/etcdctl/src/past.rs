@@ -1,7 +1,8 @@
-//! Reads what keys were, for `history`, `undo`, `export` and `import`.
+//! Reads what keys were, for `history`, `undo`, `export`, `import` and `kube`.
 
 pub(crate) mod keys;
 pub(crate) mod memory;
+pub(crate) mod moment;
 pub(crate) mod reader;
 pub(crate) mod snapshot_file;
 pub(crate) mod time;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error, quote, time};
+use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error, quote};
 use etcd_proto::mvccpb::KeyValue;
 
 use super::{Command, KEY_VALUE};
@@ -10,12 +10,11 @@ use crate::Result;
 use crate::export_file::writer::Writer;
 use crate::past::keys::Keys;
 use crate::past::memory::Memory;
+use crate::past::moment;
 use crate::past::reader::{PastReader, Values, detach, is_lost};
 use crate::past::snapshot_file;
 use crate::past::time::GivenTime;
 use crate::terminal::prompt_on_stderr;
-
-const SOURCES: [&str; 3] = ["at", "from-snapshot", "rev"];
 
 /// The command is hidden so that it is not suggested in place of etcd's commands.
 pub(super) const EXPORT: Command = Command {
@@ -32,10 +31,10 @@ pub(super) const EXPORT: Command = Command {
     group: KEY_VALUE,
     action: run!(export),
     flags: &[
-        Flag::new("at", Kind::Text, "", "read at this age (10m) or time ('2026-12-28 09:41')"),
-        Flag::new("from-snapshot", Kind::Text, "", "read this snapshot file, and no cluster"),
+        moment::AT,
+        moment::FROM_SNAPSHOT,
         Flag::new("prefix", Kind::Bool, "false", "export all keys with this prefix"),
-        Flag::new("rev", Kind::Int, "0", "read at this revision"),
+        moment::REV,
         Flag::new(
             "with-leases",
             Kind::Bool,
@@ -60,10 +59,7 @@ async fn export(args: &ParsedArgs) -> Result {
             "name one prefix, as in `export --prefix /app/`. --prefix '' exports all keys",
         ));
     };
-    args.check_once(&SOURCES)?;
-    if SOURCES.iter().filter(|name| args.is_set(name)).count() > 1 {
-        return Err(Failure::bad_arguments("give only one of --at, --from-snapshot and --rev"));
-    }
+    let at = moment::check(args)?;
     let keys = Keys::with_prefix(prefix);
     let has_leases = args.is_true("with-leases");
     let mut output =
@@ -74,7 +70,7 @@ async fn export(args: &ParsedArgs) -> Result {
         values.values().try_for_each(|kv| output.add(kv))?;
         revision
     } else {
-        from_cluster(args, keys, &mut output).await?
+        from_cluster(args, keys, at, &mut output).await?
     };
     let Output { writer, exported, left_out, .. } = output;
     writer.close(prefix)?;
@@ -87,24 +83,16 @@ async fn export(args: &ParsedArgs) -> Result {
 }
 
 /// Returns the revision that it has read.
-async fn from_cluster(args: &ParsedArgs, keys: Keys, output: &mut Output) -> Result<i64> {
-    if args.int("rev") < 0 {
-        return Err(Failure::bad_arguments("--rev must not be negative"));
-    }
-    let time = args.is_set("at").then(|| GivenTime::of_flag(args, "at")).transpose()?;
+async fn from_cluster(
+    args: &ParsedArgs,
+    keys: Keys,
+    at: Option<GivenTime>,
+    output: &mut Output,
+) -> Result<i64> {
     prompt_on_stderr();
     let (mut reader, _) = PastReader::connect(args, keys).await?;
     reader.memory = Memory::BOUNDED;
-    let revision = match (time, args.int("rev")) {
-        (Some(time), _) => {
-            let found = time.exactly(&reader, "--rev").await?;
-            let time = time::format(found.time_micros);
-            print_error(&format!("--at {} is {time}\n", quote(args.text("at"))));
-            found.revision
-        }
-        (None, 0) => reader.current,
-        (None, revision) => revision,
-    };
+    let revision = moment::revision(args, &reader, at).await?;
     let mut lost = Values::new();
     let add = |kv: KeyValue| {
         if !is_lost(&kv) {

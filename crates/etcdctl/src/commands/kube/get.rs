@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, print_error, printable_json, quote, time};
+use etcd_cli::{Failure, Format, ParsedArgs, print_error, printable_json};
 use etcd_kube::Object;
 
 use super::selection::{self, Selection};
@@ -11,13 +11,11 @@ use crate::commands::undo::plan;
 use crate::output::{unsupported, word};
 use crate::past::keys::Keys;
 use crate::past::memory::Memory;
+use crate::past::moment;
 use crate::past::reader::{PastReader, Values, is_lost, is_withheld};
 use crate::past::snapshot_file;
-use crate::past::time::GivenTime;
 use crate::terminal::{print, prompt_on_stderr};
 use crate::{Result, environment};
-
-const SOURCES: [&str; 3] = ["at", "from-snapshot", "rev"];
 
 pub(super) const GET: Command = Command {
     name: "get",
@@ -31,11 +29,11 @@ pub(super) const GET: Command = Command {
     action: run!(get),
     flags: &[
         selection::ALL_NAMESPACES,
-        Flag::new("at", Kind::Text, "", "read at this age (10m) or time ('2026-12-28 09:41')"),
+        moment::AT,
         selection::PREFIX,
-        Flag::new("from-snapshot", Kind::Text, "", "read this snapshot file, and no cluster"),
+        moment::FROM_SNAPSHOT,
         selection::NAMESPACE,
-        Flag::new("rev", Kind::Int, "0", "read at this revision"),
+        moment::REV,
     ],
     ..Command::EMPTY
 };
@@ -106,29 +104,13 @@ fn decode(selection: &Selection, values: &Values) -> (Vec<Object>, Vec<String>) 
 
 impl Source {
     async fn open(args: &ParsedArgs, keys: Keys) -> Result<Source> {
-        args.check_once(&SOURCES)?;
-        if SOURCES.iter().filter(|name| args.is_set(name)).count() > 1 {
-            return Err(Failure::bad_arguments("give only one of --at, --from-snapshot and --rev"));
-        }
-        if args.int("rev") < 0 {
-            return Err(Failure::bad_arguments("--rev must not be negative"));
-        }
+        let at = moment::check(args)?;
         if args.is_set("from-snapshot") {
             return Ok(Source::Snapshot(args.text("from-snapshot").into()));
         }
-        let time = args.is_set("at").then(|| GivenTime::of_flag(args, "at")).transpose()?;
         prompt_on_stderr();
         let (reader, _) = PastReader::connect(args, keys).await?;
-        let revision = match (time, args.int("rev")) {
-            (Some(time), _) => {
-                let found = time.exactly(&reader, "--rev").await?;
-                let time = time::format(found.time_micros);
-                print_error(&format!("--at {} is {time}\n", quote(args.text("at"))));
-                found.revision
-            }
-            (None, 0) => reader.current,
-            (None, revision) => revision,
-        };
+        let revision = moment::revision(args, &reader, at).await?;
         Ok(Source::Cluster { reader: Box::new(reader), revision })
     }
 
