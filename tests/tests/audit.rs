@@ -54,6 +54,7 @@ fn grpc_and_json_are_logged_alike_and_reads_only_by_prefix() {
     client.put("a\n\x1b", "value").expect("a put");
     client.get_prefix("a").expect("a range");
     client.get_prefix("/").expect("a range");
+    post("history/usage", json!({"key": "Lw==", "range_end": "MA=="}));
     client.grant(0x2a, 600).expect("a lease");
     post("lock/lock", json!({"name": "bA==", "lease": 0x2a}));
     post("kv/txn", json!({"success": [{"request_put": {"key": "Yg==", "value": "Yg=="}}]}));
@@ -71,6 +72,7 @@ fn grpc_and_json_are_logged_alike_and_reads_only_by_prefix() {
     let expected = json!([
         {"operation": "Put", "ranges": [{"action": "put", "key": "a\n\x1b"}], "revision": 2, "result": "OK"},
         {"operation": "Range", "ranges": [{"action": "read", "key": "/", "end": "0"}], "result": "OK"},
+        {"operation": "Usage", "ranges": [{"action": "read", "key": "/", "end": "0"}], "result": "OK"},
         {"operation": "LeaseGrant", "lease": "2a", "result": "OK"},
         {"operation": "Lock", "ranges": [{"action": "put", "key": "l/", "end": "l0"}], "revision": 3, "result": "OK"},
         {"operation": "Txn", "ranges": [{"action": "put", "key": "b"}], "revision": 4, "succeeded": true, "result": "OK"},

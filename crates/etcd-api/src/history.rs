@@ -3,6 +3,7 @@
 pub(crate) mod archive;
 mod stored;
 mod encrypted;
+mod usage;
 pub(crate) mod service;
 mod turns;
 

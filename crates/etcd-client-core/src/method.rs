@@ -103,6 +103,11 @@ impl Unary for historypb::ArchivedRangeRequest {
     type Response = historypb::ArchivedRangeResponse;
 }
 
+impl Unary for historypb::UsageRequest {
+    const METHOD: Method = Method { path: "/historypb.History/Usage", kind: Kind::Repeatable };
+    type Response = historypb::UsageResponse;
+}
+
 macro_rules! unary {
     ($($kind:ident $path:literal $request:ident -> $response:ident;)*) => {$(
         impl Unary for pb::$request {

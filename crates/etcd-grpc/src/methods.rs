@@ -189,7 +189,7 @@ pub(crate) const ALL: &[Methods] = &[
     from_first_call(
         GrpcService::History,
         RpcType::Unary,
-        &["ArchivedRange", "Changes", "RevisionAt"],
+        &["ArchivedRange", "Changes", "RevisionAt", "Usage"],
     ),
 ];
 

@@ -60,6 +60,7 @@ pub use mvcc::freeze::Selection;
 pub use query::{Content, KeyValues, RangeQuery, RangeResult, SortOrder, SortTarget};
 pub use read::history::{History, HistoryLimits};
 pub use read::reader::{Measure, Reader, States};
+pub use read::usage::{KeyUsage, UsageWalk};
 pub use replica::Replica;
 pub use revision::{Kind, Revision};
 pub use store::hash_cache::KeyValueHash;

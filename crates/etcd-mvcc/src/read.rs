@@ -6,3 +6,4 @@ pub(crate) mod reader;
 mod range;
 mod changed_revisions;
 pub(crate) mod history;
+pub(crate) mod usage;

@@ -124,6 +124,7 @@ impl<'c> Calls<'c> {
             "Changes" changes(historypb::ChangesRequest { key: "z".into(), ..Default::default() }),
             "RevisionAt" revision_at(historypb::RevisionAtRequest::default()),
             "ArchivedRange" archived_range(range),
+            "Usage" usage(historypb::UsageRequest { key: "z".into(), ..Default::default() }),
         )
     }
 

@@ -23,7 +23,7 @@ macro_rules! subjects {
 }
 
 subjects! { |it, record|
-    pb::RangeRequest, historypb::ArchivedRangeRequest => {
+    pb::RangeRequest, historypb::ArchivedRangeRequest, historypb::UsageRequest => {
         record.add_range("read", &it.key, &it.range_end);
         record.revision = it.revision;
     };

@@ -9,7 +9,7 @@ use etcd_grpc::response_body::Held;
 use etcd_mvcc::UnclearTime;
 use etcd_proto::historypb::{
     ArchivedRangeRequest, ArchivedRangeResponse, Author, Change, ChangesRequest, ChangesResponse,
-    Gap, RevisionAtRequest, RevisionAtResponse,
+    Gap, RevisionAtRequest, RevisionAtResponse, UsageRequest, UsageResponse,
 };
 use etcd_raft::RaftInternals;
 use prost::Message;
@@ -25,6 +25,7 @@ use crate::history::archive::{Archive, ArchiveRead};
 use crate::history::encrypted::withhold_plain;
 use crate::history::stored::{self, EMPTY_REVISION};
 use crate::history::turns::Turns;
+use crate::history::usage;
 use crate::kv::reader::RangeReader;
 use crate::{Error, Limits};
 
@@ -135,6 +136,25 @@ impl HistoryService {
         Ok(self.respond(&caller, &request.key, page, Some(memory)))
     }
 
+    pub(crate) async fn usage(
+        &self,
+        request: Request<UsageRequest>,
+    ) -> Result<Response<UsageResponse>, Status> {
+        let (caller, request) = Caller::split(request);
+        let key = request.key.clone();
+        let identity = match request.serializable {
+            true => self.permit_serializable(&caller, &key, &request.range_end).await?,
+            false => self.permit(&caller, &key, &request.range_end).await?,
+        };
+        let read = move |views: &Views, _: &mut _| usage::page(&views.mvcc, &request, PAGE_BYTES);
+        let (mut page, mut memory) =
+            self.reader.read_admitted(&caller, PAGE_MEMORY_BYTES, read).await?;
+        memory.resize(page.encoded_len());
+        self.authorizer.check_unchanged(&identity)?;
+        page.header = self.headers.complete_header(None);
+        Ok(self.respond(&caller, &key, page, Some(Held::new(memory))))
+    }
+
     /// The archive, or why this user has none.
     fn archive_for(&self, identity: &Identity) -> Result<&dyn Archive, &'static str> {
         let archive = self.archive.as_deref().ok_or("the member has no --backup-url")?;
@@ -161,13 +181,28 @@ impl HistoryService {
     }
 
     async fn permit(&self, caller: &Caller, key: &[u8], end: &[u8]) -> Result<Identity, Error> {
-        if key.is_empty() {
-            return Err(Error::EmptyKey);
-        }
-        self.admission.throttle(caller, key, |_| None).await?;
+        self.admit(caller, key).await?;
         let deadline = caller.deadline(&self.limits);
         make_linearizable(&self.raft, deadline).await?;
         self.authorizer.permit_read(caller, deadline, key, end).await
+    }
+
+    /// Like [`HistoryService::permit`], but needs no quorum.
+    async fn permit_serializable(
+        &self,
+        caller: &Caller,
+        key: &[u8],
+        end: &[u8],
+    ) -> Result<Identity, Error> {
+        self.admit(caller, key).await?;
+        self.authorizer.permit_read(caller, caller.deadline(&self.limits), key, end).await
+    }
+
+    async fn admit(&self, caller: &Caller, key: &[u8]) -> Result<(), Error> {
+        if key.is_empty() {
+            return Err(Error::EmptyKey);
+        }
+        self.admission.throttle(caller, key, |_| None).await
     }
 
     /// Reads a page from the store if it starts after the compact revision, and otherwise from the

@@ -68,7 +68,7 @@ with_header! { etcdserverpb:
     AuthUserAddResponse AuthUserChangePasswordResponse AuthUserDeleteResponse AuthUserGetResponse
     AuthUserGrantRoleResponse AuthUserListResponse AuthUserRevokeRoleResponse
 }
-with_header! { historypb: ChangesResponse RevisionAtResponse ArchivedRangeResponse }
+with_header! { historypb: ChangesResponse RevisionAtResponse ArchivedRangeResponse UsageResponse }
 with_header! { etcdserverpb: TenantLimitResponse TenantListResponse }
 with_header! { clientspb: ClientListResponse }
 with_header! { v3lockpb: LockResponse UnlockResponse }

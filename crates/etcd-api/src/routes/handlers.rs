@@ -245,6 +245,7 @@ impl Handlers {
             (History, "Changes") => to!(history.changes),
             (History, "RevisionAt") => to!(history.revision_at),
             (History, "ArchivedRange") => to!(history.archived_range),
+            (History, "Usage") => to!(history.usage),
             (Lock, "Lock") => to!(lock.lock),
             (Lock, "Unlock") => to!(lock.unlock),
             (Election, "Campaign") => to!(election.campaign),

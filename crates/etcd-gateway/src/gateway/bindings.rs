@@ -68,6 +68,7 @@ const BINDINGS: &[(&str, &str)] = &[
     ("history/changes", "/historypb.History/Changes"),
     ("history/revision", "/historypb.History/RevisionAt"),
     ("history/range", "/historypb.History/ArchivedRange"),
+    ("history/usage", "/historypb.History/Usage"),
     ("lock/lock", "/v3lockpb.Lock/Lock"),
     ("lock/unlock", "/v3lockpb.Lock/Unlock"),
     ("election/campaign", "/v3electionpb.Election/Campaign"),
@@ -109,7 +110,7 @@ mod tests {
             check_kinds(&binding.method.input(), &mut known);
             check_kinds(&binding.method.output(), &mut known);
         }
-        assert_eq!(BINDINGS.len(), 54);
+        assert_eq!(BINDINGS.len(), 55);
         assert!(find("kv/rangestream").is_none());
     }
 }

@@ -34,6 +34,15 @@ pub(crate) enum Change {
     Load { create_revision: i64, version: i64, lease: i64, bytes: u32 },
 }
 
+/// A change in the history of a key, and what it has made obsolete.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Write {
+    pub(crate) revision: Revision,
+    pub(crate) kind: Kind,
+    /// The length of the record that was live before it; zero if there was none, or if that is compacted.
+    pub(crate) replaced_bytes: u32,
+}
+
 /// The length of a record. It is stored plus one, so that zero is free for the tag of an enum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RecordLen(NonZeroU32);
@@ -228,6 +237,25 @@ impl KeyHistory {
         };
         let later = &all[all.partition_point(|change| change.main < first)..];
         only.into_iter().chain(later.iter().map(|change| change.revision()))
+    }
+
+    /// The changes from `first` on, ascending.
+    pub(crate) fn writes_from(&self, first: Revision) -> impl Iterator<Item = Write> {
+        let (only, all) = match self {
+            KeyHistory::One { main, sub, .. } => {
+                let revision = Revision { main: *main, sub: i64::from(*sub) };
+                let write = Write { revision, kind: Kind::Put, replaced_bytes: 0 };
+                ((revision >= first).then_some(write), &[][..])
+            }
+            KeyHistory::Many(changes) => (None, &changes.revisions[..]),
+        };
+        let later =
+            (all.partition_point(|change| change.revision() < first)..all.len()).map(|at| {
+                let replaced = at.checked_sub(1).and_then(|before| all[before].len);
+                let replaced_bytes = replaced.map_or(0, RecordLen::get);
+                Write { revision: all[at].revision(), kind: all[at].kind(), replaced_bytes }
+            });
+        only.into_iter().chain(later)
     }
 
     /// The length of the records of the puts that a change up to `at` has replaced, and that a compaction at

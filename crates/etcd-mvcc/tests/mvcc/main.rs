@@ -10,6 +10,7 @@ mod compaction;
 mod hash;
 mod live_checksum;
 mod history;
+mod usage;
 mod model;
 mod concurrency;
 mod replacement;

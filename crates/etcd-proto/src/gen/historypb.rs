@@ -144,6 +144,68 @@ pub struct ArchiveCursor {
     #[prost(int64, tag = "4")]
     pub sub_revision: i64,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageRequest {
+    /// As in a RangeRequest.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub range_end: ::prost::bytes::Bytes,
+    /// The levels of a key begin after this many bytes. Each slash ends a level, except one right after these bytes.
+    #[prost(uint32, tag = "3")]
+    pub root_length: u32,
+    /// A key counts for its prefix of this many levels, or of as many as it has.
+    #[prost(uint32, tag = "4")]
+    pub depth: u32,
+    /// The revision at which the keys are counted. Zero: the current one.
+    #[prost(int64, tag = "5")]
+    pub revision: i64,
+    /// Only the writes after this revision count, and only those after the compact revision.
+    #[prost(int64, tag = "6")]
+    pub since_revision: i64,
+    /// As in a RangeRequest.
+    #[prost(bool, tag = "7")]
+    pub serializable: bool,
+}
+/// The sums of all pages are exact if the pages have the same revision and the same since_revision.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UsageResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<super::etcdserverpb::ResponseHeader>,
+    /// Each key of the page counts in exactly one of them. A prefix may come again, also in later pages.
+    #[prost(message, repeated, tag = "2")]
+    pub prefixes: ::prost::alloc::vec::Vec<Sum>,
+    /// The ten keys of the page with the most live and history bytes, the heaviest first.
+    #[prost(message, repeated, tag = "3")]
+    pub heaviest_keys: ::prost::alloc::vec::Vec<Sum>,
+    /// The key of the request for the next page; empty after the last page.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub next_key: ::prost::bytes::Bytes,
+    /// The revision of the request for the next page.
+    #[prost(int64, tag = "5")]
+    pub revision: i64,
+    /// The writes after this revision were counted. A compaction raises it.
+    #[prost(int64, tag = "6")]
+    pub since_revision: i64,
+}
+/// What a key takes, or the keys of a prefix. Bytes are those of stored records, which are encoded KeyValue messages.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Sum {
+    /// The key or the prefix.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub name: ::prost::bytes::Bytes,
+    /// The keys that exist at the revision, and their bytes.
+    #[prost(uint64, tag = "2")]
+    pub keys: u64,
+    #[prost(uint64, tag = "3")]
+    pub live_bytes: u64,
+    /// What the counted writes have added to the history: the records that they replaced, and those of deletions.
+    #[prost(uint64, tag = "4")]
+    pub history_bytes: u64,
+    /// The puts and deletions.
+    #[prost(uint64, tag = "5")]
+    pub writes: u64,
+}
 /// Generated client implementations.
 pub mod history_client {
     #![allow(
@@ -301,6 +363,26 @@ pub mod history_client {
                 .insert(GrpcMethod::new("historypb.History", "ArchivedRange"));
             self.inner.unary(req, path, codec).await
         }
+        /// A page of the sums of a range: its keys, bytes and writes by prefix. It reads only the store's index, and needs the
+        /// right to read the range.
+        pub async fn usage(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UsageRequest>,
+        ) -> std::result::Result<tonic::Response<super::UsageResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::FittingCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/historypb.History/Usage");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("historypb.History", "Usage"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -339,6 +421,12 @@ pub mod history_server {
             tonic::Response<super::ArchivedRangeResponse>,
             tonic::Status,
         >;
+        /// A page of the sums of a range: its keys, bytes and writes by prefix. It reads only the store's index, and needs the
+        /// right to read the range.
+        async fn usage(
+            &self,
+            request: tonic::Request<super::UsageRequest>,
+        ) -> std::result::Result<tonic::Response<super::UsageResponse>, tonic::Status>;
     }
     /// Reads the past from the store, and from the backup's archive what the store has compacted.
     #[derive(Debug)]
@@ -535,6 +623,49 @@ pub mod history_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ArchivedRangeSvc(inner);
+                        let codec = crate::codec::FittingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/historypb.History/Usage" => {
+                    #[allow(non_camel_case_types)]
+                    struct UsageSvc<T: History>(pub Arc<T>);
+                    impl<T: History> tonic::server::UnaryService<super::UsageRequest>
+                    for UsageSvc<T> {
+                        type Response = super::UsageResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UsageRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as History>::usage(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UsageSvc(inner);
                         let codec = crate::codec::FittingCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -13,6 +13,7 @@ pub(crate) const LEASE_TIME_TO_LIVE: &str = "/etcdserverpb.Lease/LeaseTimeToLive
 pub(crate) const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 pub(crate) const CHANGES: &str = "/historypb.History/Changes";
 pub(crate) const ARCHIVED_RANGE: &str = "/historypb.History/ArchivedRange";
+pub(crate) const USAGE: &str = "/historypb.History/Usage";
 pub(crate) const MEMBER_LIST: &str = "/etcdserverpb.Cluster/MemberList";
 pub(crate) const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 
@@ -57,6 +58,7 @@ mod tests {
             LEASE_TIME_TO_LIVE,
             CHANGES,
             ARCHIVED_RANGE,
+            USAGE,
         ];
         let as_in_etcd = ["etcdserverpb.Auth", "v3lockpb.Lock", "v3electionpb.Election"];
         let (pool, mut found) =

@@ -3,6 +3,7 @@
 use bytes::{Buf as _, Bytes};
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::response_op::Response;
+use etcd_proto::historypb::{UsageRequest, UsageResponse};
 use etcd_proto::mvccpb::KeyValue;
 
 use crate::grpc::key_range::prefix_end;
@@ -52,6 +53,19 @@ impl Namespace {
                 operations.flat_map(|op| &mut op.request).for_each(|op| self.prefix_request(op));
             }
         }
+    }
+
+    /// The slashes of the namespace end no level.
+    pub(crate) fn prefix_usage(&self, request: &mut UsageRequest) {
+        self.prefix_range(&mut request.key, &mut request.range_end);
+        request.root_length = request.root_length.saturating_add(self.prefix.len() as u32);
+    }
+
+    pub(crate) fn strip_usage(&self, page: &mut UsageResponse) {
+        for sum in page.prefixes.iter_mut().chain(&mut page.heaviest_keys) {
+            self.strip(&mut sum.name);
+        }
+        self.strip(&mut page.next_key);
     }
 
     /// Removes the prefix. Returns whether the key had it.

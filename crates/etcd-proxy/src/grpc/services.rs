@@ -11,7 +11,8 @@ use etcd_proto::etcdserverpb::LeaseTimeToLiveResponse;
 use etcd_proto::etcdserverpb::request_op::Request::{RequestDeleteRange, RequestPut};
 use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
 use etcd_proto::historypb::{
-    ArchivedRangeRequest, ArchivedRangeResponse, ChangesRequest, ChangesResponse,
+    ArchivedRangeRequest, ArchivedRangeResponse, ChangesRequest, ChangesResponse, UsageRequest,
+    UsageResponse,
 };
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http::{Request, Response};
@@ -177,6 +178,14 @@ impl Services {
                     decode(self.upstream.call(caller, path, &encode(&request)).await?)?;
                 self.kv.namespace.strip_all(&mut page.kvs);
                 page.deleted_keys.retain_mut(|key| self.kv.namespace.strip(key));
+                Ok(encode(&page))
+            }
+            (methods::USAGE, _) => {
+                let mut request: UsageRequest = decode(request)?;
+                self.kv.namespace.prefix_usage(&mut request);
+                let mut page: UsageResponse =
+                    decode(self.upstream.call(caller, path, &encode(&request)).await?)?;
+                self.kv.namespace.strip_usage(&mut page);
                 Ok(encode(&page))
             }
             (methods::MEMBER_LIST, Some(list)) => Ok(encode(&list.response().await)),
