@@ -3,6 +3,7 @@
 mod model;
 mod room;
 mod slips;
+mod usage;
 
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
@@ -213,6 +214,12 @@ fn a_plain_etcd_gets_keys_back_from_its_snapshot() {
     etcdctl.succeed(&reverse.split_whitespace().chain(["--yes"]).collect::<Vec<_>>());
     assert!(contents(&client).is_empty());
     assert!(etcdctl.fail(&["history", "k"]).contains("no history service"));
+
+    assert!(etcdctl.fail(&["du", "--since=1h"]).contains("du --from-snapshot"));
+    let sums: Value =
+        serde_json::from_str(&etcdctl.succeed(&["du", "k/", &source, "-wjson"])).expect("JSON");
+    assert_eq!([&sums["prefixes"][0]["keys"], &sums["prefixes"][0]["writes"]], [1100, 1300]);
+    assert!(etcdctl.succeed(&["top", "-n1", "--interval=10ms"]).contains("no prefixes: "));
 }
 
 #[test]

@@ -37,6 +37,7 @@ mod auth_setup;
 mod auth;
 mod check;
 mod top;
+mod du;
 mod pod;
 mod ls;
 mod context;
@@ -99,6 +100,7 @@ const ROOT: Command = Command {
         OPTIONS,
         HELP,
         top::TOP,
+        du::DU,
         ls::LS,
         context::CONTEXT,
         pod::POD,

@@ -8,6 +8,7 @@ mod words;
 mod child;
 mod output;
 mod scan;
+mod usage;
 mod context;
 mod environment;
 mod settings;

@@ -1,6 +1,6 @@
 //! Reads keys as a tree whose levels end with slashes.
 //!
-//! If a page ends inside a prefix of the wanted depth, the scan continues after that prefix. So the number of its
+//! If a page ends inside a prefix, the scan continues after that prefix. So the number of its
 //! requests follows the prefixes, not the keys.
 
 use bytes::Bytes;
@@ -16,31 +16,19 @@ pub(crate) struct Scan {
     /// The request for the next page; `None` at the end.
     request: Option<RangeRequest>,
     root_len: usize,
-    /// Invariant: it is not 0.
-    depth: usize,
 }
 
 pub(crate) struct Page {
     pub(crate) kvs: Vec<KeyValue>,
     /// The keys that the scan skips. They have the prefix of the last one in `kvs`.
     pub(crate) skipped: Option<RangeRequest>,
-    /// The number of keys after `kvs`, with the skipped ones.
-    pub(crate) left: i64,
 }
 
 impl Scan {
-    /// Reads the range of `request` in pages of its limit. The levels begin after `root_len` bytes.
-    pub(crate) fn new(request: RangeRequest, root_len: usize, depth: usize) -> Scan {
-        Scan { request: Some(request), root_len, depth }
-    }
-
-    /// Reads the names that start with `prefix`, for one level.
+    /// Reads the names that start with `prefix`, for one level. The level begins after `root_len` bytes.
     pub(crate) fn of_names(prefix: &[u8], root_len: usize) -> Scan {
-        Scan::new(
-            RangeRequest { keys_only: true, ..prefix_request(prefix, PAGE_NAMES) },
-            root_len,
-            1,
-        )
+        let request = RangeRequest { keys_only: true, ..prefix_request(prefix, PAGE_NAMES) };
+        Scan { request: Some(request), root_len }
     }
 
     pub(crate) async fn next(&mut self, client: &Client) -> Result<Option<Page>, Error> {
@@ -49,21 +37,19 @@ impl Scan {
         let mut skipped = None;
         if let Some(last) = response.kvs.last().filter(|_| response.more) {
             request.key = successor(&last.key);
-            // A shorter prefix may contain other prefixes, so it is not skipped.
-            if let Some(end) = self.level_ends(&last.key).nth(self.depth - 1) {
+            if let Some(end) = level_ends(&last.key, self.root_len).next() {
                 let range_end = prefix_end(&last.key[..end]);
                 skipped = Some(RangeRequest { range_end: range_end.clone(), ..request.clone() });
                 request.key = range_end;
             }
             self.request = Some(request);
         }
-        let left = response.count - response.kvs.len() as i64;
-        Ok(Some(Page { kvs: response.kvs, skipped, left }))
+        Ok(Some(Page { kvs: response.kvs, skipped }))
     }
 
-    /// The prefix of a key down to the scan's depth, or `None` if the key is directly in the root.
-    pub(crate) fn prefix(&self, key: &Bytes) -> Option<Bytes> {
-        self.level_ends(key).take(self.depth).last().map(|end| key.slice(..end))
+    /// The prefix of a key, or `None` if the key is directly in the root.
+    fn prefix(&self, key: &Bytes) -> Option<Bytes> {
+        level_ends(key, self.root_len).next().map(|end| key.slice(..end))
     }
 
     /// The prefixes of a page, and its keys that have none, each with its number of keys in that page.
@@ -73,10 +59,10 @@ impl Scan {
         let names = Vec::from_iter(names);
         names.chunk_by(Bytes::eq).map(|same| (same[0].clone(), same.len() as i64)).collect()
     }
+}
 
-    /// The position after each slash that ends a level. A slash right after the root ends none, so that the root `/a`
-    /// leads into `/a/`.
-    fn level_ends(&self, key: &[u8]) -> impl Iterator<Item = usize> {
-        (self.root_len + 1..key.len()).filter(|&at| key[at] == b'/').map(|at| at + 1)
-    }
+/// The position after each slash that ends a level. A slash right after the root ends none, so that the root `/a`
+/// leads into `/a/`.
+pub(crate) fn level_ends(key: &[u8], root_len: usize) -> impl Iterator<Item = usize> {
+    (root_len + 1..key.len()).filter(|&at| key[at] == b'/').map(|at| at + 1)
 }

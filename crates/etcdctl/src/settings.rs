@@ -170,13 +170,19 @@ impl Settings {
             max_request_bytes: bytes("max-request-bytes"),
             max_response_bytes: bytes("max-recv-bytes"),
         };
-        let printer = Printer {
-            format: Format::parse(&args.text("write-out"))?,
-            is_hex: args.is_true("hex"),
-            omits_keys: false,
-        };
+        let printer = printer(&args)?;
         Ok(Settings { args, config, printer })
     }
+}
+
+/// The printer of a command that needs no cluster.
+pub(crate) fn offline_printer(args: &ParsedArgs) -> Result<Printer> {
+    printer(&environment::apply(args)?)
+}
+
+fn printer(args: &ParsedArgs) -> Result<Printer> {
+    let format = Format::parse(&args.text("write-out"))?;
+    Ok(Printer { format, is_hex: args.is_true("hex"), omits_keys: false })
 }
 
 async fn endpoints(args: &ParsedArgs) -> Result<Vec<String>> {

@@ -22,14 +22,16 @@ grep -q 'following, 1 keys' mirror
 grep -q 'exit 255' cancel
 grep -q ' echo ' cancel
 
-# top fits 80 columns, and restores the terminal at q.
+# top fits 80 by 24, and restores the terminal at q.
 etcdctl put "$(printf %0100d 7)/key" value
+txn '' "$(printf 'put %s/key 1\n' {10..39})" '' >/dev/null
 { await grep '07/"' top; printf q; await grep icanon top; } |
-    on_terminal top 'stty cols 80; etcdctl top --interval 50ms; echo exit $?; stty -a'
+    on_terminal top 'stty cols 80 rows 24; etcdctl top --interval 50ms --rows 30; echo exit $?; stty -a'
 grep -q 'FSYNC P99' top
 grep -q 'exit 0' top
 grep -q ' icanon .* echo ' top
 (($(sed '/exit 0/,$d; s/.*\[2J//' top | LC_ALL=C.UTF-8 wc -L) <= 80))
+(($(sed '/exit 0/,$d' top | tr '\n' '\0' | sed 's/.*\[2J//' | tr -cd '\0' | wc -c) < 24))
 
 # Doctor and diffs have colours, unless NO_COLOR is set.
 etcdctl put a/1 two

@@ -38,7 +38,12 @@ fn history_is_found_before_and_after_it_fills_the_quota() {
     while client.status().expect("a status").db_size_in_use < QUOTA * 86 / 100 {
         put().expect("a put");
     }
-    doctor.follow(&doctor.finds(&["quota"]));
+    let report = doctor.finds(&["quota"]);
+    assert!(
+        advice(&report).contains(r#"The heaviest key is "key", with 100 kB live and 3."#),
+        "{report}"
+    );
+    doctor.follow(&report);
     while put().is_ok() {}
     doctor.follow(&doctor.finds(&["no-space"]));
     put().expect("there is space again");

@@ -51,17 +51,22 @@ fn without_top(text: &str) -> String {
 }
 
 fn without_member_additions(text: &str) -> String {
-    let ends = ["and how to mend it\n", "a voter by a new member\n", "once it keeps up\n"];
+    let ends = [
+        "fill the store\n",
+        "and how to mend it\n",
+        "a voter by a new member\n",
+        "once it keeps up\n",
+    ];
     let lines =
         text.split_inclusive('\n').filter(|line| !ends.iter().any(|end| line.ends_with(end)));
     lines.collect::<String>().replace("\nProcedures:\n", "")
 }
 
-/// Leaves out the lines on `ls`, contexts and members' names, and the cause of a failed connection.
+/// Leaves out the lines on `ls`, `du`, contexts and members' names, and the cause of a failed connection.
 fn without_aids(text: &str) -> String {
     let starts = ["  ls ", "ls\t", "stderr: \tls\n", "  context ", "context\t", "      --context "];
     let others = ["ETCDCTL_CONTEXT=", "A member's name can", "stderr: Likely cause: "];
-    let listed = ["stderr:   ls ", "stderr:   context "];
+    let listed = ["stderr:   ls ", "stderr:   context ", "stderr: \tdu\n"];
     let is_aid =
         |line: &&str| starts.iter().chain(&others).chain(&listed).any(|it| line.starts_with(it));
     text.split_inclusive('\n').filter(|line| !is_aid(line)).collect()

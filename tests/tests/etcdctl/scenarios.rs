@@ -56,6 +56,11 @@ fn top_shows_members_requests_and_prefixes() {
 }
 
 #[test]
+fn du_draws_the_levels_that_a_user_may_read() {
+    check("du", &ClusterConfig::loopback(1).flag("--bcrypt-cost=4"));
+}
+
+#[test]
 fn ls_lists_one_level_and_tables_fit() {
     check("ls", &ClusterConfig::loopback(1));
 }

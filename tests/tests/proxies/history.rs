@@ -38,4 +38,8 @@ fn undo_writes_no_value_from_outside_the_namespace() {
     assert!(etcdctl.fail(&["undo", "--prefix", "k/", &source, "--yes"]).contains("--namespace"));
     etcdctl.succeed(&["undo", "--prefix", "k/", "--to-revision=4", "--yes"]);
     assert_eq!(etcdctl.succeed(&["get", "--prefix", ""]), "k/a\ninside\nk/b\nkept\n");
+    let sums = etcdctl.succeed(&["du", "--depth=1"]);
+    let names =
+        sums.lines().filter_map(|line| line.rsplit(' ').next()).filter(|it| it.contains('/'));
+    assert_eq!(Vec::from_iter(names), ["k/", "k/a", "k/b"], "{sums}");
 }

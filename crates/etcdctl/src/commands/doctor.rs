@@ -9,6 +9,7 @@ mod key_differences;
 mod finding;
 mod different_data;
 mod upkeep;
+mod contents;
 mod tenants;
 mod clients;
 mod audit;
@@ -71,6 +72,7 @@ async fn doctor(args: &ParsedArgs) -> Result {
     // Any other advice could hit the wrong cluster.
     if survey.strangers.is_empty() {
         findings.extend(upkeep::check(&survey, args.uint("max-history")));
+        contents::explain(&survey, &mut findings).await;
         findings.extend(tenants::check(&survey, &findings));
         findings.extend(clients::check(&survey));
         findings.extend(audit::check(&survey));

@@ -15,6 +15,7 @@ use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, printable_json};
 use etcd_client_core::metrics_urls::MetricsUrls;
 use tokio::time::sleep;
 
+use self::layout::Layout;
 use self::members::Members;
 use self::prefixes::Prefixes;
 use super::{Command, UTILITY};
@@ -93,8 +94,11 @@ async fn top(args: &ParsedArgs) -> Result {
                 update["prefixes"] = prefixes.borrow().json();
                 print(printable_json(&update.to_string()) + "\n")?;
             } else {
-                let (users, prefixes) = (members.users(rows).render(), prefixes.borrow().render());
-                print(format!("{clear}{}{users}{prefixes}", members.render(rows)))?;
+                let update = Layout::fit(rows, |layout| {
+                    let users = members.users(layout.rows).render(layout);
+                    members.render(layout) + &users + &prefixes.borrow().render(layout)
+                });
+                print(format!("{clear}{update}"))?;
             }
         }
         Ok(())

@@ -22,10 +22,38 @@ const REVISION_BYTES: usize = 17;
 const SECTOR_BYTES: usize = 512;
 const HASH_BYTES: usize = 32;
 
+/// A put or a deletion that the snapshot has.
+pub(crate) struct Record {
+    pub(crate) revision: i64,
+    pub(crate) is_deletion: bool,
+    /// It must be [detached](detach) to be kept.
+    pub(crate) kv: KeyValue,
+    /// Its length in the file.
+    pub(crate) bytes: usize,
+    /// The snapshot's compact revision; zero if it has none.
+    pub(crate) compact_revision: i64,
+}
+
 /// The snapshot's revision, and those of `keys` that are live at it.
-pub(crate) fn read(path: &Path, keys: &Keys, memory: Memory) -> Result<(i64, Values)> {
+pub(crate) fn read(path: &Path, keys: &Keys, mut memory: Memory) -> Result<(i64, Values)> {
+    let mut values = Values::new();
+    let revision = for_each_record(path, |Record { is_deletion, kv, .. }| {
+        if is_deletion {
+            memory.release(values.remove(&kv.key));
+        } else if keys.contains(&kv.key) {
+            let kv = detach(kv);
+            memory.hold(&kv)?;
+            memory.release(values.insert(kv.key.clone(), kv));
+        }
+        Ok(())
+    })?;
+    Ok((revision, values))
+}
+
+/// Passes all records to `visit`, the oldest first. Returns the snapshot's revision.
+pub(crate) fn for_each_record(path: &Path, visit: impl FnMut(Record) -> Result) -> Result<i64> {
     let file = File::open(path).map_err(|error| Failure::io("open", path, &error))?;
-    check_hash(&file).and_then(|()| live_keys(file, keys, memory)).map_err(|failure| {
+    check_hash(&file).and_then(|()| visit_records(file, visit)).map_err(|failure| {
         Failure::error(format!("{} is no intact snapshot: {}", path.display(), failure.message))
     })?
 }
@@ -48,31 +76,41 @@ fn check_hash(file: &File) -> Result {
     if hash == hasher.finish().as_ref() { Ok(()) } else { Err(Failure::error("its hash is wrong")) }
 }
 
-/// The outer error is a fault of the file, and the inner one a lack of memory.
-fn live_keys(file: File, keys: &Keys, mut memory: Memory) -> Result<Result<(i64, Values)>> {
+/// The outer error is a fault of the file, and the inner one that of `visit`.
+fn visit_records(file: File, mut visit: impl FnMut(Record) -> Result) -> Result<Result<i64>> {
     let reader = BoltReader::of(file)?;
     let buckets = reader.entries(&reader.root()).collect::<Result<Vec<_>, _>>()?;
-    let found = buckets.into_iter().find(|entry| entry.key == "key");
-    let Some(Content::Bucket(bucket)) = found.map(|entry| entry.content) else {
-        return Err(Failure::error("it has no bucket of keys"));
+    let bucket = |name: &str| match &buckets.iter().find(|entry| entry.key == name)?.content {
+        Content::Bucket(bucket) => Some(bucket),
+        Content::Value(_) => None,
     };
-    let (mut revision, mut values) = (1, Values::new());
-    let bar = progress_bar(reader.byte_size(), "reading the snapshot {wide_bar} {eta} left");
-    for entry in reader.entries(&bucket) {
+    let keys = bucket("key").ok_or_else(|| Failure::error("it has no bucket of keys"))?;
+    let mut compact_revision = 0;
+    for entry in bucket("meta").into_iter().flat_map(|meta| reader.entries(meta)) {
         let entry = entry?;
-        let Content::Value(record) = entry.content else { continue };
-        bar.inc(record.len() as u64);
-        let kv = KeyValue::decode(record)?;
-        revision = entry.key.first_chunk().map_or(revision, |main| i64::from_be_bytes(*main));
-        if entry.key.len() > REVISION_BYTES {
-            memory.release(values.remove(&kv.key));
-        } else if keys.contains(&kv.key) {
-            let kv = detach(kv);
-            if let Err(failure) = memory.hold(&kv) {
-                return Ok(Err(failure));
-            }
-            memory.release(values.insert(kv.key.clone(), kv));
+        if let Content::Value(value) = &entry.content
+            && entry.key == "scheduledCompactRev"
+        {
+            compact_revision = main_revision(value).unwrap_or(0);
         }
     }
-    Ok(Ok((revision, values)))
+    let mut revision = 1;
+    let bar = progress_bar(reader.byte_size(), "reading the snapshot {wide_bar} {eta} left");
+    for entry in reader.entries(keys) {
+        let entry = entry?;
+        let Content::Value(record) = entry.content else { continue };
+        let bytes = record.len();
+        bar.inc(bytes as u64);
+        let kv = KeyValue::decode(record)?;
+        revision = main_revision(&entry.key).unwrap_or(revision);
+        let is_deletion = entry.key.len() > REVISION_BYTES;
+        if let Err(failure) = visit(Record { revision, is_deletion, kv, bytes, compact_revision }) {
+            return Ok(Err(failure));
+        }
+    }
+    Ok(Ok(revision))
+}
+
+fn main_revision(encoded: &[u8]) -> Option<i64> {
+    encoded.first_chunk().map(|main| i64::from_be_bytes(*main))
 }

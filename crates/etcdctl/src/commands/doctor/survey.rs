@@ -11,7 +11,7 @@ use etcd_client_core::member_urls::without_shared;
 use etcd_client_core::metrics_urls::MetricsUrls;
 use etcd_proto::clientspb::{ClientListRequest, ClientListResponse};
 use etcd_proto::etcdserverpb as pb;
-use futures_util::future::{join_all, select_ok};
+use futures_util::future::{OptionFuture, join_all, select_ok};
 
 use super::endpoints::{self, Endpoint};
 use super::key_differences::KeyDifferences;
@@ -29,6 +29,8 @@ pub(super) struct Survey {
     pub(super) has_quorum: bool,
     /// Empty if the cluster does not list them.
     pub(super) tenants: pb::TenantListResponse,
+    /// A client of the leader, or else of a voter that answers; `None` without a quorum.
+    pub(super) voter: Option<Client>,
     /// The endpoints of the command at which nothing has answered.
     pub(super) silent_endpoints: Vec<Endpoint>,
     /// The URLs of members that belong to another cluster than `members`, or lead beside one of those.
@@ -111,12 +113,14 @@ impl Survey {
             members.iter().filter_map(|it| Some((&it.record, it.last.status.as_ref()?)));
         let key_hashes = key_hashes::take(&client, &Vec::from_iter(answering)).await;
         let key_differences = KeyDifferences::default();
-        let tenants = if has_quorum { tenants(&client, &members).await } else { None };
+        let voter = voter(&client, &members).filter(|_| has_quorum);
+        let tenants = OptionFuture::from(voter.as_ref().map(tenant::limits::current)).await;
         let survey = Survey {
             members,
             list_error,
             has_quorum,
-            tenants: tenants.unwrap_or_default(),
+            tenants: tenants.and_then(Result::ok).unwrap_or_default(),
+            voter,
             silent_endpoints,
             strangers,
             key_hashes,
@@ -327,12 +331,12 @@ async fn rival_leaders(client: &Client, members: &[Member]) -> Vec<String> {
 }
 
 /// Asks one voter. A client of several endpoints would probe them all, and cancel the slower calls.
-async fn tenants(client: &Client, members: &[Member]) -> Option<pb::TenantListResponse> {
+fn voter(client: &Client, members: &[Member]) -> Option<Client> {
     let leads =
         |it: &&Member| it.last.status.as_ref().is_some_and(|status| status.leader == it.record.id);
     let answers = |it: &&Member| it.last.status.is_some() && !it.record.is_learner;
     let member = members.iter().find(leads).or_else(|| members.iter().find(answers))?;
-    tenant::limits::current(&client.at(&member.record.client_urls).ok()?).await.ok()
+    client.at(&member.record.client_urls).ok()
 }
 
 /// Lists the clients of a member that has answered.

@@ -103,7 +103,13 @@ fn corrupt(survey: &Survey, id: u64) -> Finding {
         .run("etcdctl alarm disarm")
 }
 
-fn space(survey: &Survey) -> Option<Finding> {
+/// Whether the data of a member take so much of its quota that room must be made.
+pub(super) fn needs_room(survey: &Survey) -> bool {
+    used_share(survey) > QUOTA_SHARE
+}
+
+/// The share of its quota that the fullest member uses.
+fn used_share(survey: &Survey) -> f64 {
     let share = |member: &Member| {
         let status = member.last.status.as_ref()?;
         let quota = member
@@ -119,8 +125,12 @@ fn space(survey: &Survey) -> Option<Finding> {
         };
         (quota > 0.0).then(|| used as f64 / quota)
     };
+    survey.members.iter().filter_map(share).fold(0.0, f64::max)
+}
+
+fn space(survey: &Survey) -> Option<Finding> {
     let has_alarm = !alarms(survey, "NOSPACE").is_empty();
-    let mut finding = match survey.members.iter().filter_map(share).fold(0.0, f64::max) {
+    let mut finding = match used_share(survey) {
         // A member that was removed since may have raised it.
         share if has_alarm && share <= QUOTA_SHARE => {
             let message = format!(

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::histogram::{Histogram, Window};
-use super::layout::table;
+use super::layout::Layout;
 use super::users::{UserCounts, Users};
 use crate::Result;
 
@@ -108,21 +108,21 @@ impl Members {
         }
     }
 
-    /// The members, their errors and alarms, and the slowest `rows` types of requests.
-    pub(super) fn render(&self, rows: usize) -> String {
+    /// The members, their errors and alarms, and the slowest types of requests.
+    pub(super) fn render(&self, layout: Layout) -> String {
         let mut members: Vec<_> = self.by_id.values().map(Member::row).collect();
         members.sort();
-        let mut text = table(&COLUMNS, &members);
+        let mut text = layout.table(&COLUMNS, &members);
         for member in self.by_id.values() {
             for error in member.errors() {
                 text += &format!("{}: {}\n", printable(&member.name), printable(error));
             }
         }
-        let requests = self.slowest(rows).into_iter().map(|(name, latencies)| {
+        let requests = self.slowest(layout.rows).into_iter().map(|(name, latencies)| {
             let [median, p99, max] = [0.5, 0.99, 1.0].map(|quantile| latencies.display(quantile));
             vec![name, format!("{:.1}", latencies.rate()), median, p99, max]
         });
-        text + &table(
+        text + &layout.table(
             &["slowest requests", "per second", "p50", "p99", "max"],
             &requests.collect::<Vec<_>>(),
         )

@@ -8,7 +8,7 @@ use etcd_client_core::Client;
 use etcd_proto::clientspb::{self, ClientListRequest};
 use serde_json::{Value, json};
 
-use super::layout::table;
+use super::layout::Layout;
 use crate::output::word;
 
 type Counts = BTreeMap<String, clientspb::Client>;
@@ -79,7 +79,7 @@ impl Users {
         }))
     }
 
-    pub(super) fn render(&self) -> String {
+    pub(super) fn render(&self, layout: Layout) -> String {
         let Some(loads) = &self.0 else { return String::new() };
         let row = |(user, load): &(String, Load)| {
             vec![
@@ -90,7 +90,7 @@ impl Users {
             ]
         };
         let rows = Vec::from_iter(loads.iter().map(row));
-        table(&["busiest users", "calls/s", "bytes/s", "watchers"], &rows)
+        layout.table(&["busiest users", "calls/s", "bytes/s", "watchers"], &rows)
     }
 
     pub(super) fn json(&self) -> Value {
