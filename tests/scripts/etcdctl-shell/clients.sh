@@ -7,17 +7,20 @@ done
 etcdctl auth enable
 root() { at "$URL0" --user root:root "$@"; }
 # Whether a row of the member at $URL0 matches.
-has_row() { root clients | tr -s ' ' | grep -E "$1"; }
+has_row() { root clients "${@:2}" | tr -s ' ' | grep -E "$1"; }
 
 prints 'permission denied.*exit 1' fails etcdctl --user shop:shop clients
 
 ETCDCTL_ENDPOINTS=$URL0 etcdctl --user shop:shop watch /shop/a >/dev/null &
 watcher=$!
-await has_row '127.0.0.1:[0-9]+ │ shop │ - │ - │ [0-9]+ │ [0-9.]+ k?B │ 1 │ 0 │'
+await has_row '127.0.0.1 │ shop │ - │ - │ [0-9]+ │ [0-9.]+ k?B │ 1 │ 0 │'
 prints '"user":"shop",[^}]*"watchers":1' root top -w json --interval 10ms
 prints 'BUSIEST USERS.*│ shop ' root top -n 1 --interval 10ms
 prints '"users":null' etcdctl --user shop:shop top -w json --interval 10ms
-kill $watcher
+ETCDCTL_ENDPOINTS=$URL0 etcdctl --user shop:shop watch /shop/b >/dev/null &
+await has_row '127.0.0.1 \(2 open\) │ shop │ - │ - │ [0-9]+ │ [0-9.]+ k?B │ 2 │ 0 │'
+(($(has_row '127.0.0.1:[0-9]+ │ shop │ .* │ 1 │ 0 │' --connections | wc -l) == 2))
+kill $watcher $!
 await has_row ' closed\) │ shop │ .* │ 0 │ 0 │'
 
 # A loop of curl, with a new connection for each call.

@@ -1,9 +1,13 @@
 //! The command `clients`: who is connected to each member, and what each client does.
 
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::net::SocketAddr;
 use std::slice;
 
 use etcd_cli::{
-    Failure, Format, ParsedArgs, print_error, printable, printable_json, size, table, time,
+    Failure, Flag, Format, Kind, ParsedArgs, print_error, printable, printable_json, size, table,
+    time,
 };
 use etcd_client_core::Client;
 use etcd_client_core::member_urls::without_shared;
@@ -33,6 +37,12 @@ pub(super) const CLIENTS: Command = Command {
     is_hidden: true,
     group: MAINTENANCE,
     action: run!(clients),
+    flags: &[Flag::new(
+        "connections",
+        Kind::Bool,
+        "false",
+        "show each open connection, instead of a sum for each host and user",
+    )],
     ..Command::EMPTY
 };
 
@@ -49,7 +59,12 @@ async fn clients(args: &ParsedArgs) -> Result {
         return Err(Failure::error("an endpoint is a gRPC proxy: name the members in --endpoints"));
     }
     members.sort_by(|one, other| one.name.cmp(&other.name));
-    let lists = join_all(members.iter().map(|member| ask(&client, member, &members))).await;
+    let mut lists = join_all(members.iter().map(|member| ask(&client, member, &members))).await;
+    if !args.is_true("connections") {
+        for list in lists.iter_mut().flatten() {
+            list.clients = by_host(std::mem::take(&mut list.clients));
+        }
+    }
     let answers = || members.iter().map(name).zip(&lists);
     if printer.format == Format::Json {
         let members = answers().map(|(name, list)| member_json(&name, list));
@@ -96,6 +111,38 @@ async fn ask(client: &Client, member: &Member, all: &[Member]) -> Result<ClientL
     select_ok(others).await.map(|(list, _)| list).map_err(|_| failure)
 }
 
+/// Sums the open connections of each host and user. Those with different certificates stay apart.
+fn by_host(clients: Vec<clientspb::Client>) -> Vec<clientspb::Client> {
+    let mut sums = Vec::<clientspb::Client>::new();
+    let mut places = HashMap::new();
+    for mut client in clients {
+        if let Ok(address) = client.address.parse::<SocketAddr>() {
+            client.address = address.ip().to_string();
+        }
+        let group = (
+            client.address.clone(),
+            client.user.clone(),
+            client.certificate.clone(),
+            client.closed,
+        );
+        let place = *places.entry(group).or_insert(sums.len());
+        let Some(sum) = sums.get_mut(place) else {
+            sums.push(client);
+            continue;
+        };
+        sum.connections += client.connections;
+        sum.requests += client.requests;
+        sum.received_bytes += client.received_bytes;
+        sum.sent_bytes += client.sent_bytes;
+        sum.watchers += client.watchers;
+        sum.granted_leases += client.granted_leases;
+    }
+    let is_accepted =
+        |it: &clientspb::Client| it.certificate.as_ref().is_none_or(|it| it.refusal.is_empty());
+    sums.sort_by_key(|it| (is_accepted(it), Reverse(it.requests)));
+    sums
+}
+
 fn name(member: &Member) -> String {
     if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() }
 }
@@ -130,6 +177,7 @@ fn address(client: &clientspb::Client) -> String {
     let address = if client.address.is_empty() { "local" } else { &client.address };
     match client.closed {
         true => format!("{address} ({} closed)", client.connections),
+        false if client.connections > 1 => format!("{address} ({} open)", client.connections),
         false => address.to_owned(),
     }
 }
