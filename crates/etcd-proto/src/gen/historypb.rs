@@ -29,6 +29,7 @@ pub struct Change {
     /// Absent if it is unknown.
     #[prost(message, optional, tag = "3")]
     pub author: ::core::option::Option<Author>,
+    /// A value that the member withholds is empty, and has the version -1.
     #[prost(message, repeated, tag = "4")]
     pub events: ::prost::alloc::vec::Vec<super::mvccpb::Event>,
 }
@@ -120,7 +121,7 @@ pub struct ArchivedRangeRequest {
 pub struct ArchivedRangeResponse {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<super::etcdserverpb::ResponseHeader>,
-    /// In key order.
+    /// In key order. A value that the member withholds is empty, and has the version -1.
     #[prost(message, repeated, tag = "2")]
     pub kvs: ::prost::alloc::vec::Vec<super::mvccpb::KeyValue>,
     /// None of them is in kvs.
