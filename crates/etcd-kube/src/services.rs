@@ -142,7 +142,7 @@ mod tests {
             let spec =
                 json!({"clusterIP": "None", "ports": [{"nodePort": port}, {"nodePort": port}]});
             let value = samples::json("v1.Service", json!({"spec": spec}));
-            services.insert(name.as_bytes(), Some(&value[..]).filter(|_| *port != 0));
+            services.insert(name.as_bytes(), (*port != 0).then_some(&value[..]));
         }
         services
     }
