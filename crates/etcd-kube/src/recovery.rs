@@ -39,10 +39,13 @@ impl<'v> Changed<'v> {
 
     /// Whether the same object still exists, and is marked for deletion.
     fn is_terminating(&self) -> bool {
+        self.same_now().is_some_and(Stored::is_terminating)
+    }
+
+    /// The current value, unless that is another object of the same name.
+    fn same_now(&self) -> Option<&Stored> {
         let uid = |stored: &Stored| stored.metadata().map(|it| it.uid.clone());
-        self.stored_now
-            .as_ref()
-            .is_some_and(|now| now.is_terminating() && uid(now) == uid(&self.stored_before))
+        self.stored_now.as_ref().filter(|now| uid(now) == uid(&self.stored_before))
     }
 
     fn is_encrypted_now(&self) -> bool {
@@ -83,8 +86,11 @@ impl Recovery {
                 recovery.losses.extend(loss_outside(object));
             }
         }
+        // An interrupted undo may have restored an owner or a claim, but not what depends on it.
+        let is_back =
+            |at: &&usize| recovery.restored.contains(at) || objects[**at].same_now().is_some();
         let uids = BTreeSet::from_iter(
-            recovery.restored.iter().filter_map(|at| Some(&*objects[*at].metadata()?.uid)),
+            family.iter().filter(is_back).filter_map(|at| Some(&*objects[*at].metadata()?.uid)),
         );
         // The garbage collector remembers which owners it has seen deleted.
         let has_owned =
@@ -101,7 +107,7 @@ impl Recovery {
         recovery
     }
 
-    /// Binds a volume again if its claim is among the restored `uids`, unless its storage may be gone.
+    /// Binds a volume again if its claim is among the `uids` that are back, unless its storage may be gone.
     fn add_volume(&mut self, at: usize, volume: &Changed, uids: &BTreeSet<&str>) {
         let Ok(before) = Object::decode(volume.before) else { return };
         let claim_uid = before.text("/spec/claimRef/uid");
@@ -122,9 +128,14 @@ impl Recovery {
             .and_then(|now| Object::decode(now).ok());
         let fate = match now {
             Some(now) if now.text("/spec/claimRef/uid") == claim_uid => {
+                // An earlier undo has bound it, or it was never released.
+                if now.text("/status/phase") == "Bound" {
+                    self.needs_stopped_controllers |= !self.restored.is_empty();
+                    return;
+                }
                 self.restored.insert(at);
                 self.needs_stopped_controllers = true;
-                if !is_erased || now.text("/status/phase") == "Bound" {
+                if !is_erased {
                     return;
                 }
                 "is bound again, but its provisioner may have begun to erase it. Check its data"
@@ -251,6 +262,27 @@ mod tests {
             expect![[r#"
             /pods/prod/other
             stop controllers: false"#]],
+        );
+    }
+
+    #[test]
+    fn a_second_run_binds_the_volumes_of_the_claims_that_the_first_has_restored() {
+        let now =
+            |key, uid, now| (key, value(json!({"uid": uid})), Some(value(json!({"uid": now}))));
+        let samples = [
+            now("/namespaces/prod", "n", "n"),
+            now("/persistentvolumeclaims/prod/data", "c", "c"),
+            now("/persistentvolumeclaims/prod/anew", "old", "new"),
+            ("/persistentvolumes/released", volume("c", "Bound"), Some(volume("c", "Released"))),
+            ("/persistentvolumes/bound", volume("c", "Bound"), Some(volume("c", "Bound"))),
+            ("/persistentvolumes/former", volume("old", "Bound"), Some(volume("old", "Released"))),
+        ];
+        check(
+            &samples,
+            expect![[r#"
+            /persistentvolumes/released
+            persistentvolume/released, the volume of persistentvolumeclaim/data -n prod, is bound again, but its provisioner may have begun to erase it. Check its data.
+            stop controllers: true"#]],
         );
     }
 
