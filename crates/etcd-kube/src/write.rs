@@ -23,7 +23,8 @@ pub struct Write {
 pub enum Objection {
     /// The API servers keep this key up to date themselves, and an earlier value would be wrong.
     Bookkeeping,
-    /// Deleting the key would skip the object's finalizers, or leave the objects of a namespace or definition behind.
+    /// Deleting the key, or giving it another object of the same name, would skip the object's finalizers. Or the
+    /// deletion would leave the objects of a namespace or definition behind.
     Finalizers,
     /// The object to delete is encrypted, so it may have finalizers.
     UnknownFinalizers,
@@ -50,11 +51,19 @@ impl Write {
             return Some(Objection::Bookkeeping);
         }
         match self.metadata() {
-            _ if !self.is_deletion => None,
+            _ if !self.is_deletion => self.skips_finalizers().then_some(Objection::Finalizers),
             _ if self.is_container() => Some(Objection::Finalizers),
             Some(metadata) => (!metadata.finalizers.is_empty()).then_some(Objection::Finalizers),
             None => Some(Objection::UnknownFinalizers),
         }
+    }
+
+    /// Whether a put replaces an object with finalizers by one with another UID. To Kubernetes that is a deletion: the
+    /// volume of a claim, for example, is released and erased. A namespace or definition keeps its objects by name.
+    fn skips_finalizers(&self) -> bool {
+        let sides = [&self.current, &self.target].map(|side| side.as_ref()?.metadata());
+        let [Some(current), Some(target)] = sides else { return false };
+        current.uid != target.uid && !current.finalizers.is_empty() && !self.is_container()
     }
 
     /// Whether the object is a Lease, whose earlier value would give it back to its former holder.
@@ -171,6 +180,20 @@ mod tests {
             );
         }
         assert!(Write::new(b"/app/ranges/serviceips", Some(b"1"), None).is_none());
+    }
+
+    #[test]
+    fn an_object_with_finalizers_is_not_replaced_by_another_of_its_name() {
+        let objection = |type_name, uid, finalizers: &[&str]| {
+            let metadata = json!({"uid": uid, "finalizers": finalizers});
+            let current = samples::json(type_name, json!({"metadata": metadata}));
+            let target = samples::json(type_name, json!({"metadata": {"uid": "old"}}));
+            Write::new(b"key", Some(&current), Some(&target)).unwrap().objection()
+        };
+        assert_eq!(objection("v1.Pod", "new", &["f"]), Some(Objection::Finalizers));
+        assert_eq!(objection("v1.Pod", "old", &["f"]), None);
+        assert_eq!(objection("v1.Pod", "new", &[]), None);
+        assert_eq!(objection("v1.Namespace", "new", &["f"]), None);
     }
 
     #[test]

@@ -65,7 +65,8 @@ fn mark_objections(args: &ParsedArgs, steps: &mut [Step], findings: &mut Finding
     }
     if !commands.is_empty() {
         findings.notes.push(format!(
-            "Deleting a key skips Kubernetes' finalizers. Delete these objects with:{commands}"
+            "Deleting a key, or giving it an object with another UID, skips Kubernetes' finalizers. If these \
+             objects are to go, delete them with:{commands}"
         ));
     }
     if has_encrypted {
