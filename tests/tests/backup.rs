@@ -12,6 +12,7 @@ mod careful_buckets;
 mod late_uploads;
 mod foreign_source;
 mod access;
+mod kubernetes;
 mod plain_etcd;
 mod targets;
 mod reports;

@@ -45,7 +45,7 @@ lease 300
 wait $!
 prints 'is renewing its Lease.*exit 1' cat output
 lease 1
-prints '6 written.To undo this: .*etcdctl undo --revision [-0-9]+ --prefix /registry/$' undo ns/prod <<<y
+prints '6 written.To undo this: .*etcdctl undo --revision [-0-9]+ --prefix /registry/.Start kube-controller-manager' undo ns/prod <<<y
 [[ $(value namespaces/prod) != *deletion* ]]
 absent configmaps/prod/earlier
 prints Bound value persistentvolumes/kept

@@ -162,6 +162,11 @@ fn kube_undo_brings_back_a_deletion_or_the_changes_of_one_manager() {
 }
 
 #[test]
+fn kube_undo_finishes_an_interrupted_run_and_refuses_slips() {
+    check("kube_undo_slips", &ClusterConfig::loopback(1).flag("--bcrypt-cost=4"));
+}
+
+#[test]
 fn history_shows_who_changed_what_and_where_it_ends() {
     check("history", &ClusterConfig::loopback(1).client_tls().flag("--bcrypt-cost=4"));
 }

@@ -4,7 +4,7 @@ mod revisions;
 pub(super) mod step;
 mod later;
 pub(super) mod plan;
-mod slips;
+pub(super) mod slips;
 mod writes;
 pub(super) mod kubernetes;
 pub(super) mod room;

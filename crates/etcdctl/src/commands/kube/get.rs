@@ -66,7 +66,9 @@ async fn get(args: &ParsedArgs) -> Result {
     if values.is_empty() {
         let absence = format!("nothing is stored at revision {revision} under {keys}");
         if selection.name.is_some() {
-            return Err(Failure::error(absence));
+            return Err(Failure::error(format!(
+                "{absence}. If it was deleted, `etcdctl kube history --deleted` tells when"
+            )));
         }
         print_error(&format!("The list is empty: {absence}.\n"));
     }

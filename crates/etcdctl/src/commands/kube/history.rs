@@ -20,7 +20,8 @@ pub(super) const HISTORY: Command = Command {
     synopsis: "history [TYPE[/NAME]] [options] [flags]",
     about: "Shows each change of objects as a diff, with its field manager",
     description: "Shows each change of objects as a diff, with its field manager. The data of Secrets are hidden.\n\
-                  Without a TYPE, it shows all objects except Events and Leases.",
+                  Without a TYPE, it shows all objects except Events and Leases.\n\
+                  The columns are the revision, the time, the field manager, the kind of change, and the object.",
     examples: "  etcdctl kube history deploy/web -n prod --since 1d
   etcdctl kube history -n prod --deleted --since 1h",
     action: run!(history),

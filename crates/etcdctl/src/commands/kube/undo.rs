@@ -5,7 +5,7 @@ mod deletion;
 mod changes;
 mod controllers;
 
-use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error};
+use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error, quote};
 
 use super::selection::{self, Selection};
 use crate::Result;
@@ -23,6 +23,7 @@ pub(super) const UNDO: Command = Command {
     about: "Brings back a deleted object with all that it owned, or takes back a bad apply",
     description: "Without --to, brings back a deleted or terminating object with all that it contained or owned.\n\
                   For a namespace, first stop kube-controller-manager, provisioners and operators, AT ONCE: they erase volumes.\n\
+                  With kubeadm, move its file out of /etc/kubernetes/manifests on each node, and back after the undo.\n\
                   With --to, takes back the changes of one object, or those of a field manager.\n\
                   It shows its plan and asks.",
     examples: "  etcdctl kube undo namespace/prod
@@ -50,7 +51,20 @@ pub(super) const UNDO: Command = Command {
 };
 
 async fn undo(args: &ParsedArgs) -> Result {
-    let mut selection = Selection::of(args)?;
+    let selection = Selection::of(args)?;
+    let keys = quote(format!("{}/", selection.prefix));
+    undo_selection(args, selection).await.map_err(|mut failure| {
+        if failure.message.ends_with("etcdserver: permission denied") {
+            failure.message += &format!(
+                ": `kube undo` reads namespaces and owned objects anywhere under {keys}. `etcdctl undo` needs only \
+                 the keys that it writes"
+            );
+        }
+        failure
+    })
+}
+
+async fn undo_selection(args: &ParsedArgs, mut selection: Selection) -> Result {
     let moment = changes::Moment::of(args)?;
     check_arguments(args, &selection, moment.is_some())?;
     let (mut reader, printer) = PastReader::connect(args, selection.keys()).await?;
@@ -95,7 +109,11 @@ async fn undo(args: &ParsedArgs) -> Result {
     let advice = room::advice(&reader, &sources);
     let steps = undo::carry_out(args, scope, &reader, &report, steps, advice).await?;
     let is_all_leased = steps.iter().all(|step| step.status == Status::Leased);
-    undo::fail_if_left(&steps, |step| step.status.is_failure() || is_all_leased)
+    undo::fail_if_left(&steps, |step| step.status.is_failure() || is_all_leased)?;
+    if needs_stopped_controllers {
+        print_error("Start kube-controller-manager again, and all else that you have stopped.\n");
+    }
+    Ok(())
 }
 
 fn check_arguments(args: &ParsedArgs, selection: &Selection, has_moment: bool) -> Result {

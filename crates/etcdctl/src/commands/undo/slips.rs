@@ -7,7 +7,7 @@ use super::revisions::Revisions;
 use super::step::{Status, Step};
 use crate::past::keys::Keys;
 
-pub(super) const BEFORE_ALL: &str =
+pub(crate) const BEFORE_ALL: &str =
     "that time is before the cluster's first write, so all would be deleted";
 pub(super) const UNRELATED: &str = "keys would be deleted for a snapshot that has none of these keys as they were created, so it may be of another cluster";
 

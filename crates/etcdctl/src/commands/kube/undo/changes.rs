@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use etcd_cli::{Failure, ParsedArgs, print_error, quote, time};
-use etcd_kube::{Attribution, Comparison, Verdict};
+use etcd_kube::{Attribution, Comparison, Place, Verdict};
 use etcd_proto::historypb::ChangesResponse;
 
 use super::plan::{self, Plan};
@@ -13,6 +13,7 @@ use crate::arguments::conflict;
 use crate::commands::history::diff;
 use crate::commands::history::pages::{self, Detail, Start};
 use crate::commands::kube::selection::Selection;
+use crate::commands::undo::slips;
 use crate::commands::undo::step::{Status, Step};
 use crate::past::reader::PastReader;
 use crate::past::time::GivenTime;
@@ -63,9 +64,16 @@ pub(super) async fn plan(
         false => BTreeMap::from([(reader.keys.key.clone(), Verdict::Own)]),
     };
     verdicts.retain(|_, verdict| *verdict != Verdict::Foreign);
+    let mut plan = Plan { revision, ..Plan::default() };
+    if verdicts.values().all(|verdict| *verdict == Verdict::Unknown) {
+        plan.findings.notes.push(format!(
+            "No change names the field manager {}. The third column of `etcdctl kube history` has the \
+             managers' names.",
+            quote(args.text("manager"))
+        ));
+    }
     let [then, now] =
         plan::then_and_now(reader, BTreeSet::from_iter(verdicts.keys().cloned()), revision).await?;
-    let mut plan = Plan { revision, ..Plan::default() };
     for (key, verdict) in verdicts {
         let Some(step) = Step::new(now.get(&key), then.get(&key).cloned()) else { continue };
         let [old, new] = [&now, &then].map(|values| values.get(&key).map(|kv| &kv.value[..]));
@@ -78,7 +86,23 @@ pub(super) async fn plan(
             _ => plan.steps.push(Step { status: Status::Changed, ..step }),
         }
     }
+    plan.findings.doubts.extend(doubt(selection, &plan, moment));
     Ok(plan)
+}
+
+/// Why the plan is probably not what was meant.
+fn doubt(selection: &Selection, plan: &Plan, moment: Moment) -> Option<String> {
+    let mut planned = plan.steps.iter().filter(|step| step.status == Status::Planned);
+    if plan.revision == 1 && matches!(moment, Moment::Time(_)) {
+        return planned.next().map(|_| slips::BEFORE_ALL.to_owned());
+    }
+    let mut revived =
+        planned.filter(|step| step.undoes_deletion()).filter_map(|step| selection.place(&step.key));
+    let container = revived.find(Place::is_container)?;
+    Some(format!(
+        "{container} is deleted, and would come back without its objects. Leave out --to and --to-revision to get \
+         those too"
+    ))
 }
 
 /// Reads the changes after a revision, and judges each object that has one.

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use etcd_cli::{Failure, print_error};
+use etcd_cli::{Failure, print_error, quote};
+use etcd_client_core::error::{COMPACTED, Error};
 use etcd_kube::{Changed, Place, Recovery, Stored};
+use etcd_proto::etcdserverpb::RangeRequest;
 use etcd_proto::historypb::{Change, ChangesResponse};
 
-use super::plan::{self, Plan};
+use super::plan::{self, Plan, is_terminating};
 use crate::Result;
 use crate::commands::history::pages::{self, Detail, Start};
 use crate::commands::history::{diff, listing};
@@ -24,16 +26,7 @@ pub(super) async fn plan(reader: &mut PastReader, selection: &Selection) -> Resu
     let place_of = |key| Place::below(&selection.prefix, key);
     let root = place_of(&root_key)
         .ok_or_else(|| Failure::bad_arguments("this is no name of an object"))?;
-    let deletion = last_deletion(reader).await?.ok_or_else(|| {
-        Failure::error(format!(
-            "the history has no deletion of {root}. If that is compacted, {ELSEWHERE}"
-        ))
-    })?;
-    let [_, time, ..] = listing::describe(&deletion);
-    print_error(&format!(
-        "Taking back the deletion of {root}, which began at revision {}, {time}.\n",
-        deletion.revision
-    ));
+    let deletion = announce_deletion(reader, &root).await?;
     reader.keys = Keys::with_prefix(format!("{}/", selection.prefix).as_bytes());
     let keys = changed_keys(reader, &root, deletion.revision).await?;
     let revision = deletion.revision - 1;
@@ -44,7 +37,14 @@ pub(super) async fn plan(reader: &mut PastReader, selection: &Selection) -> Resu
     let mut objects = Vec::new();
     for (key, kv) in &then {
         let Some(place) = place_of(key) else { continue };
-        if is_lost(kv) {
+        if is_lost(kv) && *key == root_key {
+            return Err(Failure::error(format!(
+                "the earlier value of {root} is damaged or withheld. {ELSEWHERE}"
+            )));
+        } else if is_lost(kv) && root.is_container() && !now.contains_key(key) {
+            // The step is never written, and makes the command fail.
+            plan.steps.extend(Step::new(None, Some(kv.clone())));
+        } else if is_lost(kv) {
             plan.findings
                 .notes
                 .push(format!("{place} is left out: its earlier value is damaged or withheld."));
@@ -72,16 +72,69 @@ pub(super) async fn plan(reader: &mut PastReader, selection: &Selection) -> Resu
             .doubts
             .push(format!("{root} exists again, so only what it still lacks can come back"));
     }
-    plan.steps = restored
-        .iter()
-        .filter_map(|at| Step::new(now.get(&kvs[*at].key), Some(kvs[*at].clone())))
-        .collect();
+    let step = |at: &usize| Step::new(now.get(&kvs[*at].key), Some(kvs[*at].clone()));
+    plan.steps.extend(restored.iter().filter_map(step));
+    plan.steps.sort_by(|one, other| one.key.cmp(&other.key));
+    if plan.steps.is_empty() {
+        plan.findings.notes.push(format!(
+            "{root} exists again. To give it the value from before its deletion, add --to-revision {revision}."
+        ));
+    }
     plan.findings.notes.extend(losses);
     Ok(Plan { needs_stopped_controllers, ..plan })
 }
 
-/// The last change that has marked the reader's key for deletion, or has deleted it without a mark.
-async fn last_deletion(reader: &PastReader) -> Result<Option<Change>> {
+/// Finds the deletion to take back, and says when it began.
+async fn announce_deletion(reader: &PastReader, root: &Place<'_>) -> Result<Change> {
+    let deletion = match stored_deletion(reader).await? {
+        Some(deletion) => Some(deletion),
+        None => last_deletion(reader, 1).await?,
+    };
+    let deletion = deletion.ok_or_else(|| {
+        Failure::error(format!(
+            "the history has no deletion of {root} below {}. Check the name, -n and --etcd-prefix. If the \
+             deletion is compacted, {ELSEWHERE}",
+            quote(root.prefix)
+        ))
+    })?;
+    let [_, time, ..] = listing::describe(&deletion);
+    print_error(&format!(
+        "Taking back the deletion of {root}, which began at revision {}, {time}.\n",
+        deletion.revision
+    ));
+    Ok(deletion)
+}
+
+/// The last deletion, if it began after the last compaction. That needs no archive, which may hold weeks of changes,
+/// and whose bucket may be down.
+async fn stored_deletion(reader: &PastReader) -> Result<Option<Change>> {
+    let start = oldest_stored_revision(reader).await? + 1;
+    let Some(deletion) = last_deletion(reader, start).await? else { return Ok(None) };
+    let key = BTreeSet::from([reader.keys.key.clone()]);
+    let before = reader.values(key, deletion.revision - 1).await?.unwrap_or_default();
+    let began_earlier = before.values().any(|kv| is_terminating(&kv.value));
+    Ok((!began_earlier).then_some(deletion))
+}
+
+/// Bisects, since a refused read does not tell the compact revision.
+async fn oldest_stored_revision(reader: &PastReader) -> Result<i64> {
+    let mut compacted = 0;
+    let mut stored = reader.current;
+    while compacted + 1 < stored {
+        let revision = i64::midpoint(compacted, stored);
+        let key = reader.keys.key.clone();
+        let request = RangeRequest { key, revision, count_only: true, ..RangeRequest::default() };
+        match reader.range(request).await {
+            Ok(_) => stored = revision,
+            Err(Error::Status(_, text)) if text == COMPACTED => compacted = revision,
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(stored)
+}
+
+/// The last change from a revision on that has marked the reader's key for deletion, or has deleted it without a mark.
+async fn last_deletion(reader: &PastReader, start: i64) -> Result<Option<Change>> {
     let mut last = None;
     let mut is_deleted = false;
     let visit = |page: ChangesResponse| {
@@ -92,8 +145,7 @@ async fn last_deletion(reader: &PastReader) -> Result<Option<Change>> {
         }
         for change in page.changes {
             let [_, value] = diff::values(&change.events[0]);
-            let is_deletion =
-                value.is_none_or(|value| Stored::of(value).is_some_and(|it| it.is_terminating()));
+            let is_deletion = value.is_none_or(is_terminating);
             if is_deletion && !is_deleted {
                 last = Some(change);
             }
@@ -101,7 +153,7 @@ async fn last_deletion(reader: &PastReader) -> Result<Option<Change>> {
         }
         Ok(())
     };
-    pages::read(reader, Start::at(1), Detail::NewValues, |_| true, visit).await?;
+    pages::read(reader, Start::at(start), Detail::NewValues, |_| true, visit).await?;
     Ok(last)
 }
 

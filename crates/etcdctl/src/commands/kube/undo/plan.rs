@@ -35,7 +35,6 @@ impl Plan {
             .values(names.iter().map(key).collect(), reader.current)
             .await?
             .ok_or_else(overtaken)?;
-        let is_terminating = |value: &[u8]| Stored::of(value).is_some_and(|it| it.is_terminating());
         names.retain(|name| found.get(&key(name)).is_none_or(|kv| is_terminating(&kv.value)));
         self.steps.retain(|step| namespace(step).is_none_or(|name| !names.contains(&name)));
         for name in names.iter().map(word) {
@@ -48,6 +47,11 @@ impl Plan {
             false => Ok(()),
         }
     }
+}
+
+/// Whether a value is an object that is marked for deletion.
+pub(super) fn is_terminating(value: &[u8]) -> bool {
+    Stored::of(value).is_some_and(|it| it.is_terminating())
 }
 
 /// The values of some keys at a revision, and now.
