@@ -17,6 +17,8 @@ pub struct Changed<'v> {
     now: Option<&'v [u8]>,
     stored_before: Stored,
     stored_now: Option<Stored>,
+    /// Set it if the current value was written after the deleted object had come back.
+    pub is_after_return: bool,
 }
 
 /// What undoes a deletion.
@@ -34,7 +36,8 @@ impl<'v> Changed<'v> {
     /// `None` if the earlier value is not Kubernetes', or was marked for deletion already.
     pub fn new(place: Place<'v>, before: &'v [u8], now: Option<&'v [u8]>) -> Option<Changed<'v>> {
         let stored_before = Stored::of(before).filter(|it| !it.is_terminating())?;
-        Some(Changed { place, before, now, stored_before, stored_now: now.and_then(Stored::of) })
+        let stored_now = now.and_then(Stored::of);
+        Some(Changed { place, before, now, stored_before, stored_now, is_after_return: false })
     }
 
     /// Whether the same object still exists, and is marked for deletion.
@@ -77,10 +80,10 @@ impl Recovery {
                         "{place} stays deleted: it is encrypted, so its owners are unknown."
                     ));
                 }
-            // An encrypted object hides its mark, but the deletion that is under way has changed it.
+            // An encrypted object hides its mark, but only the deletion has changed it until the root came back.
             } else if object.now.is_none()
                 || object.is_terminating()
-                || object.is_encrypted_now() && is_under_way
+                || object.is_encrypted_now() && !object.is_after_return
             {
                 recovery.restored.insert(at);
                 recovery.losses.extend(loss_outside(object));

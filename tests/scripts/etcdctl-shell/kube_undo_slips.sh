@@ -3,11 +3,13 @@ undo() { fails etcdctl kube undo "$@"; }
 namespace() { object namespaces/prod v1 Namespace "\"uid\":\"prod\"${1:+,$1}"; }
 claim() { object persistentvolumeclaims/prod/data v1 PersistentVolumeClaim "\"uid\":\"$1\",\"finalizers\":[\"f\"]"; }
 volume() { object persistentvolumes/data v1 PersistentVolume '' "\"spec\":{\"claimRef\":{\"uid\":\"first\"}},\"status\":{\"phase\":\"$1\"}"; }
+secret() { etcdctl put "/registry/secrets/prod/$1" "k8s:enc:aescbc:v1:k:$2"; }
 
 namespace
 claim first
 volume Bound
 object configmaps/prod/a v1 ConfigMap "$(managed kubectl-create 1)" '"data":"old"'
+for name in held rotated; do secret $name old; done
 before=$(revision)
 
 # A time before the first write, and a field manager that has changed nothing.
@@ -24,13 +26,17 @@ prints "configmap/a -n prod exists again.* --to-revision $before" undo cm/a -n p
 namespace "$MARK"
 remove persistentvolumeclaims/prod/data
 volume Released
+secret held terminating
 prints 'nothing was written: namespace/prod .*without its objects.*exit 1' undo ns/prod --to-revision "$before" --yes
 
-# An undo was interrupted after the claim, and before its volume.
+# An undo was interrupted after the claim, and before its volume and an encrypted Secret that hangs on a finalizer.
 namespace
 claim first
-prints 'overwrite, /registry/persistentvolumes/data.*1 written.*Start kube-controller-manager' undo ns/prod --yes --force
+secret rotated new
+prints 'overwrite, /registry/persistentvolumes/data.*2 written.*Start kube-controller-manager' undo ns/prod --yes --force
 prints Bound value persistentvolumes/data
+prints old value secrets/prod/held
+prints new value secrets/prod/rotated
 prints 'nothing to undo' undo ns/prod --yes --force
 
 # To overwrite a claim with an earlier one of that name deletes it, and Kubernetes would erase its volume.

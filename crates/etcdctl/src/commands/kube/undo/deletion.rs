@@ -14,11 +14,18 @@ use crate::Result;
 use crate::commands::history::pages::{self, Detail, Start};
 use crate::commands::history::{diff, listing};
 use crate::commands::kube::selection::Selection;
-use crate::commands::undo::step::Step;
+use crate::commands::undo::step::{Step, mod_revision};
 use crate::past::keys::Keys;
 use crate::past::reader::{PastReader, is_lost};
 
 const ELSEWHERE: &str = "`etcdctl undo --from-snapshot` can take it from a snapshot";
+
+struct Deletion {
+    /// The change that has marked the key for deletion, or has deleted it without a mark.
+    start: Change,
+    /// The revision at which an object of that name came back, as by an undo that was interrupted.
+    return_revision: Option<i64>,
+}
 
 /// The reader must have the object's key. Afterwards it has all keys of the cluster.
 pub(super) async fn plan(reader: &mut PastReader, selection: &Selection) -> Result<Plan> {
@@ -26,10 +33,10 @@ pub(super) async fn plan(reader: &mut PastReader, selection: &Selection) -> Resu
     let place_of = |key| Place::below(&selection.prefix, key);
     let root = place_of(&root_key)
         .ok_or_else(|| Failure::bad_arguments("this is no name of an object"))?;
-    let deletion = announce_deletion(reader, &root).await?;
+    let Deletion { start, return_revision } = announce_deletion(reader, &root).await?;
     reader.keys = Keys::with_prefix(format!("{}/", selection.prefix).as_bytes());
-    let keys = changed_keys(reader, &root, deletion.revision).await?;
-    let revision = deletion.revision - 1;
+    let keys = changed_keys(reader, &root, start.revision).await?;
+    let revision = start.revision - 1;
     let [then, now] = plan::then_and_now(reader, keys, revision).await?;
 
     let mut plan = Plan { revision, ..Plan::default() };
@@ -48,9 +55,11 @@ pub(super) async fn plan(reader: &mut PastReader, selection: &Selection) -> Resu
             plan.findings
                 .notes
                 .push(format!("{place} is left out: its earlier value is damaged or withheld."));
-        } else if let Some(object) =
+        } else if let Some(mut object) =
             Changed::new(place, &kv.value, now.get(key).map(|it| &it.value[..]))
         {
+            object.is_after_return =
+                return_revision.is_some_and(|it| mod_revision(now.get(key)) >= it);
             kvs.push(kv);
             objects.push(object);
         }
@@ -85,7 +94,7 @@ pub(super) async fn plan(reader: &mut PastReader, selection: &Selection) -> Resu
 }
 
 /// Finds the deletion to take back, and says when it began.
-async fn announce_deletion(reader: &PastReader, root: &Place<'_>) -> Result<Change> {
+async fn announce_deletion(reader: &PastReader, root: &Place<'_>) -> Result<Deletion> {
     let deletion = match stored_deletion(reader).await? {
         Some(deletion) => Some(deletion),
         None => last_deletion(reader, 1).await?,
@@ -97,21 +106,21 @@ async fn announce_deletion(reader: &PastReader, root: &Place<'_>) -> Result<Chan
             quote(root.prefix)
         ))
     })?;
-    let [_, time, ..] = listing::describe(&deletion);
+    let [_, time, ..] = listing::describe(&deletion.start);
     print_error(&format!(
         "Taking back the deletion of {root}, which began at revision {}, {time}.\n",
-        deletion.revision
+        deletion.start.revision
     ));
     Ok(deletion)
 }
 
 /// The last deletion, if it began after the last compaction. That needs no archive, which may hold weeks of changes,
 /// and whose bucket may be down.
-async fn stored_deletion(reader: &PastReader) -> Result<Option<Change>> {
+async fn stored_deletion(reader: &PastReader) -> Result<Option<Deletion>> {
     let start = oldest_stored_revision(reader).await? + 1;
     let Some(deletion) = last_deletion(reader, start).await? else { return Ok(None) };
     let key = BTreeSet::from([reader.keys.key.clone()]);
-    let before = reader.values(key, deletion.revision - 1).await?.unwrap_or_default();
+    let before = reader.values(key, deletion.start.revision - 1).await?.unwrap_or_default();
     let began_earlier = before.values().any(|kv| is_terminating(&kv.value));
     Ok((!began_earlier).then_some(deletion))
 }
@@ -133,9 +142,9 @@ async fn oldest_stored_revision(reader: &PastReader) -> Result<i64> {
     Ok(stored)
 }
 
-/// The last change from a revision on that has marked the reader's key for deletion, or has deleted it without a mark.
-async fn last_deletion(reader: &PastReader, start: i64) -> Result<Option<Change>> {
-    let mut last = None;
+/// The last deletion of the reader's key from a revision on.
+async fn last_deletion(reader: &PastReader, start: i64) -> Result<Option<Deletion>> {
+    let mut last: Option<Deletion> = None;
     let mut is_deleted = false;
     let visit = |page: ChangesResponse| {
         // The object may have come back in unknown revisions.
@@ -147,7 +156,9 @@ async fn last_deletion(reader: &PastReader, start: i64) -> Result<Option<Change>
             let [_, value] = diff::values(&change.events[0]);
             let is_deletion = value.is_none_or(is_terminating);
             if is_deletion && !is_deleted {
-                last = Some(change);
+                last = Some(Deletion { start: change, return_revision: None });
+            } else if !is_deletion && let Some(last) = &mut last {
+                last.return_revision.get_or_insert(change.revision);
             }
             is_deleted = is_deletion;
         }
