@@ -9,11 +9,11 @@ volume_of() {
 
 # Creates and grows volumes until the scenario ends. After an error, a new watch lists all claims again.
 provision_volumes() {
-  local namespace name uid wanted actual
-  local columns='{.metadata.namespace} {.metadata.name} {.metadata.uid} {.spec.resources.requests.storage} {.status.capacity.storage}'
+  local namespace name uid phase wanted actual
+  local columns='{.metadata.namespace} {.metadata.name} {.metadata.uid} {.status.phase} {.spec.resources.requests.storage} {.status.capacity.storage}'
   while sleep 1; do
-    while read -r namespace name uid wanted actual; do
-      [ "$wanted" != "$actual" ] || continue
+    while read -r namespace name uid phase wanted actual; do
+      [[ $wanted != "$actual" && $phase != Lost ]] || continue
       if [ -n "$actual" ]; then
         kubectl patch pv "pvc-$uid" --patch "spec: {capacity: {storage: $wanted}}" &&
           kubectl patch pvc "$name" --namespace "$namespace" --subresource status --patch "status: {capacity: {storage: $wanted}}"

@@ -1,4 +1,4 @@
-// The program with which `cargo xtask deploy-check --control-plane` runs envtest.
+// The programs with which `cargo xtask deploy-check --control-plane` runs envtest and informers.
 module etcd-tests/kubernetes
 
 go 1.27.0

@@ -46,12 +46,12 @@ pub(crate) fn link(checkout: &Checkout, directory: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Builds it without optimization, which saves more time than it costs.
-pub(crate) fn build_envtest_check(checkout: &Checkout, bin: &Path) -> Result<()> {
+/// Builds a program of `tests/go/kubernetes` without optimization, which saves more time than it costs.
+pub(crate) fn build_client(checkout: &Checkout, name: &str, bin: &Path) -> Result<()> {
     let mut go = Command::new("go");
     go.current_dir(checkout.root.join("tests/go/kubernetes")).env("CGO_ENABLED", "0");
     go.args(["build", "-buildvcs=false", "-gcflags=all=-N -l -dwarf=false", "-o"]);
-    run_checked(go.arg(bin).arg("./envtest-check"))
+    run_checked(go.arg(bin).arg(format!("./{name}")))
 }
 
 fn debian(checkout: &Checkout, name: &str, packages: &[&str]) -> Result<PathBuf> {

@@ -175,7 +175,10 @@ fn lay_out(checkout: &Checkout, image: &Image, names: &[String], directory: &Pat
         run_checked(archive.arg(directory.join("released.tar")).args([LAST_RELEASE, "deploy"]))?;
     }
     if is_selected("real_launchers") {
-        kubernetes_programs::build_envtest_check(checkout, &bin)?;
+        kubernetes_programs::build_client(checkout, "envtest-check", &bin)?;
+    }
+    if is_selected("undo") {
+        kubernetes_programs::build_client(checkout, "informers", &bin)?;
     }
     let copy = |from: &Path, to: &str| {
         let mut copy = Command::new("cp");
