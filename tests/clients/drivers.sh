@@ -96,9 +96,9 @@ lint() {
     (cd python && ruff check && ruff format --diff && mypy .)
     once analyze_libraries
     dialyzer --plt libraries.plt -Wno_unknown -Wunmatched_returns --quiet driver.beam
-    for module in 3.5.0 raft; do
-        gofmt -d "$sources/../go/$module" | diff /dev/null -
-        go -C "$sources/../go/$module" vet ./...
+    for directory in 3.5.0 raft kubernetes_types kubernetes/informers; do
+        gofmt -d "$sources/../go/$directory" | diff /dev/null -
+        go -C "$sources/../go/$directory" vet ./...
     done
 }
 

@@ -1,5 +1,6 @@
 # `etcdctl kube` prints the objects that kubectl prints, shows their changes, and takes those back.
-source $CHECK/scripts/control_plane.sh
+# shellcheck shell=bash source=/dev/null
+source "$CHECK/scripts/control_plane.sh"
 
 # Reads YAML as kubectl does, and prints its objects as JSON. Some are stored in an earlier version with the same fields.
 parsed() { kubectl patch --local --filename - --type merge --patch '{}' --output json | jq --slurp --sort-keys 'sort_by(.metadata.uid) | del(.[].apiVersion)'; }
@@ -30,7 +31,7 @@ image() { kubectl get deployment web --namespace prod --output jsonpath='{..cont
 
 kubectl create namespace prod
 eventually kubectl get serviceaccount default --namespace prod
-kubectl create --namespace prod --filename $CHECK/scripts/kinds.yaml
+kubectl create --namespace prod --filename "$CHECK/scripts/kinds.yaml"
 kubectl create --filename - <<END
 apiVersion: certificates.k8s.io/v1
 kind: CertificateSigningRequest
@@ -68,6 +69,7 @@ grep -- '+  *image: shop:1.28' changes
 shows kubernetes-history/find-what-changed-1 changes
 refuses "" grep 'hunter2\|aHVudGVyMg' <(etcdctl kube history secret/password -n prod)
 CHANGED=$(awk -F ', ' '$3 == "helm" && $4 == "changed" {print $1}' changes)
+export CHANGED
 documented kubernetes-history/find-what-changed-2 | grep "image: etcd-rust:$IMAGE_TAG"
 checked kubernetes-history/take-back-a-bad-apply-1 <<< y
 documented kubernetes-history/take-back-a-bad-apply-2

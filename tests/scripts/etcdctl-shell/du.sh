@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 prints '0 +0 B +0 B +0 +\(all keys\)' etcdctl du
 txn '' "$(printf 'put /app/pods/%s/a 1\n' {10..21})" '' >/dev/null
 for _ in 1 2 3; do

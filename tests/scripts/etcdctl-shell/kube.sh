@@ -1,3 +1,4 @@
+# shellcheck shell=bash source=/dev/null
 source "${BASH_ENV%/*}/kube_objects.sh"
 masked() { etcdctl "$@" | sed -E 's/[-0-9]+T[0-9:.]+Z/TIME/'; }
 web() { object deployments/prod/web apps/v1 Deployment "$(managed "$1" "$2")" "\"spec\":{\"paused\":false,\"pod\":{\"image\":\"$3\"}},\"status\":{\"ready\":$4}"; }

@@ -1,4 +1,5 @@
 # Functions that store objects as kube-apiserver does.
+# shellcheck shell=bash
 
 # object KEY API_VERSION KIND [METADATA] [FIELDS]: puts JSON. The key has no prefix, and its last part is the name.
 object() {
@@ -14,4 +15,4 @@ revision() { etcdctl get any -w fields | awk '/"Revision"/ {print $3}'; }
 # Parts of metadata. managed MANAGER TIME [SUBRESOURCE] names the last writer.
 managed() { echo "\"managedFields\":[{\"manager\":\"$1\",\"time\":\"$2\"${3:+,\"subresource\":\"$3\"}}]"; }
 owned() { echo "\"uid\":\"$1\",\"ownerReferences\":[{\"uid\":\"$2\"}]"; }
-MARK='"deletionTimestamp":"2026-12-28T09:41:44Z"'
+export MARK='"deletionTimestamp":"2026-12-28T09:41:44Z"'

@@ -1,3 +1,4 @@
+# shellcheck shell=bash source=/dev/null
 source "${BASH_ENV%/*}/kube_objects.sh"
 undo() { fails etcdctl kube undo "$@"; }
 volume() { object "persistentvolumes/$1" v1 PersistentVolume '' "\"spec\":{\"claimRef\":{\"namespace\":\"prod\",\"name\":\"$1\",\"uid\":\"$1\"}},\"status\":{\"phase\":\"$2\"}"; }
@@ -23,7 +24,7 @@ object namespaces/prod v1 Namespace "$MARK"
 remove deployments/prod/web pods/prod/web-1 configmaps/prod-eu/prod persistentvolumeclaims/prod/{kept,erased} persistentvolumes/erased
 volume kept Released
 object namespaces/prod v1 Namespace "$MARK" '"status":"waiting"'
-prints 'First run `etcdctl kube undo namespace/prod`.*exit 1' undo deploy/web -n prod --yes
+prints 'First run .etcdctl kube undo namespace/prod..*exit 1' undo deploy/web -n prod --yes
 diff - <(etcdctl kube undo ns/prod --dry-run 2>notes) <<'END'
 restore, /registry/deployments/prod/web
 overwrite, /registry/namespaces/prod

@@ -1,3 +1,4 @@
+# shellcheck shell=bash source=/dev/null
 source "${BASH_ENV%/*}/kube_objects.sh"
 undo() { fails etcdctl kube undo "$@"; }
 namespace() { object namespaces/prod v1 Namespace "\"uid\":\"prod\"${1:+,$1}"; }
@@ -56,7 +57,7 @@ etcdctl role grant-permission prod readwrite /registry/configmaps/prod/ --prefix
 etcdctl user grant-role ann prod
 etcdctl auth enable
 export ETCDCTL_USER=ann:ann
-prints 'permission denied: .*"/registry/".*`etcdctl undo`' undo cm/b -n prod --yes
+prints 'permission denied: .*"/registry/".*.etcdctl undo.' undo cm/b -n prod --yes
 prints '1 written' fails etcdctl undo --prefix /registry/configmaps/prod/ --revision "$deleted" --yes
 remove configmaps/prod/{a,b}
 prints 'cannot see how the values.*--force' fails etcdctl undo --prefix /registry/configmaps/prod/ --to-revision "$before" --yes

@@ -1,5 +1,7 @@
+# shellcheck shell=bash source=/dev/null
 source "${BASH_ENV%/*}/kube_objects.sh"
 # back [FLAG...]: takes all keys back to the revision `before`.
+# shellcheck disable=SC2120  # `prints` passes the flags.
 back() { fails etcdctl undo --prefix '' --to-revision "$before" --yes "$@"; }
 # written_since REVISION: prints the revision and the key of each later change.
 written_since() { etcdctl history --prefix '' --rev $(($1 + 1)) | awk -F ', ' '{print $1, $6}'; }
@@ -40,6 +42,7 @@ etcdctl put /registry/configmaps/prod/hidden k8s:enc:aescbc:v1:k:cipher
 object pods/prod/a v1 Pod
 object pods/prod/b v1 Pod
 start=$(revision)
+# shellcheck disable=SC2119
 back >output
 diff - <(grep kubectl\ delete\  output) <<'END'
   kubectl delete 'widgets.a.io/held;' -n prod
