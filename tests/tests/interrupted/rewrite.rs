@@ -115,7 +115,11 @@ fn a_disk_that_fills_up_during_a_compression_loses_nothing() {
         fill(&member);
         wait_for(&member, |member| has_begun_to_compress(member, &[]));
         member.process().pause();
-        if files(&member, TEMPORARY).is_empty() {
+        // A flush of the state that meets the full disk stops the member.
+        let log = member.process().lines().concat();
+        let is_flushing =
+            log.matches("triggering snapshot").count() > log.matches("saved snapshot").count();
+        if files(&member, TEMPORARY).is_empty() || is_flushing {
             member.process().signal(Signal::CONT);
             return None;
         }
