@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set insecure=true`. Checksum: f6088b6daeda5abd
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set insecure=true`. Checksum: 3b45d5e4315b2909
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
