@@ -53,6 +53,7 @@ fn without_top(text: &str) -> String {
 fn without_member_additions(text: &str) -> String {
     let ends = [
         "fill the store\n",
+        "and takes changes back\n",
         "and how to mend it\n",
         "a voter by a new member\n",
         "once it keeps up\n",

@@ -20,8 +20,8 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tonic::{Code, Status};
 
 /// Without one, a member refuses a peer before it reads a message.
-const HANDSHAKE: &str = r#"{"record": {"status": "Active", "history": {"origin": "Bootstrap"}}, "is_leader": false,
-    "last": {"term": 0, "index": 0}, "urls": [], "receiver_ran": false, "binds_terms": true, "knows_roles": true,
+const HANDSHAKE: &str = r#"{"protocol": 2, "record": {"status": "Active", "history": {"origin": "Bootstrap"}}, "is_leader": false,
+    "last": {"term": 0, "index": 0}, "urls": [], "receiver_ran": false, "is_copy": false,
     "incarnation": 7}"#;
 
 pub(crate) const REFUSAL: &str = "etcdserver: memory budget exhausted, try again later";
