@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use etcd_membership::MemberId;
+use etcd_proto::raftpb::Message;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use openraft::errors::Fatal;
@@ -26,7 +27,7 @@ use crate::log::status_record::StatusRecord;
 use crate::openraft_metrics::{Ended, ServerMetrics};
 use crate::peers::links;
 use crate::peers::outbound::{Peers, Purpose};
-use crate::peers::peer_stream::call::CallError;
+use crate::peers::peer_stream::call::{CallError, PeerCall, ping_request};
 use crate::peers::peer_stream::codec;
 use crate::peers::peer_stream::connection::PeerConnection;
 use crate::recovery::history::Origin;
@@ -154,7 +155,19 @@ impl Adapter {
             },
             None => Ping::Failed,
         };
+        if result != Ping::Answered {
+            self.report_unreachable(leader);
+        }
         Event::Pinged { leader, result }
+    }
+
+    /// Tells a leader that this member has been unable to dial it for a while. One of release 0.2.0 has no tunnel and
+    /// compares no links, so it hands over then. To later ones this is a plain ping.
+    fn report_unreachable(&self, leader: u64) {
+        if self.peers.disconnected_for(leader) >= self.peers.timing().leader_timeout() {
+            let report = Message { reject: true, ..ping_request() };
+            self.peers.reverse().send(leader, PeerCall::new(report).0);
+        }
     }
 
     /// `None` if the follower does not answer.
