@@ -110,14 +110,15 @@ impl LeaderLink {
 
     /// A client of the leader. All clients share one connection.
     pub(crate) fn leader_client(&self, leader: &Member) -> Option<LeaderClient<LeaderChannel>> {
-        let channel = self.tunnel(leader).or_else(|| self.shared_connection(leader).map(erase))?;
+        let channel =
+            self.tunnel(leader).or_else(|| self.shared_connection(leader).map(boxed_channel))?;
         // A lease may have any number of keys.
         Some(LeaderClient::new(channel).max_decoding_message_size(usize::MAX))
     }
 
     /// A channel to the leader for a rare call.
     pub(crate) fn new_channel(&self, leader: &Member) -> Result<LeaderChannel, String> {
-        self.tunnel(leader).map_or_else(|| self.connect(&leader.peer_urls).map(erase), Ok)
+        self.tunnel(leader).map_or_else(|| self.connect(&leader.peer_urls).map(boxed_channel), Ok)
     }
 
     /// The leader's own stream, if this member cannot dial it.
@@ -127,19 +128,15 @@ impl LeaderLink {
 
     fn shared_connection(&self, leader: &Member) -> Option<Channel> {
         let mut connection = self.connection.lock();
-        match &*connection {
-            Some((urls, channel)) if *urls == leader.peer_urls => Some(channel.clone()),
-            _ => {
-                let channel = self.connect(&leader.peer_urls);
-                let log = |reason| tracing::debug!(%reason, "cannot connect to the leader");
-                Some(
-                    connection
-                        .insert((leader.peer_urls.clone(), channel.map_err(log).ok()?))
-                        .1
-                        .clone(),
-                )
-            }
+        if let Some((urls, channel)) = &*connection
+            && *urls == leader.peer_urls
+        {
+            return Some(channel.clone());
         }
+        let log = |reason| tracing::debug!(%reason, "cannot connect to the leader");
+        let channel = self.connect(&leader.peer_urls).map_err(log).ok()?;
+        *connection = Some((leader.peer_urls.clone(), channel.clone()));
+        Some(channel)
     }
 
     pub(crate) fn peer_request<T>(&self, message: T) -> Request<T> {
@@ -194,6 +191,6 @@ impl LeaderLink {
     }
 }
 
-fn erase(channel: Channel) -> LeaderChannel {
+fn boxed_channel(channel: Channel) -> LeaderChannel {
     LeaderChannel::new(channel.map_err(|error| Status::from_error(Box::new(error))))
 }
