@@ -2,6 +2,7 @@
 
 mod leases;
 mod members;
+mod token;
 mod users;
 
 use crate::wait::PATIENCE;
@@ -16,7 +17,9 @@ use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
 use std::time::Duration;
+use token::Token;
 use tokio::runtime::{Builder, Runtime};
+use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Response, Status};
 
@@ -25,11 +28,14 @@ const DEADLINE: Duration = Duration::from_secs(PATIENCE.as_secs() / 3);
 /// Outlasts a stall of the machine. Only a connection into a partition reaches it.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
+type TokenChannel = InterceptedService<Channel, Token>;
+
 /// A connection to one member. Its calls run on the calling thread, and so in the network
 /// namespace that the thread is in.
 pub struct Client {
     runtime: Runtime,
-    channel: Channel,
+    channel: TokenChannel,
+    token: Token,
     deadline: Duration,
 }
 
@@ -70,9 +76,10 @@ impl Client {
         let endpoint = Endpoint::from_shared(url.to_owned()).expect("a URL");
         let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT);
         let guard = runtime.enter();
-        let channel = endpoint.connect_lazy();
+        let token = Token::default();
+        let channel = InterceptedService::new(endpoint.connect_lazy(), token.clone());
         drop(guard);
-        Client { runtime, channel, deadline: DEADLINE }
+        Client { runtime, channel, token, deadline: DEADLINE }
     }
 
     /// Sets the timeout of each call.

@@ -61,5 +61,6 @@ mod snapshot;
 mod spans;
 mod takeover;
 mod tenants;
+mod crossing;
 mod tls;
 mod torture;

@@ -1,7 +1,7 @@
 //! `etcd gateway start` and `etcd grpc-proxy start` in front of real members.
 
 pub(crate) mod setup;
-mod watch_stream;
+pub(crate) mod watch_stream;
 mod doctor;
 mod flags;
 mod gateway;

@@ -1,11 +1,37 @@
 //! The client's calls of the Auth service.
 
-use super::{Client, Failure};
+use super::{Client, Failure, TokenChannel};
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb as pb;
 use pb::auth_client::AuthClient;
 
 impl Client {
+    /// Logs in. All later calls send the token.
+    ///
+    /// # Errors
+    ///
+    /// [`Failure`].
+    ///
+    /// # Panics
+    ///
+    /// When the client has logged in before.
+    pub fn login(self, name: &str, password: &str) -> Result<Client, Failure> {
+        let request =
+            pb::AuthenticateRequest { name: name.to_owned(), password: password.to_owned() };
+        let token = self.call(self.auth().authenticate(request))?.token;
+        self.token.0.set(token).expect("a client logs in once");
+        Ok(self)
+    }
+
+    /// The token of the login.
+    ///
+    /// # Panics
+    ///
+    /// When the client has not logged in.
+    pub fn token(&self) -> &str {
+        self.token.0.get().expect("a login")
+    }
+
     /// Adds a user.
     ///
     /// # Errors
@@ -78,7 +104,7 @@ impl Client {
         with_permissions.collect()
     }
 
-    fn auth(&self) -> AuthClient<tonic::transport::Channel> {
+    fn auth(&self) -> AuthClient<TokenChannel> {
         AuthClient::new(self.channel.clone())
     }
 }

@@ -86,6 +86,13 @@ impl Etcdctl {
         self
     }
 
+    /// Logs in with a password.
+    #[must_use]
+    pub fn with_user(mut self, name: &str, password: &str) -> Etcdctl {
+        self.environment.push(("ETCDCTL_USER", format!("{name}:{password}")));
+        self
+    }
+
     /// Keeps etcdctl's own timeouts of two and five seconds, for a command that must time out. A busy
     /// machine exceeds them.
     #[must_use]

@@ -40,13 +40,14 @@ impl WatchStream {
     }
 
     /// Asks for a watcher.
-    pub(crate) fn ask(&self, key: &'static str, start_revision: i64) {
-        let request = WatchCreateRequest { key: key.into(), start_revision, ..Default::default() };
+    pub(crate) fn ask(&self, key: &str, start_revision: i64) {
+        let key = key.to_owned().into();
+        let request = WatchCreateRequest { key, start_revision, ..Default::default() };
         self.send(RequestUnion::CreateRequest(request));
     }
 
     /// Asks for a watcher, and returns the next response.
-    pub(crate) fn create(&mut self, key: &'static str, start_revision: i64) -> WatchResponse {
+    pub(crate) fn create(&mut self, key: &str, start_revision: i64) -> WatchResponse {
         self.ask(key, start_revision);
         self.next().expect("a response")
     }
