@@ -20,6 +20,7 @@ use std::process::Command;
 use anyhow::{Context, Result};
 
 use crate::checkout::Checkout;
+use crate::manual;
 use crate::subprocess::{output, run_checked};
 use file_tree::FileTree;
 use programs::Programs;
@@ -44,6 +45,8 @@ pub(crate) struct Options {
 
 /// Builds and packages the programs. Replaces the previous release only when all is done.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
+    // This comes first, so that a dead link is reported before the long build.
+    let pages = manual::write(checkout)?;
     let (directories, method) = match options.programs.is_empty() {
         true => programs::build(checkout, !options.no_pgo)?,
         false => (options.programs.clone(), "Programs that were given with --programs"),
@@ -62,7 +65,7 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     for programs in &builds {
         say!("Packaging {} for {}", release.version, programs.architecture);
         let name = format!("etcd-v{}-linux-{}", release.version, programs.architecture);
-        let documents = release.documents(programs)?;
+        let documents = release.documents(programs, &pages)?;
         out.copy(&documents.path(sbom::FILE), &format!("{name}.cdx.json"))?;
         let archive = work.subtree("archive")?;
         archive.copy(&programs.files.root, &name)?;
@@ -72,6 +75,7 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
         debian::package(&release, programs, &documents, &out)?;
         oci::image(&release, programs, &documents, &out.subtree(&format!("{name}.oci"))?)?;
     }
+    package_site(&release, &pages.join(manual::SITE), &out)?;
     chart::package(&checkout.root, release.time, &work, &out)?;
     out.write(origin::FILE, origin::text(&checkout.root, method))?;
     let sums = output(Command::new("sha256sum").args(out.files()?).current_dir(&out.root))?;
@@ -80,6 +84,15 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     fs::rename(&out.root, &dist.root)?;
     dist.entries()?.iter().for_each(|name| say!("{}", dist.root.join(name).display()));
     fs::remove_dir_all(&work.root).context("removing the intermediate files")
+}
+
+/// Writes the manual's site to `out` as an archive of its own, for a web server.
+fn package_site(release: &Release<'_>, site: &Path, out: &FileTree) -> Result<()> {
+    let name = format!("etcd-v{}-manual", release.version);
+    let archive = release.work.subtree("archive")?;
+    archive.copy(site, &name)?;
+    archive.tar(&out.path(&format!("{name}.tar")), release.time)?;
+    out.gzip(&format!("{name}.tar"))
 }
 
 /// Checks the files in the directory `dist` against their checksums, and returns those.

@@ -15,7 +15,9 @@ mod rocksdb;
 mod server_build;
 mod timings;
 mod debootstrap;
+mod markdown;
 mod tidy;
+mod manual;
 mod codegen;
 mod dist;
 mod deploy_check;
@@ -115,13 +117,15 @@ enum Command {
     Suites(suites::Options),
     /// Test the contents of `deploy/`: manifests, image, unit, alerts, dashboard.
     DeployCheck(deploy_check::Options),
+    /// Build the manual's site with mdBook, and check its links and those of the packages' pages.
+    Manual,
     /// Run the manual's procedures as they are written; needs root.
     ManualCheck {
         /// A prebuilt server, with etcdctl and etcdutl in the same directory.
         #[arg(long)]
         server: Option<std::path::PathBuf>,
     },
-    /// Make the packages: an archive, a Debian package, an OCI image, the chart and a bill of materials.
+    /// Make the packages: an archive, a Debian package, an OCI image, the chart, the manual's site and a bill of materials.
     Dist(dist::Options),
     /// Check the packages that `dist` made, and write a report beside them; needs root.
     Release,
@@ -170,6 +174,7 @@ fn run(command: Command) -> Result<()> {
         Command::Upgrade(options) => upgrade::run(&checkout, &options),
         Command::Suites(options) => suites::run(&checkout, &options),
         Command::DeployCheck(options) => deploy_check::run(&checkout, &options),
+        Command::Manual => manual::run(&checkout),
         Command::ManualCheck { server } => deploy_check::run_manual(&checkout, server),
         Command::Release => release::run(&checkout),
         Command::Nightly { night } => release::run_nightly(&checkout, night),

@@ -1,9 +1,9 @@
 //! `cargo xtask tidy`: checks the layout and style rules that the compiler does not enforce.
 
-mod file_tree;
+pub(crate) mod file_tree;
 mod layout;
 mod source_text;
-mod links;
+pub(crate) mod links;
 mod manifests;
 mod packages;
 mod confined_libraries;

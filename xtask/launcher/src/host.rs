@@ -71,8 +71,15 @@ const DIST_CHECK: &[Prerequisite] = &[
 ];
 
 /// The commands that need not even [`BASE`].
-const WITHOUT_BUILD: &[&str] =
-    &["help", "tidy", "cluster-status", "cluster-kill", "cluster-restart", "cluster-down"];
+const WITHOUT_BUILD: &[&str] = &[
+    "help",
+    "tidy",
+    "manual",
+    "cluster-status",
+    "cluster-kill",
+    "cluster-restart",
+    "cluster-down",
+];
 
 /// The commands that need Go. The words are a command's name, and flags that it has.
 const GO_COMMANDS: &[&str] = &[

@@ -37,6 +37,8 @@ pub(super) fn package(
     let doc = tree.subtree("usr/share/doc/etcd-rust")?;
     doc.copy(&documents.root, "")?;
     fs::rename(doc.path("LICENSE"), doc.path("copyright"))?;
+    // The README links to the licence by this name.
+    std::os::unix::fs::symlink("copyright", doc.path("LICENSE"))?;
     let mut build = dpkg_deb(&deploy, &tree, &release.version, programs.architecture)?;
     build.env("SOURCE_DATE_EPOCH", release.time.to_string());
     run_checked(build.args(["-Zgzip", "-z6", "--build"]).arg(&tree.root).arg(&out.root))

@@ -11,15 +11,6 @@ use super::{manuals, sbom};
 use crate::checkout::Checkout;
 use crate::subprocess::output;
 
-/// Paths in the checkout, and their names in a release, which are those of etcd's archives.
-const DOCUMENTS: [(&str, &str); 5] = [
-    ("LICENSE", "LICENSE"),
-    ("README.md", "README.md"),
-    ("crates/etcdctl/README.md", "README-etcdctl.md"),
-    ("crates/etcdutl/README.md", "README-etcdutl.md"),
-    ("deploy", "Documentation"),
-];
-
 /// The directory with the licences of glibc and libstdc++, which the programs contain.
 pub(super) const SYSTEM_LICENSES: &str = "system-licenses";
 
@@ -60,13 +51,11 @@ impl<'a> Release<'a> {
         Ok(Release { sources, work, version, time, manuals })
     }
 
-    /// Lays out the documentation, the licences and the bill of materials of these programs.
-    pub(super) fn documents(&self, programs: &Programs) -> Result<FileTree> {
+    /// Lays out the `pages` of the manual, the licences and the bill of materials of these programs.
+    pub(super) fn documents(&self, programs: &Programs, pages: &Path) -> Result<FileTree> {
         let documents = self.work.subtree("documents")?;
-        for (source, name) in DOCUMENTS {
-            documents.copy(&self.sources.join(source), name)?;
-        }
-        // The READMEs link to the manual by its path in the checkout.
+        documents.copy(pages, "")?;
+        // The manual's commands name their files by the paths in the checkout.
         std::os::unix::fs::symlink("Documentation", documents.path("deploy"))?;
         for (package, ..) in sbom::SYSTEM {
             let copyright = Path::new("/usr/share/doc").join(package).join("copyright");

@@ -27,9 +27,10 @@ const LINTS: [Check<()>; 4] = [
     }),
 ];
 /// The checks of the sources that run beside the tests. One that this machine lacks has no command.
-const BESIDE_TESTS: [Check<Option<Command>>; 7] = [
+const BESIDE_TESTS: [Check<Option<Command>>; 8] = [
     ("actionlint", |checkout| linter(checkout, "actionlint")),
     ("shellcheck", shellcheck),
+    ("manual", manual),
     ("cargo-deny", |checkout| deny(checkout, &["licenses", "bans", "sources"])),
     ("advisories", advisories),
     ("drivers", drivers),
@@ -118,6 +119,13 @@ fn advisories(checkout: &Checkout) -> Result<Option<Command>> {
         return Ok(None);
     }
     deny(checkout, &["advisories"])
+}
+
+/// Builds the manual's site, and checks its links and those of the packages' pages.
+fn manual(checkout: &Checkout) -> Result<Option<Command>> {
+    let mut xtask = Command::new(checkout.target.join("debug/xtask"));
+    xtask.arg("manual");
+    Ok(Some(xtask))
 }
 
 /// Lints the shell files that name their shell in a directive.

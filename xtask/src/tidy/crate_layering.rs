@@ -1,4 +1,4 @@
-//! Checks that a crate uses only crates on lower floors (layers) of the table in
+//! Checks that a crate uses only crates in lower layers of the table in
 //! `crates/README.md`.
 
 use std::collections::BTreeMap;
@@ -8,26 +8,26 @@ use crate::cargo::Package;
 
 const MAP: &str = "crates/README.md";
 
-/// Reports dependencies on the same or a higher floor, and differences between the table and
+/// Reports dependencies on the same or a higher layer, and differences between the table and
 /// `crates/`.
 pub(crate) fn check(tree: &Tree, packages: &[Package]) -> Vec<String> {
-    let floors = floors(tree.get(MAP).unwrap_or_default());
+    let layers = layers(tree.get(MAP).unwrap_or_default());
     let mut problems = Vec::new();
     for name in tree.crates() {
-        if !floors.contains_key(name) {
-            problems.push(format!("{MAP}: {name} has no floor"));
+        if !layers.contains_key(name) {
+            problems.push(format!("{MAP}: {name} has no layer"));
         }
     }
-    for name in floors.keys().filter(|name| !tree.crates().contains(*name)) {
+    for name in layers.keys().filter(|name| !tree.crates().contains(*name)) {
         problems.push(format!("{MAP}: there is no crate {name}"));
     }
     for package in packages {
-        let Some(floor) = floors.get(package.name.as_str()) else { continue };
+        let Some(layer) = layers.get(package.name.as_str()) else { continue };
         for dependency in &package.dependencies {
-            let below = floors.get(dependency.name.as_str());
-            if let Some(other) = below.filter(|other| *other >= floor) {
+            let below = layers.get(dependency.name.as_str());
+            if let Some(other) = below.filter(|other| *other >= layer) {
                 problems.push(format!(
-                    "{} (floor {floor}) uses {} (floor {other}): a crate uses only lower floors",
+                    "{} (layer {layer}) uses {} (layer {other}): a crate uses only lower layers",
                     package.name, dependency.name
                 ));
             }
@@ -37,12 +37,12 @@ pub(crate) fn check(tree: &Tree, packages: &[Package]) -> Vec<String> {
 }
 
 /// Parses table rows like `| 3 | etcd-raft | … |`.
-fn floors(map: &str) -> BTreeMap<&str, u8> {
+fn layers(map: &str) -> BTreeMap<&str, u8> {
     map.lines()
         .filter_map(|line| {
             let mut cells = line.strip_prefix('|')?.split('|').map(str::trim);
-            let floor = cells.next()?.parse().ok()?;
-            Some((cells.next()?.trim_matches('`'), floor))
+            let layer = cells.next()?.parse().ok()?;
+            Some((cells.next()?.trim_matches('`'), layer))
         })
         .collect()
 }
@@ -53,7 +53,7 @@ mod tests {
     use crate::cargo::Dependency;
     use expect_test::{Expect, expect};
 
-    const TABLE: &str = "| floor | crate |\n|---|---|\n| 2 | `b` | x |\n| 2 | c | y |\n| 1 | a |\n";
+    const TABLE: &str = "| layer | crate |\n|---|---|\n| 2 | `b` | x |\n| 2 | c | y |\n| 1 | a |\n";
 
     fn check_uses(map: &str, uses: &[(&str, &str)], expected: Expect) {
         let tree = Tree::of(&[
@@ -76,18 +76,18 @@ mod tests {
     }
 
     #[test]
-    fn dependencies_on_lower_floors_are_allowed() {
+    fn dependencies_on_lower_layers_are_allowed() {
         check_uses(TABLE, &[("b", "a"), ("c", "a"), ("a", "bytes")], expect![[""]]);
     }
 
     #[test]
-    fn dependencies_on_the_same_or_a_higher_floor_are_reported() {
+    fn dependencies_on_the_same_or_a_higher_layer_are_reported() {
         check_uses(
             TABLE,
             &[("a", "b"), ("c", "b")],
             expect![[r#"
-            a (floor 1) uses b (floor 2): a crate uses only lower floors
-            c (floor 2) uses b (floor 2): a crate uses only lower floors"#]],
+            a (layer 1) uses b (layer 2): a crate uses only lower layers
+            c (layer 2) uses b (layer 2): a crate uses only lower layers"#]],
         );
     }
 
@@ -97,7 +97,7 @@ mod tests {
             "| 1 | a |\n| 2 | b |\n| 3 | d |",
             &[],
             expect![[r#"
-            crates/README.md: c has no floor
+            crates/README.md: c has no layer
             crates/README.md: there is no crate d"#]],
         );
     }

@@ -1,28 +1,39 @@
-//! Checks the links and anchors of Markdown pages, and the pages of the manual that other files name.
+//! Checks the links and anchors of Markdown and HTML pages, and the pages of the manual that other files name.
 
 use std::collections::BTreeSet;
 
 use super::file_tree::Tree;
+use crate::markdown;
 
 const MANUAL: &str = "deploy/manual/";
 
 pub(crate) fn check(tree: &Tree) -> Vec<String> {
-    let mut problems = Vec::new();
+    let mut problems = check_pages(tree);
     for (path, text) in tree.iter() {
-        let mut targets = if path.ends_with(".md") { links(text) } else { manual_pages(text) };
-        if is_shown_by_rustdoc(tree, path) {
-            let files = targets.iter().filter(|target| !target.starts_with('#'));
+        let is_in_rustdoc = is_shown_by_rustdoc(tree, path);
+        if is_in_rustdoc {
+            let files = targets(path, text).into_iter().filter(|target| !target.starts_with('#'));
             problems
                 .extend(files.map(|it| format!("{path}: {it}: dead on docs.rs; name it instead")));
-            targets.extend(manual_pages(text));
         }
-        for target in targets {
-            if let Err(problem) = follow(tree, path, &target) {
-                problems.push(format!("{path}: {target}: {problem}"));
-            }
+        if is_in_rustdoc || !path.ends_with(".md") {
+            problems.extend(dead_links(tree, path, manual_pages(text)));
         }
     }
     problems
+}
+
+/// Returns the dead links of all Markdown and HTML pages.
+pub(crate) fn check_pages(tree: &Tree) -> Vec<String> {
+    tree.iter().flat_map(|(path, text)| dead_links(tree, path, targets(path, text))).collect()
+}
+
+fn dead_links(tree: &Tree, path: &str, targets: Vec<String>) -> Vec<String> {
+    let dead = targets.into_iter().filter_map(|target| {
+        let problem = follow(tree, path, &target).err()?;
+        Some(format!("{path}: {target}: {problem}"))
+    });
+    dead.collect()
 }
 
 fn is_shown_by_rustdoc(tree: &Tree, page: &str) -> bool {
@@ -30,19 +41,27 @@ fn is_shown_by_rustdoc(tree: &Tree, page: &str) -> bool {
     root.is_some_and(|text| text.contains("include_str!(\"../README.md\")"))
 }
 
-/// The targets of a page's links and images, except those on other sites.
-fn links(page: &str) -> Vec<String> {
-    let text = prose(page).collect::<Vec<_>>().join("\n");
-    let without_code = text.split("\n\n").flat_map(|paragraph| paragraph.split('`').step_by(2));
-    let inline = without_code.flat_map(|text| text.split("](").skip(1));
-    let definitions =
-        prose(page).filter_map(|line| Some(line.strip_prefix('[')?.split_once("]: ")?.1));
-    let targets = inline.chain(definitions).filter_map(|rest| rest.split([')', ' ']).next());
-    targets.filter(|target| !target.contains(':')).map(str::to_owned).collect()
+/// The targets of a page's links and images, except those on other sites. Other files have none.
+fn targets(path: &str, text: &str) -> Vec<String> {
+    if path.ends_with(".md") {
+        markdown::local_links(text).into_iter().map(|link| link.target).collect()
+    } else if path.ends_with(".html") {
+        let all = attributes(text, "href").into_iter().chain(attributes(text, "src"));
+        all.filter(|target| !target.contains(':')).collect()
+    } else {
+        Vec::new()
+    }
+}
+
+/// The values of an HTML attribute, as mdBook writes them.
+fn attributes(page: &str, name: &str) -> Vec<String> {
+    let start = format!(" {name}=\"");
+    let values = page.split(&start).skip(1).filter_map(|rest| rest.split_once('"'));
+    values.map(|(value, _)| value.to_owned()).collect()
 }
 
 /// The pages that an alert, a message or a comment names, as links from the root.
-fn manual_pages(text: &str) -> Vec<String> {
+pub(crate) fn manual_pages(text: &str) -> Vec<String> {
     let ends_name = |c: char| !c.is_alphanumeric() && !"-_.#".contains(c);
     let names = text.split(MANUAL).skip(1).filter_map(|rest| rest.split(ends_name).next());
     let pages = names.filter(|name| name.contains(".md"));
@@ -51,57 +70,27 @@ fn manual_pages(text: &str) -> Vec<String> {
 
 fn follow(tree: &Tree, from: &str, target: &str) -> Result<(), &'static str> {
     let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
-    let path = resolve(from, file).ok_or("leaves the repository")?;
+    let path = markdown::resolve(from, file).ok_or("leaves the repository")?;
     let directory = if path.is_empty() { String::new() } else { format!("{path}/") };
-    if !tree.iter().any(|(other, _)| other == path || other.starts_with(&directory)) {
-        return Err("no such file");
-    }
-    let page = tree.get(&path).or_else(|| tree.get(&format!("{directory}README.md")));
-    if !anchor.is_empty() && !anchors(page.unwrap_or_default()).contains(anchor) {
+    let page = match tree.get(&path) {
+        Some(page) => page,
+        None if tree.iter().any(|(other, _)| other.starts_with(&directory)) => {
+            tree.get(&format!("{directory}README.md")).unwrap_or_default()
+        }
+        None => return Err("no such file"),
+    };
+    if !anchor.is_empty() && !anchors(&path, page).contains(anchor) {
         return Err("no such heading");
     }
     Ok(())
 }
 
-fn resolve(from: &str, file: &str) -> Option<String> {
-    let mut parts: Vec<_> = from.split('/').collect();
-    if file.starts_with('/') {
-        parts.clear();
-    } else if !file.is_empty() {
-        parts.pop();
+fn anchors(path: &str, page: &str) -> BTreeSet<String> {
+    if path.ends_with(".html") {
+        attributes(page, "id").into_iter().collect()
+    } else {
+        markdown::anchors(page)
     }
-    for part in file.split('/') {
-        match part {
-            "" | "." => {}
-            ".." => _ = parts.pop()?,
-            name => parts.push(name),
-        }
-    }
-    Some(parts.join("/"))
-}
-
-/// The anchors that GitHub gives a page's headings.
-fn anchors(page: &str) -> BTreeSet<String> {
-    let mut anchors = BTreeSet::new();
-    for heading in prose(page).filter(|line| line.starts_with('#')) {
-        let mut name = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
-        name.retain(|c| c.is_alphanumeric() || "-_".contains(c));
-        let numbered = (1..=anchors.len()).map(|number| format!("{name}-{number}"));
-        let unused =
-            [name.clone()].into_iter().chain(numbered).find(|name| !anchors.contains(name));
-        anchors.extend(unused);
-    }
-    anchors
-}
-
-/// The lines outside of code blocks.
-fn prose(page: &str) -> impl Iterator<Item = &str> {
-    let mut in_code = false;
-    page.lines().filter(move |line| {
-        let is_fence = line.trim_start().starts_with("```");
-        in_code ^= is_fence;
-        !in_code && !is_fence
-    })
 }
 
 #[cfg(test)]
@@ -126,12 +115,22 @@ mod tests {
     fn broken_links_are_reported() {
         check_file(
             "deploy/a.md",
-            "![a](man) [`b`](manual#comment) [c](../..)\n\n[d]: #gone",
+            "![a](man) [`b`](manual#comment) [c](../..) [d]\n\n[d]: #gone",
             expect![[r"
                 deploy/a.md: man: no such file
                 deploy/a.md: manual#comment: no such heading
                 deploy/a.md: ../..: leaves the repository
                 deploy/a.md: #gone: no such heading"]],
+        );
+    }
+
+    #[test]
+    fn the_links_of_a_site_reach_files_and_ids() {
+        let page = r##"<h1 id="top"><a href="#top"><a href="b.html#gone"><img src="c.svg">"##;
+        let tree = Tree::of(&[("a.html", page), ("b.html", r#"<a href="a.html#top">"#)]);
+        assert_eq!(
+            check_pages(&tree),
+            ["a.html: b.html#gone: no such heading", "a.html: c.svg: no such file"]
         );
     }
 
