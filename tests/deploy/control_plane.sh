@@ -58,7 +58,7 @@ diagnose() {
 }
 
 WAIT_SECONDS=300
-documented kubernetes/running-in-kubernetes-1
+documented install/with-helm-2
 
 # certify CERTIFICATE [FURTHER_NAME]: stands in for cert-manager, and creates its secret.
 certify() {
@@ -181,7 +181,7 @@ lose_data() {
 check_recovery() {
   local members n volume
   members=$(ctl member list) volume=$(uids pvc data-etcd-1)
-  documented runbook-lost-member/its-data-are-lost-2
+  documented runbook-lost-member/rejoin-the-cluster-2
   [ "$(uids pvc data-etcd-1)" != "$volume" ]
   intact 3
   prints "$members" ctl member list
@@ -210,12 +210,12 @@ check_recovery() {
   kubectl delete pod etcd-2
   settled 3
 
-  documented kubernetes/snapshots-1
+  documented helm-chart/snapshot-jobs-1
   ctl put later "than the snapshot"
   say "a wrong file name deletes nothing"
   refuses "the job failed" restore_snapshot missing.db
   prints "than the snapshot" ctl get later --print-value-only
-  documented runbook-lost-quorum/a-restore-with-the-chart-2
+  documented restore/with-helm-2
   intact 3
   prints "" ctl get later
   refuses compacted ctl get later --rev 1000000000

@@ -53,7 +53,7 @@ for n in 1 2 3 4; do
   ln --symbolic $ROOTS/m$n/etc/etcd $HOSTS/m$n/etc
   ln --symbolic $ROOTS/m$n$data $HOSTS/m$n/data
   boot m$n
-  on m$n documented guide/install-the-package-1 <<< y
+  on m$n documented install/install-the-package-1 <<< y
   paste_on m$n "$(printed_after 'For a new member')"
   PLACES[m$n]=$(places m$n)
 done

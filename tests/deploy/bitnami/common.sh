@@ -22,7 +22,7 @@ livenessProbe: {enabled: false}
 resourcesPreset: none
 preUpgradeJob: {enabled: false}
 END
-sed -n '/^```yaml/,/^```$/{/^```/!p}' deploy/manual/bitnami.md > page-values.yaml
+sed -n '/^```yaml/,/^```$/{/^```/!p}' deploy/manual/migrate.md > page-values.yaml
 
 # A client keeps this address and these passwords through all moves.
 scheme=http tls_flags=()

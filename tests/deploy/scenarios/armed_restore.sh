@@ -4,7 +4,7 @@ source $CHECK/scripts/control_plane.sh
 render --set snapshots.enabled=true
 suspend_snapshots true
 settled 3
-documented kubernetes/snapshots-1
+documented helm-chart/snapshot-jobs-1
 ctl put later "than the snapshot"
 
 say "the restore is armed, and its pod skips it"

@@ -24,7 +24,7 @@ say "authentication is turned on while the cluster shrinks"
 keys=()
 render --set snapshots.enabled=true
 settled 3
-documented kubernetes/snapshots-1
+documented helm-chart/snapshot-jobs-1
 # The job comes first, so the pods cannot remove anybody without the password.
 helm template etcd deploy/helm --namespace etcd --set insecure=true,auth.enabled=true,auth.rootPassword=secret --show-only templates/auth.yaml |
   kubectl apply --filename -

@@ -1,7 +1,7 @@
 # The chart backs up to an S3 server with credentials and a private CA, and restore_backup restores from it.
 if [ ! -e $CHECK/bin/weed ]; then
-  skipped kubernetes/continuous-backup-1 "it needs SeaweedFS"
-  skipped runbook-lost-quorum/a-restore-with-the-chart-1 "it needs SeaweedFS"
+  skipped helm-chart/backup-values-1 "it needs SeaweedFS"
+  skipped restore/with-helm-1 "it needs SeaweedFS"
   return
 fi
 source $CHECK/scripts/control_plane.sh
@@ -18,7 +18,7 @@ kubectl() {
 }
 kubectl create secret generic etcd-bucket --from-env-file <(cat s3.env; echo AWS_CA_BUNDLE=/etc/etcd/backup/ca.crt)
 
-documented kubernetes/continuous-backup-1
+documented helm-chart/backup-values-1
 set_entry() { kubectl patch secret etcd-backup-key --patch "data: {$1: $(base64 --wrap 0)}"; }
 set_entry ca.crt < ca.crt
 helm install etcd deploy/helm --values - <<END
@@ -37,7 +37,7 @@ backup() { kubectl exec etcd-0 -- etcdutl backup "$1" s3://bucket/prod "${@:2}";
 eventually backup verify
 
 say "the unencrypted archive gets a key"
-documented guide/turn-the-continuous-backup-on-1
+documented backup/before-you-start-1
 cat backup.key - <<< none | set_entry backup.key
 kubectl delete pod etcd-0
 helm upgrade etcd deploy/helm --reuse-values --set replicaCount=3
@@ -61,7 +61,7 @@ first=$(timeline) wanted=$SECONDS
 for n in {1..15}; do ctl put tick $n; sleep 1; done
 ctl put later "than that time"
 : > jobs.log
-TIME=$((SECONDS - wanted))s documented runbook-lost-quorum/a-restore-with-the-chart-1
+TIME=$((SECONDS - wanted))s documented restore/with-helm-1
 intact 3
 prints "" ctl get later
 mapfile -t restored < <(grep ^restored jobs.log)

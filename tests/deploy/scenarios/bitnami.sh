@@ -40,16 +40,16 @@ interrupted_move() (
 refuses interrupted interrupted_move
 prints "" kubectl get statefulset,pod --output name
 go-etcdutl snapshot restore etcd-2*.db --data-dir restored
-documented bitnami/move-back-2
+documented roll-back/with-helm-2
 serves_all etcd
 
 say "an interrupted move goes on"
 refuses interrupted interrupted_move
-documented bitnami/move-1
+documented migrate/with-helm-1
 serves_all ours
 prints "$ids" members
 pods=$(uids pod etcd-{0..2})
-documented bitnami/move-1
+documented migrate/with-helm-1
 prints "$pods" uids pod etcd-{0..2}
 helm test etcd
 say "the NetworkPolicy admits every client, and only the members to the peer port"
@@ -75,7 +75,7 @@ refuses "does not run etcd" move_back --set image.repository=pause
 serves_all ours
 
 say "an interrupted move back goes on"
-documented bitnami/move-back-1
+documented roll-back/with-helm-1
 go-etcdutl snapshot restore "$(ls etcd-2*.db | tail --lines 1)" --data-dir restored-later
 interrupted_move_back() (
   echo() { [[ $1 != "etcd-2: etcdutl rollback"* || $1 = *--dry-run ]] || { builtin echo interrupted; exit 1; }; builtin echo "$@"; }
@@ -84,8 +84,8 @@ interrupted_move_back() (
 refuses interrupted interrupted_move_back
 [[ -f $(volume_of data-etcd-1)/data/member/snap/db && -d $(volume_of data-etcd-2)/data/member/state ]]
 echo "disasterRecovery: {enabled: true}" >> etcd-bitnami.yaml
-documented bitnami/move-back-2
-documented bitnami/move-back-2
+documented roll-back/with-helm-2
+documented roll-back/with-helm-2
 serves_all etcd
 prints "$ids" members
 prints "no" kubectl get statefulset etcd --output jsonpath='{..env[?(@.name=="ETCD_DISASTER_RECOVERY")].value}'

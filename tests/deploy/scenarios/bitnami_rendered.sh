@@ -41,7 +41,7 @@ apply $BITNAMI_CHART --values old-values.yaml
 kubectl rollout status statefulset/etcd
 serves_all etcd
 
-while_applying bitnami/move-1
+while_applying migrate/with-helm-1
 serves_all ours
 apply deploy/helm --values my-values.yaml --set replicaCount=3
 eventually is_settled 3 0
@@ -49,6 +49,6 @@ serves_all ours
 ids=$(members)
 
 cp old-values.yaml etcd-bitnami.yaml
-while_applying bitnami/move-back-2
+while_applying roll-back/with-helm-2
 serves_all etcd
 prints "$ids" members

@@ -20,13 +20,13 @@ there_and_back() {
   cp page-values.yaml my-values.yaml
   refuses "< ETCD_ADVERTISE_CLIENT_URLS https" move_from_bitnami etcd deploy/helm --values my-values.yaml
   echo "tls: {enabled: true, $1}" >> my-values.yaml
-  documented bitnami/move-1
+  documented migrate/with-helm-1
   serves_all ours
   say "an update restarts the members"
   helm upgrade etcd deploy/helm --reuse-values --set logLevel=warn
   kubectl rollout status statefulset/etcd
   helm test etcd
-  documented bitnami/move-back-2
+  documented roll-back/with-helm-2
   serves_all etcd
   prints "$ids" members
 }
@@ -48,7 +48,7 @@ say "etcd starts again if the new members cannot reach each other"
 tls_secret strangers DNS:example.com
 { cat page-values.yaml; echo "tls: {enabled: true, $mutual, peerSecret: strangers}"; } > my-values.yaml
 (all_ready() { logs etcd-0 "the import waits"; }; all_serve() { :; }; move_from_bitnami etcd deploy/helm --values my-values.yaml)
-documented bitnami/move-back-2
+documented roll-back/with-helm-2
 prints "" find $VOLUMES -name '*.rollback-*' -newer strangers/tls.crt
 
 there_and_back "$mutual, peerSecret: peers"

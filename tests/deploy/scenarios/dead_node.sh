@@ -4,7 +4,7 @@ source $CHECK/scripts/control_plane.sh
 render --set replicaCount=2,readReplicas=1,snapshots.enabled=true
 suspend_snapshots true
 settled 2 1
-documented kubernetes/snapshots-1
+documented helm-chart/snapshot-jobs-1
 ctl put later "than the snapshot"
 on_replica() { VIA=etcd-replica-0 ctl get "$1" --print-value-only; }
 eventually prints "than the snapshot" on_replica later

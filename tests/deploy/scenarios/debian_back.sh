@@ -39,21 +39,21 @@ install -D <(echo ETCD_DATA_DIR=/left/over) $ROOTS/m1/etc/etcd/etcd.conf
 refuses "would change ETCD_DATA_DIR, ETCD_NAME" on m1 etcdutl preflight --unit etcd
 rm --recursive $ROOTS/m1/etc/etcd
 for host in m1 m2; do on $host systemctl stop etcd; done
-on m2 documented guide/move-in-1 <<< y && fail "the package has replaced an edited unit"
+on m2 documented migrate/on-hosts-3 <<< y && fail "the package has replaced an edited unit"
 paste_on m2 "$(printed_after 'To keep your unit')"
-for host in m1 m2; do on $host documented guide/move-in-1 <<< y; done
+for host in m1 m2; do on $host documented migrate/on-hosts-3 <<< y; done
 serve moved m1 m2
 
 etcdctl snapshot save $HOSTS/m1/backup.db
 cp $HOSTS/{m1,m2}/backup.db
 eventually etcdctl put greeting unwanted
-for host in m1 m2; do on $host documented guide/restore-1; done
-on m1 documented guide/restore-2
+for host in m1 m2; do on $host documented restore/on-hosts-1; done
+on m1 documented restore/on-hosts-2
 paste_on m2 "$(printed_after '^On .*, run:')"
 serve moved m1 m2
 
 on m3 dpkg --purge etcd-server
-on m3 documented guide/install-the-package-1 <<< y
+on m3 documented install/install-the-package-1 <<< y
 cmp deploy/debian/etcd.conf $ROOTS/m3/etc/etcd/etcd.conf
 { settings 3; printf '%s\n' ETCD_NAME=m3 ETCD_DATA_DIR=/data/etcd; } > $ROOTS/m3/etc/etcd/etcd.conf
 on m3 chown etcd: /data
@@ -71,11 +71,11 @@ for file in deploy/debian/etcd.conf taken-over.conf; do
   cmp $file $ROOTS/m1/etc/etcd/etcd.conf
 done
 
-refuses "the member runs" on m1 documented migrate/back-to-etcd-1
+refuses "the member runs" on m1 documented roll-back/on-hosts-2
 for host in m1 m2 m3; do on $host systemctl stop etcd; done
-refuses "give --target-version" on m3 documented migrate/back-to-etcd-1
-on m1 documented migrate/back-to-etcd-1
-shows migrate/back-to-etcd-1
+refuses "give --target-version" on m3 documented roll-back/on-hosts-2
+on m1 documented roll-back/on-hosts-2
+shows roll-back/on-hosts-1
 rollback=$(printed_after 'On each other host') install=$(printed_after "For Debian's") installing=()
 for host in m2 m3; do paste_on $host "$rollback"; done
 for host in m1 m2 m3; do

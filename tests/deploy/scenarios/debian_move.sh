@@ -35,7 +35,7 @@ on m1 systemctl daemon-reload
 preflight ETCD_AUDIT_LOG=/usr/local/etcd/audit.log
 
 on m1 systemctl stop etcd
-on m1 documented guide/move-in-1 <<< y
+on m1 documented migrate/on-hosts-3 <<< y
 eventually prints hello etcdctl get greeting --print-value-only
 grep "importing the data of an etcd" $root/var/log/etcd/etcd.log
 [ -e $root/usr/local/etcd/audit.log ]
@@ -47,7 +47,7 @@ etcdctl snapshot save $HOSTS/m1/salvaged.db
 eventually etcdctl put greeting later
 refuses "the member runs" on m1 etcdutl member restore salvaged.db --unit etcd
 on m1 systemctl stop etcd
-on m1 documented runbook-damaged-data/a-lone-member-that-does-not-start-3
+on m1 documented runbook-damaged-data/a-single-member-does-not-start-3
 eventually prints hello etcdctl get greeting --print-value-only
 [ ! -e $root/var/lib/etcd/default ]
 on m1 systemctl stop etcd

@@ -35,7 +35,7 @@ name_directory() { on $host sh -ec 'echo ETCD_DATA_DIR=/data/etcd >> /etc/defaul
 
 say "apt deletes an edited unit, and a preflight that comes too late confirms nothing"
 has_run m1 "${edit_unit[@]}"
-on m1 documented guide/install-the-package-1 <<< y
+on m1 documented install/install-the-package-1 <<< y
 grep --quiet --text "data directory /var/lib/etcd/default, which etcd last wrote" $COMMANDS_LOG
 on m1 sh -ec 'etcdutl preflight --unit etcd; dpkg --install etcd-rust_0.deb'
 is_held
@@ -58,7 +58,7 @@ on m2 sh -ec 'sed -i /ETCD_DATA_DIR/d /lib/systemd/system/etcd.service
   echo DAEMON_ARGS=--data-dir=/data/etcd >> /etc/default/etcd
   cp --archive /var/lib/etcd/default /data/etcd; systemctl daemon-reload'
 refuses "FAIL  package" on m2 etcdutl preflight --unit etcd
-on m2 documented guide/install-the-package-1 <<< y
+on m2 documented install/install-the-package-1 <<< y
 is_held
 name_directory
 serves_after_advice

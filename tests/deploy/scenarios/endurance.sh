@@ -11,16 +11,16 @@ CAUSED_ALERTS='EtcdLeaderChangesOften|EtcdProposalsFail'
 
 export URL=file:///run/archive
 printf '%s\n' ETCD_BACKUP_URL=$URL ETCD_BACKUP_KEY_FILE=/etc/etcd/backup.key > backup.env
-documented guide/make-certificates-1
-documented guide/turn-the-continuous-backup-on-1
+documented install/make-certificates-1
+documented backup/before-you-start-1
 for host in m1 m2 m3; do
   cp --recursive $host backup.{key,env} $HOSTS/$host
-  on $host documented guide/configure-each-host-1
+  on $host documented install/configure-each-host-1
   sed --in-place /^ETCD_AUTO_COMPACTION/d $HOSTS/$host/etc/etcd.conf
-  on $host documented guide/turn-the-continuous-backup-on-2
-  on $host documented guide/start-1
+  on $host documented backup/on-hosts-1
+  on $host documented install/start-the-members-1
 done
-documented guide/connect-1
+documented install/connect-1
 STORE_FLAGS=(--etcd-servers $ETCDCTL_ENDPOINTS --etcd-cafile ca.crt --etcd-certfile root.crt --etcd-keyfile root.key
   --etcd-compaction-interval 1m --event-ttl 5m)
 source $CHECK/scripts/control_plane.sh
@@ -84,7 +84,7 @@ fault_kill() { crash $1; outage $1; on $1 systemctl start etcd; }
 fault_pause() { signal $1 STOP; outage $1; signal $1 CONT; }
 fault_partition() { ip link set $1 nomaster; outage $1; ip link set $1 master hosts; }
 fault_restart() { on $1 systemctl restart etcd; }
-fault_wipe() { lose $1; on $1 documented runbook-lost-member/its-data-are-lost-1; }
+fault_wipe() { lose $1; on $1 documented runbook-lost-member/rejoin-the-cluster-1; }
 fault_archive() { chmod 0 archive; eventually prints 1 query 'max(etcd_backup_lag_seconds) > bool 45' '.value[1]'; chmod 755 archive; }
 # The process of m1 never ends, so that a leak has the whole run to show.
 FAULTS=("kill m2" "wipe m3" "pause m1" "archive m2" "partition m1" "restart m3" "partition m2" "kill m3" "wipe m2")
@@ -134,7 +134,7 @@ for n in 2 3; do prints "$wanted" digest https://10.0.0.$n:2379 --rev $revision;
 eventually etcdutl backup restore $URL --backup-key-file backup.key --to-revision $revision --bump-revision 0 --data-dir restored
 etcd --data-dir restored &> restored.log &
 eventually prints "$wanted" digest http://127.0.0.1:2379
-documented guide/check-the-backup-1
+documented backup/check-the-backup-1
 
 say "only the faults have caused alerts: $(alerts 'alertstate="firing"' | xargs)"
 # This shows that Prometheus has evaluated the rules.

@@ -45,7 +45,7 @@ for pod in etcd-0 etcd-1; do eventually logs $pod "another pod is being forced";
 say "the survivor restarts without the procedure, and forces nothing"
 kubectl delete pod etcd-2 --grace-period=1
 eventually logs etcd-2 "its procedure does not run"
-documented runbook-lost-quorum/with-the-chart-1
+documented runbook-lost-quorum/with-helm-1
 settled 3
 clients_learn
 [ -d "$(volume_of data-etcd-2)/replaced-1/member" ]

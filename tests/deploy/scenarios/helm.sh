@@ -28,10 +28,10 @@ done
 refuses backup.keySecret helm template etcd deploy/helm --set insecure=true,backup.url=s3://bucket/prod
 
 for role in server peer client app-shop app-reports; do certify etcd-$role; done &> cert-manager.log &
-documented kubernetes/installing-with-helm-1
+documented install/with-helm-3
 settled 3
 prints "Authentication Status: true" eval 'ctl auth status | sed -n 1p'
-refuses "Larger volumes" helm upgrade etcd deploy/helm --reuse-values --set persistence.size=20Gi
+refuses grow-the-volumes helm upgrade etcd deploy/helm --reuse-values --set persistence.size=20Gi
 refuses "cannot change" helm upgrade etcd deploy/helm --set tls.enabled=false
 
 say "an application gets only its prefixes"
@@ -45,7 +45,7 @@ as shop put /shop/item one
 refuses "permission denied" as shop get key/ --prefix
 refuses "permission denied" as shop user list
 for secret in etcd-app-shop-tls etcd-client-tls; do refuses alert peer_port $secret; done
-documented kubernetes/applications-1
+documented users/with-helm-1
 eventually prints one as reports get /shop/item --print-value-only
 refuses "permission denied" as reports put /shop/item two
 refuses "permission denied" as shop get /shop/item
@@ -59,22 +59,22 @@ refuses "permission denied" as shop get /shop/item
 
 say "a team gets its limits, and keeps those that the values do not name"
 certify etcd-app-billing &>> cert-manager.log &
-documented tenants/with-the-chart-1
+documented tenants/with-helm-1
 eventually as billing put /billing/invoice one
 helm upgrade etcd deploy/helm --reuse-values --set-json 'limits={"prefixes": {"/billing/": {"max-keys": 1}}}'
 refuses 'prefix "/billing/" has max-keys 1' as billing put /billing/receipt two
 prints 500 eval 'as billing tenant list --write-out json | jq ".users[0].limits[\"requests-per-second\"]"'
 as billing del /billing/invoice
 
-documented kubernetes/updating-1
+documented configure/with-helm-1
 settled 3
-documented kubernetes/scaling-1
+documented members/with-helm-1
 settled 5
 helm upgrade etcd deploy/helm --reuse-values --set replicaCount=3
 settled 3
 
 pods=$(uids pod etcd-{0..2})
-documented kubernetes/larger-volumes-1
+documented configure/grow-the-volumes-1
 settled 3
 prints "$pods" uids pod etcd-{0..2}
 eventually prints 20Gi kubectl get pvc data-etcd-2 --output jsonpath='{.status.capacity.storage}'
@@ -87,6 +87,6 @@ helm uninstall etcd
 eventually prints "" kubectl get statefulset,pod --selector app.kubernetes.io/name=etcd --output name
 helm install etcd deploy/helm --values values.yaml
 settled 3
-documented kubernetes/uninstalling-1
-documented kubernetes/uninstalling-2
+documented uninstall/with-helm-1
+documented uninstall/with-helm-2
 prints persistentvolumeclaim/etcd-snapshots kubectl get pvc --output name

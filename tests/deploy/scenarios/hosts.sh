@@ -11,8 +11,8 @@ set_flags() {
     --{listen,advertise}-client-urls="$3")
 }
 
-for block in cargo-{1,2}; do skipped install/$block "it builds a release"; done
-skipped install/the-image-1 "dist-check runs it"
+for block in cargo-{1,2}; do skipped packages/$block "it builds a release"; done
+skipped packages/the-container-image-1 "dist-check runs it"
 for block in $CHECK/blocks/performance/*; do skipped "performance/${block##*/}" "it is a measurement"; done
 for block in the-gateway-1 the-grpc-proxy-1; do skipped proxies/$block "the proxies have their own tests"; done
 
@@ -24,7 +24,7 @@ stop_servers
 etcd --data-dir /var/lib/etcd &>> exported.log &
 put "for etcd"
 stop_servers
-documented migrate/export-1
+documented migration-details/etcdutl-export-1
 go-etcd --data-dir /var/lib/etcd.back &> back.log &
 has "for etcd"
 stop_servers
@@ -55,10 +55,10 @@ for program in etcd go-etcd; do
   has service "${client[@]}"
   [ $program = go-etcd ] || stop_servers
 done
-documented migrate/from-a-running-etcd-1 &> follow.log &
+documented live-migration/steps-1 &> follow.log &
 eventually grep --ignore-case "caught up" follow.log
 put followed "${client[@]}"
-documented migrate/from-a-running-etcd-2
+documented live-migration/steps-2
 wait $!
 etcd --data-dir /var/lib/etcd.new &> followed.log &
 has followed
@@ -75,8 +75,8 @@ put hello --endpoints 127.0.0.1:2399
 
 storage_version() { etcdctl endpoint status --write-out json | jq --raw-output '.[0].Status.storageVersion'; }
 eventually prints 3.7.0 storage_version
-documented migrate/back-to-etcd-3-6-1
+documented migration-details/snapshots-for-etcd-3-6-1
 eventually prints 3.6.0 storage_version
-documented migrate/back-to-etcd-3-6-2
+documented migration-details/snapshots-for-etcd-3-6-2
 eventually prints 3.7.0 storage_version
 stop_servers

@@ -71,20 +71,20 @@ refuses "" grep 'hunter2\|aHVudGVyMg' <(etcdctl kube history secret/password -n 
 CHANGED=$(awk -F ', ' '$3 == "helm" && $4 == "changed" {print $1}' changes)
 export CHANGED
 documented kubernetes-history/find-what-changed-2 | grep "image: etcd-rust:$IMAGE_TAG"
-checked kubernetes-history/take-back-a-bad-apply-1 <<< y
-documented kubernetes-history/take-back-a-bad-apply-2
+checked kubernetes-history/undo-a-bad-apply-1 <<< y
+documented kubernetes-history/undo-a-bad-apply-2
 prints "etcd-rust:$IMAGE_TAG" image
 
 say "a deleted object comes back by an undo, and by kubectl"
 content() { kubectl get configmap settings --namespace prod --output json | jq '[.data, .binaryData, .metadata.labels]'; }
 before=$(content)
 kubectl delete configmap settings --namespace prod
-checked kubernetes-history/get-a-deleted-object-back-1
-documented kubernetes-history/get-a-deleted-object-back-2 <<< y
-documented kubernetes-history/get-a-deleted-object-back-3
+checked kubernetes-history/restore-a-deleted-object-1
+documented kubernetes-history/restore-a-deleted-object-2 <<< y
+documented kubernetes-history/restore-a-deleted-object-3
 prints "$before" content
 etcdctl snapshot save backup.db
 kubectl delete configmap settings --namespace prod
 etcdctl kube get configmap/settings -n prod --from-snapshot backup.db | kubectl create --filename -
 prints "$before" content
-documented kubernetes-history/read-a-snapshot-or-etcd-1 | grep 'kind: Deployment'
+documented kubernetes-history/read-objects-from-a-snapshot-1 | grep 'kind: Deployment'

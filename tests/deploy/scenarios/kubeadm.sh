@@ -6,7 +6,7 @@ image=registry.example.com/etcd-rust/etcd:$(sed --quiet 's/.*imageTag: //p' $con
 
 complete_configuration $configuration
 kubeadm() { on 1 kubeadm "$@"; }
-documented kubeadm/a-new-control-plane-1
+documented install/with-kubeadm-1
 on 1 cat /etc/kubernetes/admin.conf > kubeconfig
 eventually is_ready 1 $image
 kubectl create configmap saved

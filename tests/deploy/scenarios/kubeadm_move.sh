@@ -1,15 +1,18 @@
 # kubeadm sets up three control plane nodes on etcd. They move to this server, and back.
 source $CHECK/scripts/kubeadm_hosts.sh
 etcd_image=registry.k8s.io/etcd:3.7.5-0
-our_image=$(grep --only-matching 'etcd-rust:[^ ]*' $CHECK/blocks/kubeadm/move-in-and-back-1)
+# Steps 1 to 3 are those of the migration, and steps 4 to 6 those of the rollback.
+STEPS=(none migrate/with-kubeadm-{2,3,4} roll-back/with-kubeadm-{1,2,3})
+our_image=$(grep --only-matching 'etcd-rust:[^ ]*' $CHECK/blocks/${STEPS[1]})
 
-# paste_on HOSTS BLOCK...: as in a terminal, a failed command does not keep the next from running.
+# paste_on HOSTS STEP...: as in a terminal, a failed command does not keep the next from running.
 paste_on() {
-  local n pids=() blocks=("${@:2}")
-  say "on $1: ${blocks[*]/#/kubeadm/move-in-and-back-}"
-  printf 'kubeadm/move-in-and-back-%s\n' "${blocks[@]}" >> $CHECK/covered
+  local n pids=() blocks=()
+  for n in "${@:2}"; do blocks+=(${STEPS[n]}); done
+  say "on $1: ${blocks[*]}"
+  printf '%s\n' "${blocks[@]}" >> $CHECK/covered
   for n in $1; do
-    on $n timeout 10m bash -c "$(cat "${blocks[@]/#/$CHECK/blocks/kubeadm/move-in-and-back-}"); true" &
+    on $n timeout 10m bash -c "$(cat "${blocks[@]/#/$CHECK/blocks/}"); true" &
     pids+=($!)
   done
   for n in "${pids[@]}"; do wait $n; done

@@ -33,7 +33,7 @@ add() {
 backs_up() { on $1 curl --silent http://127.0.0.1:2381/metrics | grep ^etcd_backup_info; }
 secret() { kubectl_at $1 get secret password --namespace prod --output jsonpath='{.metadata.uid} {.data}'; }
 
-documented guide/turn-the-continuous-backup-on-1
+documented backup/before-you-start-1
 cp deploy/kubeadm/etcd+strategic.yaml .
 archive() { etcdutl backup "$1" file:///mnt/backup/etcd "${@:2}"; }
 if [ -e $CHECK/bin/weed ]; then
@@ -48,7 +48,7 @@ if [ -e $CHECK/bin/weed ]; then
   archive() { env $(< s3-server/s3.env) AWS_CA_BUNDLE=s3-server/ca.crt etcdutl backup "$1" s3://bucket/prod "${@:2}"; }
 fi
 for n in 1 2; do
-  step $n kubeadm/turn-the-backup-on-1
+  step $n backup/with-kubeadm-1
   eventually backs_up $n
   eventually ctl $n endpoint health
 done

@@ -24,7 +24,7 @@ say "an open cluster must be chosen, and the refusal changes nothing"
 manifest=$(helm get manifest etcd)
 refuses "set insecure=true" helm upgrade etcd deploy/helm --reuse-values --set insecure=false
 prints "$manifest" helm get manifest etcd
-documented kubernetes/an-open-cluster-1
+documented helm-chart/an-open-cluster-1
 settled 3
 hold_lease
 save_snapshot
@@ -36,7 +36,7 @@ prints true mark
 say "all volumes are lost, and the pods wait for a restore"
 lose_all etcd-{0..2}
 eventually none_is_ready
-documented runbook-lost-quorum/a-restore-with-the-chart-2
+documented restore/with-helm-2
 suspend_snapshots true
 intact 3
 clients_learn
@@ -46,9 +46,9 @@ used=$(revision)
 save_snapshot
 
 say "a new installation without volumes founds a cluster, whose job keeps the last snapshot"
-documented kubernetes/uninstalling-1
+documented uninstall/with-helm-1
 eventually prints "" kubectl get statefulset,pod --selector app.kubernetes.io/name=etcd --output name
-documented kubernetes/uninstalling-2
+documented uninstall/with-helm-2
 prints "" kubectl get configmap etcd-served --ignore-not-found
 helm install etcd deploy/helm --set insecure=true,snapshots.enabled=true,replicaCount=1
 suspend_snapshots true
@@ -64,7 +64,7 @@ settled 1
 
 say "an empty cluster is founded on request"
 lose_all etcd-0
-documented kubernetes/when-all-volumes-are-lost-1
+documented helm-chart/when-all-volumes-are-lost-1
 keys=()
 settled 1
 eventually prints true mark

@@ -8,8 +8,8 @@ names=$(printf 'DNS:etcd-%d.etcd-peers.etcd.svc,' {0..4})
 issue server /CN=server "${names}DNS:etcd.etcd.svc"
 issue peer /CN=peer "${names%,}"
 issue client /CN=client
-documented kubernetes/your-own-certificates-1
-documented kubernetes/installing-with-kubectl-1
+documented helm-chart/your-own-certificates-1
+documented helm-chart/install-with-kubectl-1
 settled 3
 
 say "the kustomization's replicas are the number of members"

@@ -29,7 +29,7 @@ settled 1
 helm uninstall store
 
 STATEFULSET=cache keys=()
-documented kubernetes/running-in-kubernetes-1
+documented install/with-helm-2
 helm install cache deploy/helm --values - <<END
 fullnameOverride: cache
 insecure: true

@@ -5,7 +5,7 @@ cp --archive $CHECK/dpkg /var/lib
 ln --symbolic $CHECK/dist target/dist
 
 cp target/dist/etcd-rust_*_"$(dpkg --print-architecture)".deb .
-documented guide/install-the-package-1 <<< y
+documented install/install-the-package-1 <<< y
 etcd --data-dir member.etcd &> member.log &
 prints "etcd-rust: /usr/bin/etcdctl" dpkg --search "$(command -v etcdctl)"
 eventually etcdctl put greeting hello
@@ -19,7 +19,7 @@ skopeo() {
   set -- "${@//VERSION/$version}"
   command skopeo "${@/#docker:\/\//docker-archive:image.tar:}"
 }
-documented install/the-image-1
+documented packages/the-container-image-1
 prints linux command skopeo inspect --format '{{.Os}}' docker-archive:image.tar
 
 # in_SHELL LINE: prints the last word of the line after a Tab.

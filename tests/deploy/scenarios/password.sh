@@ -7,14 +7,14 @@ render --set replicaCount=1,snapshots.enabled=true,auth.enabled=true,auth.existi
   --set-json 'extraEnvVars=[{"name":"ETCD_BCRYPT_COST","value":"4"}]'
 suspend_snapshots true
 settled 1
-documented kubernetes/snapshots-1
+documented helm-chart/snapshot-jobs-1
 
 say "only the secret changes"
 set_secret second
 eventually describes etcd-0 "does not have root's password"
-PASSWORD="two words" refuses "without spaces" documented kubernetes/root-s-password-1
+PASSWORD="two words" refuses "without spaces" documented root-password/change-the-password-1
 ctl user list
-PASSWORD=third documented kubernetes/root-s-password-1
+PASSWORD=third documented root-password/change-the-password-1
 settled 1
 
 say "the earlier password does not come back unasked, and no member stops for that refusal"

@@ -7,7 +7,7 @@ say "two more pods join, although the first one is down when they start"
 stopped=$(processes etcd-0)
 kill -STOP $stopped
 render --set replicaCount=3
-for pod in etcd-1 etcd-2; do eventually logs $pod "only the first pod founds a cluster"; done
+for pod in etcd-1 etcd-2; do eventually logs $pod "only the first pod bootstraps a cluster"; done
 kill -CONT $stopped || true
 settled 3
 

@@ -30,7 +30,7 @@ intact() {
 
 configure() {
   cp --recursive $1 $HOSTS/$1
-  on $1 documented guide/configure-each-host-1
+  on $1 documented install/configure-each-host-1
   # No election may interrupt a command on a busy machine.
   echo ETCD_ELECTION_TIMEOUT=3000 >> $HOSTS/$1/etc/etcd.conf
   use_layout $1
@@ -79,26 +79,26 @@ damage() {
   printf damaged | dd of=$file bs=1 seek=${offset%:*} conv=notrunc
 }
 
-documented guide/make-certificates-1
+documented install/make-certificates-1
 say "a host without an address gets no settings"
 cp --recursive m1 $HOSTS/m1/m1
 cp $HOSTS/m1/etc/etcd.conf installed.conf
-on m1 env --unset IP setsid --wait bash --norc -i < $CHECK/blocks/guide/configure-each-host-1 || true
+on m1 env --unset IP setsid --wait bash --norc -i < $CHECK/blocks/install/configure-each-host-1 || true
 cmp installed.conf $HOSTS/m1/etc/etcd.conf
 rm --recursive $HOSTS/m1/m1
 for host in m1 m2 m3; do configure $host; done
-for host in m1 m2 m3; do on $host documented guide/start-1; done
-documented guide/connect-1
-again m1 guide/configure-each-host-1
-again m1 guide/start-1
+for host in m1 m2 m3; do on $host documented install/start-the-members-1; done
+documented install/connect-1
+again m1 install/configure-each-host-1
+again m1 install/start-the-members-1
 say "a client without root's certificate does not lock itself out"
-ETCDCTL_CERT=m1/server.crt ETCDCTL_KEY=m1/server.key pasted security/add-a-user-1
+ETCDCTL_CERT=m1/server.crt ETCDCTL_KEY=m1/server.key pasted users/on-hosts-1
 prints "" etcdctl user list
-checked security/add-a-user-1
-checked security/add-a-user-2
-pasted security/add-a-user-1
-documented tenants/add-a-team-1
-checked tenants/add-a-team-2 1
+checked users/on-hosts-1
+checked users/on-hosts-2
+pasted users/on-hosts-1
+documented tenants/on-hosts-1
+checked tenants/on-hosts-2 1
 prints "Nothing to change" etcdctl tenant apply tenants.yaml
 sign ca billing billing
 as_billing() { ETCDCTL_CERT=billing.crt ETCDCTL_KEY=billing.key etcdctl "$@"; }
@@ -106,17 +106,17 @@ as_billing put /billing/invoice one
 refuses "permission denied" as_billing put /shared/config two
 as_billing tenant list | grep "max-keys 100000" > /dev/null
 as_billing del /billing/invoice
-documented tenants/see-the-limits-and-their-use-1
+documented tenants/check-the-limits-1
 as_app() { ETCDCTL_CERT=app.crt ETCDCTL_KEY=app.key etcdctl "$@"; }
 intact m1 m2 m3
-checked monitor/probes-logs-and-metrics-1
+checked observability/probes-1
 documented troubleshoot/troubleshoot-1
-eventually documented guide/monitor-1
-shows guide/monitor-1
+eventually documented monitor/check-the-cluster-s-health-1
+shows monitor/check-the-cluster-s-health-1
 
-documented guide/upgrade-1
-on m1 documented guide/upgrade-2
-shows guide/upgrade-1
+documented upgrade/on-hosts-1
+on m1 documented upgrade/on-hosts-3
+shows upgrade/on-hosts-1
 
 for key in cache db; do eventually etcdctl put /config/$key "value of $key"; done
 DELETED=$(etcdctl del --prefix /config/ --write-out fields | awk '/Revision/ {print $3}')
@@ -124,17 +124,22 @@ checked runbook-deleted-keys/a-deleted-prefix-1
 checked runbook-deleted-keys/a-deleted-prefix-2 <<< y
 prints "value of db" etcdctl get /config/db --print-value-only
 
-checked guide/save-a-snapshot-1
+cp ca.crt root.crt root.key $HOSTS/m4
+on m4 documented backup/schedule-snapshots-1
+eventually on m4 documented backup/schedule-snapshots-2
+on m4 systemctl disable --now etcd-snapshot.timer
+
+checked backup/save-a-snapshot-1
 etcdctl put key/later "than the backup"
 lose m3
 eventually doctor_shows doctor/etcdctl-doctor-1
-for host in m1 m2 m3; do on $host documented guide/restore-1; done
+for host in m1 m2 m3; do on $host documented restore/on-hosts-1; done
 for host in m1 m2 m3; do cp $SNAPSHOT $HOSTS/$host/backup.db; done
-on m1 documented guide/restore-2
-shows guide/restore-1
+on m1 documented restore/on-hosts-2
+shows restore/on-hosts-1
 restore_others m2 m3
-again m1 guide/restore-2
-documented guide/restore-4
+again m1 restore/on-hosts-2
+documented restore/on-hosts-4
 intact m1 m2 m3
 refuses compacted etcdctl get key/100 --rev 1000000000
 
@@ -155,21 +160,21 @@ fi
 printf 'ETCD_BACKUP_URL=%s\r\nETCD_BACKUP_KEY_FILE=/etc/etcd/backup.key' $URL >> backup.env
 restores() { etcdutl backup restore $URL --backup-key-file backup.key --dry-run --to-revision "$1"; }
 put_revision() { etcdctl put "$@" --write-out fields | awk '/Revision/ {print $3}'; }
-documented guide/turn-the-continuous-backup-on-1
+documented backup/before-you-start-1
 key=$(< backup.key)
-documented guide/turn-the-continuous-backup-on-1
+documented backup/before-you-start-1
 prints "$key" cat backup.key
 for host in m1 m2 m3; do
   cp backup.{key,env} $HOSTS/$host
-  on $host documented guide/turn-the-continuous-backup-on-2
+  on $host documented backup/on-hosts-1
 done
-eventually documented guide/check-the-backup-1
-shows guide/check-the-backup-1
-on m1 documented guide/turn-the-continuous-backup-on-3
+eventually documented backup/check-the-backup-1
+shows backup/check-the-backup-1
+on m1 documented backup/on-hosts-2
 on m1 systemctl start etcd-backup-verify.service
-documented rehearse/on-a-spare-host-1
-skipped rehearse/on-a-spare-host-2 "it needs a password here; the test copies::rehearsal runs it"
-documented rehearse/on-a-spare-host-3
+documented test-restore/on-a-spare-host-1
+skipped test-restore/on-a-spare-host-2 "it needs a password here; the test copies::rehearsal runs it"
+documented test-restore/on-a-spare-host-3
 intact m1 m2 m3
 TIME=$(date '+%F %T.%6N')
 eventually restores "$(put_revision key/later "than that time")"
@@ -177,33 +182,33 @@ eventually restores "$(put_revision key/later "than that time")"
   mkdir from-outside
   URL=file://$PWD/from-outside
   etcdutl() { command etcdutl "$@" & }
-  documented continuous-backup/for-etcd-itself-1
+  documented continuous-backup/backing-up-etcd-1
   eventually command etcdutl backup verify $URL --backup-key-file backup.key
   kill $!
 )
 for host in m1 m2 m3; do lose $host; done
 etcdutl backup restore "$URL" --backup-key-file backup.key --dry-run
 paste_on m1 "$(printed_after 'run on one host')"
-on m1 documented guide/restore-3
+on m1 documented restore/on-hosts-3
 restore_others m2 m3
-again m1 guide/restore-3
+again m1 restore/on-hosts-3
 intact m1 m2 m3
 
 lose m2
-on m2 documented runbook-lost-member/its-data-are-lost-1
-again m2 runbook-lost-member/its-data-are-lost-1
+on m2 documented runbook-lost-member/rejoin-the-cluster-1
+again m2 runbook-lost-member/rejoin-the-cluster-1
 intact m1 m2 m3
-eventually logs m2 runbook-lost-member/its-data-are-lost-1
+eventually logs m2 runbook-lost-member/rejoin-the-cluster-1
 
 lose m1
 lose m3
-eventually doctor_shows runbook-lost-quorum/the-quorum-or-all-data-are-lost-1
+eventually doctor_shows runbook-lost-quorum/the-quorum-is-lost-1
 eventually logs m2 troubleshoot/no-leader-1
 for host in m1 m2 m3; do on $host documented runbook-lost-quorum/on-hosts-1; done
 SNAPSHOT= on m2 documented runbook-lost-quorum/on-hosts-2
 shows runbook-lost-quorum/choose-a-copy-1
 say "the settings of the backup start no stopped member"
-on m1 documented guide/turn-the-continuous-backup-on-2
+on m1 documented backup/on-hosts-1
 is_stopped m1
 on m2 documented runbook-lost-quorum/on-hosts-3
 IP=10.0.0.2 checked runbook-lost-quorum/on-hosts-5 2
@@ -217,15 +222,15 @@ intact m1 m2 m3
 
 say "all members are restored from a survivor's data"
 for host in m1 m2; do lose $host; done
-on m3 documented guide/restore-1
-paste_on m3 "$(sed "s|backup.db|$DATA|" $CHECK/blocks/guide/restore-2)"
+on m3 documented restore/on-hosts-1
+paste_on m3 "$(sed "s|backup.db|$DATA|" $CHECK/blocks/restore/on-hosts-2)"
 for host in m1 m2; do cp $HOSTS/m3/restore-*.db $HOSTS/$host; done
 restore_others m1 m2
 intact m1 m2 m3
 
 lose m3
 eventually etcdctl get any
-NAME=m3 checked operate/remove-a-member-1
+NAME=m3 checked members/remove-a-member-1
 member_certificates m4 10.0.0.4
 configure m4
 add m4
@@ -234,13 +239,13 @@ intact m1 m2 m4
 say "a live member is replaced through a follower"
 use m1
 [ "$(etcdctl endpoint status -w fields | awk '/"(MemberID|Leader)"/ {print $3}' | uniq | wc --lines)" = 2 ] || use m2
-OLD=m4 NAME=m3 IP=10.0.0.3 documented runbook-lost-member/its-host-is-gone-1 &> replace.log &
+OLD=m4 NAME=m3 IP=10.0.0.3 documented replace-member/on-hosts-3 &> replace.log &
 replacing=$!
 eventually grep --quiet "Waiting for the new member" replace.log
 on m3 documented runbook-lost-quorum/on-hosts-7
 wait $replacing
 cat replace.log
-shows runbook-lost-member/its-host-is-gone-1 replace.log
+shows replace-member/on-hosts-1 replace.log
 intact m1 m2 m3
 
 documented runbook-no-space/the-quota-is-reached-1
@@ -271,13 +276,13 @@ etcdctl put later "than the damaged entry"
 on m4 systemctl stop etcd
 damage m4 "log/*.segment" "$VALUE"
 on m4 systemctl enable --now --no-block etcd
-eventually logs m4 runbook-damaged-data/a-lone-member-that-does-not-start-1
-on m4 documented runbook-damaged-data/a-lone-member-that-does-not-start-1 && fail "verify has found no damage"
-shows runbook-damaged-data/a-lone-member-that-does-not-start-2
-on m4 documented runbook-damaged-data/a-lone-member-that-does-not-start-2
-shows runbook-damaged-data/a-lone-member-that-does-not-start-3
-on m4 documented runbook-damaged-data/a-lone-member-that-does-not-start-3
-again m4 runbook-damaged-data/a-lone-member-that-does-not-start-3
+eventually logs m4 runbook-damaged-data/a-single-member-does-not-start-1
+on m4 documented runbook-damaged-data/a-single-member-does-not-start-1 && fail "verify has found no damage"
+shows runbook-damaged-data/a-single-member-does-not-start-2
+on m4 documented runbook-damaged-data/a-single-member-does-not-start-2
+shows runbook-damaged-data/a-single-member-does-not-start-3
+on m4 documented runbook-damaged-data/a-single-member-does-not-start-3
+again m4 runbook-damaged-data/a-single-member-does-not-start-3
 prints "$VALUE" etcdctl get $KEY --print-value-only
 
 fill() { etcdctl put large "$(printf %20000s)"; }

@@ -42,7 +42,7 @@ kubectl delete configmap etcd-members
 eventually prints "" kubectl get pod --output name
 kubectl config set-context --current --namespace etcd
 
-documented kubernetes/rehearsals-1
+documented test-restore/with-helm-1
 prints "${keys[0]}" ctl get "key/${keys[0]}" --print-value-only
 ctl put drill only
 [ "$(cluster_id)" != "$real_id" ]
@@ -54,7 +54,7 @@ kubectl config set-context --current --namespace etcd
 kubectl rollout restart statefulset/etcd
 kubectl rollout status statefulset/etcd
 kubectl config set-context --current --namespace drill
-documented kubernetes/rehearsals-2
+documented test-restore/with-helm-2
 settled 3
 kill $load
 prints "$members" ctl member list

@@ -4,7 +4,7 @@ source $CHECK/scripts/control_plane.sh
 render --set snapshots.enabled=true
 suspend_snapshots true
 settled 3
-documented kubernetes/snapshots-1
+documented helm-chart/snapshot-jobs-1
 sync_values() { render; eventually is_settled 3 0; }
 # synced_before PATTERN COMMAND...: a sync comes before that call of kubectl, once no member is wanted.
 synced_before() {

@@ -6,7 +6,7 @@ etcd --data-dir saved.etcd &> saved.log &
 eventually etcdctl put greeting saved
 etcdctl snapshot save saved.db
 kill $!
-documented guide/make-certificates-1
+documented install/make-certificates-1
 member_certificates m4 10.0.0.4
 export ETCDCTL_CACERT=ca.crt ETCDCTL_CERT=root.crt ETCDCTL_KEY=root.key
 has() { ETCDCTL_ENDPOINTS=https://10.0.0.${1#m}:2379 eventually prints "$2" etcdctl get greeting --print-value-only; }
@@ -17,7 +17,7 @@ add() {
 }
 for host in m1 m2 m3 m4; do
   cp --recursive $host $HOSTS/$host
-  on $host documented guide/configure-each-host-1
+  on $host documented install/configure-each-host-1
   use_layout $host
 done
 
@@ -52,14 +52,14 @@ sign ca server server -addext subjectAltName=IP:10.0.52.13,IP:10.0.52.14,IP:127.
 sign peer-ca peer peer -addext subjectAltName=IP:10.0.52.13,IP:10.0.52.14
 for name in ca peer-ca server peer; do cp $name.crt $ssl/$name.pem; done
 for name in server peer; do cp $name.key $ssl/$name-key.pem; done
-on m4 documented install/systemd-1
+on m4 documented packages/systemd-without-the-package-1
 echo "# adjusted" >> $HOSTS/m4/etc/etcd.conf
-on m4 documented install/systemd-1
+on m4 documented packages/systemd-without-the-package-1
 grep adjusted $HOSTS/m4/etc/etcd.conf
 etcd --name etcd02 --initial-cluster "$(sed --quiet 's/^ETCD_INITIAL_CLUSTER="\(.*\)"/\1/p' deploy/systemd/etcd.conf)" \
   --{listen,initial-advertise}-peer-urls=https://10.0.52.14:2380 \
   --peer-{cert-file=peer.crt,key-file=peer.key,trusted-ca-file=peer-ca.crt} &> etcd02.log &
-on m4 documented install/systemd-2
+on m4 documented packages/systemd-without-the-package-2
 ETCDCTL_ENDPOINTS=https://10.0.52.13:2379 eventually etcdctl put greeting service
 # The unit's restrictions leave the allocator the threads that return freed memory.
 on m4 sh -c 'grep jemalloc /proc/$(systemctl show etcd --property MainPID --value)/task/*/comm'

@@ -25,7 +25,7 @@ settled 3
 members=$(ctl member list)
 say "a backup needs the choice of a key, and the upgrade needs no value"
 refuses "set backup.keySecret" helm upgrade etcd deploy/helm --reuse-values --set backup.url=s3://bucket/prod
-helm upgrade etcd deploy/helm --reuse-values --wait --timeout 10m
+documented upgrade/with-helm-1
 # DNS may still have the earlier address of etcd-0, so these checks dial the pod's own.
 without_dns() (
   ctl() { etcdctl --endpoints "$(lookup '{.status.podIP}' pod "$VIA"):2379" "$@"; }
@@ -41,7 +41,7 @@ say "larger volumes restart no member, even after a rollout restart"
 kubectl rollout restart statefulset/etcd
 settled 1
 pod=$(uids pod etcd-0)
-documented kubernetes/larger-volumes-1
+documented configure/grow-the-volumes-1
 settled 1
 prints "$pod" uids pod etcd-0
 

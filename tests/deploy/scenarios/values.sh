@@ -5,7 +5,7 @@ source $CHECK/scripts/s3.sh
 if [ -e $CHECK/bin/weed ]; then
   start_s3 10.244.0.1
   kubectl create secret generic bucket --from-env-file <(cat s3.env; echo AWS_CA_BUNDLE=/etc/etcd/backup/ca.crt)
-  documented guide/turn-the-continuous-backup-on-1
+  documented backup/before-you-start-1
   kubectl create secret generic key --from-file backup.key --from-file ca.crt
   values=(--set backup.url=s3://bucket/prod,backup.credentialsSecret=bucket,backup.keySecret=key)
 fi

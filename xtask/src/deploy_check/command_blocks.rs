@@ -14,8 +14,11 @@ pub(crate) fn extract(page: &str) -> BTreeMap<String, String> {
             let words = line.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
             heading = words.collect::<Vec<_>>().join("-").to_lowercase();
         } else if let Some(language) = line.trim_start().strip_prefix("```") {
-            let commands =
-                commands(language, lines.by_ref().take_while(|line| line.trim() != "```"));
+            // A block in a list is indented. The reader does not see that, and it would break a here-document.
+            let indentation = &line[..line.len() - line.trim_start().len()];
+            let block = lines.by_ref().take_while(|line| line.trim() != "```");
+            let block = block.map(|line| line.strip_prefix(indentation).unwrap_or(line));
+            let commands = commands(language, block);
             if !commands.is_empty() {
                 let count = counts.entry(heading.clone()).or_insert(0);
                 *count += 1;
@@ -53,5 +56,11 @@ mod tests {
                     ```console\n$ two \\\n  more\noutput\n```\n";
         expect![[r##"{"a-b-1": "# comment\none\n", "a-b-2": "two \\\n  more\n"}"##]]
             .assert_eq(&format!("{:?}", extract(page)));
+    }
+
+    #[test]
+    fn a_block_in_a_list_loses_only_the_indentation_of_the_list() {
+        let page = "# A\n1. Run:\n   ```sh\n   cat <<END\n     a\n\n   END\n   ```\n";
+        assert_eq!(extract(page)["a-1"], "cat <<END\n  a\n\nEND\n");
     }
 }

@@ -1,7 +1,7 @@
 //! Runs the scenarios of `tests/deploy`, which execute the commands of the manual as they are
 //! written. They are shell scripts because those commands share one shell's variables and jobs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -84,9 +84,12 @@ pub(crate) fn run(
     Ok(())
 }
 
+/// Pages repeat commands, so a block also counts as covered if a covered one has the same text.
 fn check_coverage(deploy: &Path, covered: &str) -> Result<()> {
-    let mut names = Vec::from_iter(blocks(deploy)?.into_keys());
-    names.retain(|name| !covered.lines().any(|line| line == name));
+    let blocks = blocks(deploy)?;
+    let covered = BTreeSet::from_iter(covered.lines().filter_map(|name| blocks.get(name)));
+    let missing = blocks.iter().filter(|(_, commands)| !covered.contains(commands));
+    let names = Vec::from_iter(missing.map(|(name, _)| name));
     ensure!(names.is_empty(), "no scenario in tests/deploy covers the commands {names:?}");
     Ok(())
 }
@@ -257,10 +260,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_block_of_the_manual_must_be_covered() {
+    fn each_block_of_the_manual_or_a_copy_of_it_must_be_covered() {
         let deploy = tempfile::tempdir().unwrap();
         fs::create_dir(deploy.path().join("manual")).unwrap();
-        let page = "# A\n```sh\none\n```\n```sh\ntwo\n```\n";
+        let page = "# A\n```sh\none\n```\n```sh\ntwo\n```\n  ```sh\n  one\n  ```\n";
         fs::write(deploy.path().join("manual/guide.md"), page).unwrap();
         let check = |covered| check_coverage(deploy.path(), covered);
         assert!(check("guide/a-1\n").unwrap_err().to_string().ends_with(r#"["guide/a-2"]"#));
