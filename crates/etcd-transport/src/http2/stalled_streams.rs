@@ -85,11 +85,12 @@ impl<B: Body<Data = Bytes>> Body for ObservedBody<B> {
     }
 }
 
-/// The trailers of a gRPC response for which there is no room.
+/// The trailers of a gRPC response for which there is no room. It may be that of an applied write, so they must not
+/// ask the client to try again.
 #[cold]
 fn refusal() -> Frame<Bytes> {
     let mut trailers = HeaderMap::new();
-    let status = Status::unavailable(etcd_budget::Error::Exhausted.to_string());
+    let status = Status::unavailable(etcd_budget::Error::ResponseDropped.to_string());
     status.add_header(&mut trailers).expect("its text is valid");
     Frame::trailers(trailers)
 }
