@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use etcd_apply::{AuthResponse, CommandResponse, Reply, Views};
 use etcd_auth::{SimpleTokens, Token, TokenKind};
 use etcd_grpc::deadline::{Deadline, SetBy};
@@ -47,7 +48,7 @@ impl Login {
             let checked = self
                 .check_password(caller, &request)
                 .inspect_err(|error| auth_log::failed_login(caller, &request.name, error));
-            let revision = match first.set_by {
+            let hash = match first.set_by {
                 SetBy::Member => checked.await?,
                 SetBy::Client => {
                     timeout_at(first.at, checked).await.map_err(|_| Error::DeadlineExceeded)??
@@ -58,27 +59,27 @@ impl Login {
                 SetBy::Client => first,
             };
             let response = self.issue_token(&request.name, remaining).await?;
-            // If the store has changed since the check, the password may have changed too.
-            if self.views.auth.store().revision() == revision {
+            // The password may have changed since the check. Changes of other users must not delay a login.
+            if self.views.auth.store().password_hash(&request.name) == Some(&hash) {
                 return Ok(response);
             }
         }
     }
 
-    /// Checks the password, and returns the revision of the auth store that it was checked against.
+    /// Checks the password, and returns the hash that it was checked against.
     async fn check_password(
         &self,
         caller: &Caller,
         request: &AuthenticateRequest,
-    ) -> Result<u64, Error> {
+    ) -> Result<Bytes, Error> {
         let store = self.views.auth.store();
         store.check_login(&request.name)?;
         let hash = store.password_hash(&request.name).cloned().unwrap_or_default();
-        if !self.authentication.verify(request.password.clone(), hash).await? {
+        if !self.authentication.verify(request.password.clone(), hash.clone()).await? {
             auth_log::wrong_password(caller, &request.name);
             return Err(Error::AuthFailed);
         }
-        Ok(store.revision())
+        Ok(hash)
     }
 
     /// Issues a token that all members accept.
