@@ -1,5 +1,7 @@
 //! Replicated limits outlast their files and their cluster, and one tenant's history stops no other tenant.
 
+mod costs;
+
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::eventually;

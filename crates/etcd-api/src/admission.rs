@@ -1,6 +1,5 @@
 //! Counts calls against the memory limit and the rate limits.
 
-pub(crate) mod size_bound;
 pub(crate) mod accounting;
 pub(crate) mod unary_request;
 pub(crate) mod request_stream;

@@ -1,6 +1,20 @@
 //! The table of errors and their gRPC statuses.
 
+use std::time::Duration;
+
 use tonic::{Code, Status};
+
+/// The trailer with which a gRPC server tells how long to wait before a retry. etcd's clients ignore it.
+const RETRY_PUSHBACK: &str = "grpc-retry-pushback-ms";
+
+/// Why the rates refuse a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RateRefusal {
+    /// It names the user or the prefix, and its limit.
+    pub cause: String,
+    /// `None` if the caller may not know how much the prefix is used.
+    pub retry_after: Option<Duration>,
+}
 
 macro_rules! table {
     ($($(#[$doc:meta])* $name:ident = $code:ident, $text:literal;)*) => {
@@ -11,9 +25,9 @@ macro_rules! table {
             /// A limit of memory was reached.
             #[error(transparent)]
             Budget(#[from] etcd_budget::Error),
-            /// A user or a prefix is over its rate. The text names it.
-            #[error("etcdserver: rate limit exceeded, try again later: {0}")]
-            RateLimited(Box<str>),
+            /// A user or a prefix is over its rate. The request had no effect, so clients repeat even a write.
+            #[error("etcdserver: rate limit exceeded, try again later: {}", .0.cause)]
+            RateLimited(Box<RateRefusal>),
             /// A write would take a prefix over its quota, or its history fills the store. The text names it.
             #[error("{}", etcd_apply::Refusal::PrefixQuota(.0.clone()))]
             PrefixQuota(Box<str>),
@@ -215,7 +229,15 @@ impl Error {
 
 impl From<Error> for Status {
     fn from(error: Error) -> Status {
-        Status::new(error.code(), error.to_string())
+        let mut status = Status::new(error.code(), error.to_string());
+        if let Error::RateLimited(refusal) = error
+            && let Some(wait) = refusal.retry_after
+        {
+            // gRPC's libraries read it as a signed number of 32 bits.
+            let millis = i32::try_from(wait.as_millis()).unwrap_or(i32::MAX);
+            status.metadata_mut().insert(RETRY_PUSHBACK, millis.into());
+        }
+        status
     }
 }
 

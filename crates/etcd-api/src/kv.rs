@@ -6,6 +6,7 @@ pub(crate) mod command_check;
 pub(crate) mod needed_values;
 pub(crate) mod slow_read_log;
 pub(crate) mod estimates;
+mod response_bound;
 pub(crate) mod range_encoder;
 pub(crate) mod pager;
 pub(crate) mod response_stream;
@@ -35,6 +36,7 @@ use self::reader::RangeReader;
 use self::txn::TxnHandler;
 use self::write_paging::WritePaging;
 use crate::components::Components;
+use crate::proposal::history_booking::BookedHistory;
 
 /// What reads keys.
 pub(crate) struct KvReads {
@@ -94,6 +96,7 @@ impl KvWrites {
             views: member.views.clone(),
             authorizer: member.authorizer.clone(),
         });
+        let booked_history = BookedHistory::default();
         let puts = Arc::new(PutHandler {
             views: member.views.clone(),
             limits: member.limits.clone(),
@@ -102,6 +105,7 @@ impl KvWrites {
             quota: member.quota.clone(),
             writer: member.writer.clone(),
             value_check: value_check.clone(),
+            booked_history: booked_history.clone(),
         });
         let deletes = Arc::new(DeleteHandler {
             views: member.views.clone(),
@@ -125,6 +129,7 @@ impl KvWrites {
             reader: reads.reader.clone(),
             write_paging: write_paging.clone(),
             value_check: value_check.clone(),
+            booked_history: booked_history.clone(),
         });
         let compactions = Arc::new(CompactHandler {
             views: member.views.clone(),

@@ -49,7 +49,7 @@ pub use call::overload::Overload;
 pub use call::stopping::Stopping;
 pub use client_list::Ports;
 pub use cluster::reconfiguration::{Reconfiguration, Strictness};
-pub use error::Error;
+pub use error::{Error, RateRefusal};
 pub use etcd_grpc::call_metrics::Detail;
 pub use etcd_grpc::response_body::ResponseBody;
 pub use history::archive::{Archive, ArchiveRead};

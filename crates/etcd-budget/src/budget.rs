@@ -21,7 +21,7 @@ use crate::{Client, Cost, Error, Holder, OverRate, Pool, RateLimits, Usage, User
 /// A refusal takes between this and twice as long, so that retries come slowly and not together.
 const REFUSAL_DELAY: Duration = Duration::from_millis(500);
 /// A request is refused if its rate limit would delay it for longer than this.
-const MAX_THROTTLE: Duration = Duration::from_secs(2);
+pub(crate) const MAX_THROTTLE: Duration = Duration::from_secs(2);
 /// The limit divided by this is the reserve: for Raft, for each client's first few small requests, and for what
 /// grows between two measurements.
 const RESERVE_DIVISOR: usize = 8;
@@ -101,7 +101,7 @@ impl Budget {
     pub fn update(&self, baseline: usize) {
         self.0.baseline.store(baseline, Relaxed);
         Pool::ALL.iter().for_each(|pool| self.grant(*pool, &mut self.queue(*pool)));
-        let mut buckets = self.0.buckets.lock();
+        let mut buckets = self.buckets();
         buckets.remove_empty();
         self.0.is_throttling.store(buckets.overflows(), Relaxed);
     }
@@ -288,15 +288,12 @@ impl Budget {
     /// Replaces the rate limits. If they differ, it empties their buckets.
     pub fn set_rates(&self, limits: RateLimits) {
         self.0.has_low_rate.store(limits.has_low_rate(), Relaxed);
-        let mut buckets = self.0.buckets.lock();
-        if *buckets.limits() != limits {
-            *buckets = Buckets::new(limits);
-        }
+        self.buckets().set_limits(limits);
     }
 
     /// The rate of each user that has none of its own.
     pub fn default_rate(&self) -> Rate {
-        self.0.buckets.lock().limits().default
+        self.buckets().limits().default
     }
 
     /// The watchers of each user.
@@ -314,40 +311,46 @@ impl Budget {
         self.0.is_throttling.load(Relaxed)
     }
 
-    /// Waits until the rates allow a request for `key`.
+    /// Waits until the rates allow a request for `key`. `may_get_large_response` is asked only if the client would have
+    /// to wait for its [large responses](Budget::charge_large_response).
     ///
     /// # Errors
     /// That would take more than two seconds.
-    pub async fn throttle(&self, client: &Client, key: &[u8]) -> Result<(), OverRate> {
-        self.wait_for_rates(client, key, Traffic::Bulk).await
+    pub async fn throttle(
+        &self,
+        client: &Client,
+        key: &[u8],
+        may_get_large_response: impl FnOnce() -> bool,
+    ) -> Result<(), OverRate> {
+        let [ordinary, large] = {
+            let buckets = self.buckets();
+            [Traffic::Ordinary, Traffic::LargeResponse].map(|it| buckets.delay(client, key, it))
+        };
+        if large > ordinary && may_get_large_response() {
+            return self.wait_or_refuse(client, key, Traffic::LargeResponse, large).await;
+        }
+        self.wait_or_refuse(client, key, Traffic::Ordinary, ordinary).await
     }
 
-    /// As [`Budget::throttle`], for a request that is small and gets a small response. It does not wait for the bytes of
-    /// [`Budget::charge_large_response`].
-    ///
-    /// # Errors
-    /// As [`Budget::throttle`].
-    pub async fn throttle_small(&self, client: &Client, key: &[u8]) -> Result<(), OverRate> {
-        self.wait_for_rates(client, key, Traffic::Ordinary).await
-    }
-
-    async fn wait_for_rates(
+    pub(crate) async fn wait_or_refuse(
         &self,
         client: &Client,
         key: &[u8],
         traffic: Traffic,
+        delay: Duration,
     ) -> Result<(), OverRate> {
-        let delay = self.0.buckets.lock().delay(client, key, traffic);
         if delay.is_zero() {
             return Ok(());
         }
         self.report("rate", client);
         if delay > MAX_THROTTLE {
             // There is none if the limits have just been replaced.
-            let Some(cause) = self.0.buckets.lock().cause(client, key, traffic) else {
+            let Some(mut cause) = self.buckets().cause(client, key, traffic) else {
                 return Ok(());
             };
-            sleep(refusal_delay()).await;
+            let pause = refusal_delay();
+            sleep(pause).await;
+            cause.retry_after = cause.retry_after.saturating_sub(pause);
             return Err(cause);
         }
         sleep(delay).await;
@@ -364,16 +367,27 @@ impl Budget {
         self.fill_buckets(client, key, cost, Traffic::Ordinary);
     }
 
-    /// Counts a large response, or a part of it, against the rates. Its request is counted apart.
+    /// Counts a large response, or a part of it, against the rates. Only the client's user or host
+    /// waits for it. Its request is counted apart.
     pub fn charge_large_response(&self, client: &Client, key: &[u8], bytes: usize) {
-        self.fill_buckets(client, key, Cost { requests: 0, bytes: bytes as u64 }, Traffic::Bulk);
+        let cost = Cost { requests: 0, bytes: bytes as u64 };
+        self.fill_buckets(client, key, cost, Traffic::LargeResponse);
     }
 
     fn fill_buckets(&self, client: &Client, key: &[u8], cost: Cost, traffic: Traffic) {
-        let mut buckets = self.0.buckets.lock();
-        if buckets.charge(client, key, cost, traffic) {
+        self.change_buckets(|buckets| buckets.charge(client, key, cost, traffic));
+    }
+
+    /// `change` returns whether a bucket overflows.
+    pub(crate) fn change_buckets(&self, change: impl FnOnce(&mut Buckets) -> bool) {
+        let mut buckets = self.buckets();
+        if change(&mut buckets) {
             self.0.is_throttling.store(true, Relaxed);
         }
+    }
+
+    fn buckets(&self) -> MutexGuard<'_, Buckets> {
+        self.0.buckets.lock()
     }
 
     /// The costs of the last minutes.

@@ -25,6 +25,7 @@ mod read_queue;
 mod readers;
 mod usage;
 mod budget;
+mod rate_booking;
 mod reservation;
 mod stalls;
 #[cfg(test)]
@@ -38,6 +39,7 @@ pub use error::Error;
 pub use holders::Holder;
 pub use pool::Pool;
 pub use prefix_map::PrefixMap;
+pub use rate_booking::RateBooking;
 pub use rate_limits::{OverRate, Rate, RateLimits};
 pub use reservation::Reservation;
 pub use usage::{Cost, Usage};

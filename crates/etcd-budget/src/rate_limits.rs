@@ -1,5 +1,5 @@
 //! Leaky buckets for users and key prefixes. A request is charged when its cost is known, and later
-//! ones wait until that has drained. Small requests do not wait for large responses: one list may cost minutes.
+//! ones wait until that has drained. One list may cost minutes, so each reader has buckets of its own for large responses.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -22,7 +22,7 @@ const MIN_SAMPLED_RATE: Rate = Rate { requests: 100_000, bytes: 1 << 30 };
 pub struct Rate {
     /// The most requests a second.
     pub requests: u64,
-    /// The most bytes of requests and responses a second.
+    /// The most bytes of requests and small responses a second. Each reader gets as many for large responses.
     pub bytes: u64,
 }
 
@@ -44,6 +44,8 @@ pub struct OverRate {
     pub prefix: Option<String>,
     /// The name of the limit and its value, as in the limits file.
     pub limit: (&'static str, u64),
+    /// After this time the request would not be delayed, unless others use the rate meanwhile.
+    pub retry_after: Duration,
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -51,6 +53,13 @@ enum Subject {
     Tenant(Tenant),
     /// An index into the prefixes.
     Prefix(usize),
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct BucketId {
+    subject: Subject,
+    /// Whose large responses it counts; `None` for all other traffic.
+    reader: Option<Tenant>,
 }
 
 impl RateLimits {
@@ -68,56 +77,55 @@ impl RateLimits {
         prefixes: &PrefixMap<(usize, Rate)>,
         client: &Client,
         key: &[u8],
-    ) -> impl Iterator<Item = (Subject, Rate)> {
+        traffic: Traffic,
+    ) -> impl Iterator<Item = (BucketId, Rate)> {
         let listed = self.users.get(&client.user);
         let is_exempt = listed == Some(&Rate::default());
         let own = listed.unwrap_or(&self.default);
+        let id = move |subject| BucketId {
+            subject,
+            reader: (traffic == Traffic::LargeResponse).then(|| client.tenant()),
+        };
         prefixes
             .matching(key)
             .filter(move |_| !is_exempt)
             .map(|(index, rate)| (Subject::Prefix(*index), *rate))
             .chain([(Subject::Tenant(client.tenant()), *own)])
             .filter(|(_, rate)| *rate != Rate::default())
+            .map(move |(subject, rate)| (id(subject), rate))
     }
 }
 
-/// Which bytes a request waits for, or a charge counts as.
+/// Which buckets a request waits for, or a charge fills.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Traffic {
-    /// Large responses, and requests that are large or may get one. These wait for all bytes.
-    Bulk,
-    /// All other bytes. Small requests wait only for these.
+    /// Only the reader's own requests wait for these, and only if they may get another.
+    LargeResponse,
+    /// Requests and small responses. All requests wait for these.
     Ordinary,
 }
 
-/// When the buckets of one subject will be empty.
 #[derive(Debug, Clone, Copy)]
-struct EmptyAt {
+struct Bucket {
+    /// When the requests will have drained.
     requests: Instant,
-    /// Invariant: not before `ordinary_bytes`.
-    all_bytes: Instant,
-    ordinary_bytes: Instant,
+    /// When the bytes will have drained.
+    bytes: Instant,
+    /// How long the bytes of writes in progress would take to drain. They start to drain once they are charged.
+    booked: Duration,
 }
 
-impl EmptyAt {
-    fn for_traffic(&self, traffic: Traffic) -> Instant {
-        self.requests.max(match traffic {
-            Traffic::Bulk => self.all_bytes,
-            Traffic::Ordinary => self.ordinary_bytes,
-        })
+impl Bucket {
+    fn empty_at(&self, now: Instant) -> Instant {
+        self.requests.max(self.bytes.max(now) + self.booked)
     }
+}
 
-    fn charge(&mut self, now: Instant, rate: Rate, cost: Cost, traffic: Traffic) {
-        let fill = |at: &mut Instant, cost: u64, rate: u64| {
-            if rate > 0 {
-                *at = now.max(*at) + Duration::from_secs_f64(cost as f64 / rate as f64);
-            }
-        };
-        fill(&mut self.requests, cost.requests, rate.requests);
-        fill(&mut self.all_bytes, cost.bytes, rate.bytes);
-        if traffic == Traffic::Ordinary {
-            fill(&mut self.ordinary_bytes, cost.bytes, rate.bytes);
-        }
+/// How long a cost takes to drain; zero without a limit.
+fn drain_time(cost: u64, rate: u64) -> Duration {
+    match rate {
+        0 => Duration::ZERO,
+        _ => Duration::from_secs_f64(cost as f64 / rate as f64),
     }
 }
 
@@ -126,15 +134,23 @@ pub(crate) struct Buckets {
     limits: RateLimits,
     /// Those of `limits`, with their indexes.
     prefixes: PrefixMap<(usize, Rate)>,
-    empty_at: HashMap<Subject, EmptyAt>,
+    filled: HashMap<BucketId, Bucket>,
+    /// How often the limits were replaced. A booking is in the buckets of one generation.
+    pub(crate) generation: u64,
 }
 
 impl Buckets {
-    pub(crate) fn new(limits: RateLimits) -> Buckets {
+    /// Replaces the limits. If they differ, it empties all buckets.
+    pub(crate) fn set_limits(&mut self, limits: RateLimits) {
+        if self.limits == limits {
+            return;
+        }
         let prefixes = limits.prefixes.iter().enumerate();
         let prefixes =
             prefixes.map(|(index, (prefix, rate))| (prefix.clone().into(), (index, *rate)));
-        Buckets { prefixes: prefixes.collect(), limits, empty_at: HashMap::new() }
+        let generation = self.generation + 1;
+        *self =
+            Buckets { prefixes: prefixes.collect(), limits, filled: HashMap::new(), generation };
     }
 
     pub(crate) fn limits(&self) -> &RateLimits {
@@ -143,26 +159,30 @@ impl Buckets {
 
     /// The rate that a request has to wait for the longest.
     pub(crate) fn cause(&self, client: &Client, key: &[u8], traffic: Traffic) -> Option<OverRate> {
-        let subjects = self.limits.matching(&self.prefixes, client, key);
-        let buckets = subjects.filter_map(|it| Some((self.empty_at.get(&it.0)?, it)));
-        let (empty_at, (subject, rate)) = buckets.max_by_key(|(at, _)| at.for_traffic(traffic))?;
-        let prefix = match subject {
+        let now = Instant::now();
+        let ids = self.limits.matching(&self.prefixes, client, key, traffic);
+        let buckets = ids.filter_map(|(id, rate)| Some((self.filled.get(&id)?, id, rate)));
+        let (bucket, id, rate) = buckets.max_by_key(|(bucket, ..)| bucket.empty_at(now))?;
+        let prefix = match id.subject {
             Subject::Prefix(index) => self.limits.prefixes.keys().nth(index).cloned(),
             Subject::Tenant(_) => None,
         };
-        let limit = match empty_at.requests == empty_at.for_traffic(traffic) {
+        let empty_at = bucket.empty_at(now);
+        let limit = match bucket.requests == empty_at {
             true => ("requests-per-second", rate.requests),
             false => ("bytes-per-second", rate.bytes),
         };
-        Some(OverRate { prefix, limit })
+        let retry_after = empty_at.saturating_duration_since(now + BURST);
+        Some(OverRate { prefix, limit, retry_after })
     }
 
     /// How long a request has to wait.
     pub(crate) fn delay(&self, client: &Client, key: &[u8], traffic: Traffic) -> Duration {
-        let subjects = self.limits.matching(&self.prefixes, client, key);
-        let buckets = subjects.filter_map(|(subject, _)| self.empty_at.get(&subject));
-        let latest = buckets.map(|empty_at| empty_at.for_traffic(traffic)).max();
-        latest.map_or(Duration::ZERO, |at| at.saturating_duration_since(Instant::now() + BURST))
+        let now = Instant::now();
+        let ids = self.limits.matching(&self.prefixes, client, key, traffic);
+        let buckets = ids.filter_map(|(id, _)| self.filled.get(&id));
+        let latest = buckets.map(|bucket| bucket.empty_at(now)).max();
+        latest.map_or(Duration::ZERO, |at| at.saturating_duration_since(now + BURST))
     }
 
     /// Returns whether one of its buckets overflows, so that later requests have to wait.
@@ -173,27 +193,56 @@ impl Buckets {
         cost: Cost,
         traffic: Traffic,
     ) -> bool {
-        let (now, mut overflows) = (Instant::now(), false);
-        for (subject, rate) in self.limits.matching(&self.prefixes, client, key) {
-            if self.empty_at.len() >= MAX_BUCKETS && !self.empty_at.contains_key(&subject) {
+        self.change(client, key, traffic, |bucket, rate, now| {
+            bucket.requests = bucket.requests.max(now) + drain_time(cost.requests, rate.requests);
+            bucket.bytes = bucket.bytes.max(now) + drain_time(cost.bytes, rate.bytes);
+        })
+    }
+
+    /// Counts bytes until [`Buckets::settle`]. Returns whether one of their buckets overflows.
+    pub(crate) fn book(&mut self, client: &Client, key: &[u8], bytes: u64) -> bool {
+        self.change(client, key, Traffic::Ordinary, |bucket, rate, _| {
+            bucket.booked += drain_time(bytes, rate.bytes);
+        })
+    }
+
+    /// Replaces the `booked` bytes by a charge of the `used` ones. Returns whether one of their buckets overflows.
+    pub(crate) fn settle(&mut self, client: &Client, key: &[u8], booked: u64, used: u64) -> bool {
+        self.change(client, key, Traffic::Ordinary, |bucket, rate, now| {
+            bucket.booked = bucket.booked.saturating_sub(drain_time(booked, rate.bytes));
+            bucket.bytes = bucket.bytes.max(now) + drain_time(used, rate.bytes);
+        })
+    }
+
+    fn change(
+        &mut self,
+        client: &Client,
+        key: &[u8],
+        traffic: Traffic,
+        change: impl Fn(&mut Bucket, Rate, Instant),
+    ) -> bool {
+        let now = Instant::now();
+        let mut overflows = false;
+        for (id, rate) in self.limits.matching(&self.prefixes, client, key, traffic) {
+            if self.filled.len() >= MAX_BUCKETS && !self.filled.contains_key(&id) {
                 continue;
             }
-            let empty = EmptyAt { requests: now, all_bytes: now, ordinary_bytes: now };
-            let empty_at = self.empty_at.entry(subject).or_insert(empty);
-            empty_at.charge(now, rate, cost, traffic);
-            overflows |= empty_at.for_traffic(Traffic::Bulk) > now + BURST;
+            let empty = Bucket { requests: now, bytes: now, booked: Duration::ZERO };
+            let bucket = self.filled.entry(id).or_insert(empty);
+            change(bucket, rate, now);
+            overflows |= bucket.empty_at(now) > now + BURST;
         }
         overflows
     }
 
     /// Whether any bucket overflows.
     pub(crate) fn overflows(&self) -> bool {
-        let full_at = Instant::now() + BURST;
-        self.empty_at.values().any(|empty_at| empty_at.for_traffic(Traffic::Bulk) > full_at)
+        let now = Instant::now();
+        self.filled.values().any(|bucket| bucket.empty_at(now) > now + BURST)
     }
 
     pub(crate) fn remove_empty(&mut self) {
         let now = Instant::now();
-        self.empty_at.retain(|_, empty_at| empty_at.for_traffic(Traffic::Bulk) > now);
+        self.filled.retain(|_, bucket| bucket.empty_at(now) > now);
     }
 }

@@ -141,17 +141,22 @@ async fn rates_hold_for_their_user_and_prefix_alone() {
     for (user, seconds) in [("slow", 9), ("other", 0)] {
         let start = Instant::now();
         for port in 0..105 {
-            budget.throttle(&client(user, port), b"k").await.expect("only a delay");
+            budget.throttle(&client(user, port), b"k", || true).await.expect("only a delay");
             budget.charge_rates(&client(user, port), b"k", 1000);
         }
         assert_eq!(start.elapsed().as_secs(), seconds);
     }
     budget.charge_rates(&client("a", 1), b"p/1", 1000);
-    assert_eq!(budget.throttle(&client("b", 1), b"p/2").await, Err(over_prefix()));
+    assert!(is_refused(&budget, &client("b", 1)).await);
 }
 
-fn over_prefix() -> OverRate {
-    OverRate { prefix: Some("p/".to_owned()), limit: ("bytes-per-second", 100) }
+/// Whether the rate of the prefix `p/` refuses a list.
+async fn is_refused(budget: &Budget, client: &Client) -> bool {
+    let Err(OverRate { prefix, limit, .. }) = budget.throttle(client, b"p/", || true).await else {
+        return false;
+    };
+    assert_eq!((prefix.as_deref(), limit), (Some("p/"), ("bytes-per-second", 100)));
+    true
 }
 
 /// A budget that allows the prefix `p/` 100 bytes a second, and lists root without a limit.
@@ -170,10 +175,10 @@ async fn a_user_who_is_listed_without_a_limit_neither_pays_nor_waits_for_a_prefi
     let budget = with_limited_prefix();
     let [root, unlisted] = [client("root", 1), client("a", 2)];
     budget.charge_rates(&root, b"p/", 1000);
-    assert_eq!(budget.throttle(&unlisted, b"p/").await, Ok(()));
+    assert!(!is_refused(&budget, &unlisted).await);
     budget.charge_rates(&unlisted, b"p/", 1000);
-    assert_eq!(budget.throttle(&root, b"p/").await, Ok(()));
-    assert_eq!(budget.throttle(&unlisted, b"p/").await, Err(over_prefix()));
+    assert!(!is_refused(&budget, &root).await);
+    assert!(is_refused(&budget, &unlisted).await);
 }
 
 #[tokio::test(start_paused = true)]
@@ -183,11 +188,51 @@ async fn small_requests_pass_the_debt_of_a_large_response_at_no_more_than_the_ra
     budget.charge_large_response(&tenant, b"p/", 100_000);
     let start = Instant::now();
     for _ in 0..105 {
-        budget.throttle_small(&tenant, b"p/k").await.expect("only a delay");
+        budget.throttle(&tenant, b"p/k", || false).await.expect("only a delay");
         budget.charge_rates(&tenant, b"p/k", 10);
     }
     assert_eq!(start.elapsed().as_secs(), 9);
-    assert_eq!(budget.throttle(&tenant, b"p/").await, Err(over_prefix()));
+    assert!(is_refused(&budget, &tenant).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_reader_waits_for_a_large_response_and_learns_for_how_long() {
+    let budget = with_limited_prefix();
+    budget.charge_large_response(&client("reader", 1), b"p/", 100_000);
+    let start = Instant::now();
+    let unasked = || unreachable!("a client without a debt is not measured");
+    budget.throttle(&client("owner", 1), b"p/", unasked).await.expect("no debt");
+    assert_eq!(start.elapsed(), Duration::ZERO);
+    let refusal = budget.throttle(&client("reader", 2), b"p/", || true).await.expect_err("a debt");
+    assert_eq!((start.elapsed() + refusal.retry_after).as_secs(), 999);
+}
+
+#[tokio::test(start_paused = true)]
+async fn booked_bytes_count_until_the_used_ones_replace_them() {
+    let budget = with_limited_prefix();
+    let tenant = client("a", 1);
+    let book = || budget.book_rates(&tenant, b"p/", 1000);
+    let unused = book().await.expect("an empty bucket");
+    advance(DAY).await;
+    budget.update(0);
+    assert!(budget.is_throttling() && book().await.is_err());
+    drop(unused);
+    book().await.expect("an empty bucket").set_used(500);
+    assert!(is_refused(&budget, &tenant).await);
+    advance(Duration::from_secs(2)).await;
+    assert!(!is_refused(&budget, &tenant).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_booking_under_replaced_limits_releases_no_later_one() {
+    let budget = Budget::default();
+    let tenant = client("a", 1);
+    let earlier = budget.book_rates(&tenant, b"p/", 1000).await.expect("no limit");
+    let prefixes = [("p/".to_owned(), Rate { requests: 0, bytes: 100 })].into();
+    budget.set_rates(RateLimits { prefixes, ..RateLimits::default() });
+    let _later = budget.book_rates(&tenant, b"p/", 1000).await.expect("an empty bucket");
+    drop(earlier);
+    assert!(is_refused(&budget, &tenant).await);
 }
 
 #[tokio::test(start_paused = true)]

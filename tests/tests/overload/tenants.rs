@@ -131,7 +131,7 @@ fn rates_follow_their_file_and_name_who_exceeds_them() {
 }
 
 #[test]
-fn a_list_over_the_rate_of_a_prefix_holds_up_only_what_may_be_large() {
+fn a_list_over_the_rate_of_a_prefix_holds_up_only_large_responses() {
     if !server_is_ours() {
         return;
     }
@@ -153,11 +153,13 @@ fn a_list_over_the_rate_of_a_prefix_holds_up_only_what_may_be_large() {
     for (name, refusal) in [
         ("a list", client.range(everything()).err()),
         ("a large get", client.range(get("k/0")).err()),
-        ("a large put", client.put("k/large", &"v".repeat(100_000)).err()),
+        ("a past list", client.range(pb::RangeRequest { revision: 2, ..everything() }).err()),
+        ("the first two keys", client.range(pb::RangeRequest { limit: 2, ..everything() }).err()),
         ("a txn with a large get", client.txn(txn([Op::RequestRange(get("k/0"))])).err()),
     ] {
         assert!(refusal.is_some_and(|it| it.message.contains("rate limit exceeded")), "{name}");
     }
+    client.put("k/large", &"v".repeat(100_000)).expect("a write waits for no response");
 }
 
 #[test]

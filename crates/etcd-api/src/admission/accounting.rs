@@ -7,12 +7,10 @@ use etcd_apply::Views;
 use etcd_auth::{Identity, Right, TokenKind};
 use etcd_budget::{Budget, Client, Cost, Counted, OverRate, Pool, Reservation};
 use etcd_grpc::response_body::Held;
-use etcd_proto::etcdserverpb::request_op::Request;
-use etcd_proto::etcdserverpb::{LeaseTimeToLiveRequest, PutRequest, RequestOp, TxnRequest};
+use etcd_proto::etcdserverpb::LeaseTimeToLiveRequest;
 
-use crate::admission::size_bound::SizeBound;
 use crate::call::caller::Caller;
-use crate::{Authentication, Error, Limits};
+use crate::{Authentication, Error, Limits, RateRefusal};
 
 /// A message up to this size needs no reservation: its stream is counted.
 pub(crate) const SMALL_BYTES: usize = 32 << 10;
@@ -20,7 +18,7 @@ pub(crate) const SMALL_BYTES: usize = 32 << 10;
 /// batch.
 pub(crate) const COMMAND_COPIES: usize = 5;
 /// A smaller command is counted with its stream, and a larger one always needs a reservation.
-const MEDIUM_BYTES: RangeInclusive<usize> = (4 << 10)..=SMALL_BYTES;
+pub(crate) const MEDIUM_BYTES: RangeInclusive<usize> = (4 << 10)..=SMALL_BYTES;
 /// One in this many small requests is recorded for the debug page, and for high rates.
 const SAMPLE: u32 = 1024;
 
@@ -74,59 +72,39 @@ impl Admission {
         Client { address: caller.address(), user: user.unwrap_or_default() }
     }
 
-    /// Waits until the rates of the user and of the key allow a request. `bytes` bounds the request and its response,
-    /// if it can: a small one does not wait for large responses. It is called only while somebody is over a rate.
+    /// Waits until the rates of the user and of the key allow a request. `response_bytes` bounds its response for a
+    /// user, if it can. It is called only if that user's earlier large responses would delay another one.
     pub(crate) async fn throttle(
         &self,
         caller: &Caller,
         key: &[u8],
-        bytes: impl FnOnce(&SizeBound<'_>) -> Option<usize>,
+        response_bytes: impl FnOnce(&str) -> Option<usize>,
     ) -> Result<(), Error> {
         if !self.budget().is_throttling() {
             return Ok(());
         }
         let client = self.client(caller);
-        let bytes = bytes(&SizeBound { views: &self.views, user: &client.user });
-        let waited = match bytes {
-            Some(..=SMALL_BYTES) => Box::pin(self.budget().throttle_small(&client, key)).await,
-            _ => Box::pin(self.budget().throttle(&client, key)).await,
-        };
-        waited.map_err(|over| self.rate_error(client, key, over))
+        let may_be_large = || response_bytes(&client.user).is_none_or(|bytes| bytes > SMALL_BYTES);
+        let waited = Box::pin(self.budget().throttle(&client, key, may_be_large)).await;
+        waited.map_err(|over| self.rate_error(&client, key, over))
     }
 
-    /// Rates are checked before permissions, so this names a prefix only to a user who may use the key.
-    fn rate_error(&self, client: Client, key: &[u8], over: OverRate) -> Error {
-        let (store, OverRate { prefix, limit: (name, value) }) = (self.views.auth.store(), over);
-        let user = Identity { user: client.user, revision: store.revision() };
+    /// Rates are checked before permissions, so this describes a prefix only to a user who may use the key.
+    pub(crate) fn rate_error(&self, client: &Client, key: &[u8], over: OverRate) -> Error {
+        let OverRate { prefix, limit: (name, value), retry_after } = over;
+        let store = self.views.auth.store();
+        let user = Identity { user: client.user.clone(), revision: store.revision() };
         let may = |right| store.check_keys(&user, right, key, b"").is_ok();
         let cause = match prefix {
-            Some(prefix) if may(Right::Read) || may(Right::Write) => {
-                format!("prefix {prefix:?} has {name} {value}")
+            Some(_) if !may(Right::Read) && !may(Right::Write) => {
+                let cause = "a prefix of the key has a rate".to_owned();
+                return Error::RateLimited(Box::new(RateRefusal { cause, retry_after: None }));
             }
-            Some(_) => "a prefix of the key has a rate".to_owned(),
+            Some(prefix) => format!("prefix {prefix:?} has {name} {value}"),
             None if user.user.is_empty() => format!("this host has {name} {value}"),
             None => format!("user {:?} has {name} {value}", user.user),
         };
-        Error::RateLimited(cause.into())
-    }
-
-    /// The bytes that a put stores again because it keeps its value. They count against the rates, like those of its request.
-    pub(crate) fn kept_bytes(&self, put: &PutRequest) -> usize {
-        let state = put.ignore_value.then(|| self.views.mvcc.reader().state(&put.key));
-        state.and_then(Result::ok).flatten().map_or(0, |state| state.record_bytes as usize)
-    }
-
-    /// Like [`Admission::kept_bytes`], for the branches `success` and `failure`. A nested txn counts with its larger one.
-    pub(crate) fn kept_bytes_of_txn(&self, txn: &TxnRequest) -> (usize, usize) {
-        let of_operation = |operation: &RequestOp| match &operation.request {
-            Some(Request::RequestPut(put)) => self.kept_bytes(put),
-            Some(Request::RequestTxn(nested)) => {
-                let (success, failure) = self.kept_bytes_of_txn(nested);
-                success.max(failure)
-            }
-            _ => 0,
-        };
-        (txn.success.iter().map(of_operation).sum(), txn.failure.iter().map(of_operation).sum())
+        Error::RateLimited(Box::new(RateRefusal { cause, retry_after: Some(retry_after) }))
     }
 
     /// Records a request that has succeeded, or that a quota has refused. Others do not count, or a user without permissions
@@ -163,6 +141,14 @@ impl Admission {
             key,
             Cost { requests: 1, bytes: bytes as u64 },
         );
+    }
+
+    /// Records a message of a large response whose request is recorded apart.
+    pub(crate) fn record_part(&self, caller: &Caller, method: &str, key: &[u8], bytes: usize) {
+        let client = self.client(caller);
+        self.budget().charge_large_response(&client, key, bytes);
+        let cost = Cost { requests: 0, bytes: bytes as u64 };
+        self.budget().usage().record(&client, method, key, cost);
     }
 
     /// Records a request for the debug page alone.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use etcd_grpc::deadline::Deadline;
 use etcd_proto::authpb::Permission;
 use etcd_proto::authpb::permission::Type;
 use etcd_proto::etcdserverpb::request_op::Request as Operation;
@@ -11,7 +12,9 @@ use etcd_proto::v3electionpb::LeaderRequest;
 use etcd_proto::v3electionpb::election_client::ElectionClient;
 use tonic::{Code, Request, Status, Streaming};
 
+use crate::call::caller::Caller;
 use crate::harness::{Harness, Start, get, put};
+use crate::proposal::command::EncodedCommand;
 use crate::{Limits, keep_tokens_fresh, reap_tokens};
 
 const USER_EMPTY: &str = "etcdserver: user name is empty";
@@ -187,34 +190,73 @@ async fn a_weaker_permission_replaces_a_stronger_one_at_any_position_in_the_role
     assert_eq!(listed.len(), 1 + 14 + 2);
 }
 
-#[tokio::test]
-async fn a_slow_range_stream_ends_when_roles_change() {
-    let fixture = AuthFixture::start().await;
-    let (harness, root, ann) = (&fixture.harness, &fixture.root, &fixture.ann);
-    for number in 0..200 {
-        let large = PutRequest { value: vec![7; 100_000].into(), ..put("b", "") };
-        let large = PutRequest { key: format!("b{number}").into(), ..large };
-        harness.kv().put(with_token(root, large)).await.expect("a put");
+/// The changes of users and roles that can overtake a request of ann, each with the error that the request then gets.
+fn overtaking_changes() -> [(InternalRaftRequest, Option<&'static str>); 3] {
+    let auth_role_add = Some(AuthRoleAddRequest { name: "new".to_owned() });
+    let auth_role_delete = Some(AuthRoleDeleteRequest { role: "r".to_owned() });
+    let auth_user_delete = Some(AuthUserDeleteRequest { name: "ann".to_owned() });
+    [
+        (InternalRaftRequest { auth_role_add, ..Default::default() }, None),
+        (InternalRaftRequest { auth_role_delete, ..Default::default() }, Some(DENIED)),
+        (InternalRaftRequest { auth_user_delete, ..Default::default() }, Some(INVALID_TOKEN)),
+    ]
+}
+
+impl Harness {
+    /// It proposes the command when it is first polled.
+    async fn propose_with(&self, token: &str, command: &InternalRaftRequest) -> Result<(), Status> {
+        let caller = Caller::split(with_token(token, ())).0;
+        let deadline = Deadline::own(Duration::from_hours(1));
+        let writer = &self.services.components.writer;
+        writer.propose_for(&caller, EncodedCommand::of(command), &deadline).await?;
+        Ok(())
     }
+}
+
+#[tokio::test]
+async fn a_write_that_a_change_overtakes_is_applied_once_if_its_caller_keeps_the_permission() {
+    for (change, error) in overtaking_changes() {
+        let AuthFixture { harness, root, ann } = AuthFixture::start().await;
+        let before = harness.views.mvcc.revision();
+        let write = InternalRaftRequest { put: Some(put("b", "")), ..Default::default() };
+        let (changed, written) = tokio::join!(
+            biased;
+            harness.propose_with(&root, &change),
+            harness.propose_with(&ann, &write)
+        );
+        changed.expect("a change");
+        assert_eq!(written.as_ref().err().map(Status::message), error);
+        assert_eq!(harness.views.mvcc.revision() - before, i64::from(error.is_none()));
+    }
+}
+
+#[tokio::test]
+async fn a_slow_range_stream_ends_only_if_its_caller_loses_the_permission() {
     for sort_target in [0, 3] {
-        let range = RangeRequest { range_end: "c".into(), sort_target, ..get("b") };
-        let stream = harness.kv().range_stream(with_token(ann, range)).await.expect("a stream");
-        let mut messages = stream.into_inner();
-        messages.message().await.expect("the first message").expect("an open stream");
-        fixture.bump_auth_revision().await;
-        let mut queued = 0;
-        let ended = loop {
-            match messages.message().await {
-                Ok(Some(_)) => queued += 1,
-                Ok(None) => panic!("the stream ended without an error"),
-                Err(status) => break status,
+        for (change, error) in overtaking_changes() {
+            let AuthFixture { harness, root, ann } = AuthFixture::start().await;
+            for number in 0..200 {
+                let large = PutRequest { value: vec![7; 100_000].into(), ..put("b", "") };
+                let large = PutRequest { key: format!("b{number}").into(), ..large };
+                harness.kv().put(with_token(&root, large)).await.expect("a put");
             }
-        };
-        assert_eq!(ended.message(), "etcdserver: revision of auth store is old");
-        // These messages were queued before the change.
-        assert!(queued <= 3, "{queued} more messages");
-        let delete = with_token(root, AuthRoleDeleteRequest { role: "new".to_owned() });
-        harness.auth().role_delete(delete).await.expect("deleted");
+            let range = RangeRequest { range_end: "c".into(), sort_target, ..get("b") };
+            let stream = harness.kv().range_stream(with_token(&ann, range)).await;
+            let mut messages = stream.expect("a stream").into_inner();
+            messages.message().await.expect("the first message").expect("an open stream");
+            harness.propose_with(&root, &change).await.expect("a change");
+            let mut later = 0;
+            let ended = loop {
+                match messages.message().await {
+                    Ok(Some(_)) => later += 1,
+                    Ok(None) => break None,
+                    Err(status) => break Some(status),
+                }
+            };
+            assert_eq!(ended.as_ref().map(Status::message), error);
+            // So many messages were queued before the change.
+            assert_eq!(later <= 3, error.is_some(), "{later} more messages");
+        }
     }
 }
 

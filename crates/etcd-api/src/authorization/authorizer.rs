@@ -1,7 +1,8 @@
 //! Authorization: identifies the user of a request, and checks its permissions.
 
+use bytes::Bytes;
 use etcd_apply::{Refusal, Reply, Views};
-use etcd_auth::{Identity, SimpleTokens, TokenKind};
+use etcd_auth::{Identity, Right, SimpleTokens, Store, TokenKind};
 use etcd_grpc::deadline::Deadline;
 use etcd_raft::{RaftInternals, ReadError};
 
@@ -9,6 +10,15 @@ use crate::authorization::auth_log;
 use crate::call::caller::Caller;
 use crate::call::read_index::make_linearizable;
 use crate::{Authentication, Error};
+
+/// How often a request is tried while users and roles keep changing. Each further attempt follows a further change.
+/// A write at a follower can lose dozens of times against a series of changes at the leader. Its deadline limits it too.
+pub(crate) const MAX_ATTEMPTS: usize = 1000;
+
+/// Whether a request was refused, without any effect, because users or roles have changed since its caller was identified.
+pub(crate) fn is_old_revision(refusal: &Refusal) -> bool {
+    matches!(refusal, Refusal::Auth(etcd_auth::Refusal::OldRevision))
+}
 
 /// Identifies callers, and checks their permissions.
 pub(crate) struct Authorizer {
@@ -74,19 +84,64 @@ impl Authorizer {
     }
 
     /// Checks whether a caller may do something, and returns its identity. Before the result of a
-    /// read is returned to the caller, [`Authorizer::check_unchanged`] has to be called.
+    /// read is returned to the caller, [`Authorizer::confirm_read`] has to be called.
     pub(crate) async fn permit(
         &self,
         caller: &Caller,
         deadline: Deadline,
-        check: impl FnOnce(&Views, &Identity) -> Result<(), Refusal>,
+        mut check: impl FnMut(&Views, &Identity) -> Result<(), Refusal>,
     ) -> Result<Identity, Error> {
         if !self.views.auth.is_enabled() {
             return Ok(Identity::anonymous());
         }
         let identity = self.identify(caller, deadline).await?;
-        check(&self.views, &identity)?;
+        self.check_as(caller, &identity, |user| check(&self.views, user))?;
         Ok(identity)
+    }
+
+    /// Runs a check for a caller that was identified earlier. If users or roles have changed since, it identifies the
+    /// caller again, and repeats the check.
+    pub(crate) fn check_as<T>(
+        &self,
+        caller: &Caller,
+        identity: &Identity,
+        mut check: impl FnMut(&Identity) -> Result<T, Refusal>,
+    ) -> Result<T, Error> {
+        let mut result = check(identity);
+        for _ in 1..MAX_ATTEMPTS {
+            if !result.as_ref().is_err_and(is_old_revision) {
+                break;
+            }
+            result = check(&self.identify_again(caller, identity, &self.views.auth.newest())?);
+        }
+        Ok(result?)
+    }
+
+    /// Whether a caller stays authenticated when users or roles change. A JWT does not, since nothing else revokes one.
+    pub(crate) fn outlasts_changes(&self, caller: &Caller) -> bool {
+        caller.token().is_none() || matches!(self.authentication.tokens(), TokenKind::Simple)
+    }
+
+    /// The identity of a caller in the newest `store`.
+    fn identify_again(
+        &self,
+        caller: &Caller,
+        earlier: &Identity,
+        store: &Store,
+    ) -> Result<Identity, Error> {
+        if !self.outlasts_changes(caller) {
+            return Err(Error::AuthOldRevision);
+        }
+        // While a snapshot is loaded, the tokens of a replaced password stay known until its store is published.
+        let published = self.views.auth.store();
+        let is_revoked = |token| {
+            published.password_hash(&earlier.user) != store.password_hash(&earlier.user)
+                || self.views.auth.tokens().user(token).is_none()
+        };
+        if store.is_enabled() && caller.token().is_some_and(is_revoked) {
+            return Err(Error::InvalidAuthToken);
+        }
+        Ok(Identity { user: earlier.user.clone(), revision: store.revision() })
     }
 
     /// Like [`Authorizer::permit`], for reading a range.
@@ -136,9 +191,22 @@ impl Authorizer {
         if self.views.auth.is_enabled() && !has_alarm { Err(Error::UserEmpty) } else { Ok(()) }
     }
 
-    /// Checks that users and roles have not changed since an identity was checked.
-    pub(crate) fn check_unchanged(&self, identity: &Identity) -> Result<(), Error> {
-        Ok(self.views.check_unchanged(identity)?)
+    /// Checks that a caller may get what was read from these keys and range ends since it was permitted. If users or
+    /// roles have changed meanwhile, it must still be allowed to read them.
+    pub(crate) fn confirm_read<'k>(
+        &self,
+        caller: &Caller,
+        identity: &Identity,
+        ranges: impl IntoIterator<Item = (&'k Bytes, &'k Bytes)>,
+    ) -> Result<(), Error> {
+        match self.views.check_unchanged(identity) {
+            Err(refusal) if is_old_revision(&refusal) => {}
+            result => return Ok(result?),
+        }
+        let store = self.views.auth.newest();
+        let user = self.identify_again(caller, identity, &store)?;
+        let check = |(key, end): (&Bytes, &Bytes)| store.check_keys(&user, Right::Read, key, end);
+        Ok(ranges.into_iter().try_for_each(check)?)
     }
 
     /// The users and roles.

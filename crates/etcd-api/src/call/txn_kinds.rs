@@ -1,5 +1,6 @@
 //! Tells txns that only read, or only delete, from others.
 
+use bytes::Bytes;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{RequestOp, TxnRequest};
 
@@ -31,4 +32,13 @@ pub(crate) fn is_guarded_delete(request: &TxnRequest) -> bool {
 
 pub(crate) fn operations(request: &TxnRequest) -> impl Iterator<Item = &RequestOp> {
     request.success.iter().chain(&request.failure)
+}
+
+/// The keys and range ends that a read-only txn compares or reads, in either branch.
+pub(crate) fn read_ranges(request: &TxnRequest) -> impl Iterator<Item = (&Bytes, &Bytes)> {
+    let compared = request.compare.iter().map(|compare| (&compare.key, &compare.range_end));
+    compared.chain(operations(request).filter_map(|operation| match &operation.request {
+        Some(Request::RequestRange(range)) => Some((&range.key, &range.range_end)),
+        _ => None,
+    }))
 }

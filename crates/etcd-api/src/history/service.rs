@@ -68,7 +68,7 @@ impl HistoryService {
         }
         request.first_revision = request.first_revision.max(EMPTY_REVISION + 1);
         let (mut page, memory) = self.page(&caller, &identity, &request).await?;
-        self.authorizer.check_unchanged(&identity)?;
+        self.authorizer.confirm_read(&caller, &identity, [(&request.key, &request.range_end)])?;
         if !self.authorizer.may_see_names(&caller, &identity) {
             page.changes.iter_mut().for_each(|change| hide_other_author(change, &identity.user));
         }
@@ -131,7 +131,7 @@ impl HistoryService {
         let page = page.ok_or_else(|| Error::other(UNREADABLE))?.ok_or(Error::Compacted)?;
         let mut page =
             self.edit(page, |views, page| withhold_plain(views, page.kvs.iter_mut())).await?;
-        self.authorizer.check_unchanged(&identity)?;
+        self.authorizer.confirm_read(&caller, &identity, [(&request.key, &request.range_end)])?;
         page.header = self.headers.complete_header(None);
         Ok(self.respond(&caller, &request.key, page, Some(memory)))
     }
@@ -142,15 +142,16 @@ impl HistoryService {
     ) -> Result<Response<UsageResponse>, Status> {
         let (caller, request) = Caller::split(request);
         let key = request.key.clone();
+        let range_end = request.range_end.clone();
         let identity = match request.serializable {
-            true => self.permit_serializable(&caller, &key, &request.range_end).await?,
-            false => self.permit(&caller, &key, &request.range_end).await?,
+            true => self.permit_serializable(&caller, &key, &range_end).await?,
+            false => self.permit(&caller, &key, &range_end).await?,
         };
         let read = move |views: &Views, _: &mut _| usage::page(&views.mvcc, &request, PAGE_BYTES);
         let (mut page, mut memory) =
             self.reader.read_admitted(&caller, PAGE_MEMORY_BYTES, read).await?;
         memory.resize(page.encoded_len());
-        self.authorizer.check_unchanged(&identity)?;
+        self.authorizer.confirm_read(&caller, &identity, [(&key, &range_end)])?;
         page.header = self.headers.complete_header(None);
         Ok(self.respond(&caller, &key, page, Some(Held::new(memory))))
     }

@@ -20,7 +20,9 @@ use crate::kv::request_checks::check_put;
 use crate::proposal::cancellation::CountedWrite;
 use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
+use crate::proposal::history_booking::BookedHistory;
 use crate::proposal::history_guard::ExcessHistory;
+use crate::proposal::kept_values::{KeptBooking, KeptValues};
 use crate::proposal::quota::QuotaAlarm;
 use crate::{Error, Limits};
 
@@ -33,6 +35,7 @@ pub(crate) struct PutHandler {
     pub(super) quota: Arc<QuotaAlarm>,
     pub(super) writer: Arc<ClientWrites>,
     pub(super) value_check: Arc<ValueCheck>,
+    pub(super) booked_history: BookedHistory,
 }
 
 impl PutHandler {
@@ -43,8 +46,15 @@ impl PutHandler {
         request: &PutRequest,
     ) -> Result<Response<PutResponse>, Status> {
         let bytes = request.key.len() + request.value.len();
-        self.admission.throttle(caller, &request.key, |_| Some(bytes)).await?;
-        let memory = self.admission.reserve_proposal(caller, bytes).await?;
+        self.admission.throttle(caller, &request.key, |_| Some(0)).await?;
+        let kept = match request.ignore_value {
+            true => Box::pin(self.book_kept_value(caller, request, bytes)).await?,
+            false => None,
+        };
+        let memory = match kept {
+            Some(_) => None,
+            None => self.admission.reserve_proposal(caller, bytes).await?,
+        };
         let deadline = caller.deadline(&self.limits);
         let stats = RequestStats::new(
             self.limits.slow_request,
@@ -61,15 +71,14 @@ impl PutHandler {
         self.quota.check_quota(put_cost(request), caller, deadline).await?;
         check_put(request)?;
         if request.ignore_value && needed_values::needs_every_voter(&self.views) {
-            let put = RequestOp { request: Some(request_op::Request::RequestPut(request.clone())) };
-            let txn = Deep::new(TxnRequest { success: vec![put], ..TxnRequest::default() });
+            let txn = as_txn(request);
             Box::pin(self.value_check.check_needed_values(caller, &txn, deadline)).await?;
         }
         let _step = caller.step("put", || span_attributes::put(request));
         let command = EncodedCommand::put(request);
-        let bytes = bytes + self.admission.kept_bytes(request);
-        let (answer, ended) = if memory.is_some() || self.admission.budget().has_low_rate() {
-            let write = CountedWrite { key: request.key.clone(), bytes, memory };
+        let is_booked = memory.is_some() || kept.is_some();
+        let (answer, ended) = if is_booked || self.admission.budget().has_low_rate() {
+            let write = CountedWrite { key: request.key.clone(), bytes, memory, kept };
             write.propose(&self.writer, caller, command, deadline).await?
         } else {
             self.writer.propose_for(caller, command, &deadline).await?
@@ -83,4 +92,20 @@ impl PutHandler {
         self.admission.record_cost(caller, "Put", &request.key, bytes);
         Ok(holding(response, self.admission.count_response(caller, len)))
     }
+
+    async fn book_kept_value(
+        &self,
+        caller: &Caller,
+        request: &PutRequest,
+        bytes: usize,
+    ) -> Result<Option<Box<KeptBooking>>, Error> {
+        let txn = as_txn(request);
+        let Some(kept) = KeptValues::of(&self.views, &txn) else { return Ok(None) };
+        kept.book(&self.writer, &self.booked_history, caller, &txn, bytes).await
+    }
+}
+
+fn as_txn(put: &PutRequest) -> Deep<TxnRequest> {
+    let put = RequestOp { request: Some(request_op::Request::RequestPut(put.clone())) };
+    Deep::new(TxnRequest { success: vec![put], ..TxnRequest::default() })
 }

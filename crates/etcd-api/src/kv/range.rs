@@ -23,6 +23,7 @@ use crate::call::span_attributes::READ_INDEX;
 use crate::kv::range_encoder::EncodedRangeResponse;
 use crate::kv::reader::{RangeReader, RangeSummary};
 use crate::kv::request_checks::check_range;
+use crate::kv::response_bound::ResponseBound;
 use crate::kv::response_stream::ReadResponse;
 use crate::kv::slow_read_log::SlowRead;
 use crate::{Error, Limits, Metrics};
@@ -46,7 +47,8 @@ impl RangeHandler {
         caller: &Caller,
         request: &RangeRequest,
     ) -> Result<ReadResponse<EncodedRangeResponse>, Status> {
-        self.admission.throttle(caller, &request.key, |bound| bound.of_range(request)).await?;
+        let bound = |user: &str| ResponseBound::new(&self.views, user).of_range(request);
+        self.admission.throttle(caller, &request.key, bound).await?;
         let deadline = caller.deadline(&self.limits);
         let stats = RequestStats::new(
             self.limits.slow_request,
@@ -88,7 +90,7 @@ impl RangeHandler {
         let started = if waits { Instant::now() } else { deadline.started };
         let (mut response, summary, ended) =
             self.reader.read_range(caller, request, started).await?;
-        self.authorizer.check_unchanged(&identity)?;
+        self.authorizer.confirm_read(caller, &identity, [(key, end)])?;
         let (took, keys, bytes) = (ended - summary.started, summary.keys, summary.bytes);
         if let ReadResponse::Long(response) = &mut response
             && let Some(pages) = response.pages()

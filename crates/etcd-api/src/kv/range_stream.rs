@@ -16,7 +16,7 @@ use tokio::sync::mpsc::OwnedPermit;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use crate::admission::accounting::Admission;
+use crate::admission::accounting::{Admission, SMALL_BYTES};
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::different_data::check_readable;
@@ -27,10 +27,13 @@ use crate::call::span_attributes::READ_INDEX;
 use crate::kv::range_encoder::EncodedRangeResponse;
 use crate::kv::reader::{CLIENT_PAGE_BYTES, FIRST_BYTES, RangeReader};
 use crate::kv::request_checks::check_range;
+use crate::kv::response_bound::ResponseBound;
 use crate::kv::response_stream::{Contents, LongResponse};
 use crate::kv::slow_read_log::SlowRead;
 use crate::{Error, Limits};
 
+/// The name on the debug page.
+const METHOD: &str = "RangeStream";
 /// Key-values in the first message (etcd: 10).
 const FIRST_KEYS: usize = 10;
 /// The maximum number of messages that wait for a slow client.
@@ -60,7 +63,8 @@ impl RangeStreamHandler {
         caller: Caller,
         request: RangeRequest,
     ) -> Result<Messages, Status> {
-        self.admission.throttle(&caller, &request.key, |bound| bound.of_range(&request)).await?;
+        let bound = |user: &str| ResponseBound::new(&self.views, user).of_range(&request);
+        self.admission.throttle(&caller, &request.key, bound).await?;
         let deadline = caller.deadline(&self.limits);
         check_range(&request)?;
         check(&request)?;
@@ -222,18 +226,31 @@ impl Call {
         mut message: Box<LongResponse>,
         permit: OwnedPermit<Part>,
     ) -> Result<(), Error> {
-        self.handler.authorizer.check_unchanged(&self.identity)?;
+        let RangeRequest { key, range_end, .. } = &self.parts.request;
+        self.handler.authorizer.confirm_read(&self.caller, &self.identity, [(key, range_end)])?;
+        let earlier_bytes = self.parts.bytes;
         self.parts.bytes += message.len;
         message.wrap_for_stream(self.parts.unread_bytes().unwrap_or(0));
-        self.handler.admission.record_response(
-            &self.caller,
-            "RangeStream",
-            &self.parts.request.key,
-            message.len,
-            message.len,
-        );
+        if self.parts.bytes > SMALL_BYTES {
+            // The first messages are small, but they are part of a large response too.
+            let bytes = if earlier_bytes > SMALL_BYTES { message.len } else { self.parts.bytes };
+            self.handler.admission.record_part(&self.caller, METHOD, key, bytes);
+        }
         permit.send(Ok(message));
         Ok(())
+    }
+}
+
+/// A stream counts as one request, however it ends. Only then is it known to be small.
+impl Drop for Call {
+    fn drop(&mut self) {
+        let small_bytes = match self.parts.bytes {
+            0 => return,
+            bytes @ 1..=SMALL_BYTES => bytes,
+            _ => 0,
+        };
+        let key = &self.parts.request.key;
+        self.handler.admission.record_cost(&self.caller, METHOD, key, small_bytes);
     }
 }
 

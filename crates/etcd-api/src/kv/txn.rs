@@ -26,10 +26,11 @@ use crate::call::request_stats::{RequestStats, RequestSummary, ResponseSize};
 use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
 use crate::call::span_attributes::READ_INDEX;
-use crate::call::txn_kinds::{is_guarded_delete, is_read_only, is_serializable};
+use crate::call::txn_kinds::{is_guarded_delete, is_read_only, is_serializable, read_ranges};
 use crate::kv::needed_values::ValueCheck;
 use crate::kv::reader::RangeReader;
 use crate::kv::request_checks::check_txn;
+use crate::kv::response_bound::ResponseBound;
 use crate::kv::response_layout;
 use crate::kv::response_stream::{LongResponse, ReadResponse};
 use crate::kv::slow_read_log::SlowRead;
@@ -38,7 +39,9 @@ use crate::kv::write_paging::WritePaging;
 use crate::proposal::cancellation::{CountedWrite, finish};
 use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
+use crate::proposal::history_booking::BookedHistory;
 use crate::proposal::history_guard::ExcessHistory;
+use crate::proposal::kept_values::KeptValues;
 use crate::proposal::quota::QuotaAlarm;
 use crate::{Error, Limits, Metrics};
 
@@ -55,8 +58,6 @@ struct ExecutedTxn {
 struct TxnSizes {
     /// Those of the request.
     bytes: usize,
-    /// Those of the values that its puts may keep.
-    kept_bytes: usize,
     /// The memory of a large request; zero for a small one.
     decoded_bytes: usize,
 }
@@ -76,6 +77,7 @@ pub(crate) struct TxnHandler {
     pub(super) reader: Arc<RangeReader>,
     pub(super) write_paging: Arc<WritePaging>,
     pub(super) value_check: Arc<ValueCheck>,
+    pub(super) booked_history: BookedHistory,
 }
 
 impl TxnHandler {
@@ -112,14 +114,13 @@ impl TxnHandler {
         let request_bytes =
             operation_bytes + request.compare.iter().map(Compare::encoded_len).sum::<usize>();
         if !is_guarded_delete(&request) {
-            self.admission
-                .throttle(caller, &key, |bound| bound.of_txn(&request, request_bytes))
-                .await?;
+            let bound = |user: &str| ResponseBound::new(&self.views, user).of_txn(&request);
+            self.admission.throttle(caller, &key, bound).await?;
         }
         let deadline = caller.deadline(&self.limits);
         let mut stats =
             RequestStats::new(self.limits.slow_request, deadline.started, TXN, caller, summary);
-        if let Some(excess) = request.visit(|txn| ExcessHistory::of_txn(&self.views, txn, &mut 0)) {
+        if let Some(excess) = request.visit(|txn| ExcessHistory::of_txn(&self.views, txn)) {
             return Err(Box::pin(excess.refuse(&self.writer, caller, request_bytes, deadline))
                 .await
                 .into());
@@ -131,16 +132,13 @@ impl TxnHandler {
             check_overlaps(request)
         })?;
         let _step = caller.step("txn", || request.visit(span_attributes::txn));
-        let (kept_on_success, kept_on_failure) =
-            request.visit(|txn| self.admission.kept_bytes_of_txn(txn));
         let (ExecutedTxn { mut result, succeeded, bytes }, ended) = match is_read_only(&request) {
             true => self.read_txn(caller, request, deadline).await?,
             false => {
                 // Its comparisons and its results would come from this member's data.
                 check_readable(&self.raft, caller)?;
                 let decoded_bytes = memory.as_ref().map_or(0, Reservation::bytes);
-                let kept_bytes = kept_on_success.max(kept_on_failure);
-                let sizes = TxnSizes { bytes: request_bytes, kept_bytes, decoded_bytes };
+                let sizes = TxnSizes { bytes: request_bytes, decoded_bytes };
                 self.write_txn(caller, request, &key, sizes, deadline).await?
             }
         };
@@ -148,8 +146,7 @@ impl TxnHandler {
             stats.txn_failed();
         }
         stats.responded(ended, || ResponseSize { count: 0, bytes });
-        let written = request_bytes + if succeeded { kept_on_success } else { kept_on_failure };
-        result.record_cost(&self.admission, caller, "Txn", &key, written, bytes);
+        result.record_cost(&self.admission, caller, "Txn", &key, request_bytes, bytes);
         Ok(result)
     }
 
@@ -158,10 +155,9 @@ impl TxnHandler {
         caller: &Caller,
         request: Deep<TxnRequest>,
         key: &Bytes,
-        TxnSizes { bytes, kept_bytes, decoded_bytes }: TxnSizes,
+        TxnSizes { bytes, decoded_bytes }: TxnSizes,
         mut deadline: Deadline,
     ) -> Result<(ExecutedTxn, Instant), Error> {
-        self.value_check.check_needed_values(caller, &request, deadline).await?;
         let mut paging = None;
         if request.visit(|txn| self.write_paging.may_return_much(txn, bytes)) {
             let memory =
@@ -172,14 +168,25 @@ impl TxnHandler {
         }
         // Every member decodes it again, even if its client leaves.
         let proposed_bytes = bytes + decoded_bytes / COMMAND_COPIES;
-        let proposal = self.admission.reserve_proposal(caller, proposed_bytes).await?;
-        if proposal.is_some() {
+        let mut kept = None;
+        if let Some(values) = request.visit(|txn| KeptValues::of(&self.views, txn)) {
+            let booking =
+                values.book(&self.writer, &self.booked_history, caller, &request, proposed_bytes);
+            kept = Box::pin(booking).await?;
+        }
+        let memory = match kept {
+            Some(_) => None,
+            None => self.admission.reserve_proposal(caller, proposed_bytes).await?,
+        };
+        let is_booked = memory.is_some() || kept.is_some();
+        if is_booked {
             deadline = caller.deadline(&self.limits);
         }
-        let (mut command, bytes) = (EncodedCommand::txn(request), bytes + kept_bytes);
+        self.value_check.check_needed_values(caller, &request, deadline).await?;
+        let mut command = EncodedCommand::txn(request);
         command.paged = paging.as_ref().map(|(results, _)| results.clone());
-        let (answer, ended) = if proposal.is_some() || self.admission.budget().has_low_rate() {
-            let write = CountedWrite { key: key.clone(), bytes, memory: proposal };
+        let (answer, ended) = if is_booked || self.admission.budget().has_low_rate() {
+            let write = CountedWrite { key: key.clone(), bytes, memory, kept };
             write.propose(&self.writer, caller, command, deadline).await?
         } else {
             self.writer.propose_for(caller, command, &deadline).await?
@@ -259,7 +266,7 @@ impl TxnHandler {
             slow.log_txn(&request, response.succeeded, keys.into_iter(), response.bytes);
         }
         if names_keys || !identity.is_anonymous() {
-            self.authorizer.check_unchanged(&identity)?;
+            self.authorizer.confirm_read(caller, &identity, read_ranges(&request))?;
         }
         Ok((response, ended))
     }

@@ -5,15 +5,16 @@ use std::sync::Arc;
 use bytes::Bytes;
 use etcd_apply::CommandResponse;
 use etcd_budget::Reservation;
-use etcd_grpc::deadline::Deadline;
+use etcd_grpc::deadline::{Deadline, SetBy};
 use futures_util::future::BoxFuture;
 use tokio::runtime::Handle;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::Error;
 use crate::call::caller::Caller;
 use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
+use crate::proposal::kept_values::KeptBooking;
 
 type Answer = Result<(CommandResponse, Instant), Error>;
 
@@ -22,6 +23,7 @@ pub(crate) struct CountedWrite {
     pub(crate) key: Bytes,
     pub(crate) bytes: usize,
     pub(crate) memory: Option<Box<Reservation>>,
+    pub(crate) kept: Option<Box<KeptBooking>>,
 }
 
 impl CountedWrite {
@@ -34,13 +36,32 @@ impl CountedWrite {
         command: EncodedCommand,
         deadline: Deadline,
     ) -> BoxFuture<'static, Answer> {
-        let CountedWrite { key, bytes, memory } = self;
+        if self.kept.is_none() || deadline.set_by == SetBy::Member {
+            return self.propose_until(writer, caller, command, deadline);
+        }
+        // A client that sets a short deadline must not end the booking of a write that is still to be applied.
+        let own = writer.admission.limits.own_deadline();
+        let answer = timeout_at(deadline.at, self.propose_until(writer, caller, command, own));
+        Box::pin(async move { answer.await.unwrap_or(Err(Error::DeadlineExceeded)) })
+    }
+
+    fn propose_until(
+        self,
+        writer: &Arc<ClientWrites>,
+        caller: &Caller,
+        command: EncodedCommand,
+        deadline: Deadline,
+    ) -> BoxFuture<'static, Answer> {
+        let CountedWrite { key, bytes, memory, kept } = self;
         let (budget, client) = (writer.admission.budget().clone(), writer.admission.client(caller));
         let (writer, caller) = (Arc::clone(writer), caller.clone());
         let charged = key.clone();
         let proposal: BoxFuture<'static, Answer> = Box::pin(async move {
             let _memory = memory;
             let answer = writer.propose_for(&caller, command, &deadline).await;
+            if let (Some(kept), Ok((response, _))) = (kept, &answer) {
+                kept.settle(&writer.admission, response);
+            }
             // It has cost every member a log entry, and its permissions were checked first.
             if let Err(Error::PrefixQuota(_)) = answer {
                 writer.admission.record_cost(&caller, "Refused", &charged, bytes);

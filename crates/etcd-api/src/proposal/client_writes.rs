@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use etcd_apply::{CommandResponse, Kind, Reply};
+use etcd_auth::Identity;
 use etcd_grpc::deadline::Deadline;
 use etcd_proto::etcdserverpb::RequestHeader;
 use etcd_raft::RaftInternals;
@@ -10,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::Error;
 use crate::admission::accounting::Admission;
-use crate::authorization::authorizer::Authorizer;
+use crate::authorization::authorizer::{Authorizer, MAX_ATTEMPTS, is_old_revision};
 use crate::call::caller::Caller;
 use crate::proposal::command::EncodedCommand;
 use crate::proposal::proposer::{Proposer, note_failure};
@@ -28,7 +29,8 @@ pub(crate) struct ClientWrites {
 
 impl ClientWrites {
     /// Proposes a command as the caller's user, and waits until this member has applied it.
-    /// Returns the reply and its time.
+    /// Returns the reply and its time. If a change of users or roles overtakes the command, that has no effect, and is
+    /// proposed again for a caller that is still authenticated.
     pub(crate) async fn propose_for(
         &self,
         caller: &Caller,
@@ -38,25 +40,33 @@ impl ClientWrites {
         let traced = caller.traced();
         let admitted = self.proposer.check_backlog(command.kind());
         admitted.map_err(|error| note_failure(traced, error))?;
-        let identity = self.authorizer.identify(caller, *deadline).await;
-        let identity = identity.map_err(|error| note_failure(traced, error))?;
-        let changes_keys =
-            matches!(command.kind(), Kind::Put | Kind::DeleteRange | Kind::Txn | Kind::LeaseRevoke);
-        let author = (changes_keys && self.records_authors).then(|| caller.author(&identity.user));
-        if !identity.is_anonymous() {
-            let (username, auth_revision) = (identity.user, identity.revision);
-            command.append_header(&RequestHeader { username, auth_revision, id: 0 });
-        } else if self.authorizer.auth().is_enabled()
-            && matches!(command.kind(), Kind::Put | Kind::DeleteRange | Kind::Txn)
-            && !self.proposer.is_too_large(&command)
-        {
-            let refused = Box::pin(self.authorizer.refuse_anonymous_write(*deadline)).await;
-            refused.map_err(|error| note_failure(traced, error))?;
-        }
-        if let Some(author) = author {
-            command.append_author(&author);
-        }
-        let reply = self.proposer.propose_encoded(command, deadline, traced).await;
+        let mut attempts_left = MAX_ATTEMPTS;
+        let reply = loop {
+            attempts_left -= 1;
+            let identity = self.authorizer.identify(caller, *deadline).await;
+            let identity = identity.map_err(|error| note_failure(traced, error))?;
+            if identity.is_anonymous()
+                && self.authorizer.auth().is_enabled()
+                && matches!(command.kind(), Kind::Put | Kind::DeleteRange | Kind::Txn)
+                && !self.proposer.is_too_large(&command)
+            {
+                let refused = Box::pin(self.authorizer.refuse_anonymous_write(*deadline)).await;
+                refused.map_err(|error| note_failure(traced, error))?;
+            }
+            let may_repeat = !identity.is_anonymous()
+                && attempts_left > 0
+                && self.authorizer.outlasts_changes(caller);
+            self.append_caller(&mut command, caller, identity);
+            let frozen = command.freeze();
+            let copy = may_repeat.then(|| frozen.clone());
+            let reply = self.proposer.propose_encoded(frozen, deadline, traced).await;
+            match (&reply, copy) {
+                (Ok((Err(refusal), _)), Some(copy)) if is_old_revision(refusal) => {
+                    command = copy.without_caller();
+                }
+                _ => break reply,
+            }
+        };
         if matches!(reply, Ok((Err(etcd_apply::Refusal::PrefixQuota(_)), _))) {
             self.admission.budget().report("prefix-quota", &self.admission.client(caller));
         }
@@ -66,6 +76,19 @@ impl ClientWrites {
             self.quota.report_overrun(*deadline).await;
         }
         answer.inspect(|(response, _)| caller.audit(|call| call.note_response(response)))
+    }
+
+    fn append_caller(&self, command: &mut EncodedCommand, caller: &Caller, identity: Identity) {
+        let changes_keys =
+            matches!(command.kind(), Kind::Put | Kind::DeleteRange | Kind::Txn | Kind::LeaseRevoke);
+        let author = (changes_keys && self.records_authors).then(|| caller.author(&identity.user));
+        if !identity.is_anonymous() {
+            let Identity { user: username, revision: auth_revision } = identity;
+            command.append_header(&RequestHeader { username, auth_revision, id: 0 });
+        }
+        if let Some(author) = author {
+            command.append_author(&author);
+        }
     }
 
     /// Proposes two changes of users or roles in one entry, so that nobody sees the state between them. Returns the

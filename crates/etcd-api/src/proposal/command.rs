@@ -19,10 +19,10 @@ const FIELD_PREFIX_MAX: usize = 15;
 /// Capacity for the header and the author, enough for most.
 const HEADER_CAPACITY: usize = 96;
 
-/// An encoded `InternalRaftRequest`.
-#[derive(Debug)]
-pub(crate) struct EncodedCommand {
-    fields: BytesMut,
+/// An encoded `InternalRaftRequest`. Once it is frozen, its clones share the bytes.
+#[derive(Debug, Clone)]
+pub(crate) struct EncodedCommand<B = BytesMut> {
+    fields: B,
     /// The length of the header, once it is appended.
     header_len: Option<usize>,
     /// The length of the field with the author, which etcd does not have.
@@ -66,11 +66,6 @@ impl EncodedCommand {
         EncodedCommand { fields, header_len: None, author_len: 0, paged: None }
     }
 
-    /// The kind of the request, which is the first field.
-    pub(crate) fn kind(&self) -> Kind {
-        Kind::of_encoded(&self.fields)
-    }
-
     /// Appends the header with the user.
     pub(crate) fn append_header(&mut self, header: &RequestHeader) {
         message::encode(HEADER, header, &mut self.fields);
@@ -90,22 +85,47 @@ impl EncodedCommand {
         self.author_len = self.fields.len() - before;
     }
 
+    pub(crate) fn freeze(self) -> EncodedCommand<Bytes> {
+        let EncodedCommand { fields, header_len, author_len, paged } = self;
+        EncodedCommand { fields: fields.freeze(), header_len, author_len, paged }
+    }
+}
+
+impl EncodedCommand<Bytes> {
+    /// The command as it was before its header and its author were appended.
+    pub(crate) fn without_caller(mut self) -> EncodedCommand {
+        let appended = self.header_len.map_or(0, header_field_len) + self.author_len;
+        self.fields.truncate(self.fields.len() - appended);
+        EncodedCommand { paged: self.paged, ..EncodedCommand::of_bytes(self.fields) }
+    }
+}
+
+impl<B: AsRef<[u8]> + Into<Bytes>> EncodedCommand<B> {
+    /// The kind of the request, which is the first field.
+    pub(crate) fn kind(&self) -> Kind {
+        Kind::of_encoded(self.fields.as_ref())
+    }
+
     /// The length that the command has in etcd, which the limit for requests applies to. There the
     /// header also has the id of the request, whose upper 16 bits are the lower ones of the member
     /// id.
     pub(crate) fn len_in_etcd(&self, member: MemberId) -> usize {
-        let in_command = |bytes: usize| key_len(HEADER) + encoded_len_varint(bytes as u64) + bytes;
         let id = RequestHeader { id: (member.0 << 48) | (1 << 47), ..RequestHeader::default() };
         let additional = match self.header_len {
-            None => in_command(id.encoded_len()),
-            Some(ours) => in_command(ours + id.encoded_len()) - in_command(ours),
+            None => header_field_len(id.encoded_len()),
+            Some(ours) => header_field_len(ours + id.encoded_len()) - header_field_len(ours),
         };
-        self.fields.len() - self.author_len + additional
+        self.fields.as_ref().len() - self.author_len + additional
     }
 
     pub(crate) fn into_bytes(self) -> Bytes {
-        self.fields.freeze()
+        self.fields.into()
     }
+}
+
+/// The length of the field with a header of `bytes`.
+fn header_field_len(bytes: usize) -> usize {
+    key_len(HEADER) + encoded_len_varint(bytes as u64) + bytes
 }
 
 #[cfg(test)]
@@ -159,6 +179,17 @@ mod tests {
             let command = EncodedCommand::txn(Deep::new(txn.clone()));
             let expected = InternalRaftRequest { txn: Some(txn), ..Default::default() };
             assert_eq!(command.into_bytes(), expected.encode_to_vec());
+        }
+    }
+
+    #[test]
+    fn the_header_and_the_author_can_be_taken_off_again() {
+        let put = || EncodedCommand::put(&PutRequest { key: "k".into(), ..Default::default() });
+        for name_len in [0, 200] {
+            let mut command = put();
+            command.append_header(&header(name_len));
+            command.append_author(&Author { user: "u".repeat(name_len), ..Author::default() });
+            assert_eq!(command.freeze().without_caller().into_bytes(), put().into_bytes());
         }
     }
 

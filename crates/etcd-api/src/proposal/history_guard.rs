@@ -12,6 +12,15 @@ use crate::Error;
 use crate::call::caller::Caller;
 use crate::proposal::client_writes::ClientWrites;
 
+/// The kept values that writes in progress will store again.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Copies {
+    /// Those of one limited prefix.
+    pub(crate) prefix_bytes: u64,
+    /// Those of all limited prefixes.
+    pub(crate) store_bytes: u64,
+}
+
 /// A put that must be refused.
 pub(crate) struct ExcessHistory {
     key: Bytes,
@@ -21,35 +30,31 @@ pub(crate) struct ExcessHistory {
 
 impl ExcessHistory {
     pub(crate) fn of_put(views: &Views, put: &PutRequest) -> Option<Box<ExcessHistory>> {
-        ExcessHistory::after(views, put, &mut 0)
+        let usage = views.tenants().usage_of(&put.key)?;
+        ExcessHistory::after(views, &put.key, usage, Copies::default())
     }
 
-    /// A put that keeps its value stores that again, so a small request can add much. `copied` sums those bytes.
-    fn after(views: &Views, put: &PutRequest, copied: &mut u64) -> Option<Box<ExcessHistory>> {
-        let (usage, max_bytes) =
-            (views.tenants().usage_of(&put.key)?, views.quota.max_history_bytes()?);
-        if put.ignore_value
-            && let Ok(Some(state)) = views.mvcc.reader().state(&put.key)
-        {
-            *copied += u64::from(state.record_bytes);
-        }
-        (usage.history_bytes.unsigned_abs() + *copied > max_bytes
-            && views.quota.is_nearly_full(*copied))
-        .then(|| Box::new(ExcessHistory { key: put.key.clone(), usage, max_bytes }))
+    /// Like [`ExcessHistory::of_put`], once the `copies` are stored.
+    pub(crate) fn after(
+        views: &Views,
+        key: &Bytes,
+        usage: PrefixUse,
+        copies: Copies,
+    ) -> Option<Box<ExcessHistory>> {
+        let max_bytes = views.quota.max_history_bytes()?;
+        (usage.history_bytes.unsigned_abs() + copies.prefix_bytes > max_bytes
+            && views.quota.is_nearly_full(copies.store_bytes))
+        .then(|| Box::new(ExcessHistory { key: key.clone(), usage, max_bytes }))
     }
 
     /// Looks at both branches, as the store's quota does.
-    pub(crate) fn of_txn(
-        views: &Views,
-        txn: &TxnRequest,
-        copied: &mut u64,
-    ) -> Option<Box<ExcessHistory>> {
+    pub(crate) fn of_txn(views: &Views, txn: &TxnRequest) -> Option<Box<ExcessHistory>> {
         if !views.tenants().has_prefixes() {
             return None;
         }
         txn.success.iter().chain(&txn.failure).find_map(|operation| match &operation.request {
-            Some(Request::RequestPut(put)) => ExcessHistory::after(views, put, copied),
-            Some(Request::RequestTxn(nested)) => ExcessHistory::of_txn(views, nested, copied),
+            Some(Request::RequestPut(put)) => ExcessHistory::of_put(views, put),
+            Some(Request::RequestTxn(nested)) => ExcessHistory::of_txn(views, nested),
             _ => None,
         })
     }

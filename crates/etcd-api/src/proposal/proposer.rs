@@ -70,13 +70,16 @@ impl Proposer {
         }
     }
 
-    pub(crate) fn is_too_large(&self, command: &EncodedCommand) -> bool {
+    pub(crate) fn is_too_large(
+        &self,
+        command: &EncodedCommand<impl AsRef<[u8]> + Into<Bytes>>,
+    ) -> bool {
         command.len_in_etcd(self.member_id) > self.limits.max_request_bytes
     }
 
     pub(crate) async fn propose_encoded(
         &self,
-        mut command: EncodedCommand,
+        mut command: EncodedCommand<impl AsRef<[u8]> + Into<Bytes>>,
         deadline: &Deadline,
         traced: Option<&Request>,
     ) -> Result<(Reply, Instant), Error> {
