@@ -135,7 +135,8 @@ impl LeaseService {
         // The leader's keys are the newest, so the caller needs the right to read those.
         let keys = known.as_ref().map_or(&[][..], |response| &response.keys[..]);
         if !keys.is_empty() {
-            self.views.check_lease_keys(&identity, keys).map_err(Error::from)?;
+            let check = |user: &_| self.views.check_lease_keys(user, keys);
+            self.authorizer.check_as(&caller, &identity, check)?;
         }
         let mut response = known.unwrap_or_else(|| LeaseTimeToLiveResponse {
             id,
@@ -158,10 +159,11 @@ impl LeaseService {
             .admission
             .reserve_whole(&caller, views.lessor.count() * LISTED_LEASE_BYTES)
             .await?;
+        let authorizer = self.authorizer.clone();
         // There may be a million leases.
         let ids = tokio::task::spawn_blocking(move || {
             if views.auth.is_enabled() {
-                views.check_leases(&identity)?;
+                authorizer.check_as(&caller, &identity, |user| views.check_leases(user))?;
             }
             Ok::<_, Error>(views.lessor.ids())
         });
