@@ -237,8 +237,8 @@ fn a_higher_format_is_refused_and_left_as_it_is() {
     member.kill();
     let note = member.data_dir.join("member/format");
     assert_eq!(std::fs::read_to_string(&note).expect("a note"), "8\n");
-    std::fs::write(note, "9\n").expect("a writable directory");
-    let (before, reason) = (listing(&member), "it has the data format 9");
+    std::fs::write(note, "10\n").expect("a writable directory");
+    let (before, reason) = (listing(&member), "it has the data format 10");
     assert_refuses(&mut member, None, reason);
     for words in ["defrag", "rollback --target-version=3.6"] {
         assert_fails(&mut etcdutl(words, &member), reason);

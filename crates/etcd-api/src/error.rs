@@ -31,6 +31,12 @@ macro_rules! table {
             /// A write would take a prefix over its quota, or its history fills the store. The text names it.
             #[error("{}", etcd_apply::Refusal::PrefixQuota(.0.clone()))]
             PrefixQuota(Box<str>),
+            /// A tenant may own no more leases, or its leases fill the store. The text names it.
+            #[error("{}", etcd_apply::Refusal::TooManyLeases(.0.clone()))]
+            TooManyLeases(Box<str>),
+            /// The limits have changed since the caller has read them.
+            #[error("{}", etcd_apply::Refusal::LimitsChanged)]
+            LimitsChanged,
             /// A change has neither a password nor a hash.
             #[error("etcdserver: the new password is empty")]
             EmptyPassword,
@@ -53,6 +59,8 @@ macro_rules! table {
                     Error::Budget(etcd_budget::Error::TooLarge) | Error::PrefixQuota(_) => {
                         Code::ResourceExhausted
                     }
+                    Error::TooManyLeases(_) => Code::ResourceExhausted,
+                    Error::LimitsChanged => Code::Aborted,
                     // The only code on which etcd's clients retry a read.
                     Error::Budget(_) | Error::RateLimited(_) => Code::Unavailable,
                     Error::EmptyPassword => Code::InvalidArgument,

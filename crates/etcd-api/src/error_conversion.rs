@@ -19,6 +19,8 @@ impl From<Refusal> for Error {
             Refusal::MemberNotFound => Error::MemberNotFound,
             Refusal::Auth(refusal) => refusal.into(),
             Refusal::PrefixQuota(cause) => Error::PrefixQuota(cause),
+            Refusal::TooManyLeases(cause) => Error::TooManyLeases(cause),
+            Refusal::LimitsChanged => Error::LimitsChanged,
             Refusal::LostResult
             | Refusal::TooManyLimits
             | Refusal::Unsupported(_)

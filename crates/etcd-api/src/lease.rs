@@ -2,6 +2,7 @@
 
 pub(crate) mod waiting_keys;
 pub(crate) mod leases;
+mod owners;
 mod fast_lane;
 pub(crate) mod confirmations;
 pub(crate) mod keep_alive_batcher;

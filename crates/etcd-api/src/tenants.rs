@@ -5,9 +5,11 @@ mod listing;
 
 use std::sync::Arc;
 
-use etcd_apply::LimitsCommand;
+use etcd_apply::{LimitsCommand, NEWEST_RULES};
+use etcd_grpc::deadline::Deadline;
 use etcd_proto::etcdserverpb::{
     LimitsChange, TenantLimitRequest, TenantLimitResponse, TenantListRequest, TenantListResponse,
+    TenantRules, TenantUpgradeRequest, TenantUpgradeResponse,
 };
 use tonic::{Request, Response, Status};
 
@@ -20,6 +22,7 @@ use crate::proposal::command::EncodedCommand;
 
 /// How often its encoded length a list takes in memory.
 const LIST_COPIES: usize = 4;
+const NOT_UPGRADED: &str = "etcdserver: max-leases needs the new rules of tenants: upgrade all members, and run `etcdctl tenant apply`";
 
 /// Serves Tenants.
 pub(crate) struct TenantService(pub(crate) Arc<Components>);
@@ -53,7 +56,7 @@ impl TenantService {
         &self,
         request: Request<TenantLimitRequest>,
     ) -> Result<Response<TenantLimitResponse>, Status> {
-        let Components { raft, views, limits, headers, authorizer, proposer, .. } = &*self.0;
+        let Components { raft, views, limits, headers, authorizer, .. } = &*self.0;
         let (caller, request) = Caller::split(request);
         let deadline = caller.deadline(limits);
         make_linearizable(raft, deadline).await?;
@@ -61,20 +64,54 @@ impl TenantService {
         if request.users.iter().any(|user| user.name.is_empty()) {
             return Err(Error::UserEmpty.into());
         }
+        let sets_max_leases = request.users.iter().any(|user| user.max_leases.is_some());
+        if sets_max_leases && !views.tenants().is_upgraded() {
+            return Err(Status::failed_precondition(NOT_UPGRADED));
+        }
         let files = match views.tenants().is_replicated() {
             true => None,
             false => Some(limits_files::read_all(&self.0, deadline).await?),
         };
         let (prefixes, users) = (request.prefixes.len(), request.users.len());
         let command = LimitsCommand::Change(LimitsChange { request: Some(request), files });
-        let command = EncodedCommand::of_bytes(command.encode());
-        proposer.check_backlog(command.kind())?;
-        let (reply, _) = proposer.propose_encoded(command, &deadline, caller.traced()).await?;
-        reply.map_err(Error::from)?;
+        self.propose(&command, &caller, deadline).await?;
         let client = self.0.admission.client(&caller);
         tracing::info!(%client, prefixes, users, "changed the limits of tenants");
         Ok(Response::new(TenantLimitResponse {
             header: Some(headers.header(views.mvcc.revision())),
         }))
+    }
+
+    pub(crate) async fn tenant_upgrade(
+        &self,
+        request: Request<TenantUpgradeRequest>,
+    ) -> Result<Response<TenantUpgradeResponse>, Status> {
+        let Components { raft, views, limits, headers, authorizer, admission, .. } = &*self.0;
+        let (caller, TenantUpgradeRequest {}) = Caller::split(request);
+        let deadline = caller.deadline(limits);
+        make_linearizable(raft, deadline).await?;
+        authorizer.permit_admin(&caller, deadline).await?;
+        if !views.tenants().is_upgraded() {
+            limits_files::check_all_upgraded(&self.0, deadline).await?;
+            let command = LimitsCommand::Upgrade(TenantRules { rules: NEWEST_RULES });
+            self.propose(&command, &caller, deadline).await?;
+            let client = admission.client(&caller);
+            tracing::info!(%client, rules = NEWEST_RULES, "upgraded the rules of tenants");
+        }
+        let header = Some(headers.header(views.mvcc.revision()));
+        Ok(Response::new(TenantUpgradeResponse { header }))
+    }
+
+    async fn propose(
+        &self,
+        command: &LimitsCommand,
+        caller: &Caller,
+        deadline: Deadline,
+    ) -> Result<(), Error> {
+        let proposer = &self.0.proposer;
+        let command = EncodedCommand::of_bytes(command.encode());
+        proposer.check_backlog(command.kind())?;
+        let (reply, _) = proposer.propose_encoded(command, &deadline, caller.traced()).await?;
+        reply.map(drop).map_err(Error::from)
     }
 }

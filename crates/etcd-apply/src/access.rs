@@ -1,11 +1,11 @@
 //! Permission checks of requests that need no log entry.
 
 use bytes::Bytes;
-use etcd_auth::{Identity, Right};
+use etcd_auth::{Identity, Right, Store};
 use etcd_proto::etcdserverpb::TxnRequest;
 
 use crate::command::permission_checks::PermissionChecks;
-use crate::{Refusal, Views};
+use crate::{LEASE_COST, Refusal, Views};
 
 /// All checks pass while authentication is disabled. They use the committed users and roles.
 impl Views {
@@ -30,13 +30,13 @@ impl Views {
         self.check(caller, |checks| checks.txn(txn))
     }
 
-    /// Checks that a caller may renew a lease: it must be allowed to write all its keys, or be an
-    /// administrator.
+    /// Checks that a caller may renew a lease: it must be allowed to write all its keys, or one of them
+    /// if it is the owner. A lease without keys is its owner's alone. An administrator may renew any.
     ///
     /// # Errors
     /// Fails like [`Views::check_range`].
     pub fn check_renewal(&self, caller: &Identity, lease: i64) -> Result<(), Refusal> {
-        self.check(caller, |checks| checks.write_leased(lease))
+        self.check(caller, |checks| checks.renew(lease))
     }
 
     /// Checks that a caller may see the `keys` of a lease: it must be allowed to read all of them,
@@ -46,19 +46,45 @@ impl Views {
     /// Fails like [`Views::check_range`].
     pub fn check_lease_keys(&self, caller: &Identity, keys: &[Bytes]) -> Result<(), Refusal> {
         let store = self.auth.newest();
-        Ok(PermissionChecks { store: &store, lessor: &self.lessor, caller }.read_all(keys)?)
+        Ok(self.checks(&store, caller).read_all(keys)?)
     }
 
-    /// Checks that a caller may list the leases: it must be allowed to read the keys of all leases, or be
-    /// an administrator.
+    /// Whether a lease has no keys and belongs to another user, so that the caller may neither see nor use it.
+    pub fn hides_lease(&self, caller: &Identity, lease: i64) -> bool {
+        self.checks(&self.auth.store(), caller).is_hidden(lease)
+    }
+
+    /// The leases that a caller may list: its own, and those that are not hidden and all of whose keys it may read.
+    /// It takes long if there are many.
     ///
     /// # Errors
-    /// Fails like [`Views::check_range`].
-    pub fn check_leases(&self, caller: &Identity) -> Result<(), Refusal> {
-        self.check(caller, |checks| {
-            let mut leases = self.lessor.ids().into_iter();
-            leases.try_for_each(|lease| checks.leased(lease, Right::Read))
-        })
+    /// Fails like [`Views::check_range`]. As in etcd, one key of a lease that the caller may not read denies the whole
+    /// list, unless the caller is a tenant or owns a lease.
+    pub fn list_leases(&self, caller: &Identity) -> Result<Vec<i64>, Refusal> {
+        let store = self.auth.store();
+        if store.check_admin(caller).is_ok() {
+            return Ok(self.lessor.ids());
+        }
+        let checks = self.checks(&store, caller);
+        let is_tenant = self.tenants().max_leases(&store, &caller.user).is_some();
+        let omits_denied =
+            checks.has_owners && (is_tenant || self.lessor.count_owned_by(&caller.user) > 0);
+        let mut listed = Vec::new();
+        for lease in self.lessor.ids().into_iter().filter(|lease| !checks.is_hidden(*lease)) {
+            let checked =
+                if checks.owns(lease) { Ok(()) } else { checks.leased(lease, Right::Read) };
+            match checked {
+                Ok(()) => listed.push(lease),
+                Err(etcd_auth::Refusal::PermissionDenied) if omits_denied => {}
+                Err(refusal) => return Err(refusal.into()),
+            }
+        }
+        Ok(listed)
+    }
+
+    /// What the leases that a user owns take of the store's quota, in bytes. Each row has the user's name.
+    pub fn lease_bytes(&self, user: &str) -> u64 {
+        self.lessor.count_owned_by(user) * (LEASE_COST + user.len() as u64)
     }
 
     /// Checks that a caller is an administrator.
@@ -100,6 +126,11 @@ impl Views {
         check: impl FnOnce(&PermissionChecks<'_>) -> Result<(), etcd_auth::Refusal>,
     ) -> Result<(), Refusal> {
         let store = self.auth.store();
-        Ok(check(&PermissionChecks { store: &store, lessor: &self.lessor, caller })?)
+        Ok(check(&self.checks(&store, caller))?)
+    }
+
+    fn checks<'c>(&'c self, store: &'c Store, caller: &'c Identity) -> PermissionChecks<'c> {
+        let has_owners = store.is_enabled() && self.tenants().is_upgraded();
+        PermissionChecks { store, lessor: &self.lessor, caller, has_owners }
     }
 }

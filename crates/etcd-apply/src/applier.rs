@@ -30,8 +30,8 @@ use etcd_mvcc::{Mvcc, Writer};
 use etcd_nesting::with_stack;
 use etcd_proto::backuppb::Point;
 use etcd_proto::etcdserverpb::{
-    AlarmResponse, AlarmType, CompactionResponse, DeleteRangeRequest, LeaseRevokeResponse,
-    TxnRequest,
+    AlarmResponse, AlarmType, CompactionResponse, DeleteRangeRequest, LeaseGrantRequest,
+    LeaseRevokeResponse, TxnRequest,
 };
 use etcd_proto::historypb::Author;
 use etcd_raft::{Applied, Entry, Membership, Payload, Position, Proposal, RunningChecksum};
@@ -48,9 +48,10 @@ use crate::command::Command;
 use crate::command::alarm_checks::check_alarms;
 use crate::command::permission_checks::PermissionChecks;
 use crate::kv::execute::{self, ResponseUse};
-use crate::kv::leased_txn::LeasedTxn;
+use crate::kv::leased_txn::{LeasedTxn, QuotaCheck};
 use crate::kv::range;
 use crate::kv::result_pages::{Delivery, PagedResults, Selections};
+use crate::tenants::lease_limit::max_leases;
 use crate::tenants::tracker::QuotaTracker;
 use crate::{
     Cluster, CommandResponse, Error, Kind, Outcome, Refusal, Reply, Views, leases, outcome,
@@ -74,6 +75,8 @@ pub struct Applier {
     position: Position,
     /// The id of the proposal that is executed.
     proposal_id: u64,
+    /// Whether the proposal that is executed comes from the log of a migrated etcd.
+    is_from_etcd: bool,
     /// The Unix time of the entry that is executed; zero if it has none.
     time_micros: i64,
     /// The encoded `historypb.Author` of the batch's latest proposal; empty if it has none. It shares the
@@ -136,6 +139,7 @@ impl Applier {
             auth,
             position,
             proposal_id: 0,
+            is_from_etcd: false,
             time_micros: 0,
             author: Bytes::new(),
             authors: AuthorWriter::default(),
@@ -265,11 +269,14 @@ impl Applier {
         let mut kind = Kind::Unknown;
         let (mut command, before) = (proposal.command.clone(), self.writer.revision());
         self.author = take_author(&mut command);
-        let answer = Command::decode(command).map_err(Error::from).and_then(|(caller, command)| {
+        let answer = Command::decode(command).map_err(Error::from).and_then(|(origin, command)| {
             kind = command.kind();
+            self.is_from_etcd = origin.is_etcd;
             // Transactions may be nested deeper than the stack of this thread allows, and the result must
             // be the same on every member.
-            with_stack(command.levels(), || self.execute(&caller, command, response_use, batch))
+            with_stack(command.levels(), || {
+                self.execute(&origin.caller, command, response_use, batch)
+            })
         });
         let revision = self.writer.revision();
         if revision != before {
@@ -297,7 +304,8 @@ impl Applier {
         batch: &mut Batch,
     ) -> Result<CommandResponse, Error> {
         check_alarms(&self.cluster, &command)?;
-        PermissionChecks { store: &self.auth, lessor: &self.views.lessor, caller }
+        let has_owners = self.has_owners();
+        PermissionChecks { store: &self.auth, lessor: &self.views.lessor, caller, has_owners }
             .command(&command)?;
         let has_room = self.views.quota.has_room(command.cost());
         let answer = self.execute_checked(caller, command, response_use, batch)?;
@@ -335,15 +343,7 @@ impl Applier {
                 let header = range::header(self.writer.revision());
                 CommandResponse::Compaction(CompactionResponse { header })
             }
-            Command::LeaseGrant(request) => {
-                let revision = self.writer.revision();
-                CommandResponse::LeaseGrant(leases::grant(
-                    &mut self.leases,
-                    &request,
-                    revision,
-                    batch,
-                )?)
-            }
+            Command::LeaseGrant(request) => self.grant(caller, &request, batch)?,
             Command::LeaseRevoke(request) => {
                 self.extend_author(&Author { revoked_lease: request.id, ..Author::default() });
                 CommandResponse::LeaseRevoke(self.revoke(request.id, batch)?)
@@ -388,6 +388,28 @@ impl Applier {
             }
             Command::Unsupported(field) => return Err(Refusal::Unsupported(field).into()),
         })
+    }
+
+    /// Whether the owners of leases count for the command that is executed.
+    fn has_owners(&self) -> bool {
+        self.quotas.is_upgraded() && self.auth.is_enabled() && !self.is_from_etcd
+    }
+
+    fn grant(
+        &mut self,
+        caller: &Identity,
+        request: &LeaseGrantRequest,
+        batch: &mut Batch,
+    ) -> Result<CommandResponse, Error> {
+        let user = caller.user.as_str();
+        let limit = self.has_owners().then(|| max_leases(&self.quotas.stored, &self.auth, user));
+        let owner = match limit.flatten() {
+            Some(max) => Some(leases::check_limit(&self.views.lessor, user, max).map(|()| user)?),
+            None => None,
+        };
+        let revision = self.writer.revision();
+        leases::grant(&mut self.leases, owner, request, revision, batch)
+            .map(CommandResponse::LeaseGrant)
     }
 
     fn delete(
@@ -469,7 +491,11 @@ impl Applier {
         if !self.events.is_wanted() {
             keys.skip_events();
         }
-        let mut txn = LeasedTxn::new(keys, &mut self.leases, &self.quotas);
+        let check = match self.is_from_etcd && self.quotas.is_upgraded() {
+            true => QuotaCheck::Skipped,
+            false => QuotaCheck::Applied { time_micros: self.time_micros },
+        };
+        let mut txn = LeasedTxn::new(keys, &mut self.leases, &self.quotas, check);
         let mut result = change(&mut txn);
         if let (Ok(_), Some(error)) = (&result, txn.lost_result()) {
             tracing::error!(%error, "a write was applied, but its response is lost");

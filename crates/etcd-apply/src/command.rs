@@ -43,17 +43,28 @@ pub(crate) enum Command {
     Unsupported(&'static str),
 }
 
+/// Who has proposed a command.
+#[derive(Debug)]
+pub(crate) struct Origin {
+    pub(crate) caller: Identity,
+    /// Whether the command comes from the log of a migrated etcd, which has applied it without any rule of tenants.
+    pub(crate) is_etcd: bool,
+}
+
 impl Command {
-    /// Decodes a command and the identity of its caller. All members decode the same bytes, so they all
+    /// Decodes a command and its origin. All members decode the same bytes, so they all
     /// refuse the same commands.
-    pub(crate) fn decode(bytes: Bytes) -> Result<(Identity, Command), Refusal> {
+    pub(crate) fn decode(bytes: Bytes) -> Result<(Origin, Command), Refusal> {
         if let Some(limits) = LimitsCommand::decode(&bytes) {
-            return Ok((Identity::anonymous(), Command::Limits(Box::new(limits))));
+            let origin = Origin { caller: Identity::anonymous(), is_etcd: false };
+            return Ok((origin, Command::Limits(Box::new(limits))));
         }
         let mut parts = decode_parts(bytes).map_err(|_| Refusal::Malformed)?;
         let header = parts.header.take().unwrap_or_default();
         let caller = Identity { user: header.username, revision: header.auth_revision };
-        Ok((caller, Command::of(parts).ok_or(Refusal::Malformed)?))
+        // Only etcd gives its requests an id.
+        let origin = Origin { caller, is_etcd: header.id != 0 };
+        Ok((origin, Command::of(parts).ok_or(Refusal::Malformed)?))
     }
 
     /// The kind, for the metrics.

@@ -1,7 +1,7 @@
 //! Executes commands on leases.
 
 use bytes::Bytes;
-use etcd_lease::LeaseWriter;
+use etcd_lease::{LeaseWriter, Lessor};
 use etcd_mvcc::Mvcc;
 use etcd_proto::etcdserverpb::{
     LeaseCheckpointRequest, LeaseExpireRequest, LeaseGrantRequest, LeaseGrantResponse,
@@ -15,13 +15,22 @@ use crate::{Error, Refusal};
 /// time to live, as the result must not depend on the configuration of each member.
 pub(crate) fn grant(
     leases: &mut LeaseWriter,
+    owner: Option<&str>,
     request: &LeaseGrantRequest,
     revision: i64,
     batch: &mut Batch,
 ) -> Result<LeaseGrantResponse, Error> {
-    leases.grant(request.id, request.ttl, batch)?;
+    leases.grant_to(owner, request.id, request.ttl, batch)?;
     let header = range::header(revision);
     Ok(LeaseGrantResponse { header, id: request.id, ttl: request.ttl, error: String::new() })
+}
+
+/// Checks that a tenant may own one more lease. A `max` of zero is no limit.
+pub(crate) fn check_limit(lessor: &Lessor, tenant: &str, max: u64) -> Result<(), Refusal> {
+    if max == 0 || lessor.count_owned_by(tenant) < max {
+        return Ok(());
+    }
+    Err(Refusal::TooManyLeases(format!("user {tenant:?} has max-leases {max}").into()))
 }
 
 /// Checks that the leader on whose clock the lease has expired was still the leader when the entry was

@@ -60,7 +60,7 @@ pub use metrics::{Metrics, Outcome};
 pub use quota::Quota;
 pub use refusal::Refusal;
 pub use reply::{CommandResponse, Reply};
-pub use tenants::record::{LIMITS_KEY, LimitsCommand};
+pub use tenants::record::{LIMITS_KEY, LimitsCommand, NEWEST_RULES};
 pub use tenants::view::Tenants;
 pub use version::Version;
 pub use views::{FrozenTxn, Views};

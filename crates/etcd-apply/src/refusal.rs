@@ -51,6 +51,12 @@ pub enum Refusal {
     /// The limits of all users and prefixes would not fit into their record.
     #[error("etcdserver: the limits of all users and prefixes would exceed 1 MiB")]
     TooManyLimits,
+    /// The limits have another generation than the one that the caller has read.
+    #[error("etcdserver: the limits of tenants have changed since they were read")]
+    LimitsChanged,
+    /// A tenant may own no more leases. The text names it and its limit.
+    #[error("etcdserver: too many leases: {0}")]
+    TooManyLeases(Box<str>),
     /// The command was executed, but this member cannot read key-values that its response needs.
     #[error(
         "etcdserver: the write was applied, but a value in its response is damaged; the log names the key"

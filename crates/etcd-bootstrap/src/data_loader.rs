@@ -188,9 +188,7 @@ impl<'c> DataLoader<'c> {
             if let Err(error) = etcd_migration::guard_against_etcd(&paths) {
                 tracing::warn!(%error, "failed to guard the data directory; never start etcd on it");
             }
-            if let Err(error) = etcd_migration::note_format(&paths) {
-                tracing::warn!(%error, "failed to note the format of the data directory");
-            }
+            etcd_migration::note_format(&paths, &opened.1);
             if is_restored(&opened.1) {
                 log.write(etcd_raft::mark_restored(&log, opened.1.mvcc.revision().unsigned_abs()))?;
                 // A lone member needs no checksum yet, because members that join it get a copy of

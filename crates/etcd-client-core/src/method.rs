@@ -141,6 +141,7 @@ unary! {
     AtMostOnce "Maintenance/Downgrade" DowngradeRequest -> DowngradeResponse;
     Repeatable "Tenants/TenantList" TenantListRequest -> TenantListResponse;
     Repeatable "Tenants/TenantLimit" TenantLimitRequest -> TenantLimitResponse;
+    Repeatable "Tenants/TenantUpgrade" TenantUpgradeRequest -> TenantUpgradeResponse;
     AtMostOnce "Auth/AuthEnable" AuthEnableRequest -> AuthEnableResponse;
     AtMostOnce "Auth/AuthDisable" AuthDisableRequest -> AuthDisableResponse;
     Repeatable "Auth/AuthStatus" AuthStatusRequest -> AuthStatusResponse;

@@ -24,17 +24,24 @@ const MAX_IN_FLIGHT: usize = 64;
 ///
 /// A client may revoke a lease between two lists, and grant its id again with another TTL. The watch shows that only
 /// by the lease's keys. So the cut-over asks again for the leases with new keys, and for those without any.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Leases {
     known: HashMap<i64, Lease>,
     /// The lease of each current key of the copy that has one.
     of_keys: HashMap<Box<[u8]>, i64>,
+    /// The owners that the snapshot has. No response shows one, so a lease that is granted later has none.
+    owners: HashMap<i64, String>,
 }
 
 impl Leases {
     /// Reads all records of a copy, to find the keys with leases.
     pub(crate) fn load(storage: &Storage) -> Result<Leases, Error> {
-        let mut leases = Leases { known: HashMap::new(), of_keys: HashMap::new() };
+        let mut leases = Leases::default();
+        storage.scan(Table::Lease, &[]..&[], |_, row| {
+            let owned = Lease::decode(row).ok().filter(|lease| !lease.owner.is_empty());
+            leases.owners.extend(owned.map(|lease| (lease.id, lease.owner)));
+            ControlFlow::Continue(())
+        })?;
         storage.scan(Table::Key, &[]..&[], |_, record| {
             // If a record is skipped, its lease is only fetched again.
             KeyValue::decode(record).iter().for_each(|kv| leases.note(kv));
@@ -78,7 +85,11 @@ impl Leases {
         let with_keys: HashSet<i64> = self.of_keys.values().copied().collect();
         self.known.retain(|id, _| with_keys.contains(id));
         self.refresh(source, usize::MAX).await?;
-        Ok(self.known.values().copied().collect())
+        let with_owner = |lease: &Lease| {
+            let owner = self.owners.get(&lease.id).cloned().unwrap_or_default();
+            Lease { owner, ..*lease }
+        };
+        Ok(self.known.values().map(with_owner).collect())
     }
 }
 
@@ -110,7 +121,7 @@ async fn time_to_live(source: &Source, id: i64) -> Result<LeaseTimeToLiveRespons
 fn lease(response: &LeaseTimeToLiveResponse) -> Option<Lease> {
     let LeaseTimeToLiveResponse { id, granted_ttl, .. } = *response;
     // It starts with its full TTL, as after an election. So no renewal is missed, and all hosts store the same.
-    (granted_ttl > 0).then_some(Lease { id, ttl: granted_ttl, remaining_ttl: 0 })
+    (granted_ttl > 0).then_some(Lease { id, ttl: granted_ttl, ..Lease::default() })
 }
 
 #[cfg(test)]

@@ -177,7 +177,11 @@ pub(crate) const ALL: &[Methods] = &[
     from_start(GrpcService::Health, RpcType::Unary, &["Check", "List"]),
     from_start(GrpcService::Health, RpcType::ServerStream, &["Watch"]),
     from_first_call(GrpcService::Learners, RpcType::Unary, &["MemberAddAutoPromote"]),
-    from_first_call(GrpcService::Tenants, RpcType::Unary, &["TenantLimit", "TenantList"]),
+    from_first_call(
+        GrpcService::Tenants,
+        RpcType::Unary,
+        &["TenantLimit", "TenantList", "TenantUpgrade"],
+    ),
     from_first_call(GrpcService::Clients, RpcType::Unary, &["ClientList"]),
     from_first_call(GrpcService::Lock, RpcType::Unary, &["Lock", "Unlock"]),
     from_first_call(

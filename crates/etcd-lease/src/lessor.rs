@@ -163,6 +163,16 @@ impl Lessor {
         self.shared.state.lock().leases.contains_key(&id)
     }
 
+    /// The user who owns a lease; `None` if it has no owner, or does not exist.
+    pub fn owner(&self, id: i64) -> Option<Arc<str>> {
+        self.shared.state.lock().owners.of(id).cloned()
+    }
+
+    /// How many leases a user owns.
+    pub fn count_owned_by(&self, user: &str) -> u64 {
+        self.shared.state.lock().owners.count(user)
+    }
+
     /// The remaining seconds of a lease at its last checkpoint; zero if there was none.
     pub fn remaining_at_checkpoint(&self, id: i64) -> i64 {
         let state = self.shared.state.lock();

@@ -126,7 +126,7 @@ fn a_lease_is_granted_once_and_stored_as_etcd_stores_it() {
         assert!(matches!(writer.revoke(8, batch), Err(Error::NotFound)));
         assert!(batch.is_empty());
     });
-    let row = |id, ttl| leasepb::Lease { id, ttl, remaining_ttl: 0 };
+    let row = |id, ttl| leasepb::Lease { id, ttl, ..Default::default() };
     assert_eq!(harness.rows(), [row(7, 10), row(-1, MAX_TTL_SECONDS)]);
     harness.revoke(7);
     assert_eq!(harness.rows(), [row(-1, MAX_TTL_SECONDS)]);
@@ -422,7 +422,7 @@ fn a_snapshot_replaces_all_leases_and_demotes_the_lessor() {
     harness.writer.attach(7, b"a");
     let other = Harness::new();
     let mut batch = Batch::new();
-    let row = leasepb::Lease { id: 8, ttl: 20, remaining_ttl: 5 };
+    let row = leasepb::Lease { id: 8, ttl: 20, remaining_ttl: 5, owner: String::new() };
     batch.put(Table::Lease, &8i64.to_be_bytes(), &row.encode_to_vec());
     other.storage.commit(batch).expect("the storage works");
     let leased = [(Bytes::from_static(b"b"), 8)];

@@ -1,7 +1,7 @@
 //! Leases: keys that are deleted unless their client keeps renewing them.
 //!
 //! - [`LeaseWriter`] is the handle for the applier. It grants and revokes leases, and attaches keys to
-//!   them. All of this is replicated, and stored as etcd stores it.
+//!   them. All of this is replicated, and stored as etcd stores it. A lease may also have an owner.
 //! - [`Lessor`] is the handle for everybody else. On the leader it renews leases, and returns those
 //!   that have expired. Other members do not know when leases expire.
 //! - [`Clock`] is the clock by which they expire.
@@ -26,6 +26,7 @@ mod error;
 mod metrics;
 mod clock;
 mod keys;
+mod owners;
 mod state;
 mod shared;
 mod row;

@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 
 use crate::clock::Timestamp;
 use crate::keys::Keys;
+use crate::owners::Owners;
 
 /// A lease. There may be a million of them, so it has to be small.
 #[derive(Debug)]
@@ -71,6 +72,8 @@ pub(crate) struct State {
     /// Ordered by id, so that it can be walked in steps. Unlike a hash table, it grows without
     /// pauses.
     pub(crate) leases: BTreeMap<i64, Lease>,
+    /// Replicated. Invariant: it has only leases that exist.
+    pub(crate) owners: Owners,
     /// The least time to live that this member gives a lease. Not replicated.
     pub(crate) min_ttl_seconds: i64,
     /// `None` unless this member was promoted. Only valid while its term is `term`.
@@ -103,9 +106,9 @@ pub(crate) struct OldQueues {
 
 impl State {
     /// The state after all leases were replaced by a snapshot.
-    pub(crate) fn reloaded(leases: BTreeMap<i64, Lease>, before: &State) -> State {
+    pub(crate) fn reloaded(leases: BTreeMap<i64, Lease>, owners: Owners, before: &State) -> State {
         let State { term, epoch, min_ttl_seconds, .. } = *before;
-        State { leases, term, epoch: epoch + 1, min_ttl_seconds, ..State::default() }
+        State { leases, owners, term, epoch: epoch + 1, min_ttl_seconds, ..State::default() }
     }
 
     /// The time for which this member renews a lease.
@@ -264,6 +267,7 @@ impl State {
     /// Removes a lease, and returns its keys.
     pub(crate) fn remove(&mut self, id: i64) -> Option<Keys> {
         let lease = self.leases.remove(&id)?;
+        self.owners.remove(id);
         if self.is_queued(&lease) {
             self.expiry_queue.remove(&(lease.queued, id));
         }

@@ -39,6 +39,20 @@ impl LeaseWriter {
     /// # Errors
     /// `NotFound` for the id zero, `TtlTooLarge` or `Exists`. Nothing was changed then.
     pub fn grant(&mut self, id: i64, ttl_seconds: i64, batch: &mut Batch) -> Result<(), Error> {
+        self.grant_to(None, id, ttl_seconds, batch)
+    }
+
+    /// Like [`LeaseWriter::grant`], and records the owner of the lease. Its name must not be empty.
+    ///
+    /// # Errors
+    /// As [`LeaseWriter::grant`].
+    pub fn grant_to(
+        &mut self,
+        owner: Option<&str>,
+        id: i64,
+        ttl_seconds: i64,
+        batch: &mut Batch,
+    ) -> Result<(), Error> {
         if id == 0 {
             return Err(Error::NotFound);
         }
@@ -49,8 +63,11 @@ impl LeaseWriter {
         if state.leases.contains_key(&id) {
             return Err(Error::Exists);
         }
+        if let Some(owner) = owner {
+            state.owners.insert(id, owner);
+        }
         let lease = Lease::loaded(ttl_seconds, 0);
-        row::put(batch, id, &lease);
+        row::put(batch, id, &lease, &state.owners);
         state.leases.insert(id, lease);
         let now = self.shared.clock.now();
         state.refresh(id, now);
@@ -74,11 +91,11 @@ impl LeaseWriter {
     /// Stores the remaining time to live of a lease for the next leader; zero means the full TTL.
     /// Has no effect if the lease does not exist.
     pub fn checkpoint(&mut self, id: i64, remaining_seconds: i64, batch: &mut Batch) {
-        let mut state = self.shared.state.lock();
+        let state = &mut *self.shared.state.lock();
         let Some(lease) = state.leases.get_mut(&id) else { return };
         lease.remaining_seconds = remaining_seconds;
         lease.has_pending_checkpoint = false;
-        row::put(batch, id, lease);
+        row::put(batch, id, lease, &state.owners);
         state.schedule_checkpoint(id, self.shared.clock.now());
     }
 
@@ -107,7 +124,7 @@ impl LeaseWriter {
         storage: &Storage,
         leased: impl IntoIterator<Item = (Bytes, i64)>,
     ) -> Result<(), Error> {
-        let mut leases = row::load(storage)?;
+        let (mut leases, owners) = row::load(storage)?;
         for (key, id) in leased {
             if let Some(lease) = leases.get_mut(&id) {
                 lease.keys.insert(&key);
@@ -116,7 +133,7 @@ impl LeaseWriter {
         let mut state = self.shared.state.lock();
         let replaced = std::mem::take(&mut *state);
         // The epoch is incremented, so that expiries of the old leases are not used.
-        *state = State::reloaded(leases, &replaced);
+        *state = State::reloaded(leases, owners, &replaced);
         drop(state);
         drop(replaced);
         Ok(())

@@ -135,7 +135,7 @@ impl LeaseIds {
 
     /// The lease with its new id and its whole TTL.
     pub(crate) fn lease(self, old: Lease) -> Lease {
-        Lease { id: self.id(old.id), ttl: old.ttl, remaining_ttl: 0 }
+        Lease { id: self.id(old.id), remaining_ttl: 0, ..old }
     }
 
     /// A row of [`Table::Key`] with its new lease. `None` if it has no lease.

@@ -125,7 +125,7 @@ impl LocalLimits {
             return Ok(());
         }
         let (prefixes, deadline) = (quotas.len(), Instant::now() + member.request_timeout);
-        let command = LimitsCommand::FromFile(FileQuotas { quotas });
+        let command = LimitsCommand::FromFile(FileQuotas { quotas, ..FileQuotas::default() });
         let reply = member.raft.propose(command.encode(), deadline).await;
         reply.map_err(|error| error.to_string())?.map_err(|refusal| refusal.to_string())?;
         tracing::info!(prefixes, "updated the quotas of prefixes");
@@ -164,6 +164,11 @@ fn convert(file: LimitsFile) -> Result<TenantLimits, String> {
             bytes_per_second: it.bytes_per_second.unwrap_or(0),
         }),
         max_watchers: it.max_watchers.unwrap_or(0),
+        max_leases: None,
     });
-    Ok(TenantLimits { is_replicated: false, prefixes: prefixes.collect(), users: users.collect() })
+    Ok(TenantLimits {
+        prefixes: prefixes.collect(),
+        users: users.collect(),
+        ..TenantLimits::default()
+    })
 }

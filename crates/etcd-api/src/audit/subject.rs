@@ -98,6 +98,7 @@ impl Subject for pb::AuthStatusRequest {}
 impl Subject for pb::AuthRoleListRequest {}
 impl Subject for pb::AuthUserListRequest {}
 impl Subject for pb::TenantListRequest {}
+impl Subject for pb::TenantUpgradeRequest {}
 impl Subject for etcd_proto::clientspb::ClientListRequest {}
 impl Subject for healthpb::HealthCheckRequest {}
 impl Subject for healthpb::HealthListRequest {}

@@ -4,7 +4,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use etcd_apply::Views;
-use etcd_auth::Identity;
 use etcd_budget::{Pool, Reservation};
 use etcd_grpc::status_compat;
 use etcd_grpc::status_compat::is_failure;
@@ -21,6 +20,7 @@ use crate::call::request_metrics::ClientStream;
 use crate::call::require_leader::Cancellation;
 use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
+use crate::lease::owners;
 use crate::lease::renewal::Renewer;
 use crate::lease::renewal_queue::OrderedRenewals;
 use crate::{Error, Limits, Metrics};
@@ -187,17 +187,22 @@ async fn renew(
     // revision of the response.
     let header = Some(keep_alives.headers.header(keep_alives.views.mvcc.revision()));
     if keep_alives.views.auth.is_enabled() {
-        let deadline = caller.deadline(&keep_alives.limits);
-        let check = |views: &Views, who: &Identity| {
-            views.check_authenticated(who)?;
-            views.check_renewal(who, id)
-        };
         // Boxed, so that renewals without authentication allocate less.
-        Box::pin(keep_alives.authorizer.permit(caller, deadline, check)).await?;
+        Box::pin(permit(keep_alives, caller, id)).await?;
     }
     let ttl = match is_lone {
         true => keep_alives.renewer.renew_lone_lease(id).await?,
         false => keep_alives.renewer.renew_lease(id).await?,
     };
     Ok(LeaseKeepAliveResponse { header, id, ttl })
+}
+
+async fn permit(keep_alives: &KeepAliveHandler, caller: &Caller, id: i64) -> Result<(), Error> {
+    let KeepAliveHandler { views, authorizer, limits, .. } = keep_alives;
+    let deadline = caller.deadline(limits);
+    let identity = authorizer.permit_any_user(caller, deadline).await?;
+    if owners::is_hidden(authorizer, &identity, id, deadline).await? {
+        return Err(Error::PermissionDenied);
+    }
+    Ok(views.check_renewal(&identity, id)?)
 }

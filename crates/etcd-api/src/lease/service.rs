@@ -20,6 +20,7 @@ use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
 use crate::lease::keep_alive_stream;
 use crate::lease::keep_alive_stream::{KeepAliveHandler, Responses};
+use crate::lease::owners;
 use crate::lease::time_to_live::TtlReader;
 use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
@@ -57,7 +58,9 @@ impl LeaseService {
     ) -> Result<LeaseGrantResponse, Status> {
         self.admission.throttle(caller, b"", |_| Some(0)).await?;
         self.quota.check_quota(LEASE_COST, caller, deadline).await?;
-        self.authorizer.permit_any_user(caller, deadline).await?;
+        let identity = self.authorizer.permit_any_user(caller, deadline).await?;
+        owners::check_room(&self.views, &identity)
+            .inspect_err(|it| self.note_refusal(caller, it))?;
         if request.id == 0 {
             request.id = self.leases.next_id();
         }
@@ -66,7 +69,8 @@ impl LeaseService {
         let lease_grant = Some(request);
         let command =
             EncodedCommand::of(&InternalRaftRequest { lease_grant, ..Default::default() });
-        let (answer, _) = self.writer.propose_for(caller, command, &deadline).await?;
+        let proposed = self.writer.propose_for(caller, command, &deadline).await;
+        let (answer, _) = proposed.inspect_err(|error| self.note_refusal(caller, error))?;
         let CommandResponse::LeaseGrant(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };
@@ -74,6 +78,14 @@ impl LeaseService {
         self.admission.record_cost(caller, "LeaseGrant", b"", 0);
         response.header = self.headers.complete_header(response.header);
         Ok(response)
+    }
+
+    /// A grant that a tenant's limit refuses counts against its rate, since it may have cost a log entry.
+    fn note_refusal(&self, caller: &Caller, error: &Error) {
+        if matches!(error, Error::TooManyLeases(_)) {
+            self.admission.budget().report("max-leases", &self.admission.client(caller));
+            self.admission.record_cost(caller, "Refused", b"", 0);
+        }
     }
 
     fn deadline<T>(&self, request: &Request<T>) -> Deadline {
@@ -132,6 +144,8 @@ impl LeaseService {
         let id = request.id;
         let memory = self.admission.reserve_lease_keys(&caller, &request).await?;
         let known = self.ttl_reader.time_to_live_from_leader(request, deadline.at).await?;
+        let is_hidden = owners::is_hidden(&self.authorizer, &identity, id, deadline).await?;
+        let known = known.filter(|_| !is_hidden);
         // The leader's keys are the newest, so the caller needs the right to read those.
         let keys = known.as_ref().map_or(&[][..], |response| &response.keys[..]);
         if !keys.is_empty() {
@@ -162,10 +176,7 @@ impl LeaseService {
         let authorizer = self.authorizer.clone();
         // There may be a million leases.
         let ids = tokio::task::spawn_blocking(move || {
-            if views.auth.is_enabled() {
-                authorizer.check_as(&caller, &identity, |user| views.check_leases(user))?;
-            }
-            Ok::<_, Error>(views.lessor.ids())
+            authorizer.check_as(&caller, &identity, |user| views.list_leases(user))
         });
         let ids = ids.await.map_err(|_| Error::Stopped)??;
         let response = LeaseLeasesResponse {

@@ -6,6 +6,11 @@ use etcd_proto::etcdserverpb::{PrefixLimit, PrefixUse};
 
 use crate::components::Components;
 
+/// The most prefixes that have metrics, and the most bytes of their names together. All series then take about 1 MiB,
+/// which Prometheus and `etcdctl doctor` can read.
+const MAX_PREFIXES: usize = 2000;
+const MAX_NAME_BYTES: usize = 128 << 10;
+
 pub(super) fn collect(member: &Components, families: &mut Families) {
     let budget = member.views.budget();
     families.int_gauge(
@@ -29,7 +34,8 @@ pub(super) fn collect(member: &Components, families: &mut Families) {
     let reached =
         budget.limits_reached().into_iter().map(|(limit, count)| (vec![("limit", limit)], count));
     families.counters("etcd_budget_limit_reached_total", "Delays and refusals.", reached);
-    let prefixes = member.views.tenants().usage();
+    let max_history_bytes = member.views.quota.max_history_bytes().unwrap_or(0);
+    let prefixes = fullest(member.views.tenants().usage(), max_history_bytes);
     let mut by_prefix = |name, help, read: fn(&PrefixLimit, &PrefixUse) -> i64| {
         let values = prefixes.iter().filter_map(|(limit, used)| {
             Some((vec![("prefix", str::from_utf8(&limit.prefix).ok()?)], read(limit, used) as f64))
@@ -45,4 +51,24 @@ pub(super) fn collect(member: &Components, families: &mut Families) {
     );
     by_prefix("etcd_budget_prefix_max_keys", "The quota of keys.", |limit, _| limit.max_keys);
     by_prefix("etcd_budget_prefix_max_bytes", "The quota of bytes.", |limit, _| limit.max_bytes);
+}
+
+/// The prefixes that are nearest to one of their limits, so that the alerts fire for them however many there are.
+fn fullest(
+    mut prefixes: Vec<(PrefixLimit, PrefixUse)>,
+    max_history_bytes: u64,
+) -> Vec<(PrefixLimit, PrefixUse)> {
+    let share = |used: i64, max: i64| if max > 0 { used as f64 / max as f64 } else { 0.0 };
+    let fullness = |(limit, used): &(PrefixLimit, PrefixUse)| {
+        let live = share(used.keys, limit.max_keys).max(share(used.bytes, limit.max_bytes));
+        live.max(share(used.history_bytes, max_history_bytes.cast_signed()))
+    };
+    prefixes.sort_by(|one, other| fullness(other).total_cmp(&fullness(one)));
+    prefixes.truncate(MAX_PREFIXES);
+    let mut name_bytes = 0;
+    prefixes.retain(|(limit, _)| {
+        name_bytes += limit.prefix.len();
+        name_bytes <= MAX_NAME_BYTES
+    });
+    prefixes
 }

@@ -238,6 +238,7 @@ impl Handlers {
             (Auth, "UserRevokeRole") => to!(auth.user_revoke_role),
             (GrpcService::Tenants, "TenantLimit") => to!(tenants.tenant_limit),
             (GrpcService::Tenants, "TenantList") => to!(tenants.tenant_list),
+            (GrpcService::Tenants, "TenantUpgrade") => to!(tenants.tenant_upgrade),
             (GrpcService::Clients, _) => to!(clients.client_list),
             (Health, "Check") => to!(health.check),
             (Health, "List") => to!(health.list),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use etcd_apply::Views;
+use etcd_apply::{NEWEST_RULES, Views};
 use etcd_auth::{ROOT, Store};
 use etcd_mvcc::KeyRange;
 use etcd_proto::etcdserverpb::{TenantListResponse, TenantUser, UserRates};
@@ -36,12 +36,17 @@ pub(super) fn list(views: &Views, only: Option<&str>, limits_only: bool) -> Tena
             names.into_iter().map(|name| user(views, &store, name)).collect()
         });
     }
-    TenantListResponse { limits: Some(limits), ..list }
+    TenantListResponse { limits: Some(limits), newest_rules: NEWEST_RULES, ..list }
 }
 
 fn user(views: &Views, store: &Store, name: String) -> TenantUser {
     let roles = store.roles_of(&name).unwrap_or_default();
+    let max_leases = views.tenants().max_leases(store, &name);
     TenantUser {
+        is_tenant: max_leases.is_some(),
+        leases: views.lessor.count_owned_by(&name),
+        max_leases: max_leases.filter(|_| views.tenants().is_upgraded()).unwrap_or(0),
+        lease_bytes: views.lease_bytes(&name),
         is_root: roles.iter().any(|role| role == ROOT),
         no_password: store.lacks_password(&name),
         permissions: roles.iter().flat_map(|role| store.permissions_of(role)).flatten().collect(),

@@ -50,7 +50,7 @@ fn one_value_one_lease_or_one_user_changes_the_checksum() {
 
 #[test]
 fn a_grant_and_a_revocation_have_different_hashes() {
-    let hashes = [Some(Lease { id: 7, ttl: 0, remaining_ttl: 0 }), None].map(|lease| {
+    let hashes = [Some(Lease { id: 7, ..Lease::default() }), None].map(|lease| {
         let mut batch = Batch::new();
         let start = batch.position();
         match lease {
@@ -73,7 +73,7 @@ fn what_healthy_members_of_etcd_store_differently_does_not_count() {
         let (mut batch, views) = (Batch::new(), &harness.views);
         let start = batch.position();
         batch.put(Table::AuthUsers, b"app", &user.encode_to_vec());
-        batch.put(Table::Lease, b"7", &Lease { id: 7, ttl, remaining_ttl: 0 }.encode_to_vec());
+        batch.put(Table::Lease, b"7", &Lease { id: 7, ttl, ..Lease::default() }.encode_to_vec());
         batch.put(Table::Auth, b"authRevision", &revision.to_be_bytes());
         let of_changes = outcome::of_changes(&batch, start);
         views.storage.commit(batch).expect("a commit");

@@ -1,4 +1,5 @@
-//! Checks that the caller of a request may access the keys in it, by the rules of etcd 3.7.5.
+//! Checks that the caller of a request may access the keys in it, by the rules of etcd 3.7.5 and those of
+//! the owners of leases.
 
 use bytes::Bytes;
 use etcd_auth::{Identity, Refusal, Right, Store};
@@ -13,6 +14,8 @@ pub(crate) struct PermissionChecks<'c> {
     pub(crate) store: &'c Store,
     pub(crate) lessor: &'c Lessor,
     pub(crate) caller: &'c Identity,
+    /// Whether the owners of leases count.
+    pub(crate) has_owners: bool,
 }
 
 impl PermissionChecks<'_> {
@@ -26,7 +29,7 @@ impl PermissionChecks<'_> {
             Command::Put(put) => self.put(put),
             Command::DeleteRange(delete) => self.delete_range(delete),
             Command::Txn(txn) => self.txn(txn),
-            Command::LeaseRevoke(revoke) => self.write_leased(revoke.id),
+            Command::LeaseRevoke(revoke) => self.revoke(revoke.id),
             Command::Auth(command) => command.check(self.store, self.caller),
             _ => Ok(()),
         }
@@ -56,12 +59,12 @@ impl PermissionChecks<'_> {
         }
     }
 
-    /// A put with a lease needs permission to write all keys of the lease. Otherwise the caller could
+    /// A put with a lease needs permission to renew the lease. Otherwise the caller could
     /// attach its key to a lease that others revoke.
     fn put(&self, put: &PutRequest) -> Result<(), Refusal> {
         self.write(&put.key, b"")?;
         if put.lease != 0 {
-            self.write_leased(put.lease)?;
+            self.renew(put.lease)?;
         }
         if put.prev_kv { self.range(&put.key, b"") } else { Ok(()) }
     }
@@ -75,10 +78,42 @@ impl PermissionChecks<'_> {
         self.store.check_keys(self.caller, Right::Write, key, range_end)
     }
 
-    /// Checks that the caller may revoke or renew a lease: it must be allowed to write all its keys, or
-    /// be an administrator.
-    pub(crate) fn write_leased(&self, lease: i64) -> Result<(), Refusal> {
+    /// A revocation deletes the keys of the lease, so even its owner must be allowed to write all of them.
+    fn revoke(&self, lease: i64) -> Result<(), Refusal> {
+        if self.is_hidden(lease) {
+            return Err(Refusal::PermissionDenied);
+        }
         self.leased(lease, Right::Write)
+    }
+
+    /// Checks that the caller may renew a lease: it may revoke it, or it is the owner and may write one of its keys.
+    pub(crate) fn renew(&self, lease: i64) -> Result<(), Refusal> {
+        match self.revoke(lease) {
+            Err(Refusal::PermissionDenied) if self.owns(lease) && self.may_write_any(lease) => {
+                Ok(())
+            }
+            checked => checked,
+        }
+    }
+
+    /// Whether a lease has no keys and belongs to another user, while the caller is no administrator.
+    pub(crate) fn is_hidden(&self, lease: i64) -> bool {
+        self.has_owners
+            && self.lessor.owner(lease).is_some_and(|owner| *owner != *self.caller.user)
+            && self.lessor.first_key_from(lease, b"").is_none()
+            && self.store.check_admin(self.caller).is_err()
+    }
+
+    pub(crate) fn owns(&self, lease: i64) -> bool {
+        self.has_owners && self.lessor.owner(lease).is_some_and(|owner| *owner == *self.caller.user)
+    }
+
+    /// Looks at the first key from the start of each of the caller's permissions, however many keys the lease has.
+    fn may_write_any(&self, lease: i64) -> bool {
+        let roles = self.store.roles_of(&self.caller.user).unwrap_or_default();
+        let permissions = roles.iter().flat_map(|role| self.store.permissions_of(role)).flatten();
+        let mut keys = permissions.filter_map(|it| self.lessor.first_key_from(lease, &it.key));
+        keys.any(|key| self.write(&key, b"").is_ok())
     }
 
     /// Checks that the caller has a right to all keys of a lease, or is an administrator.

@@ -41,7 +41,7 @@ pub(crate) fn put(
     response_use: ResponseUse,
 ) -> Result<PutResponse, Error> {
     check_lease(request, &|id| txn.has_lease(id))?;
-    txn.quotas.check(&txn.reader(), &[request])?;
+    txn.check_quotas(&[request])?;
     put_checked(txn, request, response_use)
 }
 
@@ -106,7 +106,7 @@ pub(crate) fn txn(
         if !txn.quotas.accounts.is_empty() {
             let mut puts = Vec::new();
             plan.collect_puts(&mut puts);
-            txn.quotas.check(&reader, &puts)?;
+            txn.check_quotas(&puts)?;
         }
         plan
     };

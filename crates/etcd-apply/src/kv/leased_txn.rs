@@ -5,6 +5,7 @@ use etcd_mvcc::{
     DeleteOutcome, KeyRange, LeaseChange, Previous, PutArgs, PutOutcome, RangeQuery, RangeResult,
     Reader, TxnOutcome, WriteTxn,
 };
+use etcd_proto::etcdserverpb::PutRequest;
 
 use crate::Error;
 use crate::tenants::tracker::QuotaTracker;
@@ -15,6 +16,16 @@ pub(crate) struct LeasedTxn<'a> {
     keys: WriteTxn<'a>,
     leases: &'a mut etcd_lease::LeaseWriter,
     pub(crate) quotas: &'a QuotaTracker,
+    check: QuotaCheck,
+}
+
+/// Whether the quotas of prefixes may refuse a command.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum QuotaCheck {
+    /// They may. It has the Unix time of the command's entry.
+    Applied { time_micros: i64 },
+    /// They only count it.
+    Skipped,
 }
 
 impl<'a> LeasedTxn<'a> {
@@ -22,8 +33,15 @@ impl<'a> LeasedTxn<'a> {
         keys: WriteTxn<'a>,
         leases: &'a mut etcd_lease::LeaseWriter,
         quotas: &'a QuotaTracker,
+        check: QuotaCheck,
     ) -> LeasedTxn<'a> {
-        LeasedTxn { keys, leases, quotas }
+        LeasedTxn { keys, leases, quotas, check }
+    }
+
+    /// See [`QuotaTracker::check`].
+    pub(crate) fn check_quotas(&self, puts: &[&PutRequest]) -> Result<(), Error> {
+        let QuotaCheck::Applied { time_micros } = self.check else { return Ok(()) };
+        self.quotas.check(&self.reader(), puts, time_micros)
     }
 
     /// See [`WriteTxn::finish`].

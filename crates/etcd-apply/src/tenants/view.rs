@@ -1,8 +1,10 @@
 //! The limits that are in force at this member, and their use.
 
+use std::fmt;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use etcd_auth::Store;
 use etcd_budget::{Budget, Rate, RateLimits};
 use etcd_mvcc::Mvcc;
 use etcd_proto::etcdserverpb::{PrefixLimit, PrefixUse, TenantLimits};
@@ -10,12 +12,16 @@ use etcd_raft::{ReplicatedFeature, UsedFeatures};
 use parking_lot::Mutex;
 
 use crate::tenants::account::Account;
+use crate::tenants::lease_limit::max_leases;
 use crate::tenants::record::in_force;
 use crate::tenants::tracker::QuotaTracker;
 
 /// A member that skipped these limits would accept puts that the others refuse.
 const REPLICATED_LIMITS: ReplicatedFeature =
     ReplicatedFeature { name: "the limits of `etcdctl tenant apply`", protocol: 2 };
+/// A member with the earlier rules would accept and refuse other commands than the others.
+const RULES_1: ReplicatedFeature =
+    ReplicatedFeature { name: "the owners of leases and the reserve of quotas", protocol: 3 };
 
 /// Joins the stored limits with the member's flags and its limits file, and hands the result to the budget.
 #[derive(Debug)]
@@ -25,7 +31,18 @@ pub struct Tenants {
     tracker: ArcSwap<QuotaTracker>,
     /// Its lock orders the updates of the budget.
     local: Mutex<Local>,
+    /// Held while the history is counted.
+    recounting: Mutex<()>,
+    on_upgrade: Mutex<Option<Callback>>,
     pub(crate) features: UsedFeatures,
+}
+
+struct Callback(Box<dyn FnOnce() + Send>);
+
+impl fmt::Debug for Callback {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("Callback")
+    }
 }
 
 #[derive(Debug, Default)]
@@ -36,14 +53,20 @@ struct Local {
 
 impl Tenants {
     pub(crate) fn new(mvcc: Mvcc, budget: Budget) -> Tenants {
-        let (tracker, local, features) = Default::default();
-        Tenants { mvcc, budget, tracker, local, features }
+        let (tracker, local, recounting, on_upgrade, features) = Default::default();
+        Tenants { mvcc, budget, tracker, local, recounting, on_upgrade, features }
     }
 
     pub(crate) fn publish(&self, tracker: &Arc<QuotaTracker>) {
         if !Arc::ptr_eq(&self.tracker.load(), tracker) {
             if tracker.stored.is_replicated {
                 self.features.add(REPLICATED_LIMITS);
+            }
+            if tracker.is_upgraded() {
+                self.features.add(RULES_1);
+                if let Some(Callback(call)) = self.on_upgrade.lock().take() {
+                    call();
+                }
             }
             self.tracker.store(Arc::clone(tracker));
             self.enforce(&self.local.lock());
@@ -62,6 +85,26 @@ impl Tenants {
         self.tracker.load().stored.is_replicated
     }
 
+    /// Whether the rules 1 are in force: leases have owners, and quotas have a reserve.
+    pub fn is_upgraded(&self) -> bool {
+        self.tracker.load().is_upgraded()
+    }
+
+    /// Calls `call` once the rules 1 are in force, before any client learns that. It must be set before the applier
+    /// runs, and replaces an earlier one.
+    pub fn when_upgraded(&self, call: impl FnOnce() + Send + 'static) {
+        if self.is_upgraded() {
+            call();
+        } else {
+            *self.on_upgrade.lock() = Some(Callback(Box::new(call)));
+        }
+    }
+
+    /// The most leases that a user may own under the rules 1, where zero means no limit. `None` if it is no tenant.
+    pub fn max_leases(&self, store: &Store, user: &str) -> Option<u64> {
+        max_leases(&self.tracker.load().stored, store, user)
+    }
+
     /// Whether any prefix is counted.
     pub fn has_prefixes(&self) -> bool {
         !self.tracker.load().accounts.is_empty()
@@ -75,20 +118,25 @@ impl Tenants {
     /// The prefixes that are counted: those of the stored limits.
     pub fn usage(&self) -> Vec<(PrefixLimit, PrefixUse)> {
         let tracker = self.tracker.load();
-        let usage = |account: &Account| (account.limit.clone(), usage(&tracker, account));
+        let usage = |account: &Account| (account.limit.clone(), account.usage());
         tracker.accounts.values().map(usage).collect()
     }
 
     /// The use of the longest counted prefix of a key.
     pub fn usage_of(&self, key: &[u8]) -> Option<PrefixUse> {
         let tracker = self.tracker.load();
-        tracker.accounts.matching(key).next().map(|account| usage(&tracker, account))
+        tracker.accounts.matching(key).next().map(Account::usage)
     }
 
-    /// Takes what compactions have discarded out of the history's bytes. After one it walks the prefixes' keys in memory.
+    /// Takes what compactions have discarded out of the history's bytes. After one, or after a change of the
+    /// prefixes, it walks the prefixes' keys in memory.
     pub fn recount_history(&self) {
-        let tracker = self.tracker.load_full();
-        tracker.accounts.values().for_each(|account| account.recount(|| self.mvcc.reader()));
+        let _recounting = self.recounting.lock();
+        let accounts = &self.tracker.load_full().accounts;
+        let compacted = self.mvcc.reader().compact_revision();
+        for account in accounts.values().filter(|it| it.is_history_older_than(compacted)) {
+            account.recount_history(accounts.children(&account.limit.prefix), &self.mvcc.reader());
+        }
     }
 
     fn limits_with(&self, local: &Local) -> TenantLimits {
@@ -118,11 +166,4 @@ impl Tenants {
             prefixes: prefixes.filter(|(_, rate)| *rate != Rate::default()).collect(),
         });
     }
-}
-
-/// History counts for the longest prefix alone, or one tenant would stop all others below a common prefix.
-fn usage(tracker: &QuotaTracker, account: &Account) -> PrefixUse {
-    let (prefix, (keys, bytes)) = (account.limit.prefix.clone(), account.live());
-    let inside: i64 = tracker.accounts.children(&prefix).map(Account::history).sum();
-    PrefixUse { prefix, keys, bytes, history_bytes: (account.history() - inside).max(0) }
 }

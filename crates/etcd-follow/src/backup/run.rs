@@ -156,7 +156,7 @@ impl Run<'_> {
         while !ids.is_empty() {
             match leases_by_id(&self.source, ids.iter().copied()).await {
                 Ok(live) => {
-                    let ended = |id| Lease { id, ttl: ENDED_LEASE_TTL, remaining_ttl: 0 };
+                    let ended = |id| Lease { id, ttl: ENDED_LEASE_TTL, ..Lease::default() };
                     // Of two rows with one id, the later one counts.
                     let leases = std::mem::take(&mut ids).into_iter().map(ended).chain(live);
                     copy.change_leases(&Vec::from_iter(leases), &[])?;

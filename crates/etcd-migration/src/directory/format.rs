@@ -3,10 +3,14 @@
 use std::fs;
 use std::path::Path;
 
+use etcd_apply::Views;
+
 use crate::{DataPaths, Error, files};
 
 /// etcd-storage's README has the table of formats.
-const FORMAT: u32 = 8;
+const FORMAT: u32 = 9;
+/// The format of a state that has the tenants' rules of release 0.2.0, which can still open it.
+const FORMAT_WITHOUT_RULES: u32 = 8;
 pub(crate) const FILE: &str = "format";
 
 /// Fails if the directory `member` has a higher format than this release writes. Without a readable note it has none.
@@ -26,16 +30,20 @@ pub fn check_format(member: &Path) -> Result<(), Error> {
     }
 }
 
-/// Notes that this release writes to a member's data.
-///
-/// # Errors
-/// An I/O error occurs.
-pub fn note_format(paths: &DataPaths) -> Result<(), Error> {
+/// Notes that this release writes to a member's data, now and whenever the state gets a higher format. A failure is
+/// only logged, since a full disk must not keep the member from starting.
+pub fn note_format(paths: &DataPaths, views: &Views) {
     let member = paths.member();
-    if noted(&member) >= Some(FORMAT) {
-        return Ok(());
+    raise(&member, FORMAT_WITHOUT_RULES);
+    views.tenants().when_upgraded(move || raise(&member, FORMAT));
+}
+
+fn raise(member: &Path, format: u32) {
+    if noted(member) < Some(format)
+        && let Err(error) = files::write(&member.join(FILE), &format!("{format}\n"))
+    {
+        tracing::warn!(%error, "failed to note the format of the data directory");
     }
-    files::write(&member.join(FILE), &format!("{FORMAT}\n"))
 }
 
 fn noted(member: &Path) -> Option<u32> {

@@ -6043,6 +6043,13 @@ pub mod learners_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// Names the rules by which members apply the commands of tenants. It is also the command of TenantUpgrade.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TenantRules {
+    /// As TenantLimits.rules.
+    #[prost(uint32, tag = "1")]
+    pub rules: u32,
+}
 /// Asks a member for its limits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LimitsFileRequest {}
@@ -6073,6 +6080,9 @@ pub struct UserLimit {
     pub rates: ::core::option::Option<UserRates>,
     #[prost(uint64, tag = "3")]
     pub max_watchers: u64,
+    /// Of the leases that it owns in the cluster. Without it the default of 100,000 applies. It needs rules 1.
+    #[prost(uint64, optional, tag = "4")]
+    pub max_leases: ::core::option::Option<u64>,
 }
 /// The rates of a user.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6092,12 +6102,23 @@ pub struct TenantLimits {
     pub prefixes: ::prost::alloc::vec::Vec<PrefixLimit>,
     #[prost(message, repeated, tag = "3")]
     pub users: ::prost::alloc::vec::Vec<UserLimit>,
+    /// 0: the rules of release 0.2.0. 1: leases have owners, quotas have a reserve, and `generation` guards changes.
+    #[prost(uint32, tag = "4")]
+    pub rules: u32,
+    /// Counts the changes of the limits since rules 1 are in force.
+    #[prost(uint64, tag = "5")]
+    pub generation: u64,
 }
 /// The quotas of the leader's limits file, as a command and as the stored record.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FileQuotas {
     #[prost(message, repeated, tag = "1")]
     pub quotas: ::prost::alloc::vec::Vec<PrefixLimit>,
+    /// Only the stored record has these two. They have the numbers and the meaning of those of TenantLimits.
+    #[prost(uint32, tag = "4")]
+    pub rules: u32,
+    #[prost(uint64, tag = "5")]
+    pub generation: u64,
 }
 /// The command of TenantLimit.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6115,10 +6136,23 @@ pub struct TenantLimitRequest {
     pub prefixes: ::prost::alloc::vec::Vec<PrefixLimit>,
     #[prost(message, repeated, tag = "2")]
     pub users: ::prost::alloc::vec::Vec<UserLimit>,
+    /// The generation of the limits that the caller has read. From rules 1 on, the call fails with ABORTED, and changes
+    /// nothing, if they have another.
+    #[prost(uint64, optional, tag = "3")]
+    pub expected_generation: ::core::option::Option<u64>,
 }
 /// The limits are committed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TenantLimitResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+}
+/// Asks for the newest rules.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TenantUpgradeRequest {}
+/// The newest rules are in force.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TenantUpgradeResponse {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<ResponseHeader>,
 }
@@ -6148,6 +6182,9 @@ pub struct TenantListResponse {
     /// This member's rates for each user that has none of its own, and for each host without a user.
     #[prost(message, optional, tag = "6")]
     pub default_rates: ::core::option::Option<UserRates>,
+    /// The newest rules that this member can apply. TenantUpgrade is due while those of `limits` are lower.
+    #[prost(uint32, tag = "7")]
+    pub newest_rules: u32,
 }
 /// The rights of a user, and its use of this member.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6164,6 +6201,18 @@ pub struct TenantUser {
     pub permissions: ::prost::alloc::vec::Vec<super::authpb::Permission>,
     #[prost(uint64, tag = "5")]
     pub watchers: u64,
+    /// Whether `etcdctl tenant apply` or the chart manages it, and it is not root. From rules 1 on it owns its new leases.
+    #[prost(bool, tag = "6")]
+    pub is_tenant: bool,
+    /// The leases that it owns in the cluster.
+    #[prost(uint64, tag = "7")]
+    pub leases: u64,
+    /// The limit of `leases` that is in force, which may be the default. Zero means no limit.
+    #[prost(uint64, tag = "8")]
+    pub max_leases: u64,
+    /// What its leases take of the store's quota.
+    #[prost(uint64, tag = "9")]
+    pub lease_bytes: u64,
 }
 /// What a prefix holds.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6177,6 +6226,9 @@ pub struct PrefixUse {
     /// The records of replaced and deleted values that are not compacted, without those of limited prefixes inside it.
     #[prost(int64, tag = "4")]
     pub history_bytes: i64,
+    /// The Unix time, by the leader's clock, at which its quota last refused a write. Zero if this process has seen none.
+    #[prost(int64, tag = "5")]
+    pub last_refusal_seconds: i64,
 }
 /// Generated client implementations.
 pub mod tenants_client {
@@ -6310,6 +6362,32 @@ pub mod tenants_client {
                 .insert(GrpcMethod::new("etcdserverpb.Tenants", "TenantLimit"));
             self.inner.unary(req, path, codec).await
         }
+        /// Puts the newest rules in force, after which no member can run an earlier release. It changes no limit, and can be
+        /// repeated. It fails with FAILED_PRECONDITION, and names the members, while one is not upgraded or does not answer.
+        pub async fn tenant_upgrade(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TenantUpgradeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TenantUpgradeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::FittingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/etcdserverpb.Tenants/TenantUpgrade",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("etcdserverpb.Tenants", "TenantUpgrade"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -6340,6 +6418,15 @@ pub mod tenants_server {
             request: tonic::Request<super::TenantLimitRequest>,
         ) -> std::result::Result<
             tonic::Response<super::TenantLimitResponse>,
+            tonic::Status,
+        >;
+        /// Puts the newest rules in force, after which no member can run an earlier release. It changes no limit, and can be
+        /// repeated. It fails with FAILED_PRECONDITION, and names the members, while one is not upgraded or does not answer.
+        async fn tenant_upgrade(
+            &self,
+            request: tonic::Request<super::TenantUpgradeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TenantUpgradeResponse>,
             tonic::Status,
         >;
     }
@@ -6510,6 +6597,51 @@ pub mod tenants_server {
                     };
                     Box::pin(fut)
                 }
+                "/etcdserverpb.Tenants/TenantUpgrade" => {
+                    #[allow(non_camel_case_types)]
+                    struct TenantUpgradeSvc<T: Tenants>(pub Arc<T>);
+                    impl<
+                        T: Tenants,
+                    > tonic::server::UnaryService<super::TenantUpgradeRequest>
+                    for TenantUpgradeSvc<T> {
+                        type Response = super::TenantUpgradeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TenantUpgradeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tenants>::tenant_upgrade(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TenantUpgradeSvc(inner);
+                        let codec = crate::codec::FittingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -6654,6 +6786,28 @@ pub mod limits_files_client {
                 .insert(GrpcMethod::new("etcdserverpb.LimitsFiles", "Read"));
             self.inner.unary(req, path, codec).await
         }
+        /// The newest rules that this member can apply. Release 0.2.0 lacks this method.
+        pub async fn newest_rules(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LimitsFileRequest>,
+        ) -> std::result::Result<tonic::Response<super::TenantRules>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::FittingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/etcdserverpb.LimitsFiles/NewestRules",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("etcdserverpb.LimitsFiles", "NewestRules"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -6675,6 +6829,11 @@ pub mod limits_files_server {
             &self,
             request: tonic::Request<super::LimitsFileRequest>,
         ) -> std::result::Result<tonic::Response<super::TenantLimits>, tonic::Status>;
+        /// The newest rules that this member can apply. Release 0.2.0 lacks this method.
+        async fn newest_rules(
+            &self,
+            request: tonic::Request<super::LimitsFileRequest>,
+        ) -> std::result::Result<tonic::Response<super::TenantRules>, tonic::Status>;
     }
     /// Served on the peer port by every member that can apply a TenantLimitRequest.
     #[derive(Debug)]
@@ -6783,6 +6942,51 @@ pub mod limits_files_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReadSvc(inner);
+                        let codec = crate::codec::FittingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/etcdserverpb.LimitsFiles/NewestRules" => {
+                    #[allow(non_camel_case_types)]
+                    struct NewestRulesSvc<T: LimitsFiles>(pub Arc<T>);
+                    impl<
+                        T: LimitsFiles,
+                    > tonic::server::UnaryService<super::LimitsFileRequest>
+                    for NewestRulesSvc<T> {
+                        type Response = super::TenantRules;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LimitsFileRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as LimitsFiles>::newest_rules(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = NewestRulesSvc(inner);
                         let codec = crate::codec::FittingCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -6935,11 +7139,13 @@ pub struct InternalRaftRequest {
 /// The fields that this server adds to InternalRaftRequest. They share its bytes, and etcd skips them.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CommandAdditions {
-    /// Each of these two is a whole command.
+    /// Each of these three is a whole command.
     #[prost(message, optional, tag = "10100")]
     pub file_quotas: ::core::option::Option<FileQuotas>,
     #[prost(message, optional, tag = "10102")]
     pub limits_change: ::core::option::Option<LimitsChange>,
+    #[prost(message, optional, tag = "10103")]
+    pub tenant_rules: ::core::option::Option<TenantRules>,
     /// It is the last field of a command, so that it can be cut off without decoding the rest.
     #[prost(message, optional, tag = "10101")]
     pub author: ::core::option::Option<super::historypb::Author>,

@@ -99,8 +99,9 @@ fn limits(others: usize) -> TenantLimitRequest {
     let others = (0..others).map(|number| format!("team-{number}/"));
     let names = others.chain(["quiet/", "noisy/"].map(str::to_owned));
     let rates = Some(UserRates { requests_per_second: 200, bytes_per_second: 0 });
-    let users = vec![UserLimit { name: "noisy".to_owned(), rates, max_watchers: 1000 }];
-    TenantLimitRequest { prefixes: names.map(prefix).collect(), users }
+    let users =
+        vec![UserLimit { name: "noisy".to_owned(), rates, max_watchers: 1000, max_leases: None }];
+    TenantLimitRequest { prefixes: names.map(prefix).collect(), users, expected_generation: None }
 }
 
 /// Puts and gets in turn, at a fixed rate. A latency counts from when its call was due.

@@ -45,7 +45,7 @@ pub(super) fn grant_again(
     let (leases, mut batch) = (rows::<Lease>(storage, Table::Lease)?, Batch::new());
     ids.retain(|id| !leases.contains_key(&id.to_be_bytes()[..]));
     for &id in &ids {
-        let lease = Lease { id, ttl: TTL_SECONDS, remaining_ttl: 0 };
+        let lease = Lease { id, ttl: TTL_SECONDS, ..Lease::default() };
         batch.put(Table::Lease, &id.to_be_bytes(), &lease.encode_to_vec());
     }
     storage.commit(batch)?;

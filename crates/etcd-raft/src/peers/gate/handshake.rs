@@ -9,7 +9,9 @@ use crate::peers::gate::incarnations::Incarnation;
 
 pub(crate) const HEADER: &str = "x-raft-handshake-bin";
 /// The protocol between members that this release speaks. A release raises it when it needs to know what others can do.
-pub(crate) const PROTOCOL: u32 = 2;
+///
+/// 3 adds the rules 1 of tenants (`proto/etcdserverpb/tenants.proto`).
+pub(crate) const PROTOCOL: u32 = 3;
 /// The oldest protocol that this release works with. It is that of 0.2.0.
 pub(super) const OLDEST_PROTOCOL: u32 = 2;
 
@@ -83,6 +85,8 @@ mod tests {
         let sent = Gate::of_active_member().handshake(etcd_membership::MemberId(2));
         let mut sent = serde_json::to_value(sent).unwrap();
         sent["incarnation"] = json!(7);
+        // That release takes any protocol from its own on.
+        assert_eq!(std::mem::replace(&mut sent["protocol"], json!(OLDEST_PROTOCOL)), PROTOCOL);
         for (field, value) in released().as_object().unwrap() {
             assert_eq!(sent[field], *value, "{field}");
         }

@@ -177,7 +177,7 @@ fn with_user(old: &UserLimit, entry: Option<&UserLimits>) -> UserLimit {
     // The removal of a user's last rate is no exemption.
     let exempts = [entry.requests_per_second, entry.bytes_per_second] == [Some(0); 2];
     let rates = rates.map_or(old.rates, |it| (exempts || it != UserRates::default()).then_some(it));
-    UserLimit { name: old.name.clone(), rates, max_watchers }
+    UserLimit { name: old.name.clone(), rates, max_watchers, max_leases: old.max_leases }
 }
 
 fn with_prefix(old: &PrefixLimit, entry: Option<&PrefixLimits>) -> PrefixLimit {
