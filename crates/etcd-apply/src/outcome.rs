@@ -5,10 +5,9 @@
 
 use std::ops::ControlFlow;
 
-use bytes::Bytes;
 use crc32c::crc32c_append;
 use etcd_mvcc::{LiveChecksum, Mvcc};
-use etcd_proto::authpb::{Role, User};
+use etcd_proto::authpb::User;
 use etcd_storage::{Batch, BatchPosition, Storage, Table, TableId};
 use prost::Message as _;
 
@@ -81,24 +80,8 @@ fn visit_row(table: Table, key: &[u8], value: Option<&[u8]>, mut visit: impl FnM
         Table::AuthUsers => {
             add(User::decode(value).unwrap_or_default().roles.join("\0").as_bytes())
         }
-        // Decoded from a slice, each key would be allocated.
-        Table::AuthRoles => {
-            add(&rights(&Role::decode(Bytes::copy_from_slice(value)).unwrap_or_default()))
-        }
+        Table::AuthRoles => add(&etcd_auth::encode_rights(value)),
         Table::Auth if key == AUTH_REVISION.as_bytes() => {}
         _ => add(value),
     }
-}
-
-/// Encodes the sorted ranges of a role, each with its rights.
-fn rights(role: &Role) -> Vec<u8> {
-    let mut encoded = Vec::new();
-    for (range, rights) in etcd_auth::rights_by_range(role) {
-        for bound in range {
-            encoded.extend((bound.len() as u64).to_be_bytes());
-            encoded.extend_from_slice(bound);
-        }
-        encoded.extend(rights.map(u8::from));
-    }
-    encoded
 }

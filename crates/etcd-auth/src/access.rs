@@ -1,10 +1,11 @@
 //! The keys that a user may read and write, by the permissions of all its roles.
 
+use etcd_proto::authpb::Permission;
 use etcd_proto::authpb::permission::Type;
-use etcd_proto::authpb::{Permission, Role};
 
 use crate::interval_tree::IntervalTree;
 use crate::intervals::{Interval, Intervals, OPEN_END};
+use crate::role_row::{RoleRow, permissions_in};
 
 /// A way to access a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,14 +33,14 @@ pub(crate) struct Access {
 
 impl Access {
     /// The access that these roles grant together.
-    pub(crate) fn of<'r>(roles: impl Iterator<Item = &'r Role>) -> Access {
+    pub(crate) fn of<'r>(roles: impl Iterator<Item = &'r RoleRow>) -> Access {
         let (mut read, mut write) = (Vec::new(), Vec::new());
-        for permission in roles.flat_map(|role| &role.key_permission) {
+        for permission in roles.flat_map(RoleRow::permissions) {
             let interval = Interval::of(&permission.key, &permission.range_end);
-            if grants(permission, Right::Read) {
+            if grants(permission.perm_type, Right::Read) {
                 read.extend(interval.clone());
             }
-            if grants(permission, Right::Write) {
+            if grants(permission.perm_type, Right::Write) {
                 write.extend(interval);
             }
         }
@@ -78,34 +79,47 @@ impl Keys {
     }
 }
 
-/// The start and the end of each range of a role, sorted, and whether the role may read and write it. The result does
-/// not depend on the order of the permissions, nor on how many of them share a range.
-pub fn rights_by_range(role: &Role) -> Vec<([&[u8]; 2], [bool; 2])> {
-    let mut ranges = Vec::from_iter(role.key_permission.iter().map(|it| {
-        ([&it.key[..], &it.range_end[..]], [grants(it, Right::Read), grants(it, Right::Write)])
-    }));
-    // They are sorted by their start already, so this takes about one comparison for each.
-    ranges.sort();
-    ranges.dedup_by(|(range, [may_read, may_write]), (first, rights)| {
-        let is_same = range == first;
-        if is_same {
-            *rights = [rights[0] || *may_read, rights[1] || *may_write];
+/// Encodes the sorted ranges in the row of a role, each with whether the role may read and write it. The result does not
+/// depend on the order of the permissions, nor on how many of them share a range. Members of all releases compare its
+/// checksum, so it must not change.
+pub fn encode_rights(row: &[u8]) -> Vec<u8> {
+    let mut permissions = Vec::from_iter(permissions_in(row));
+    // They are sorted by their start already, and few share one.
+    if !permissions.is_sorted_by(|one, next| one.key < next.key) {
+        permissions.sort_by_key(|it| (it.key, it.range_end));
+    }
+    let mut encoded = Vec::with_capacity(2 * row.len());
+    for same in
+        permissions.chunk_by(|one, next| one.key == next.key && one.range_end == next.range_end)
+    {
+        let mut may_read = false;
+        let mut may_write = false;
+        for permission in same {
+            may_read |= grants(permission.perm_type, Right::Read);
+            may_write |= grants(permission.perm_type, Right::Write);
         }
-        is_same
-    });
-    ranges
+        push_bound(&mut encoded, same[0].key);
+        push_bound(&mut encoded, same[0].range_end);
+        encoded.extend_from_slice(&[u8::from(may_read), u8::from(may_write)]);
+    }
+    encoded
+}
+
+fn push_bound(encoded: &mut Vec<u8>, bound: &[u8]) {
+    encoded.extend_from_slice(&(bound.len() as u64).to_be_bytes());
+    encoded.extend_from_slice(bound);
 }
 
 /// Whether a permission grants a right that another one on the same range does not.
 pub(crate) fn exceeds(permission: &Permission, other: &Permission) -> bool {
     [Right::Read, Right::Write]
         .into_iter()
-        .any(|right| grants(permission, right) && !grants(other, right))
+        .any(|right| grants(permission.perm_type, right) && !grants(other.perm_type, right))
 }
 
-/// Whether a permission grants a right. An unknown type grants none.
-fn grants(permission: &Permission, right: Right) -> bool {
-    match Type::try_from(permission.perm_type) {
+/// Whether a type of permission grants a right. An unknown type grants none.
+fn grants(perm_type: i32, right: Right) -> bool {
+    match Type::try_from(perm_type) {
         Ok(Type::Readwrite) => true,
         Ok(Type::Read) => right == Right::Read,
         Ok(Type::Write) => right == Right::Write,

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use etcd_proto::authpb::{Role, User};
+use etcd_proto::authpb::User;
 
 use crate::access::Access;
+use crate::role_row::RoleRow;
 
 /// The user that authentication cannot be enabled without, and the role that has all permissions.
 pub const ROOT: &str = "root";
@@ -41,7 +42,7 @@ impl Account {
     }
 
     /// The access that the user's roles grant. It is derived by the first call.
-    pub(crate) fn access(&self, roles: &BTreeMap<String, Arc<Role>>) -> &Access {
+    pub(crate) fn access(&self, roles: &BTreeMap<String, Arc<RoleRow>>) -> &Access {
         self.access.get_or_init(|| {
             let held = self.row.roles.iter().filter_map(|name| roles.get(name));
             Access::of(held.map(|role| &**role))

@@ -21,6 +21,7 @@ mod identity;
 mod token;
 mod intervals;
 mod interval_tree;
+mod role_row;
 mod access;
 mod account;
 mod rows;
@@ -35,7 +36,7 @@ mod jwt;
 mod token_kind;
 pub mod password;
 
-pub use access::{Right, rights_by_range};
+pub use access::{Right, encode_rights};
 pub use account::ROOT;
 pub use auth::Auth;
 pub use error::Error;

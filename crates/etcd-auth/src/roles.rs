@@ -10,6 +10,7 @@ use etcd_storage::Batch;
 
 use crate::access::exceeds;
 use crate::account::{Account, ROOT};
+use crate::role_row::RoleRow;
 use crate::{Refusal, Store, rows};
 
 impl Store {
@@ -24,8 +25,8 @@ impl Store {
         if self.roles.contains_key(name) {
             return Err(Refusal::RoleExists);
         }
-        let name = Bytes::copy_from_slice(name.as_bytes());
-        self.put_role(Role { name, key_permission: Vec::new() }, batch);
+        let role = Role { name: name.to_owned().into(), key_permission: Vec::new() };
+        self.put_role(name, RoleRow::new(role), batch);
         self.increment_revision(batch);
         Ok(())
     }
@@ -68,22 +69,21 @@ impl Store {
         if !is_valid_range(&permission.key, &permission.range_end) {
             return Err(Refusal::InvalidManagement);
         }
-        let mut role = self.role(&request.name)?.clone();
-        let permissions = &mut role.key_permission;
-        let first = permissions.partition_point(|held| held.key < permission.key);
-        match permissions.get_mut(first) {
-            Some(held) if has_range(held, &permission.key, &permission.range_end) => {
-                if exceeds(held, permission) {
-                    self.note_revocation();
-                }
+        let role = self.role(&request.name)?;
+        let (positions, mut sharing) = role.starting_at(&permission.key);
+        let mut is_revocation = false;
+        match sharing.first_mut() {
+            Some(held) if held.range_end == permission.range_end => {
+                is_revocation = exceeds(held, permission);
                 held.perm_type = permission.perm_type;
             }
-            _ => {
-                let upper_bound = permissions.partition_point(|held| held.key <= permission.key);
-                permissions.insert(upper_bound, permission.clone());
-            }
+            _ => sharing.push(permission.clone()),
         }
-        self.change_role(role, batch);
+        let role = role.replacing(positions, &sharing);
+        if is_revocation {
+            self.note_revocation();
+        }
+        self.change_role(&request.name, role, batch);
         Ok(())
     }
 
@@ -91,10 +91,10 @@ impl Store {
     /// stores depends on their order, which can differ between the members of a cluster that came from etcd.
     pub fn grant_depends_on_order(&self, role: &str, permission: &Permission) -> bool {
         let Ok(role) = self.role(role) else { return false };
-        let mut sharing = starting_at(role, &permission.key).iter();
+        let (_, sharing) = role.starting_at(&permission.key);
         is_valid_range(&permission.key, &permission.range_end)
             && sharing.len() > 1
-            && sharing.any(|held| {
+            && sharing.iter().any(|held| {
                 held.range_end == permission.range_end && held.perm_type != permission.perm_type
             })
     }
@@ -103,7 +103,7 @@ impl Store {
     /// it had both, its users would have the rights of both.
     pub fn has_granted(&self, role: &str, permission: &Permission) -> bool {
         let Ok(role) = self.role(role) else { return false };
-        let sharing = starting_at(role, &permission.key);
+        let (_, sharing) = role.starting_at(&permission.key);
         let mut on_range = sharing.iter().filter(|held| held.range_end == permission.range_end);
         sharing.contains(permission) && !on_range.any(|held| exceeds(held, permission))
     }
@@ -117,15 +117,15 @@ impl Store {
         request: &AuthRoleRevokePermissionRequest,
         batch: &mut Batch,
     ) -> Result<(), Refusal> {
-        let mut role = self.role(&request.role)?.clone();
-        let held = role.key_permission.len();
-        role.key_permission
-            .retain(|permission| !has_range(permission, &request.key, &request.range_end));
-        if role.key_permission.len() == held {
+        let role = self.role(&request.role)?;
+        let (positions, mut sharing) = role.starting_at(&request.key);
+        sharing.retain(|held| held.range_end != request.range_end);
+        if sharing.len() == positions.len() {
             return Err(Refusal::PermissionNotGranted);
         }
+        let role = role.replacing(positions, &sharing);
         self.note_revocation();
-        self.change_role(role, batch);
+        self.change_role(&request.role, role, batch);
         Ok(())
     }
 
@@ -140,7 +140,7 @@ impl Store {
             let range_end = Bytes::from_static(&[0]);
             return Ok(vec![Permission { perm_type, key: Bytes::new(), range_end }]);
         }
-        Ok(role.key_permission.clone())
+        Ok(role.permissions().collect())
     }
 
     /// The names of all roles, sorted.
@@ -148,7 +148,7 @@ impl Store {
         self.roles.keys().cloned().collect()
     }
 
-    fn role(&self, name: &str) -> Result<&Role, Refusal> {
+    fn role(&self, name: &str) -> Result<&RoleRow, Refusal> {
         self.roles.get(name).map(|role| &**role).ok_or(Refusal::RoleNotFound)
     }
 
@@ -156,17 +156,15 @@ impl Store {
         self.users.values().filter(move |account| account.has_role(role))
     }
 
-    fn put_role(&mut self, role: Role, batch: &mut Batch) {
-        rows::put_role(batch, &role);
-        let name = String::from_utf8(role.name.to_vec()).expect("names are UTF-8");
-        self.roles.insert(name, Arc::new(role));
+    fn put_role(&mut self, name: &str, role: RoleRow, batch: &mut Batch) {
+        rows::put_role(batch, name, &role);
+        self.roles.insert(name.to_owned(), Arc::new(role));
     }
 
     /// Stores a role whose permissions have changed, and discards the derived access of its users.
-    fn change_role(&mut self, role: Role, batch: &mut Batch) {
-        let name = String::from_utf8(role.name.to_vec()).expect("names are UTF-8");
-        self.put_role(role, batch);
-        for account in self.users.values_mut().filter(|account| account.has_role(&name)) {
+    fn change_role(&mut self, name: &str, role: RoleRow, batch: &mut Batch) {
+        self.put_role(name, role, batch);
+        for account in self.users.values_mut().filter(|account| account.has_role(name)) {
             *account = account.without_access();
         }
         self.increment_revision(batch);
@@ -176,14 +174,4 @@ impl Store {
 /// Whether a permission can have this range: it must have a key and must not be empty.
 fn is_valid_range(key: &[u8], range_end: &[u8]) -> bool {
     !key.is_empty() && (range_end.is_empty() || range_end == [0] || key < range_end)
-}
-
-/// The permissions with this start key. Those of a role are sorted by it.
-fn starting_at<'r>(role: &'r Role, key: &[u8]) -> &'r [Permission] {
-    let rest = &role.key_permission[role.key_permission.partition_point(|held| held.key < *key)..];
-    &rest[..rest.partition_point(|held| held.key == key)]
-}
-
-fn has_range(permission: &Permission, key: &[u8], range_end: &[u8]) -> bool {
-    permission.key == key && permission.range_end == range_end
 }

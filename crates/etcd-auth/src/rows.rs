@@ -1,10 +1,11 @@
 //! The stored rows. They are byte for byte those of etcd's buckets `auth`, `authUsers` and `authRoles`.
 
-use etcd_proto::authpb::{Role, User};
+use etcd_proto::authpb::User;
 use etcd_storage::{Batch, Storage, Table};
 use prost::Message;
 
 use crate::Error;
+use crate::role_row::RoleRow;
 
 const ENABLED: &[u8] = b"authEnabled";
 const REVISION: &[u8] = b"authRevision";
@@ -42,8 +43,8 @@ pub(crate) fn delete_user(batch: &mut Batch, name: &str) {
     batch.delete(Table::AuthUsers, name.as_bytes());
 }
 
-pub(crate) fn put_role(batch: &mut Batch, role: &Role) {
-    batch.put(Table::AuthRoles, &role.name, &role.encode_to_vec());
+pub(crate) fn put_role(batch: &mut Batch, name: &str, role: &RoleRow) {
+    batch.put(Table::AuthRoles, name.as_bytes(), role.bytes());
 }
 
 pub(crate) fn delete_role(batch: &mut Batch, name: &str) {

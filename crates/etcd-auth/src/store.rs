@@ -8,6 +8,7 @@ use etcd_proto::authpb::{Role, User};
 use etcd_storage::{Batch, Storage, Table};
 
 use crate::account::{Account, ROOT};
+use crate::role_row::RoleRow;
 use crate::{Error, Refusal, rows};
 
 /// The revision of a new store.
@@ -24,7 +25,7 @@ pub struct Store {
     /// The users by name.
     pub(crate) users: BTreeMap<String, Arc<Account>>,
     /// The roles by name. The role `root` need not exist here.
-    pub(crate) roles: BTreeMap<String, Arc<Role>>,
+    pub(crate) roles: BTreeMap<String, Arc<RoleRow>>,
     /// Shared with the earlier stores since the last change that could take a right away. It decides no outcome.
     era: Arc<()>,
 }
@@ -60,7 +61,7 @@ impl Store {
         }
         for role in load(storage, Table::AuthRoles, "authRoles", rows::decode::<Role>)? {
             let name = rows::name(&role.name, "authRoles")?;
-            store.roles.insert(name, Arc::new(role));
+            store.roles.insert(name, Arc::new(RoleRow::new(role)));
         }
         if store.revision == 0 {
             let mut batch = Batch::new();

@@ -117,6 +117,19 @@ fn a_first_start_writes_the_first_revision_and_nothing_else() {
 }
 
 #[test]
+fn the_rights_of_a_row_are_encoded_as_in_earlier_releases() {
+    let mut harness = Harness::enabled();
+    harness.grant(Type::Write, "a", "c").expect("granted");
+    harness.grant(Type::Write, "a", "b").expect("granted");
+    harness.grant(Type::Read, "a", "b").expect("added beside the earlier one");
+    harness.grant(Type::Read, "k", "").expect("granted");
+    let expected = b"\0\0\0\0\0\0\0\x01a\0\0\0\0\0\0\0\x01b\x01\x01\
+                     \0\0\0\0\0\0\0\x01a\0\0\0\0\0\0\0\x01c\0\x01\
+                     \0\0\0\0\0\0\0\x01k\0\0\0\0\0\0\0\0\x01\0";
+    assert_eq!(crate::encode_rights(&harness.row(Table::AuthRoles, "r")), expected);
+}
+
+#[test]
 fn rows_are_byte_for_byte_those_of_etcd() {
     let mut harness = Harness::enabled();
     assert_eq!(harness.row(Table::AuthUsers, "root"), b"\n\x04root\x12\x04hash\x1a\x04root\"\0");
