@@ -1,11 +1,11 @@
 //! A user in memory: its stored row, and its access, which is derived from its roles.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use etcd_proto::authpb::User;
 
 use crate::access::Access;
+use crate::name_map::NameMap;
 use crate::role_row::RoleRow;
 
 /// The user that authentication cannot be enabled without, and the role that has all permissions.
@@ -42,7 +42,7 @@ impl Account {
     }
 
     /// The access that the user's roles grant. It is derived by the first call.
-    pub(crate) fn access(&self, roles: &BTreeMap<String, Arc<RoleRow>>) -> &Access {
+    pub(crate) fn access(&self, roles: &NameMap<Arc<RoleRow>>) -> &Access {
         self.access.get_or_init(|| {
             let held = self.row.roles.iter().filter_map(|name| roles.get(name));
             Access::of(held.map(|role| &**role))

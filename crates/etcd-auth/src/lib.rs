@@ -21,6 +21,7 @@ mod identity;
 mod token;
 mod intervals;
 mod interval_tree;
+mod name_map;
 mod role_row;
 mod access;
 mod account;

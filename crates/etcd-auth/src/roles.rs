@@ -164,8 +164,9 @@ impl Store {
     /// Stores a role whose permissions have changed, and discards the derived access of its users.
     fn change_role(&mut self, name: &str, role: RoleRow, batch: &mut Batch) {
         self.put_role(name, role, batch);
-        for account in self.users.values_mut().filter(|account| account.has_role(name)) {
-            *account = account.without_access();
+        let holders = self.users.iter().filter(|(_, account)| account.has_role(name));
+        for (user, account) in Vec::from_iter(holders.cloned()) {
+            self.users.insert(user, account.without_access());
         }
         self.increment_revision(batch);
     }

@@ -1,6 +1,5 @@
 //! The replicated store of users and roles.
 
-use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -8,6 +7,7 @@ use etcd_proto::authpb::{Role, User};
 use etcd_storage::{Batch, Storage, Table};
 
 use crate::account::{Account, ROOT};
+use crate::name_map::NameMap;
 use crate::role_row::RoleRow;
 use crate::{Error, Refusal, rows};
 
@@ -23,9 +23,9 @@ pub struct Store {
     pub(crate) is_enabled: bool,
     pub(crate) revision: u64,
     /// The users by name.
-    pub(crate) users: BTreeMap<String, Arc<Account>>,
+    pub(crate) users: NameMap<Arc<Account>>,
     /// The roles by name. The role `root` need not exist here.
-    pub(crate) roles: BTreeMap<String, Arc<RoleRow>>,
+    pub(crate) roles: NameMap<Arc<RoleRow>>,
     /// Shared with the earlier stores since the last change that could take a right away. It decides no outcome.
     era: Arc<()>,
 }
