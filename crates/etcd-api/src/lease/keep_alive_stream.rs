@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use etcd_apply::Views;
+use etcd_auth::Identity;
 use etcd_budget::{Pool, Reservation};
 use etcd_grpc::status_compat;
 use etcd_grpc::status_compat::is_failure;
@@ -16,11 +17,11 @@ use tonic::{Status, Streaming};
 use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
+use crate::call::read_index::make_linearizable;
 use crate::call::request_metrics::ClientStream;
 use crate::call::require_leader::Cancellation;
 use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
-use crate::lease::owners;
 use crate::lease::renewal::Renewer;
 use crate::lease::renewal_queue::OrderedRenewals;
 use crate::{Error, Limits, Metrics};
@@ -200,9 +201,16 @@ async fn renew(
 async fn permit(keep_alives: &KeepAliveHandler, caller: &Caller, id: i64) -> Result<(), Error> {
     let KeepAliveHandler { views, authorizer, limits, .. } = keep_alives;
     let deadline = caller.deadline(limits);
-    let identity = authorizer.permit_any_user(caller, deadline).await?;
-    if owners::is_hidden(authorizer, &identity, id, deadline).await? {
-        return Err(Error::PermissionDenied);
+    let check = |views: &Views, who: &Identity| {
+        views.check_authenticated(who)?;
+        views.check_renewal(who, id)
+    };
+    match authorizer.permit(caller, deadline, check).await {
+        // The caller may have seen a key of another user's lease that this member has not applied yet.
+        Err(Error::PermissionDenied) if views.lessor.owner(id).is_some() => {
+            make_linearizable(&authorizer.raft, deadline).await?;
+            authorizer.permit(caller, deadline, check).await.map(drop)
+        }
+        permitted => permitted.map(drop),
     }
-    Ok(views.check_renewal(&identity, id)?)
 }
