@@ -195,6 +195,7 @@
     - "slowness::slow_syncs::a_leader_is_elected_although_votes_are_synced_slowly"
     - "snapshot::"
     - "takeover::"
+    - "tenants::leases::etcd_takes_a_snapshot"
 
 - tier: extended
   needs: etcd, nftables and an overlay on /etc

@@ -2,6 +2,7 @@
 
 mod leases;
 mod members;
+mod tenants;
 mod token;
 mod users;
 

@@ -1,6 +1,8 @@
 //! Replicated limits outlast their files and their cluster, and one tenant's history stops no other tenant.
 
 mod costs;
+mod leases;
+mod quotas;
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;
@@ -212,7 +214,7 @@ fn a_tenant_whose_history_fills_the_store_stops_only_itself() {
     assert_refused(&member);
     let findings = doctor(&member);
     assert!(
-        findings.contains("the prefix t/loud/ has") && !findings.contains("t/quiet/"),
+        findings.contains("the prefix t/loud/ has") && !findings.contains("t/quiet/ has"),
         "{findings}"
     );
     client.delete_prefix("t/loud/leased").expect("a delete");

@@ -7,6 +7,10 @@ mod lease_tests;
 #[cfg(test)]
 mod auth_tests;
 #[cfg(test)]
+mod owner_tests;
+#[cfg(test)]
+mod quota_tests;
+#[cfg(test)]
 mod txn_tests;
 #[cfg(test)]
 mod watch_tests;

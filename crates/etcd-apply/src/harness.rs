@@ -7,8 +7,8 @@ use etcd_mvcc::KeyRange;
 use etcd_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{
-    Compare, DeleteRangeRequest, InternalRaftRequest, PutRequest, RangeRequest, RequestOp,
-    TxnRequest,
+    Compare, DeleteRangeRequest, InternalRaftRequest, LimitsChange, PutRequest, RangeRequest,
+    RequestOp, TenantLimitRequest, TenantRules, TxnRequest,
 };
 use etcd_raft::{
     Applied, Entry, Membership, Payload, Position, Proposal, RaftMember, StateMachine as _,
@@ -18,7 +18,7 @@ use prost::Message as _;
 use std::ops::ControlFlow;
 use tempfile::TempDir;
 
-use crate::{Applier, CommandResponse, Reply, Views};
+use crate::{Applier, CommandResponse, LimitsCommand, NEWEST_RULES, Reply, Views};
 
 pub(crate) struct Harness {
     storage: Storage,
@@ -140,6 +140,20 @@ impl Harness {
             Ok(CommandResponse::Put(response)) => response.header.expect("a header").revision,
             other => panic!("{other:?}"),
         }
+    }
+
+    pub(crate) fn limit(&mut self, request: TenantLimitRequest) {
+        let change = LimitsChange { request: Some(request), files: None };
+        self.apply_limits(&LimitsCommand::Change(change));
+    }
+
+    pub(crate) fn upgrade_rules(&mut self) {
+        self.apply_limits(&LimitsCommand::Upgrade(TenantRules { rules: NEWEST_RULES }));
+    }
+
+    fn apply_limits(&mut self, command: &LimitsCommand) {
+        let replies = self.apply_bytes(&[(command.encode(), ProposedBy::Here)]);
+        assert_eq!(replies, [Ok(CommandResponse::Done)]);
     }
 
     pub(crate) fn txn(&mut self, txn: TxnRequest) -> Reply {

@@ -22,6 +22,7 @@ macro_rules! command {
         InternalRaftRequest { $field: Some($request), ..InternalRaftRequest::default() }
     };
 }
+pub(super) use command;
 
 /// A member with the users root and ann, who may write a and b, read c to d, and both in m to n.
 fn member() -> Harness {
@@ -46,7 +47,7 @@ fn member() -> Harness {
     harness
 }
 
-fn add_user(name: &str) -> InternalRaftRequest {
+pub(super) fn add_user(name: &str) -> InternalRaftRequest {
     let (name, hashed_password) = (name.to_owned(), HASH.to_owned());
     command!(auth_user_add: AuthUserAddRequest { name, hashed_password, ..Default::default() })
 }
@@ -73,7 +74,7 @@ fn is_absent(key: &'static str) -> Compare {
 }
 
 impl Harness {
-    fn identity(&self, user: &str) -> Identity {
+    pub(super) fn identity(&self, user: &str) -> Identity {
         Identity { user: user.to_owned(), revision: self.views.auth.store().revision() }
     }
 
@@ -83,14 +84,14 @@ impl Harness {
         self.apply(command)
     }
 
-    fn apply_as(&mut self, user: &str, command: InternalRaftRequest) -> Reply {
+    pub(super) fn apply_as(&mut self, user: &str, command: InternalRaftRequest) -> Reply {
         let caller = self.identity(user);
         self.apply_by(&caller, command)
     }
 
     /// Applies a command as root, and expects it to succeed.
     #[track_caller]
-    fn expect(&mut self, command: InternalRaftRequest) -> CommandResponse {
+    pub(super) fn expect(&mut self, command: InternalRaftRequest) -> CommandResponse {
         self.apply_as("root", command).expect("permitted")
     }
 
