@@ -1,6 +1,6 @@
 //! The client's calls of the Tenants service.
 
-use super::{Client, Failure};
+use super::{Client, Failure, TokenChannel};
 use etcd_proto::etcdserverpb as pb;
 use pb::tenants_client::TenantsClient;
 
@@ -32,7 +32,7 @@ impl Client {
         self.call(self.tenants().tenant_upgrade(pb::TenantUpgradeRequest {})).map(drop)
     }
 
-    fn tenants(&self) -> TenantsClient<tonic::transport::Channel> {
+    fn tenants(&self) -> TenantsClient<TokenChannel> {
         TenantsClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX)
     }
 }
