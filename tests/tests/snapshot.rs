@@ -10,7 +10,7 @@ use etcd_tests::{Client, Cluster, ClusterConfig, Etcdctl, Etcdutl, Member, Signa
 use std::path::{Path, PathBuf};
 
 /// Keys that may differ between two servers with the same history.
-const RAFT_META_KEYS: [&str; 2] = ["meta/consistent_index", "meta/term"];
+const RAFT_META_KEYS: [&str; 3] = ["meta/consistent_index", "meta/term", "meta/historyId"];
 
 fn etcdctl(member: &Member) -> Etcdctl {
     Etcdctl::newest().with_endpoints(&[&member.client_url])

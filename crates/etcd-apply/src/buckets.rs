@@ -1,5 +1,6 @@
 //! The whole state in etcd's format: ten buckets, byte for byte.
 
+pub(crate) mod history_row;
 mod key_pages;
 pub(crate) mod snapshot_parts;
 
@@ -11,6 +12,7 @@ use etcd_bolt::{BoltWriter, Layout};
 use etcd_raft::{Applied, Membership};
 use etcd_storage::{Table, View};
 
+use crate::buckets::history_row::HistoryRow;
 use crate::buckets::key_pages::KeyPages;
 use crate::cluster::VERSION;
 use crate::{Error, Version};
@@ -45,6 +47,8 @@ pub struct Buckets<'v> {
     view: &'v View<'v>,
     applied: Applied,
     storage_version: Option<String>,
+    /// Only a snapshot has it.
+    history: Option<HistoryRow>,
     /// Set by measuring.
     key_pages: OnceLock<KeyPages>,
 }
@@ -75,6 +79,7 @@ impl<'v> Buckets<'v> {
             view,
             applied: Applied::load_view(view)?,
             storage_version,
+            history: None,
             key_pages: OnceLock::new(),
         })
     }
@@ -246,7 +251,7 @@ impl<'v> Buckets<'v> {
     }
 
     /// The rows of the bucket `meta` that this server stores elsewhere: raft's position and membership,
-    /// and the storage version.
+    /// the storage version, and the history.
     fn meta(&self) -> BTreeMap<Vec<u8>, Vec<u8>> {
         let Applied { position, membership, .. } = &self.applied;
         let numbers = [(CONSISTENT_INDEX, position.index), (TERM, position.term)];
@@ -257,7 +262,8 @@ impl<'v> Buckets<'v> {
         let version = self.storage_version.clone();
         let version = version.map(|version| (STORAGE_VERSION, version.into_bytes()));
         let pairs = numbers.chain(conf_state).chain(version);
-        pairs.map(|(key, value)| (key.as_bytes().to_vec(), value)).collect()
+        let history = self.history.map(|it| (HistoryRow::KEY.to_vec(), it.encode(position.index)));
+        pairs.map(|(key, value)| (key.as_bytes().to_vec(), value)).chain(history).collect()
     }
 }
 

@@ -221,7 +221,8 @@ fn a_file_in_parts_is_the_whole_file_of_one_moment() {
         }
         let mut whole = Vec::new();
         harness.views.buckets(|it| it.write(it.measure()?, &mut whole)).expect("a file");
-        let mut parts = crate::SnapshotParts::measure(&harness.views.storage).expect("a layout");
+        let mut parts =
+            crate::SnapshotParts::measure(&harness.views.storage, None).expect("a layout");
         let (mut joined, mut count) = (Vec::new(), 1);
         while !parts.write_next(50, &mut joined).expect("a part") {
             harness.put("later", "value");

@@ -47,6 +47,7 @@ pub use authors::field::{append_author, take_author};
 pub use authors::reader::Authors;
 pub use authors::row::Authorship;
 pub use buckets::Buckets;
+pub use buckets::history_row::HistoryRow;
 pub use buckets::snapshot_parts::SnapshotParts;
 pub use cluster::Cluster;
 pub use cluster::alarms::Alarms;

@@ -178,7 +178,9 @@ impl MaintenanceService {
         request: Request<SnapshotRequest>,
     ) -> Result<Response<snapshot::Messages>, Status> {
         let (client, _) = self.admin_client(request).await?;
-        Ok(Response::new(snapshot::start(Arc::clone(&self.snapshots), client)))
+        let cluster = self.headers.header(0).cluster_id;
+        let history = etcd_apply::HistoryRow { cluster, history: self.raft.history_id() };
+        Ok(Response::new(snapshot::start(Arc::clone(&self.snapshots), client, history)))
     }
 
     pub(crate) async fn move_leader(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::{Bytes, BytesMut};
-use etcd_apply::{SnapshotParts, Views};
+use etcd_apply::{HistoryRow, SnapshotParts, Views};
 use etcd_budget::{Budget, Client, Cost, Pool, Reservation};
 use etcd_metrics::Stopwatch;
 use etcd_proto::etcdserverpb::{ResponseHeader, SnapshotResponse};
@@ -56,13 +56,17 @@ pub(crate) struct SnapshotSender {
 
 /// Sends the current state as fast as the client takes it. It writes nothing to disk and blocks no
 /// write: the storage keeps replaced data until the stream ends.
-pub(crate) fn start(snapshots: Arc<SnapshotSender>, client: Client) -> Messages {
+pub(crate) fn start(
+    snapshots: Arc<SnapshotSender>,
+    client: Client,
+    history: HistoryRow,
+) -> Messages {
     let (sender, parts) = mpsc::channel(1);
     tokio::spawn(async move {
         let started = Stopwatch::start();
         let sent = tokio::select! {
             biased;
-            sent = send(&snapshots, &client, &sender) => sent,
+            sent = send(&snapshots, &client, history, &sender) => sent,
             () = sender.closed() => Ok(None),
         };
         match sent {
@@ -122,13 +126,15 @@ async fn admit(budget: &Budget, client: &Client) -> Result<[Reservation; 2], etc
 async fn send(
     snapshots: &SnapshotSender,
     client: &Client,
+    history: HistoryRow,
     sender: &Parts,
 ) -> Result<Option<u64>, Error> {
     let budget = snapshots.admission.budget();
     let [_turn, mut memory] = admit(budget, client).await?;
     // The snapshot has at least the revision of this header.
     let (header, storage) = (snapshots.headers.added_header(), snapshots.views.storage.clone());
-    let measured = budget.read_large(client, move || SnapshotParts::measure(&storage)).await;
+    let measure = move || SnapshotParts::measure(&storage, Some(history));
+    let measured = budget.read_large(client, measure).await;
     let file = measured.ok_or(Error::Stopped)??;
     memory.resize(SENDING_BYTES);
     let (total_bytes, longest) = (file.byte_size(), file.longest_record_bytes());

@@ -5,6 +5,7 @@ use std::io::Write;
 use etcd_bolt::{Layout, PartialFile};
 use etcd_storage::{FrozenView, Storage};
 
+use super::history_row::HistoryRow;
 use super::key_pages::KeyPages;
 use super::{Buckets, Cursor};
 use crate::Error;
@@ -17,6 +18,7 @@ pub struct SnapshotParts {
     layout: Layout,
     key_pages: KeyPages,
     storage_version: Option<String>,
+    history: Option<HistoryRow>,
     file: PartialFile,
     cursor: Cursor,
 }
@@ -26,14 +28,14 @@ impl SnapshotParts {
     ///
     /// # Errors
     /// Fails if the storage cannot be read.
-    pub fn measure(storage: &Storage) -> Result<SnapshotParts, Error> {
+    pub fn measure(storage: &Storage, history: Option<HistoryRow>) -> Result<SnapshotParts, Error> {
         let view = storage.freeze();
-        let buckets = Buckets::of(view.view())?;
+        let buckets = Buckets { history, ..Buckets::of(view.view())? };
         let layout = buckets.measure()?;
         let Buckets { key_pages, storage_version, .. } = buckets;
         let key_pages = key_pages.into_inner().unwrap_or_default();
         let (file, cursor) = (PartialFile::new(layout), Cursor::default());
-        Ok(SnapshotParts { view, layout, key_pages, storage_version, file, cursor })
+        Ok(SnapshotParts { view, layout, key_pages, storage_version, history, file, cursor })
     }
 
     /// The size of the file.
@@ -56,8 +58,11 @@ impl SnapshotParts {
     /// # Errors
     /// As [`Buckets::write`].
     pub fn write_next(&mut self, bytes: usize, sink: &mut dyn Write) -> Result<bool, Error> {
-        let buckets =
-            Buckets { key_pages: self.key_pages.into(), ..Buckets::of(self.view.view())? };
+        let buckets = Buckets {
+            key_pages: self.key_pages.into(),
+            history: self.history,
+            ..Buckets::of(self.view.view())?
+        };
         self.file.write(sink, |writer| buckets.write_part(&mut self.cursor, bytes, writer))
     }
 }
