@@ -32,7 +32,7 @@ pub use archive::Archive;
 pub use backup::Backup;
 pub use error::Error;
 pub use format::name::TimelineId;
-pub use moment::{Moment, format_time, may_share_past, now_micros};
+pub use moment::{Moment, format_time, now_micros};
 pub use origin::Origin;
 pub use read::plan::{Plan, Target};
 pub use read::replay::{Sink, plans, replay};

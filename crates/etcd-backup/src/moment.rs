@@ -11,9 +11,6 @@ const LAST_MICROS: i64 = 253_402_300_799_999_999;
 /// A larger step back in time means that a clock was wrong, before or after it.
 const MAX_SKEW_MICROS: i64 = 60_000_000;
 
-/// Far more than the commands of one entry, and far less than a restore adds.
-const MAX_REVISIONS_PER_ENTRY: u64 = 4096;
-
 /// The state after a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -36,14 +33,6 @@ impl fmt::Display for Moment {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "revision {} ({})", self.revision, format_time(self.time_micros))
     }
-}
-
-/// Whether two states, each the index of an entry and the revision after it, can lie on one past. A restore raises the
-/// revision and begins a new log, so the restored states do not fit those of the original.
-pub fn may_share_past(one: (u64, i64), other: (u64, i64)) -> bool {
-    let (earlier, later) = (one.min(other), one.max(other));
-    let most = (later.0 - earlier.0).saturating_add(1).saturating_mul(MAX_REVISIONS_PER_ENTRY);
-    earlier.1 <= later.1 && earlier.1.abs_diff(later.1) <= most
 }
 
 /// A Unix time in microseconds, as in RFC 3339.

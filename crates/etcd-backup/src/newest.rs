@@ -3,12 +3,13 @@
 use std::time::{Duration, Instant};
 
 use etcd_proto::backuppb::Point;
+use etcd_recovery::may_share_past;
 use tokio::time::sleep;
 
 use crate::read::damage::Damage;
 use crate::source::Source;
 use crate::status::Status;
-use crate::{Archive, Error, Moment, Timeline, TimelineId, may_share_past, now_micros};
+use crate::{Archive, Error, Moment, Timeline, TimelineId, now_micros};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A shorter time without a leader is an ordinary election.

@@ -1,7 +1,6 @@
 //! Copies between a backup archive and a cluster: from a running etcd, and into a new cluster.
 
 pub(crate) mod error;
-mod bump;
 mod timeline_choice;
 mod compaction;
 mod newest_users;

@@ -29,7 +29,7 @@ mod follower;
 mod backup;
 
 pub use backup::error::BackupError;
-pub use backup::restore::{RestoreOptions, RestoreOutput, RestoreUsers, Restored, restore};
+pub use backup::restore::{RestoreOptions, RestoreOutput, Restored, restore};
 pub use backup::run::back_up;
 pub use cluster::NewCluster;
 pub use error::Error;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use etcd_apply::LIMITS_KEY;
 use etcd_proto::authpb::User;
+use etcd_recovery::AuthState;
 use etcd_storage::{Batch, Table};
 use prost::Message as _;
 
@@ -15,28 +16,12 @@ const REVISION: &[u8] = b"authRevision";
 /// The user that authentication needs, and its role.
 pub(crate) const ROOT: &str = "root";
 
-/// How far a state restricts access.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct AuthState {
-    /// Whether authentication is on.
-    pub is_enabled: bool,
-    /// Each change of a user or a role raises it.
-    pub revision: u64,
-}
-
-impl AuthState {
-    /// `get` returns a row of [`Table::Auth`].
-    pub(crate) fn read(get: impl Fn(&[u8]) -> Option<Bytes>) -> AuthState {
-        let revision = get(REVISION).and_then(|row| row.first_chunk().copied());
-        AuthState {
-            is_enabled: get(ENABLED).is_some_and(|row| row[..] == [1]),
-            revision: revision.map_or(0, u64::from_be_bytes),
-        }
-    }
-
-    /// Whether this state may let in a client that `later` keeps out.
-    pub fn may_reopen(self, later: AuthState) -> bool {
-        later.is_enabled && (!self.is_enabled || self.revision < later.revision)
+/// How far a state restricts access. `get` returns a row of its [`Table::Auth`].
+pub(crate) fn auth_state(get: impl Fn(&[u8]) -> Option<Bytes>) -> AuthState {
+    let revision = get(REVISION).and_then(|row| row.first_chunk().copied());
+    AuthState {
+        is_enabled: get(ENABLED).is_some_and(|row| row[..] == [1]),
+        revision: revision.map_or(0, u64::from_be_bytes),
     }
 }
 
@@ -71,7 +56,7 @@ impl AuthTables {
     /// How far they restrict access.
     pub fn state(&self) -> AuthState {
         let [auth, ..] = &self.rows;
-        AuthState::read(|key| auth.get(key).cloned())
+        auth_state(|key| auth.get(key).cloned())
     }
 
     /// Turns authentication on, unless no user could manage it.

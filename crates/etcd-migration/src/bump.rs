@@ -16,37 +16,7 @@ use prost::Message as _;
 
 use crate::Error;
 
-/// A recovery raises the revision by a multiple of this, unless it goes by the clock.
-pub const BUMP_STEP: u64 = 1_000_000_000;
-/// Only a bump by the clock leads to such a revision: as a Unix time in microseconds, it lies in 2001.
-const FIRST_CLOCK_REVISION: i64 = 1_000_000_000_000_000;
 const BATCH_BYTES: usize = 4 << 20;
-
-/// What a recovery knows of the revisions that clients have seen.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct UsedRevisions {
-    /// The highest one in any other copy of the data.
-    pub highest: i64,
-    /// Whether an earlier recovery may have left no trace.
-    pub may_be_incomplete: bool,
-    /// The Unix time in microseconds, if one host decides for all. Otherwise zero.
-    pub now_micros: i64,
-}
-
-impl UsedRevisions {
-    /// What to add to `revision`: the fewest whole steps that leave half a step after all known revisions.
-    ///
-    /// If those may be incomplete, the revision becomes the Unix time in microseconds, since no cluster writes faster
-    /// than that passes. From then on each bump goes by the clock, or a later one could end below this one.
-    pub fn bump(self, revision: i64) -> u64 {
-        let highest = self.highest.max(revision);
-        if (self.may_be_incomplete || highest >= FIRST_CLOCK_REVISION) && self.now_micros > highest
-        {
-            return self.now_micros.abs_diff(revision);
-        }
-        (highest.abs_diff(revision) + BUMP_STEP / 2).next_multiple_of(BUMP_STEP)
-    }
-}
 
 /// Bumps a state to `revision`, which must be above its own. Nothing else may write meanwhile. The caller or the next
 /// start carries the compaction out.
@@ -150,23 +120,6 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-
-    #[test]
-    fn a_bump_leaves_half_a_step_after_all_used_revisions() {
-        let steps = |highest| UsedRevisions { highest, ..Default::default() }.bump(7) / BUMP_STEP;
-        assert_eq!([0, 7, 500_000_007, 500_000_008, 1_000_000_020].map(steps), [1, 1, 1, 2, 2]);
-    }
-
-    #[test]
-    fn after_a_bump_by_the_clock_all_go_by_it_unless_it_is_behind() {
-        let now_micros = 2 * FIRST_CLOCK_REVISION;
-        let after = |highest, may_be_incomplete| {
-            7 + UsedRevisions { highest, may_be_incomplete, now_micros }.bump(7) as i64
-        };
-        assert_eq!([after(9, false), after(9, true)], [1_000_000_007, now_micros]);
-        assert_eq!(after(now_micros - 1, false), now_micros);
-        assert_eq!(after(now_micros, true), now_micros + 1_000_000_007);
-    }
 
     #[test]
     fn no_recovery_gives_a_lease_an_earlier_id_or_none() {

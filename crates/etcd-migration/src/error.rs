@@ -45,6 +45,9 @@ pub enum Error {
     /// This server's raft log cannot be imported or replayed.
     #[error(transparent)]
     Raft(#[from] etcd_raft::Error),
+    /// A member must not be forced.
+    #[error(transparent)]
+    Refused(#[from] etcd_recovery::Refusal),
 }
 
 impl Error {

@@ -28,9 +28,9 @@ mod bootstrap;
 mod tools;
 mod recovery;
 
-pub use auth_tables::{AuthState, AuthTables};
+pub use auth_tables::AuthTables;
 pub use bootstrap::{Bootstrap, LocalMember};
-pub use bump::{BUMP_STEP, UsedRevisions, bump_state};
+pub use bump::bump_state;
 pub use directory::etcd_version::EtcdVersion;
 pub use directory::format::{check_format, note_format};
 pub use directory::guard::guard_against_etcd;
@@ -43,16 +43,13 @@ pub use export::rollback::{RollbackOptions, RollbackPlan, rollback};
 pub use export::{Exported, export, export_for};
 pub use import::EtcdDirectory;
 pub use import::inspection::Inspection;
+pub use recovery::Recovery;
 pub use recovery::join::{known_peers, peers_to_join};
-pub use recovery::{ForcedCluster, Recovery};
 pub use staged_import::StagedImport;
 pub use tools::defrag::{DatabaseSize, Defragmentation};
 pub use tools::hash_kv::KeyHistory;
-pub use tools::provenance::Provenance;
-pub use tools::restore::{BumpedRevision, NewMember, PreparedRestore, SnapshotRestore};
-pub use tools::salvage::{
-    Authentication, DamageReport, salvage, salvage_with_authentication, try_salvage, verify,
-};
+pub use tools::restore::{NewMember, PreparedRestore, SnapshotRestore};
+pub use tools::salvage::{Authentication, DamageReport, salvage, try_salvage, verify};
 pub use tools::snapshot_digest::SnapshotDigest;
 pub use tools::status::SnapshotStatus;
 pub use tools::storage_version::{VersionedStorage, storage_versions_between};

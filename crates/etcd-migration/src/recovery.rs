@@ -12,10 +12,10 @@ use std::fs::{self, File, TryLockError};
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use std::time::UNIX_EPOCH;
 
 use etcd_apply::{Applier, Authors};
 use etcd_raft::{Applied, HardState, Identity};
+use etcd_recovery::{Plan, Situation, Survivor, Task};
 use etcd_storage::{Batch, Log, LogOptions, Storage, StorageOptions};
 
 use self::swap::Swap;
@@ -24,21 +24,8 @@ use crate::directory::guard;
 use crate::directory::member_lock::MemberLock;
 use crate::directory::staging;
 use crate::export::working_copy;
-use crate::{
-    DataPaths, Error, EtcdDirectory, EtcdVersion, Provenance, UsedRevisions, bump_state, files,
-};
-
-/// The data of a member that is forced to be a cluster of one.
-#[derive(Debug, Clone)]
-#[non_exhaustive]
-pub struct ForcedCluster {
-    /// Their last revision before any bump.
-    pub revision: i64,
-    /// What was added to it. Zero if no write is lost.
-    pub bump: u64,
-    /// Where they come from.
-    pub provenance: Provenance,
-}
+use crate::tools::provenance;
+use crate::{DataPaths, Error, EtcdDirectory, EtcdVersion, bump_state, files};
 
 /// A replacement of a member's data. Dropping it before [`Recovery::finish`] leaves them unchanged.
 #[derive(Debug)]
@@ -103,23 +90,12 @@ impl Recovery {
         join::write(&member, peer_urls)
     }
 
-    /// Prepares a copy of the data without the other members. Returns `false`, and prepares nothing, if the member is
-    /// alone already. If the others may have had later writes, the copy is [bumped](bump_state). It blocks on the disk.
+    /// Prepares a copy of the data without the other members, [bumped](bump_state) as the plan says. It prepares nothing
+    /// if the member is alone already, and sets the task of `situation`. It blocks on the disk.
     ///
     /// # Errors
-    /// The member has no data, they are damaged, or the disk has no room for the copy.
-    pub async fn prepare_new_cluster(&self) -> Result<bool, Error> {
-        Ok(self.prepare_new_cluster_beyond(0).await?.is_some())
-    }
-
-    /// Like [`Recovery::prepare_new_cluster`], if other copies show that clients may have seen the revision `used`.
-    ///
-    /// # Errors
-    /// As [`Recovery::prepare_new_cluster`].
-    pub async fn prepare_new_cluster_beyond(
-        &self,
-        used: i64,
-    ) -> Result<Option<ForcedCluster>, Error> {
+    /// The member has no data, they are damaged, the disk has no room for the copy, or the plan is a refusal.
+    pub async fn prepare_new_cluster(&self, situation: &mut Situation) -> Result<Plan, Error> {
         let new = self.new_paths();
         self.copy_to(&new)?;
         let log = Log::open(&new.log(), &LogOptions::default())?;
@@ -130,39 +106,42 @@ impl Recovery {
         let HardState { term, commit, .. } = HardState::load(&log)?;
         let history = etcd_raft::history_id(&log)?;
         let has_all_writes = etcd_raft::was_in_each_quorum(&log, &storage, identity.member)?;
-        let now = UNIX_EPOCH.elapsed().map_or(0, |it| it.as_micros() as i64);
+        let now = situation.now_micros;
         etcd_raft::force_new_cluster_at(&log, &storage, identity.member, now).await?;
-        if HardState::load(&log)?.term == term {
-            if etcd_raft::is_recovering(&log)? || commit.index.max(applied.index) == 0 {
-                return Err(self.without_data());
-            }
-            drop((log, storage));
-            return files::remove(&new.member()).map(|()| None);
+        let survivor = match has_all_writes {
+            _ if HardState::load(&log)?.term == term => Survivor::Alone,
+            true => Survivor::InEachQuorum,
+            false => Survivor::MayLackWrites,
+        };
+        let is_empty = etcd_raft::is_recovering(&log)? || commit.index.max(applied.index) == 0;
+        if survivor == Survivor::Alone && is_empty {
+            return Err(self.without_data());
         }
 
-        let revision = self.apply_all(&log, &storage)?;
-        let mut provenance = Provenance::of_state(&storage, revision)?;
-        provenance.cluster = Some(identity.cluster);
-        provenance.history = history;
+        let mut source = provenance::of_state(&storage, self.apply_all(&log, &storage)?)?;
+        source.cluster = Some(identity.cluster);
+        source.history = history;
         // The entry that removes the others belongs to the new history.
-        provenance.index = provenance.index.map(|index| index - 1);
-        let known = UsedRevisions { highest: used, may_be_incomplete: false, now_micros: now };
-        let bump = if has_all_writes && used <= revision { 0 } else { known.bump(revision) };
-        if bump > 0 {
-            let bumped = revision.saturating_add_unsigned(bump);
-            bump_state(&storage, bumped)?;
+        source.index = source.index.map(|index| index.saturating_sub(1));
+        situation.task = Task::Force(survivor);
+        let plan = etcd_recovery::plan(source, situation)?;
+        if plan.bump > 0 {
+            bump_state(&storage, plan.revision())?;
             // Otherwise no time before the next write would mean a revision.
             let mut batch = Batch::new();
-            Authors::date(bumped, now, &mut batch);
+            Authors::date(plan.revision(), now, &mut batch);
             storage.commit(batch)?;
         }
         storage.flush()?;
-        if bump > 0 {
+        if plan.bump > 0 {
             etcd_raft::purge_applied(&log, &storage).await?;
         }
         drop((log, storage));
-        guard::guard_snap(&new.etcd_snap())?;
-        Ok(Some(ForcedCluster { revision, bump, provenance }))
+        match survivor {
+            Survivor::Alone => files::remove(&new.member())?,
+            _ => guard::guard_snap(&new.etcd_snap())?,
+        }
+        Ok(plan)
     }
 
     /// Applies the whole log of a forced member, and returns the revision.

@@ -9,7 +9,7 @@ use super::rules::copies::{Data, PodCopy, losses, without_room};
 use crate::Result;
 
 /// The version of procedures.sh whose orders the pods follow. An earlier one would stop the members, and wait in vain.
-const PROCEDURES: u64 = 2;
+const PROCEDURES: u64 = 3;
 
 /// Prints the pods' revisions, and what a force would lose.
 ///

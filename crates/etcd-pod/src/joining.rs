@@ -21,6 +21,9 @@ use super::survey::{Health, Survey};
 use super::{kubernetes, placeholder, recovery};
 use crate::Result;
 
+/// The `--bump-revision` of a force, for a revision that is ahead of the clock.
+const BUMP: &str = "POD_BUMP_REVISION";
+
 /// Waits until the server can start.
 pub(super) async fn wait_for_start(context: &Context) -> Result<Start> {
     let volume = &context.volume;
@@ -144,7 +147,7 @@ async fn add(context: &Context, survey: &Survey) -> Result {
 /// Unlike the server's flag, this uses no revision or lease id again that the lost members may have given out. It does
 /// nothing to data that are forced already.
 async fn force(context: &Context) -> Result {
-    if !etcdutl(context, ["member".into(), "force-new-cluster".into()]).await? {
+    if !recover(context, vec!["force-new-cluster".into()], &context.volume.data_dir).await? {
         return Err(Failure::error("the member could not be forced"));
     }
     context.volume.move_replaced_out()
@@ -153,33 +156,28 @@ async fn force(context: &Context) -> Result {
 /// Restores the data as a cluster with new ids. A server on the data themselves would dial the original's members.
 async fn separate(context: &Context) -> Result {
     let Context { names, own, volume, .. } = context;
-    let (restored, url) = (volume.cleared("new")?, names.peer_url(*own));
-    let command = ["snapshot".into(), "restore".into(), volume.data_dir.clone().into()];
-    let flags = [
-        format!("--data-dir={}", restored.display()),
-        format!("--name={}", names.name(*own)),
-        format!("--initial-cluster={}", names.entry(*own)),
-        format!("--initial-advertise-peer-urls={url}"),
-        format!("--initial-cluster-token={:x}", rand::random::<u64>()),
-        "--bump-revision=1000000000".to_owned(),
-        "--mark-compacted".to_owned(),
-    ];
-    if !etcdutl(context, command.into_iter().chain(flags.map(OsString::from))).await? {
+    let restored = volume.cleared("new")?;
+    let members = format!("--initial-cluster={}", names.entry(*own));
+    let arguments = vec!["restore".into(), volume.data_dir.clone().into(), members.into()];
+    if !recover(context, arguments, &restored).await? {
         return Err(Failure::error("the data could not be restored, and are unchanged"));
     }
-    volume.replace_data(&restored, &url)?;
+    volume.replace_data(&restored, &names.peer_url(*own))?;
     log("info", "the data are now those of a separate cluster", &[]);
     Ok(())
 }
 
-/// Runs the etcdutl beside the server, with the member's variables. Returns whether it has succeeded.
-async fn etcdutl(context: &Context, arguments: impl IntoIterator<Item = OsString>) -> Result<bool> {
+/// Runs `etcdutl member` on `data_dir`, with the member's other variables. Returns whether it has succeeded.
+async fn recover(context: &Context, arguments: Vec<OsString>, data_dir: &Path) -> Result<bool> {
     let program = Path::new(&context.command[0]).with_file_name("etcdutl");
-    let command = Vec::from_iter([program.into()].into_iter().chain(arguments));
+    let mut command = [vec![program.into(), "member".into()], arguments].concat();
+    command.extend(recovery::variable(BUMP).map(|bump| format!("--bump-revision={bump}").into()));
     // Only the volume is writable.
     let scratch = context.volume.cleared("tmp")?;
     fs::create_dir(&scratch).map_err(|error| Failure::io("mkdir", &scratch, &error))?;
-    let mut process = Server::start(&command, &[("TMPDIR", &scratch.to_string_lossy())])?;
+    let [scratch, data_dir] = [&scratch, data_dir].map(Path::to_string_lossy);
+    let mut process =
+        Server::start(&command, &[("TMPDIR", &scratch), ("ETCD_DATA_DIR", &data_dir)])?;
     let status = process.exited().await?;
     context.volume.cleared("tmp").map(|_| status.success())
 }

@@ -208,7 +208,7 @@ async fn ask_voter(context: &Context, pod: Pod) -> Answer {
     Answer { peer_port, lists_this_pod, metrics_port }
 }
 
-fn variable(name: &str) -> Option<String> {
+pub(super) fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 

@@ -1,24 +1,23 @@
 //! The commands `backup describe`, `verify`, `restore` and `run`.
 
+use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 
 use etcd_backup::{Archive, Moment, Schedule, Target, Timeline, TimelineEnd, TimelineId};
 use etcd_cli::{Failure, Format, ParsedArgs, shell_word, size, time};
-use etcd_follow::{RestoreOptions, RestoreOutput, RestoreUsers, Restored};
-use etcd_migration::UsedRevisions;
+use etcd_follow::{BackupError, NewCluster, RestoreOptions, RestoreOutput, Restored};
+use etcd_membership::InitialCluster;
+use etcd_recovery::{Options, Refusal, Situation, Task};
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 
-use crate::past::Past;
 use crate::progress::{self, print_error};
 use crate::report::Recovered;
-use crate::{arguments, follow};
+use crate::{arguments, follow, situation};
 
 /// The value of `--timeline` with which `verify` leaves out ended timelines.
 const LIVE: &str = "live";
-/// The flags of a restore that accept a risk. Each command that repeats the restore needs them too.
-const CONSENTS: [&str; 2] = ["accept-doubtful", "old-users"];
 
 /// Says what an archive can restore.
 pub(crate) fn describe(parsed: &ParsedArgs) -> Result<String, Failure> {
@@ -129,98 +128,91 @@ async fn live_timelines(
 
 /// Restores a state of an archive.
 pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
-    let (target, done) = run_restore(parsed, UsedRevisions::default())?;
-    print_error(&exact_command(parsed, target, &done));
-    let mut recovered = summary(parsed, target, &done);
-    if parsed.is_true("dry-run") {
-        print_error(&format!(
-            "To restore it in place under systemd, stop all members, and run on one host:\n  \
-             etcdutl member restore {} {} --unit etcd\n",
-            shell_word(parsed.arguments[0].as_bytes()),
-            // Scripts find the command above by `--timeline=`.
-            recovered.state_flags.join(" ").replace('=', " "),
-        ));
-    }
-    recovered.output.extend(done.paths.iter().map(|path| format!("{}\n", path.display())));
-    Ok(recovered)
-}
-
-/// Like [`restore`], for a directory that the user has not named. A bump that is not given passes `used` too.
-pub(crate) fn restore_beyond(
-    parsed: &ParsedArgs,
-    used: UsedRevisions,
-) -> Result<Recovered, Failure> {
-    let (target, done) = run_restore(parsed, used)?;
-    Ok(summary(parsed, target, &done))
-}
-
-fn run_restore(parsed: &ParsedArgs, used: UsedRevisions) -> Result<(Target, Restored), Failure> {
-    let (path, is_dry) = (|flag| arguments::path(parsed, flag), parsed.is_true("dry-run"));
-    let mut options = RestoreOptions::default();
-    options.output = match (path("data-dir"), path("to-snapshot")) {
+    let path = |flag| arguments::path(parsed, flag);
+    let is_dry = parsed.is_true("dry-run");
+    let cluster = follow::new_cluster(parsed);
+    let mut output = match (path("data-dir"), path("to-snapshot")) {
         _ if is_dry => RestoreOutput::Nothing,
         (Some(data_dir), None) => RestoreOutput::DataDir { data_dir, wal_dir: path("wal-dir") },
         (None, Some(file)) => RestoreOutput::Snapshot(file),
         _ => return Err(Failure::bad_arguments("give either --data-dir or --to-snapshot")),
     };
-    options.timeline = timeline(parsed)?;
-    options.target = target(parsed)?;
-    options.bump_revision = parsed.uint("bump-revision");
-    options.bumps_beyond_archive = !parsed.is_set("bump-revision");
-    options.used = used;
-    options.users = users(parsed);
-    options.accepts_doubtful = parsed.is_true("accept-doubtful");
-    options.cluster = follow::new_cluster(parsed);
-    progress::end();
-    let done = block_on(etcd_follow::restore(&with_retries(open(parsed)?), &options))?;
-    Ok((options.target, done))
+    let is_one_of_several = matches!(output, RestoreOutput::DataDir { .. })
+        && !cluster.name.is_empty()
+        && InitialCluster::parse(&cluster.initial_cluster)?.iter().len() > 1;
+    let task = if is_one_of_several { Task::RestoreOne } else { Task::RestoreAll };
+    let situation = situation::of(parsed, task)?;
+    if is_one_of_several && situation.options.bump.is_none() {
+        // The plan will be a refusal, which must not leave a directory behind.
+        output = RestoreOutput::Nothing;
+    }
+    let options = restore_options(parsed, situation, cluster, output)?;
+    let done = run_restore(open(parsed)?, &options)?.map_err(|refusal| match &refusal {
+        Refusal::NeedsCommonBump(options) => {
+            Failure::error(format!("{refusal}\n{}", exact_command(parsed, options)))
+        }
+        _ => Failure::error(refusal),
+    })?;
+    situation::warn(&done.plan);
+    print_error(&(exact_command(parsed, &done.plan.options) + "\n"));
+    if is_dry {
+        let state = Options { initial_cluster: None, ..done.plan.options.for_new_restore() };
+        print_error(&format!(
+            "To restore it in place under systemd, stop all members, and run on one host:\n  \
+             etcdutl member restore {} {} --unit etcd\n",
+            shell_word(parsed.arguments[0].as_bytes()),
+            // Scripts find the command above by `--timeline=`.
+            state.flags().join(" ").replace('=', " "),
+        ));
+    }
+    let mut output =
+        format!("{} {}\n", if is_dry { "would restore" } else { "restored" }, summary(&done));
+    output.extend(done.paths.iter().map(|path| format!("{}\n", path.display())));
+    Ok(Recovered { output, copy: Some(done.plan.source) })
 }
 
-fn summary(parsed: &ParsedArgs, target: Target, done: &Restored) -> Recovered {
-    let verb = if parsed.is_true("dry-run") { "would restore" } else { "restored" };
-    let Restored { moment, timeline, revision, .. } = done;
-    let output = format!("{verb} {moment} of timeline {timeline} as revision {revision}\n");
-    Recovered {
+pub(crate) fn restore_options(
+    parsed: &ParsedArgs,
+    situation: Situation,
+    cluster: NewCluster,
+    output: RestoreOutput,
+) -> Result<RestoreOptions, Failure> {
+    Ok(RestoreOptions {
+        timeline: timeline(parsed)?,
+        target: target(parsed)?,
+        situation,
+        cluster,
         output,
-        revision: Some(moment.revision),
-        past: Past::of_restore(done),
-        bump: revision.abs_diff(moment.revision),
-        state_flags: state_flags(parsed, target, done),
-        users_flag: users_flag(parsed, done),
-        auth: done.auth,
+    })
+}
+
+/// A refusal is returned apart, since each command has its own advice for it.
+pub(crate) fn run_restore(
+    archive: Archive,
+    options: &RestoreOptions,
+) -> Result<Result<Restored, Refusal>, Failure> {
+    progress::end();
+    let archive = with_retries(archive);
+    match block_on(async { Ok::<_, Infallible>(etcd_follow::restore(&archive, options).await) })? {
+        Err(BackupError::Refused(refusal)) => Ok(Err(refusal)),
+        done => Ok(Ok(done?)),
     }
 }
 
-/// The flags that mean the same state on other hosts. They name a log index, because an age
-/// means a different time on each host, and a revision leaves out later changes of leases, users
-/// and roles.
-fn state_flags(parsed: &ParsedArgs, target: Target, done: &Restored) -> Vec<String> {
-    let target = match target {
-        // Keep a requested revision, because it may lie in the middle of an entry.
-        Target::Revision(revision) => format!("--to-revision={revision}"),
-        _ => format!("--to-index={}", done.moment.index),
-    };
-    let consents = CONSENTS.iter().filter(|it| parsed.is_true(it)).map(|it| format!("--{it}"));
-    [format!("--timeline={}", done.timeline), target].into_iter().chain(consents).collect()
+pub(crate) fn summary(Restored { moment, timeline, plan, .. }: &Restored) -> String {
+    format!("{moment} of timeline {timeline} as revision {}", plan.revision())
 }
 
-fn users_flag(parsed: &ParsedArgs, done: &Restored) -> Option<String> {
-    (users(parsed) != RestoreUsers::Old).then(|| format!("--users-index={}", done.users_index))
-}
-
-fn exact_command(parsed: &ParsedArgs, target: Target, done: &Restored) -> String {
+fn exact_command(parsed: &ParsedArgs, options: &Options) -> String {
     let key_file = Some(parsed.text("backup-key-file")).filter(|path| !path.is_empty());
     let key_file =
         key_file.map(|path| format!(" --backup-key-file={}", shell_word(path.as_bytes())));
-    let mut flags = state_flags(parsed, target, done);
-    flags.extend(users_flag(parsed, done));
     format!(
         "To restore exactly this state on every host, add that host's --data-dir, --name and \
-         --initial-cluster to:\n  etcdutl backup restore {}{} {} --bump-revision={}\n",
+         --initial-cluster to:\n  etcdutl backup restore {}{} {}",
         shell_word(parsed.arguments[0].as_bytes()),
         key_file.unwrap_or_default(),
-        flags.join(" "),
-        done.revision - done.moment.revision,
+        situation::words(None, options),
     )
 }
 
@@ -271,17 +263,6 @@ fn target(parsed: &ParsedArgs) -> Result<Target, Failure> {
         _ => {
             Err(Failure::bad_arguments("give only one of --to-revision, --to-time and --to-index"))
         }
-    }
-}
-
-fn users(parsed: &ParsedArgs) -> RestoreUsers {
-    // All hosts must get the users that the first one has named.
-    if parsed.is_set("users-index") {
-        RestoreUsers::AtIndex(parsed.uint("users-index"))
-    } else if parsed.is_true("old-users") {
-        RestoreUsers::Old
-    } else {
-        RestoreUsers::Newest
     }
 }
 

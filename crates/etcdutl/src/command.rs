@@ -158,6 +158,12 @@ const ACCEPT_DOUBTFUL: Flag = Flag::new(
     "false",
     "Also restore a state of a backup that may come from an outvoted member",
 );
+const BUMP_REVISION: Flag = Flag::new(
+    "bump-revision",
+    Kind::Uint,
+    "0",
+    "Raise the revision by this, mark it compacted, and give leases new ids; 0 does none of that. Unless given, the new revision follows from the clock",
+);
 const OLD_USERS: Flag = Flag::new(
     "old-users",
     Kind::Bool,
@@ -237,12 +243,7 @@ const BACKUP: Command<Task> = Command {
 const BACKUP_RESTORE_FLAGS: &[Flag] = &[
     ACCEPT_DOUBTFUL,
     KEY_FILE,
-    Flag::new(
-        "bump-revision",
-        Kind::Uint,
-        "1000000000",
-        "Raise the revision by this, mark it compacted, and give leases new ids; 0 does none of that. Unless given, it grows to pass earlier restores",
-    ),
+    BUMP_REVISION,
     Flag::new("data-dir", Kind::Text, "", "Path to the output data directory")
         .candidates(Candidates::Directories),
     Flag::new("dry-run", Kind::Bool, "false", "Read all that the restore needs, and write nothing"),

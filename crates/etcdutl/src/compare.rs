@@ -10,12 +10,13 @@ use std::{env, fs};
 
 use etcd_cli::{Failure, ParsedArgs};
 use etcd_migration::DataPaths;
+use etcd_recovery::DataCopy;
 
 use self::source::{Kind, Source, data_directories, is_replaced, replaced_directories};
 use crate::progress::print_error;
 use crate::report::Recovered;
 use crate::settings::Settings;
-use crate::{arguments, backup, plan};
+use crate::{arguments, backup};
 
 /// How long a recovery waits for a backup that it only compares with.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -48,7 +49,7 @@ pub(crate) fn compare(parsed: &ParsedArgs, member: Option<&Settings>) -> Result<
         failures.extend(sort_and_verify(parsed, past).err());
     }
     pasts.retain(|past| !past.is_empty());
-    let line = |it: &Source| format!("revision {}: {}\n", it.revision, it.name);
+    let line = |it: &Source| format!("revision {}: {}\n", it.copy.revision, it.copy.name);
     let mut text = String::from_iter(different.iter().map(line));
     match &pasts[..] {
         [only] => text.extend(only.iter().map(line)),
@@ -66,7 +67,7 @@ pub(crate) fn compare(parsed: &ParsedArgs, member: Option<&Settings>) -> Result<
         Some(_) if failures.is_empty() && pasts.len() > 1 => Ok(text + SEVERAL_PASTS),
         Some(best) if failures.is_empty() => Ok(format!(
             "{text}The most is revision {}: {}\n",
-            best.revision,
+            best.copy.revision,
             best.advice_for(member)
         )),
         _ => Err(Failure::error(format!(
@@ -85,7 +86,8 @@ fn group(mut sources: Vec<Source>) -> (Vec<Source>, Vec<Vec<Source>>) {
     sources.sort_by_key(|it| (it.kind != Kind::Backup, it.kind != Kind::IntactData));
     let mut pasts: Vec<Vec<Source>> = Vec::new();
     for source in sources {
-        let fits = |past: &&mut Vec<Source>| past.iter().all(|it| it.past.may_be(&source.past));
+        let fits =
+            |past: &&mut Vec<Source>| past.iter().all(|it| it.copy.may_share_past(&source.copy));
         match pasts.iter_mut().rfind(fits) {
             Some(past) => past.push(source),
             None => pasts.push(vec![source]),
@@ -115,11 +117,10 @@ pub(crate) fn after(
     // Look at the data directory now, because the recovery may write to it.
     let paths = paths.filter(|paths| paths.state().is_dir());
     let recovered = recover(parsed)?;
-    plan::write(&recovered)?;
-    if recovered.revision.is_some() {
+    if let Some(copy) = &recovered.copy {
         let data = paths.and_then(|it| if_readable(it.data_dir.display(), Source::data(&it)));
         let backup = variable("ETCD_BACKUP_URL").map(|url| timelines(&url)).unwrap_or_default();
-        report(&recovered, data.into_iter().chain(backup).collect());
+        report(copy, data.into_iter().chain(backup).collect());
     }
     Ok(recovered.output)
 }
@@ -134,10 +135,10 @@ fn if_readable<T>(name: impl Display, found: Result<T, Failure>) -> Option<T> {
 }
 
 /// Says on stderr whether one of the sources has more than was recovered.
-pub(crate) fn report(recovered: &Recovered, mut sources: Vec<Source>) {
-    let Recovered { revision: Some(own), ref past, .. } = *recovered else { return };
+pub(crate) fn report(recovered: &DataCopy, mut sources: Vec<Source>) {
+    let own = recovered.revision;
     sources.retain(|source| source.kind != Kind::DifferentData);
-    let others = sources.extract_if(.., |source| !source.past.may_be(past));
+    let others = sources.extract_if(.., |source| !source.copy.may_share_past(recovered));
     let others = String::from_iter(others.map(|source| source.dated_line()));
     if !others.is_empty() {
         print_error(&format!(
@@ -145,7 +146,7 @@ pub(crate) fn report(recovered: &Recovered, mut sources: Vec<Source>) {
         ));
     }
     match sources.iter().max_by_key(|source| source.rank()) {
-        Some(Source { revision, name, advice, .. }) if *revision > own => {
+        Some(Source { copy: DataCopy { revision, name, .. }, advice, .. }) if *revision > own => {
             print_error(&format!(
                 "This copy ends at revision {own}, but another one has more. Revision {revision}: {name}\n"
             ));

@@ -1,25 +1,14 @@
 //! Prints a result in each output format.
 
 use etcd_cli::{Failure, Format, table};
-use etcd_migration::AuthState;
+use etcd_recovery::DataCopy;
 use serde::Serialize;
 
-use crate::past::Past;
-
 /// The result of a restore or a salvage.
-#[derive(Default)]
 pub(crate) struct Recovered {
     pub(crate) output: String,
-    /// The last revision that it has recovered, before any bump. `None` if that cannot be read.
-    pub(crate) revision: Option<i64>,
-    pub(crate) past: Past,
-    /// What was added to the revision.
-    pub(crate) bump: u64,
-    /// The flags with which `member restore` takes exactly this state of the source.
-    pub(crate) state_flags: Vec<String>,
-    /// The flag with which other hosts take the same users from a backup.
-    pub(crate) users_flag: Option<String>,
-    pub(crate) auth: AuthState,
+    /// What it has recovered, before any bump. `None` if that cannot be read.
+    pub(crate) copy: Option<DataCopy>,
 }
 
 /// A result that can be printed in each format.

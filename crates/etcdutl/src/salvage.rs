@@ -3,10 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use etcd_cli::{Failure, ParsedArgs, shell_word};
-use etcd_migration::{Authentication, DamageReport, DataPaths, salvage_with_authentication};
+use etcd_migration::{Authentication, DamageReport, DataPaths};
 
 use crate::arguments::{member_flag, path};
-use crate::past::Past;
 use crate::report::Recovered;
 
 /// Lists the damage of a data directory, and fails if there is any.
@@ -28,20 +27,16 @@ pub(crate) fn salvage(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
         "off" => Authentication::Off,
         other => return Err(Failure::error(format!("--auth must be on or off, not {other:?}"))),
     };
-    let report = salvage_with_authentication(&paths(parsed), Path::new(&target), authentication)?;
-    let (lines, revision) = (lines(&report), report.revision);
+    let report = etcd_migration::salvage(&paths(parsed), Path::new(&target), authentication)?;
+    let lines = lines(&report);
+    let revision = report.copy.revision;
     let words = [shell_word(target.as_bytes())].into_iter().chain(member_flag(parsed));
     let words = Vec::from_iter(words).join(" ");
     let output = format!(
         "{lines}Snapshot saved at {target}; restore it with `etcdutl member restore {words}`\n\
          It has the writes up to revision {revision}. `etcdutl compare` says whether a backup has more.\n"
     );
-    Ok(Recovered {
-        output,
-        revision: Some(revision),
-        past: Past::of_data(&report.provenance, revision),
-        ..Recovered::default()
-    })
+    Ok(Recovered { output, copy: Some(report.copy) })
 }
 
 fn paths(parsed: &ParsedArgs) -> DataPaths {

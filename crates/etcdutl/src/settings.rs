@@ -13,8 +13,9 @@ use std::path::Path;
 use std::process::Command;
 
 use etcd_cli::{Failure, ParsedArgs, shell_word};
-use etcd_config::{Action, ServerConfig};
-use etcd_migration::{DataPaths, Recovery};
+use etcd_config::{Action, InitialClusterState, ServerConfig};
+use etcd_migration::{DataPaths, Recovery, known_peers};
+use etcd_recovery::Host;
 
 use self::invocation::{Invocation, has_flag_for};
 use self::unit::Unit;
@@ -114,6 +115,20 @@ impl Settings {
             member_flag: member_flag(parsed),
             flags: flags.to_vec(),
         })
+    }
+
+    /// What the settings and the note beside the data say of the member's cluster.
+    pub(crate) fn host(&self) -> Host {
+        let clustering = &self.config.clustering;
+        let urls = clustering.initial_advertise_peer_urls.iter();
+        Host {
+            name: self.config.member.name.clone(),
+            peer_urls: urls.map(|url| url.as_str().to_owned()).collect(),
+            initial_cluster: clustering.initial_cluster.clone(),
+            has_joined: clustering.initial_cluster_state == InitialClusterState::Existing,
+            known_peers: known_peers(&self.paths),
+            members: Vec::new(),
+        }
     }
 
     /// The directory in which the member's relative paths begin.

@@ -1,21 +1,19 @@
 //! The commands `snapshot status` and `snapshot restore`.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use std::{fs, thread};
 
 use etcd_cli::{Failure, Format, ParsedArgs, quote, size};
+use etcd_follow::NewCluster;
 use etcd_membership::{InitialCluster, PeerUrls, cluster_id, member_id};
-use etcd_migration::{
-    DataPaths, NewMember, PreparedRestore, SnapshotDigest, SnapshotRestore, SnapshotStatus,
-    UsedRevisions,
-};
+use etcd_migration::{DataPaths, NewMember, SnapshotDigest, SnapshotRestore, SnapshotStatus};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::arguments::{snapshot_source, warn_without_log};
-use crate::past::Past;
 use crate::report::{Recovered, Report, render};
-use crate::{log, plan};
+use crate::{follow, log};
 
 const MISSING_DIGEST: &str = "snapshot missing hash but --skip-hash-check=false";
 
@@ -75,66 +73,84 @@ pub(crate) fn status(parsed: &ParsedArgs) -> Result<String, Failure> {
 
 /// Makes a member's data directory from a snapshot.
 pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
-    let used = plan::used_revision()?;
-    restore_with(parsed, |snapshot, bump| match used.filter(|_| bump > 0) {
-        Some(highest) => {
-            let used = UsedRevisions { highest, ..UsedRevisions::default() };
-            Ok(bump.max(used.bump(snapshot.revision()?)))
-        }
-        None => Ok(bump),
-    })
-}
-
-/// Like [`restore`]. `adapt` gets the opened snapshot and the bump of the flags, and returns the bump to use.
-pub(crate) fn restore_with(
-    parsed: &ParsedArgs,
-    adapt: impl FnOnce(&mut SnapshotRestore, u64) -> Result<u64, Failure>,
-) -> Result<Recovered, Failure> {
     let [snapshot] = &parsed.arguments[..] else {
         return Err(Failure::bad_arguments("snapshot restore requires exactly one argument"));
     };
-    let snapshot = snapshot_source(snapshot);
     let bump = parsed.uint("bump-revision");
     if (bump > 0) != parsed.is_true("mark-compacted") {
         let message = "--mark-compacted required if --revision-bump > 0";
         return Err(Failure::bad_arguments(message));
     }
-    let member = new_member(parsed)?;
-    let paths = output_paths(parsed)?;
-    let wal_dir = paths.etcd_wal();
+    let restore = Restore {
+        source: DataPaths { data_dir: snapshot_source(snapshot).to_owned(), wal_dir: None },
+        member: new_member(&follow::new_cluster(parsed))?,
+        paths: output_paths(parsed)?,
+        skips_hash_check: parsed.is_true("skip-hash-check"),
+        timeout: parsed.time_limit("timeout"),
+    };
     let fields = [
-        ("path", json!(snapshot.display().to_string())),
-        ("wal-dir", json!(wal_dir.display().to_string())),
-        ("data-dir", json!(paths.data_dir.display().to_string())),
-        ("snap-dir", json!(paths.etcd_snap().display().to_string())),
+        ("path", json!(restore.source.data_dir.display().to_string())),
+        ("wal-dir", json!(restore.paths.etcd_wal().display().to_string())),
+        ("data-dir", json!(restore.paths.data_dir.display().to_string())),
+        ("snap-dir", json!(restore.paths.etcd_snap().display().to_string())),
         ("initial-memory-map-size", json!(parsed.uint("initial-memory-map-size"))),
     ];
     log::info("restoring snapshot", &fields);
-    let file = fs::File::open(snapshot).and_then(|file| file.metadata());
-    let file = file.map_err(|error| Failure::io("open", snapshot, &error))?;
-    if !file.is_dir() {
-        // No member must start empty here if the snapshot turns out to be damaged.
-        SnapshotRestore::reserve(&paths.data_dir)?;
-    }
-    let timeout = parsed.time_limit("timeout");
-    let prepare = || {
-        let mut restore = match file.is_dir() {
-            true => SnapshotRestore::open_directory(snapshot, &paths.data_dir, timeout)?,
-            false => SnapshotRestore::open(snapshot, timeout)?,
-        };
-        let bump = adapt(&mut restore, bump)?;
-        prepare(restore, &paths, &member, bump)
-    };
-    let (prepared, recovered) = if file.is_dir() || parsed.is_true("skip-hash-check") {
-        prepare()?
-    } else if SnapshotDigest::is_present(file.len()) {
-        while_checking_digest(snapshot, prepare)?
-    } else {
-        return Err(Failure::error(MISSING_DIGEST));
-    };
-    prepared.commit()?;
+    let copy = restore.run(|snapshot| {
+        log::info("Trimming membership information from the backend...", &[]);
+        if bump > 0 {
+            log_bump(snapshot.bump_revision(bump)?, bump);
+        }
+        log_members(&restore.member);
+        Ok(snapshot.describe().ok())
+    })?;
     log::info("restored snapshot", &fields);
-    Ok(recovered)
+    Ok(Recovered { output: String::new(), copy })
+}
+
+/// A restore to etcd's layout.
+pub(crate) struct Restore {
+    /// A snapshot file, or the directories of a member.
+    pub(crate) source: DataPaths,
+    pub(crate) member: NewMember,
+    /// Where it writes.
+    pub(crate) paths: DataPaths,
+    pub(crate) skips_hash_check: bool,
+    pub(crate) timeout: Option<Duration>,
+}
+
+impl Restore {
+    /// Opens the source, lets `edit` change it, and writes the result.
+    pub(crate) fn run<T>(
+        &self,
+        edit: impl FnOnce(&mut SnapshotRestore) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let Restore { source, member, paths, timeout, .. } = self;
+        let snapshot = &source.data_dir;
+        let file = fs::File::open(snapshot).and_then(|file| file.metadata());
+        let file = file.map_err(|error| Failure::io("open", snapshot, &error))?;
+        if !file.is_dir() {
+            // No member must start empty here if the snapshot turns out to be damaged.
+            SnapshotRestore::reserve(&paths.data_dir)?;
+        }
+        let prepare = || -> Result<_, Failure> {
+            let mut restore = match file.is_dir() {
+                true => SnapshotRestore::open_directory(source, &paths.data_dir, *timeout)?,
+                false => SnapshotRestore::open(snapshot, *timeout)?,
+            };
+            let edited = edit(&mut restore)?;
+            Ok((restore.prepare(paths, member)?, edited))
+        };
+        let (prepared, edited) = if file.is_dir() || self.skips_hash_check {
+            prepare()?
+        } else if SnapshotDigest::is_present(file.len()) {
+            while_checking_digest(snapshot, prepare)?
+        } else {
+            return Err(Failure::error(MISSING_DIGEST));
+        };
+        prepared.commit()?;
+        Ok(edited)
+    }
 }
 
 /// Checks the digest while `work` runs, since both take about as long. A wrong digest explains any other error.
@@ -153,26 +169,17 @@ fn while_checking_digest<T>(
     })
 }
 
-fn prepare(
-    mut restore: SnapshotRestore,
-    paths: &DataPaths,
-    member: &NewMember,
-    bump: u64,
-) -> Result<(PreparedRestore, Recovered), Failure> {
-    log::info("Trimming membership information from the backend...", &[]);
-    let revision = if bump > 0 {
-        let revision = restore.bump_revision(bump)?;
-        let fields = [
-            ("latest-revision", json!(revision.from)),
-            ("bump-amount", json!(bump)),
-            ("new-latest-revision", json!(revision.to)),
-        ];
-        log::info("bumping latest revision", &fields);
-        log::info("marking revision compacted", &[("revision", json!(revision.to))]);
-        Some(revision.from)
-    } else {
-        restore.revision().ok()
-    };
+fn log_bump(revision: i64, bump: u64) {
+    let fields = [
+        ("latest-revision", json!(revision.saturating_sub_unsigned(bump))),
+        ("bump-amount", json!(bump)),
+        ("new-latest-revision", json!(revision)),
+    ];
+    log::info("bumping latest revision", &fields);
+    log::info("marking revision compacted", &[("revision", json!(revision))]);
+}
+
+fn log_members(member: &NewMember) {
     for added in member.members.iter() {
         let fields = [
             ("cluster-id", json!(member.cluster.to_string())),
@@ -183,31 +190,21 @@ fn prepare(
         ];
         log::info("added member", &fields);
     }
-    let provenance = restore.provenance();
-    let past = revision.map(|it| Past::of_data(&provenance, it)).unwrap_or_default();
-    let prepared = restore.prepare(paths, member)?;
-    let state_flags = Vec::from_iter(revision.map(|it| format!("--to-revision={it}")));
-    // Snapshots with one revision can have different users and leases.
-    let users_flag = Some(format!("--users-index={}", provenance.index.unwrap_or_default()));
-    let (auth, output) = (provenance.auth, String::new());
-    Ok((prepared, Recovered { output, revision, past, bump, state_flags, users_flag, auth }))
 }
 
 /// Derives the restored member and its cluster from the flags.
-fn new_member(parsed: &ParsedArgs) -> Result<NewMember, Failure> {
-    let (name, token) = (parsed.text("name"), parsed.text("initial-cluster-token"));
-    let advertised = parsed.text("initial-advertise-peer-urls");
-    let advertised = PeerUrls::parse(advertised.split(',')).map_err(Failure::error)?;
-    let cluster = InitialCluster::parse(&parsed.text("initial-cluster")).map_err(Failure::error)?;
-    if cluster.get(&name).is_none() {
-        return Err(Failure::error(etcd_membership::Error::LocalNameMissing(name)));
-    }
-    etcd_srv::wait_for_names(|resolve| cluster.check_new(&name, &advertised, resolve))
+pub(crate) fn new_member(flags: &NewCluster) -> Result<NewMember, Failure> {
+    let NewCluster { name, initial_cluster_token: token, .. } = flags;
+    let advertised = PeerUrls::parse(flags.initial_advertise_peer_urls.split(','))?;
+    let cluster = InitialCluster::parse(&flags.initial_cluster)?;
+    let Some(urls) = cluster.get(name) else {
+        return Err(Failure::error(etcd_membership::Error::LocalNameMissing(name.clone())));
+    };
+    etcd_srv::wait_for_names(|resolve| cluster.check_new(name, &advertised, resolve))
         .map_err(Failure::error)?;
-    let members = cluster.members(&token).map_err(Failure::error)?;
-    let urls = cluster.get(&name).expect("it was checked that the member is there");
+    let members = cluster.members(token)?;
     let cluster = cluster_id(members.iter().map(|member| member.id));
-    Ok(NewMember { id: member_id(urls, &token, None), cluster, members })
+    Ok(NewMember { id: member_id(urls, token, None), cluster, members })
 }
 
 /// Returns the output paths, which must not hold any data.

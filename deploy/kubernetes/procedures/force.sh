@@ -1,12 +1,20 @@
 # Makes a cluster of one pod's data, after the quorum is lost.
 
-# force_new_cluster POD [--accept-loss]: once that pod serves, the others set their data aside. A second call goes on
-# where the first was interrupted. Until that pod is forced, each call compares the copies.
+# force_new_cluster POD [--accept-loss] [--bump-revision=N]: once that pod serves, the others set their data aside. A
+# second call goes on where the first was interrupted. Until that pod is forced, each call compares the copies.
 force_new_cluster() {
   local survivor=$1
-  local option=${2-}
   local VIA=$survivor
-  local id others other_voters survey
+  local option=
+  local bump=
+  local flag id others other_voters survey
+  for flag in "${@:2}"; do
+    case $flag in
+      --accept-loss) option=$flag ;;
+      --bump-revision=[0-9]*) bump=${flag#*=} ;;
+      *) refuse "$flag is neither --accept-loss nor --bump-revision=N" || return ;;
+    esac
+  done
   [[ $survivor = "$STATEFULSET"-[0-6] ]] || refuse "$survivor is no voter of the StatefulSet $STATEFULSET" || return
   kubectl get "pod/$survivor" "pvc/data-$survivor" >/dev/null || return
   retry kubectl wait --for jsonpath='{.status.phase}'=Running "pod/$survivor" --timeout 5s || return
@@ -15,7 +23,10 @@ force_new_cluster() {
 
   other_voters=$(voter_pods | except "$survivor")
   id=$(unfinished_recovery) || return
-  if is_forcing && [ "${id%.*}" = "$survivor" ]; then
+  if [ -n "$bump" ] && [ "$bump" != "$(recorded '{.data.POD_BUMP_REVISION}')" ]; then
+    # Another bump needs another order.
+    id=
+  elif is_forcing && [ "${id%.*}" = "$survivor" ]; then
     none_serves $other_voters || refuse "another voter serves, so run call_off_recovery" || return
   else
     id=
@@ -30,7 +41,7 @@ force_new_cluster() {
   else
     # A member that runs may have served since an earlier order, and would skip that.
     id=$(new_recovery "$survivor")
-    order_force "$id" "$option" || return
+    order_force "$id" "$option" "$bump" || return
   fi
 
   # No other member may run when the survivor restarts.
@@ -51,10 +62,11 @@ force_new_cluster() {
   retry all_serve
 }
 
-# order_force ID OPTION: checks that its pod may be forced, and records the order.
+# order_force ID OPTION [BUMP]: checks that its pod may be forced, and records the order.
 order_force() {
   local id=$1
   local option=$2
+  local bump=${3-}
   local survivor=${id%.*}
   local has_quorum="a member is ready or serves, so the cluster has a quorum"
   local url survey compared
@@ -66,7 +78,8 @@ order_force() {
   announce "$id" || return
   # The quorum may have come back during the comparison.
   none_serves $(voter_pods) || refuse "$has_quorum" || return
-  set_members "$survivor=$url" ETCD_FORCE_NEW_CLUSTER=true "POD_UNFINISHED_RECOVERY=$id" "COMPARED_PODS=$compared"
+  set_members "$survivor=$url" ETCD_FORCE_NEW_CLUSTER=true "POD_UNFINISHED_RECOVERY=$id" "COMPARED_PODS=$compared" \
+    ${bump:+"POD_BUMP_REVISION=$bump"}
 }
 
 # compare_with POD OPTION SURVEY: fails if another copy may have more writes, unless the option is --accept-loss.

@@ -11,14 +11,16 @@ restore_snapshot() {
 
 # restore_backup [FLAG...]: with the same flags.
 restore_backup() {
-  local known plan bump state volumes
+  local known log plan volumes status=0
   known=$(ask_cluster) || return
   if [[ $* = *--to-* ]]; then
     # The second job must restore what the first has read, although an age means a later time by then.
-    plan=$(knowing "$known" backup_job "$@" | plan_restore) || return
-    bump=$(values_of bump <<<"$plan")
-    state=$(values_of state <<<"$plan")
-    replace_volumes knowing "$known" backup_job $state "--bump-revision=$bump"
+    log=$(try_restore knowing "$known" backup_job "$@") || status=$?
+    echo "$log"
+    ((status == 0)) || return "$status"
+    plan=$(values_of plan: <<<"$log")
+    [ -n "$plan" ] || refuse "the job has left no plan: its pod is gone, or the image is older than the chart" || return
+    replace_volumes knowing "$known" backup_job $plan
     return
   fi
 
@@ -31,28 +33,26 @@ restore_backup() {
   replace_volumes knowing "$known" backup_job "$@"
 }
 
-# Prints the variables that tell the jobs of a restore which revisions clients may have seen, and how far
-# authentication keeps them out.
+# Prints the highest revision of the pods, and their auth revision if authentication is on.
 ask_cluster() {
-  local survey status
+  local survey status revision auth_revision=
   survey=$(survey_pods) || return
-  survey=$(tr ';' '\n' <<<"$survey")
-  echo "RESTORE_USED_REVISIONS=$(values_of etcd_debugging_mvcc_current_revision <<<"$survey" | xargs)"
+  revision=$(highest etcd_debugging_mvcc_current_revision "$survey")
   # If the cluster does not answer, a password in the pods' settings shows that authentication is on.
   status=$(ctl auth status 2>/dev/null || lookup '{..env[*].name}' statefulset "$STATEFULSET") || return
   if [[ $status = *"Status: true"* || $status = *ETCDCTL_PASSWORD* ]]; then
-    echo "RESTORE_AUTH_REVISION=$(values_of etcd_debugging_auth_revision <<<"$survey" | sort -g | tail -n 1)"
+    auth_revision=$(highest etcd_debugging_auth_revision "$survey")
   fi
+  echo "${revision:-0} $auth_revision"
 }
 
-# knowing VARIABLES COMMAND...: prints the job that the command prints, with the variable of each line.
-knowing() {
-  local line variables=()
-  while read -r line; do
-    variables+=("$line")
-  done <<<"$1"
-  "${@:2}" | with_variable "${variables[@]}"
+# highest METRIC SURVEY: prints an integer, or nothing if no pod has that metric.
+highest() {
+  tr ';' '\n' <<<"$2" | values_of "$1" | LC_ALL=C awk '{ printf "%.0f\n", $1 }' | sort -n | tail -n 1
 }
+
+# knowing CLUSTER COMMAND...: prints the job that the command prints, with what ask_cluster has found.
+knowing() { "${@:2}" | with_variable "RESTORE_RUNNING_CLUSTER=$1"; }
 
 # check_snapshot FILE
 check_snapshot() {
@@ -101,18 +101,6 @@ replace_volumes() {
 # is_stopped_since GENERATION
 is_stopped_since() {
   [ "$(lookup '{.metadata.generation} {.spec.replicas}' statefulset "$STATEFULSET")" = "$1 0" ]
-}
-
-# Runs the job on standard input on a temporary directory, and prints the plan that etcdutl has made.
-plan_restore() {
-  local job=$STATEFULSET-restore
-  local message='{.items[*].status.containerStatuses[?(@.name=="restore")].state.terminated.message}'
-  local plan
-  without_claim | with_variable RESTORE_PLAN_FILE=/dev/termination-log | complete_job "$job" >&2 || return
-  plan=$(lookup "$message" pod --selector "job-name=$job") || return
-  delete_job "$job" >&2 || return
-  [ -n "$plan" ] || refuse "the job has left no plan: its pod is gone, or the image is older than the chart" || return
-  echo "$plan"
 }
 
 # try_restore COMMAND...: runs the job that it prints on a temporary directory.

@@ -46,7 +46,7 @@ check_pods() {
 check_survey() {
   local survey=$1
   local job=$STATEFULSET-image
-  local command=(/usr/local/bin/etcdctl pod --compare --procedures=2 "--statefulset=$STATEFULSET" "${@:2}")
+  local command=(/usr/local/bin/etcdctl pod --compare --procedures=3 "--statefulset=$STATEFULSET" "${@:2}")
   local line verdict
   while read -r line; do
     [ -z "$line" ] || command+=("$line")

@@ -11,8 +11,7 @@ start_s3 10.244.0.1
 # Keeps the jobs' logs, or pretends that their pods are gone.
 kubectl() {
   case $* in
-    logs*) command kubectl "$@" | tee --append jobs.log ;;
-    *job-name=*) [ -n "${NO_PODS-}" ] || command kubectl "$@" ;;
+    logs*) [ -n "${NO_PODS-}" ] || command kubectl "$@" | tee --append jobs.log ;;
     *) command kubectl "$@" ;;
   esac
 }
@@ -65,7 +64,7 @@ TIME=$((SECONDS - wanted))s documented restore/with-helm-1
 intact 3
 prints "" ctl get later
 mapfile -t restored < <(grep ^restored jobs.log)
-[ "${restored[0]}" = "${restored[1]}" ]
+[ "${restored[0]% as revision *}" = "${restored[1]% as revision *}" ]
 
 say "a healthy backup gives the latest state, once it has only one timeline"
 has_continued() { newest=$(timeline) && [ "$newest" != "$1" ]; }

@@ -128,7 +128,8 @@ fn a_restore_needs_only_the_last_revision_of_an_ended_timeline() {
     site.setup.member().delete_data();
     site.setup.archive.clone().restore(site.setup.member(), &[]).expect("a restore");
     site.setup.cluster.start_all();
-    let live = site.setup.archive.wait_for(site.write(1));
+    let revision = site.write(1);
+    let live = site.setup.archive.wait_for(revision);
     let only = format!("--timeline={live}");
     let last = site.bucket.last(&ended);
     for (code, problem) in
@@ -146,10 +147,9 @@ fn a_restore_needs_only_the_last_revision_of_an_ended_timeline() {
         assert!(described.contains(problem) && described.contains(&live), "{described}");
         site.restore(&[&only]).expect("the live timeline");
         site.setup.archive.run(&["verify", "--timeline=live"]).expect("no problem");
-        assert_fails(site.restore(&["--to-revision=1000000006"]), &["--timeline"]);
+        assert_fails(site.restore(&[&format!("--to-revision={revision}")]), &["--timeline"]);
         refuse("");
-        assert_fails(site.restore(&[&only]), &[&ended, "--bump-revision=2000000000"]);
-        site.restore(&[&only, "--bump-revision=2000000000"]).expect("the live timeline");
+        site.restore(&[&only]).expect("the live timeline");
         // The member's clock is months behind.
         let weekly = ["verify", "--timeline=live", "--max-age=87600h"];
         site.setup.archive.run(&weekly).expect("no problem");

@@ -39,16 +39,23 @@ fn a_destroyed_cluster_comes_back_with_a_bumped_revision_and_a_new_timeline() {
     let mut setup = Setup::start(3);
     let before = change_everything(&setup.client(), 0);
     let timeline = setup.archive.wait_for(before.revision);
-    assert_fails(setup.archive.restore(&setup.cluster.members[0], &[]), &["empty --data-dir"]);
+    let first = &setup.cluster.members[0];
+    assert_fails(setup.archive.restore(first, &["--bump-revision=9"]), &["empty --data-dir"]);
     setup.cluster.members.iter_mut().for_each(Member::kill);
+    setup.cluster.members.iter().for_each(Member::delete_data);
+    // Each host would read its own clock.
+    let refusal = setup.archive.restore(&setup.cluster.members[0], &[]).expect_err("a refusal");
+    let flags = refusal.split_whitespace().skip_while(|it| !it.starts_with("--timeline="));
+    let flags = Vec::from_iter(flags);
     for member in &setup.cluster.members {
-        member.delete_data();
-        setup.archive.restore(member, &[]).expect("a restore");
+        assert!(!member.data_dir.exists());
+        setup.archive.restore(member, &flags).expect("a restore");
     }
     setup.cluster.start_all();
     let client = setup.client();
     let after = eventually("the state", || State::read(&client, 0).ok());
-    let revision = before.revision + 1_000_000_000;
+    let bump = flags.iter().find_map(|it| it.strip_prefix("--bump-revision=")?.parse::<i64>().ok());
+    let revision = before.revision + bump.expect("a bump");
     assert!(after.leases.len() == 1 && after.leases.is_disjoint(&before.leases), "{after:?}");
     let State { hash, leases, .. } = after.clone();
     assert_eq!(after, State { revision, compact_revision: revision, hash, leases, ..before });

@@ -66,24 +66,23 @@ fn the_printed_target_names_changes_without_a_revision() {
 fn a_second_restore_passes_the_revisions_of_the_first() {
     let mut setup = Setup::start(1);
     let timeline = setup.archive.wait_for(setup.upload(1));
-    setup.member().stop(Signal::TERM);
-    setup.member().delete_data();
     let (archive, only) = (setup.archive.clone(), ["--timeline", &timeline]);
-    archive.restore(setup.member(), &only).expect("a restore");
-    setup.cluster.start_all();
-    archive.wait_for(1_000_000_002);
+    let mut seen = 2;
+    // The first restored cluster leaves no trace in the archive.
+    setup.member().set_flag("--backup-url", "");
+    for _ in 0..2 {
+        setup.member().stop(Signal::TERM);
+        setup.member().delete_data();
+        archive.restore(setup.member(), &only).expect("a restore");
+        let client = setup.member().start_serving();
+        assert!(client.put("first", "").expect("a put") > seen);
+        seen = client.put("last", "").expect("a put");
+        archive.configure(setup.member(), "10ms");
+    }
+    archive.wait_for(seen);
     let described = archive.run(&["describe"]).expect("two timelines");
     assert!(
         described.contains(&format!("restored from revision 2 of timeline {timeline}")),
         "{described}"
     );
-
-    let home = tempfile::tempdir().expect("a directory");
-    let output = archive.restore(&Member::standalone(home.path()), &only).expect("another cluster");
-    assert!(output.contains("as revision 2000000002"), "{output}");
-    // The last host of the first restore comes late, but while that cluster writes.
-    setup.member().set_data_dir(home.path().join("late"));
-    setup.upload(1);
-    let output = archive.restore(setup.member(), &only).expect("the same cluster");
-    assert!(output.contains("as revision 1000000002"), "{output}");
 }

@@ -89,12 +89,20 @@ fn a_second_bootstrap_is_another_past() {
     let home = tempfile::tempdir().expect("a directory");
     let mut member = Member::standalone(home.path());
     member.start_serving().put("first", "").expect("a put");
+    member.client().save_snapshot(&home.path().join("first.db")).expect("a snapshot");
     member.stop(Signal::TERM);
     let _first = DataCopy::of(&member);
     member.delete_data();
     let client = member.start_serving();
     (0..5).for_each(|_| _ = client.put("second", "").expect("a put"));
     member.stop(Signal::TERM);
-    let text = succeed(command("compare alone.copy alone.etcd").current_dir(home.path()));
-    assert!(text.contains("Past 2:") && !text.contains("The most"), "{text}");
+    succeed(command("salvage alone.copy --to salvaged.db").current_dir(home.path()));
+    for first in ["alone.copy", "first.db", "salvaged.db"] {
+        let compare =
+            |other| succeed(command(&format!("compare {first} {other}")).current_dir(&home));
+        let text = compare("alone.etcd");
+        assert!(text.contains("Past 2:") && !text.contains("The most"), "{text}");
+        let text = compare("alone.copy");
+        assert!(text.contains("The most is revision 2"), "{text}");
+    }
 }

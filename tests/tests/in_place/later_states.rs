@@ -21,6 +21,12 @@ fn run(member: &Member, line: &str) -> String {
     etcdctl.succeed(&Vec::from_iter(line.split(' ').chain(["--user=root:secret"])))
 }
 
+fn revision(member: &Member) -> i64 {
+    let response: serde_json::Value =
+        serde_json::from_str(&run(member, "get k1 -w json")).expect("JSON");
+    response["header"]["revision"].as_i64().expect("a revision")
+}
+
 /// A cluster with a backup, authentication, the user `gone`, and a snapshot of that on the first host.
 fn closed_cluster(members: usize) -> (Cluster, Archive) {
     let mut cluster = Cluster::prepare(&ClusterConfig::loopback(members).flag("--bcrypt-cost=4"));
@@ -62,7 +68,7 @@ fn a_survivor_that_has_missed_a_revocation_is_neither_advised_nor_forced() {
     paste(survivor, &format!("{FORCE} --old-users")).expect("a forced cluster");
     survivor.start_serving();
     assert!(run(survivor, "user list").contains("gone"));
-    archive.wait_for(1_000_000_002);
+    archive.wait_for(revision(survivor));
 }
 
 #[test]
@@ -78,7 +84,7 @@ fn the_backup_keeps_a_snapshot_and_an_earlier_timeline_from_opening_access() {
     member.start_serving();
     run(member, "user delete gone");
     run(member, "put k2 2");
-    archive.wait_for(1_000_000_003);
+    archive.wait_for(revision(member));
     member.kill();
     member.delete_data();
     assert_reopens(member, RESTORE);
@@ -145,6 +151,7 @@ fn no_series_of_restores_and_lost_disks_repeats_a_revision() {
         paste(&member, line).expect("a restore");
         let revision = member.start_serving().put("k", "").expect("a put");
         assert!(revision > seen, "{revision} after {seen}: {line}");
+        assert!(revision.to_string().len() <= 14, "Lua clients round {revision}");
         seen = revision;
         member.kill();
     }
@@ -157,6 +164,53 @@ fn no_series_of_restores_and_lost_disks_repeats_a_revision() {
     member.stop(Signal::TERM);
     paste(&member, RESTORE).expect("a restore");
     assert!(member.start_serving().put("k", "").expect("a put") > seen);
+}
+
+#[test]
+fn a_second_forced_host_repeats_no_revision_of_the_first() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    put(&cluster.members[0], "k1");
+    cluster.members.iter_mut().for_each(|member| member.stop(Signal::TERM));
+    let mut seen = 0;
+    for survivor in &mut cluster.members[..2] {
+        paste(survivor, FORCE).expect("a forced cluster");
+        let client = survivor.start_serving();
+        assert!(client.put("k2", "").expect("a put") > seen);
+        seen = client.put("k3", "").expect("a put");
+        survivor.kill();
+    }
+}
+
+#[test]
+fn a_revision_that_is_ahead_of_the_clock_needs_a_given_bump() {
+    if !server_is_ours() {
+        return;
+    }
+    let ahead = 90_000_000_000_000;
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    put(&cluster.members[0], "k1");
+    save(&cluster.members[0]);
+    cluster.members.iter_mut().for_each(Member::kill);
+    let printed = paste(&cluster.members[0], &format!("{RESTORE} --bump-revision={ahead}"));
+    let printed = printed.expect("a restore");
+    for other in &cluster.members[1..] {
+        follow(&printed, &cluster.members[0], other).expect("a restore");
+    }
+    cluster.start_all();
+    put(&cluster.members[0], "k2");
+    cluster.members.iter_mut().for_each(|member| member.stop(Signal::TERM));
+    let survivor = &mut cluster.members[0];
+    for line in [RESTORE, FORCE] {
+        let refusal = paste(survivor, line).expect_err("a refusal");
+        assert!(refusal.contains("clock") && refusal.contains("--bump-revision"), "{refusal}");
+    }
+    assert!(!survivor.data_dir.join("replaced-2").exists());
+    let printed = paste(survivor, &format!("{FORCE} --bump-revision=1000")).expect("a force");
+    let revision = survivor.start_serving().put("k3", "").expect("a put");
+    assert!(revision > ahead + 1000 && revision < ahead + 2000, "{revision} after {printed}");
 }
 
 #[test]

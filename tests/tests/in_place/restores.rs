@@ -73,7 +73,7 @@ fn no_revision_and_no_token_is_used_twice() {
     };
     paste(&member, &format!("{RESTORE} --initial-cluster-token=a")).expect("a restore");
     write(&mut member);
-    for token in ["a", "b"] {
+    for token in ["a", "b --bump-revision=9"] {
         let again = paste(&member, &format!("{RESTORE} --initial-cluster-token={token}"));
         assert!(again.expect_err("a refusal of the same restore").contains("has served"));
     }
@@ -84,7 +84,7 @@ fn no_revision_and_no_token_is_used_twice() {
     write(&mut member);
     for (flags, reason) in [
         ("--initial-cluster-token=a --bump-revision=9000000000", "under the token a"),
-        ("--initial-cluster-token=b", "has served up to revision"),
+        ("--initial-cluster-token=b --bump-revision=9", "has served up to revision"),
     ] {
         let refusal = paste(&member, &format!("{RESTORE} {flags}")).expect_err("a refusal");
         assert!(refusal.contains(reason), "{refusal}");
@@ -107,7 +107,8 @@ fn a_restore_is_taken_back_though_the_members_stopped_at_different_revisions() {
     put(&cluster.members[1], "k2");
     cluster.members.iter_mut().for_each(Member::kill);
     let [behind, ahead, third] = &cluster.members[..] else { unreachable!() };
-    let flags = format!("--initial-cluster={} --initial-cluster-token=", cluster.initial_cluster());
+    let members = cluster.initial_cluster();
+    let flags = format!("--bump-revision=9 --initial-cluster={members} --initial-cluster-token=");
     let restored = paste(behind, &format!("{RESTORE} {flags}a")).expect("a restore");
     let kept = behind.data_dir.join("replaced-1");
     assert_fails(&mut on(behind, &format!("restore {} {flags}b", kept.display())), "same state");
@@ -230,6 +231,7 @@ fn a_bump_that_is_too_small_is_corrected_by_a_host_that_has_served() {
     assert!(other_file.expect_err("a refusal").contains("copy the file"));
     restore_both(&cluster, RESTORE);
     assert_serve(&mut cluster, "k1");
+    let served = cluster.wait_for_same_revision();
 
     cluster.members.iter_mut().for_each(Member::kill);
     cluster.members[0].delete_data();
@@ -241,7 +243,7 @@ fn a_bump_that_is_too_small_is_corrected_by_a_host_that_has_served() {
     cluster.members.swap(0, 1);
     restore_both(&cluster, command_after(&refusal, "For a new restore"));
     assert_serve(&mut cluster, "k1");
-    assert_eq!(cluster.wait_for_same_revision(), 2_000_000_002);
+    assert!(cluster.wait_for_same_revision() > served);
 }
 
 #[test]
@@ -271,13 +273,13 @@ fn a_snapshot_is_refused_only_if_the_member_has_closed_access_since() {
     assert_refused("etcdutl member restore old.db", "users or roles have changed");
 
     // The chart's jobs restore beside the data, and know those or the running cluster from variables.
-    for known in ["RESTORE_MEMBER_DIR=$ETCD_DATA_DIR", "RESTORE_AUTH_REVISION=1000"] {
+    for known in ["RESTORE_MEMBER_DIR=$ETCD_DATA_DIR", "RESTORE_RUNNING_CLUSTER='2 1000'"] {
         let job = format!("{known} ETCD_DATA_DIR=beside etcdutl member restore old.db");
         assert_refused(&job, "users or roles have changed");
     }
-    paste(&member, "RESTORE_PLAN_FILE=plan etcdutl member restore new.db").expect("a restore");
-    let plan = fs::read_to_string(directory.join("plan")).expect("a plan");
-    assert!(plan.starts_with("bump 1000000000\nstate "), "{plan}");
+    let job = "RESTORE_MEMBER_DIR=$ETCD_DATA_DIR etcdutl member restore new.db";
+    let printed = paste(&member, job).expect("a restore");
+    assert!(printed.contains("\nplan: --to-revision=2 --initial-cluster="), "{printed}");
 
     // An empty, open cluster does not stand in for the data that the restore has replaced.
     fs::remove_dir_all(member.data_dir.join("member")).expect("a directory");
@@ -309,8 +311,9 @@ fn a_forced_member_says_that_the_backup_has_more() {
     let printed = paste(member, "etcdutl member force-new-cluster").expect("a forced cluster");
     assert!(printed.contains(&format!("has more. Revision 3: timeline {timeline}")), "{printed}");
     paste(member, "etcdutl member force-new-cluster").expect("a repetition");
-    assert_eq!(member.start_serving().put("k3", "").expect("a put"), 1_000_000_003);
-    assert_ne!(archive.wait_for(1_000_000_003), timeline);
+    let revision = member.start_serving().put("k3", "").expect("a put");
+    assert!(printed.contains(&format!("the revision is now {},", revision - 1)), "{printed}");
+    assert_ne!(archive.wait_for(revision), timeline);
 }
 
 #[test]
@@ -349,8 +352,11 @@ fn a_restore_keeps_which_etcd_the_data_came_from_and_guesses_none() {
         home(&cluster.members[0]).display(),
         cluster.initial_cluster()
     );
+    // Each host would read its own clock.
+    let refusal = paste(&cluster.members[0], &line).expect_err("a refusal");
     for member in &cluster.members {
-        paste(member, &line).expect("a restore");
+        assert!(!member.data_dir.join("replaced-1").exists());
+        paste(member, command_after(&refusal, "On every host")).expect("a restore");
     }
     assert_serve(&mut cluster, "k1");
     cluster.members.iter_mut().for_each(|member| member.stop(Signal::TERM));
@@ -436,8 +442,8 @@ fn a_member_that_has_used_the_revision_can_join_the_restored_ones() {
     put(&cluster.members[0], "k0");
     cluster.members.iter_mut().for_each(Member::kill);
     let [first, second, late] = &mut cluster.members[..] else { unreachable!() };
-    serve_alone(late);
     let printed = paste(first, RESTORE).expect("a restore");
+    serve_alone(late);
     follow(&printed, first, second).expect("a restore");
     second.start();
     first.start_serving();

@@ -5,7 +5,9 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::moment::format_time;
+use etcd_membership::ClusterId;
 use etcd_proto::backuppb::Point;
+use etcd_recovery::{AuthState, DataCopy};
 use futures_util::StreamExt as _;
 
 use crate::archive::Extent;
@@ -141,20 +143,26 @@ impl Timeline {
         is_recent(self.complete_micros)
     }
 
-    /// The revision of the users and roles in its latest state, if authentication is on there. Archives before
-    /// format 8 give zero.
-    pub fn auth_revision(&self) -> Option<u64> {
-        self.state.has_authentication.then_some(self.state.auth_revision)
-    }
-
     /// The newest state that it can restore.
     pub fn end(&self) -> Option<Moment> {
         self.ranges.iter().map(|(_, end)| *end).max_by_key(|end| (end.revision, end.index))
     }
 
-    /// Tells apart the pasts of clusters with one id. `None` if it was written by no member, but from a copy.
-    pub fn history_id(&self) -> Option<u64> {
-        Some(self.id.owner ^ self.cluster_id).filter(|id| *id != TimelineId::HISTORY_OF_COPY)
+    /// Describes one of its states, with the access of the latest. Archives before format 8 have no auth revision.
+    pub fn copy_at(&self, moment: Moment) -> DataCopy {
+        let history = self.id.owner ^ self.cluster_id;
+        let is_enabled = self.state.has_authentication;
+        DataCopy {
+            name: format!("timeline {} of the backup", self.id),
+            revision: moment.revision,
+            index: Some(moment.index),
+            cluster: Some(ClusterId(self.cluster_id)),
+            history: (history != TimelineId::HISTORY_OF_COPY).then_some(history),
+            timeline: Some(self.id.to_string()),
+            auth: AuthState { is_enabled, revision: self.state.auth_revision },
+            written_micros: Some(self.complete_micros),
+            ..DataCopy::default()
+        }
     }
 
     /// Whether a span may come from data that the cluster has outvoted.

@@ -10,6 +10,9 @@ pub enum BackupError {
     /// The source or the local copy has failed.
     #[error(transparent)]
     Copy(#[from] crate::Error),
+    /// The state must not be restored so.
+    #[error(transparent)]
+    Refused(#[from] etcd_recovery::Refusal),
     /// The process had to stop before all changes were in the archive.
     #[error("stopped before the last changes were uploaded")]
     NotFlushed,

@@ -4,15 +4,14 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use etcd_backup::format_time;
 use etcd_backup::{
-    Archive, Moment, Origin, Plan, Sink, Target, Timeline, TimelineEnd, TimelineId, may_share_past,
-    replay,
+    Archive, Moment, Origin, Sink, Target, Timeline, TimelineEnd, TimelineId, format_time, replay,
 };
-use etcd_migration::{AuthState, AuthTables, BUMP_STEP, Bootstrap, UsedRevisions, bump_state};
+use etcd_migration::{AuthTables, Bootstrap, bump_state};
 use etcd_mvcc::Replica;
 use etcd_proto::backuppb::Record;
 use etcd_proto::leasepb::Lease;
+use etcd_recovery::{AuthState, DataCopy, Options, Plan, Situation, may_share_past};
 use etcd_storage::{Batch, Storage, Table};
 use prost::Message as _;
 use tokio::time::sleep;
@@ -20,7 +19,7 @@ use tokio::time::sleep;
 use crate::backup::compaction::remove_compacted;
 use crate::backup::error::BackupError;
 use crate::backup::newest_users::{NewestUsers, add_record};
-use crate::backup::{bump, timeline_choice};
+use crate::backup::timeline_choice;
 use crate::cluster::ClusterPlan;
 use crate::output_dir::OutputDir;
 use crate::progress::Progress;
@@ -34,50 +33,24 @@ const OLD_USERS: &str =
     "For the users, roles and authentication of the restored state, give --old-users";
 
 /// The options of [`restore`].
-#[derive(Debug, Clone, Default)]
-#[non_exhaustive]
+#[derive(Debug, Clone)]
 pub struct RestoreOptions {
     /// Needed if more than one timeline may be meant.
     pub timeline: Option<TimelineId>,
     /// The state to restore.
     pub target: Target,
-    /// Added to the revision, below which all is then compacted. The leases then get new ids. Zero keeps
-    /// revision, history and ids.
-    pub bump_revision: u64,
-    /// Ignores `bump_revision`, and adds enough billions to exceed every revision in the archive,
-    /// including those of earlier restores.
-    pub bumps_beyond_archive: bool,
-    /// With `bumps_beyond_archive`, the revisions from outside the archive that must be exceeded too.
-    pub used: UsedRevisions,
-    /// The users and roles to restore.
-    pub users: RestoreUsers,
-    /// Also restores a state that may come from a member whose data the cluster has outvoted.
-    pub accepts_doubtful: bool,
+    /// The other options, and the copies outside the archive.
+    pub situation: Situation,
     /// The members of the new cluster.
     pub cluster: NewCluster,
     /// What is written.
     pub output: RestoreOutput,
 }
 
-/// Which users and roles [`restore`] takes.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum RestoreUsers {
-    /// The newest of the timeline that can be read. Authentication is on if it is on in either state.
-    #[default]
-    Newest,
-    /// The same, as another host has found them: see [`Restored::users_index`].
-    AtIndex(u64),
-    /// Those of the restored state, with authentication as it was then.
-    Old,
-}
-
 /// What [`restore`] writes.
-#[derive(Debug, Clone, Default)]
-#[non_exhaustive]
+#[derive(Debug, Clone)]
 pub enum RestoreOutput {
     /// Everything is read and checked, and nothing is written.
-    #[default]
     Nothing,
     /// Data directories of this server, as [`follow`](crate::follow) makes them.
     DataDir {
@@ -96,18 +69,10 @@ pub enum RestoreOutput {
 pub struct Restored {
     /// The timeline that was read.
     pub timeline: TimelineId,
-    /// Its cluster.
-    pub cluster_id: u64,
-    /// Its [history](Timeline::history_id).
-    pub history_id: Option<u64>,
     /// The state that was restored.
     pub moment: Moment,
-    /// Its revision after the bump.
-    pub revision: i64,
-    /// The entry after which the users and roles were taken. An entry before the state stands for the state's own.
-    pub users_index: u64,
-    /// How far they restrict access.
-    pub auth: AuthState,
+    /// What was made of it.
+    pub plan: Plan,
     /// The data directories, or the snapshot file.
     pub paths: Vec<PathBuf>,
 }
@@ -115,29 +80,29 @@ pub struct Restored {
 /// Restores a state of an archive, and shows its progress on stderr. It blocks on the disk.
 ///
 /// # Errors
-/// The archive lacks the state, the output is in the way, or I/O fails. No server starts on a data
+/// The archive lacks the state, the plan is a refusal, the output is in the way, or I/O fails. No server starts on a data
 /// directory that is left incomplete, and the next call takes it over.
 pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Restored, BackupError> {
     let progress = Progress::new();
-    let cluster = match &options.output {
-        RestoreOutput::DataDir { data_dir, .. } => Some(options.cluster.plan(data_dir)?.cluster.0),
-        _ => None,
-    };
+    // Wrong flags fail before the archive is read.
+    if let RestoreOutput::DataDir { data_dir, .. } = &options.output {
+        options.cluster.plan(data_dir)?;
+    }
     let timelines = describe_once_confirmed(archive, options, &progress).await?;
     let candidates = timeline_choice::candidates(&timelines, options.target);
-    let plans = etcd_backup::plans(archive, candidates, options.target).await?;
-    let complete = format_time(plans[0].timeline().complete_micros);
+    let replays = etcd_backup::plans(archive, candidates, options.target).await?;
+    let complete = format_time(replays[0].timeline().complete_micros);
     progress.print(&format!("the backup is complete until {complete}"));
-    if plans[0].is_doubtful() && !options.accepts_doubtful {
+    if replays[0].is_doubtful() && !options.situation.options.accepts_doubtful {
         return Err(refusal(
             "this state is doubtful: it may come from a member whose data the cluster has outvoted. \
              `etcdutl backup describe` says which states are not. To restore it all the same, give \
              --accept-doubtful",
         ));
     }
-    let ends = ends_of_all(archive, options).await?;
-    warn_of_longer_timelines(&ends, plans[0].timeline(), &progress);
-    let restore = Restore { archive, options, ends, cluster, plans, progress };
+    let ends = ends_of_all(archive, options, &progress).await?;
+    warn_of_longer_timelines(&ends, replays[0].timeline(), &progress);
+    let restore = Restore { archive, options, ends, replays, progress };
     let (state, paths) = match &options.output {
         RestoreOutput::Nothing => (restore.read(None).await?.0, Vec::new()),
         RestoreOutput::Snapshot(path) => (restore.to_snapshot(path).await?, vec![path.clone()]),
@@ -150,18 +115,8 @@ pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Rest
             (state, plan.local_members.into_iter().map(|member| member.data_dir).collect())
         }
     };
-    let read = restore.plans[0].timeline();
-    let (timeline, cluster_id, history_id) = (read.id, read.cluster_id, read.history_id());
-    Ok(Restored {
-        timeline,
-        cluster_id,
-        history_id,
-        moment: state.moment,
-        revision: restore.bumped(state.moment)?,
-        users_index: state.users_index,
-        auth: state.users.state(),
-        paths,
-    })
+    let timeline = restore.replays[0].timeline().id;
+    Ok(Restored { timeline, moment: state.moment, plan: state.plan, paths })
 }
 
 fn refusal(reason: impl Into<String>) -> BackupError {
@@ -172,21 +127,14 @@ fn refusal(reason: impl Into<String>) -> BackupError {
 async fn ends_of_all(
     archive: &Archive,
     options: &RestoreOptions,
+    progress: &Progress,
 ) -> Result<Vec<TimelineEnd>, etcd_backup::Error> {
-    if options.timeline.is_some() && !options.bumps_beyond_archive {
+    if options.timeline.is_some() && options.situation.options.bump.is_some() {
         return Ok(Vec::new());
     }
     let (ends, unreadable) = TimelineEnd::all(archive).await?;
-    let timelines = (ends.len() + unreadable.len()) as u64;
-    match unreadable.first().filter(|_| options.bumps_beyond_archive) {
-        None => Ok(ends),
-        Some(unreadable) => Err(etcd_backup::Error::NotRestorable(format!(
-            "{unreadable}\nThe restored cluster must begin above every revision that clients have \
-             seen. Give --bump-revision with a billion for each restore so far, and one more: \
-             --bump-revision={} is enough if all of them have their timeline here",
-            BUMP_STEP * timelines
-        ))),
-    }
+    unreadable.iter().for_each(|end| progress.print(&format!("{end}; it is not compared")));
+    Ok(ends)
 }
 
 /// Warns if another timeline of this cluster has later revisions. That happens after
@@ -235,7 +183,7 @@ async fn describe_once_confirmed(
 struct State {
     moment: Moment,
     users: AuthTables,
-    users_index: u64,
+    plan: Plan,
 }
 
 struct Restore<'r> {
@@ -243,9 +191,8 @@ struct Restore<'r> {
     options: &'r RestoreOptions,
     /// Those of all timelines, if the bump depends on them.
     ends: Vec<TimelineEnd>,
-    /// The id of the new cluster, if it is known.
-    cluster: Option<u64>,
-    plans: Vec<Plan<'r>>,
+    /// The ways to the state, each from another base.
+    replays: Vec<etcd_backup::Plan<'r>>,
     progress: Progress,
 }
 
@@ -262,7 +209,7 @@ impl Restore<'_> {
         }
         let (state, mut bootstrap, leases) = self.build(&output_dir.unfinished()).await?;
         let mut batch = Batch::new();
-        self.origin(state.moment).save(&mut batch);
+        Origin::new(self.replays[0].timeline().id, state.moment.revision).save(&mut batch);
         bootstrap.storage().commit(batch).map_err(Error::from)?;
         bootstrap.prepare().map_err(Error::from)?;
         let bootstrap = bootstrap.with_wal_dir(wal_dir);
@@ -294,12 +241,12 @@ impl Restore<'_> {
         Ok((state, bootstrap, leases))
     }
 
-    /// Replays the first plan whose base is whole, into a new state in `directory`.
+    /// Replays from the first base that is whole, into a new state in `directory`.
     async fn read(
         &self,
         directory: Option<&Path>,
     ) -> Result<(State, Option<Bootstrap>), BackupError> {
-        for plan in &self.plans {
+        for plan in &self.replays {
             self.progress.print(&format!("reading the base at {}", plan.base()));
             let bootstrap = directory.map(Bootstrap::empty).transpose().map_err(Error::from)?;
             let mut writer = StateWriter {
@@ -318,12 +265,13 @@ impl Restore<'_> {
                 moment => {
                     let moment = writer.commit().and(moment)?;
                     let StateWriter { users, loses_authentication, .. } = writer;
-                    let needs_authentication = loses_authentication || users.state().is_enabled;
-                    let state = self.with_later_users(moment, users).await?;
-                    if needs_authentication && !state.users.state().is_enabled {
-                        self.check_open_access()?;
-                    }
-                    return Ok((state, bootstrap));
+                    let was_closed = loses_authentication || users.state().is_enabled;
+                    let (users_index, users) = self.later_users(moment, users).await?;
+                    let copy = self.replays[0].timeline().copy_at(moment);
+                    let source = DataCopy { users_index, auth: users.state(), ..copy };
+                    let auth = AuthState { is_enabled: was_closed, revision: 0 };
+                    let plan = self.plan(source, auth)?;
+                    return Ok((State { moment, users, plan }, bootstrap));
                 }
             }
         }
@@ -332,28 +280,32 @@ impl Restore<'_> {
         ))
     }
 
-    /// The state at `moment`, whose own users are `old`, with those that the options ask for.
-    async fn with_later_users(
+    /// The users for the state at `moment`, whose own are `old`, with the entry after which they are taken. By default
+    /// they are the newest that can be read, and authentication is on if it is on in either state.
+    async fn later_users(
         &self,
         moment: Moment,
         old: AuthTables,
-    ) -> Result<State, BackupError> {
-        let RestoreOptions { target, users, .. } = *self.options;
+    ) -> Result<(u64, AuthTables), BackupError> {
+        let target = self.options.target;
         // A revision may lie in the middle of an entry.
         let first_index = moment.index + u64::from(!matches!(target, Target::Revision(_)));
         let Restore { archive, progress, .. } = self;
         let search =
-            NewestUsers { archive, timeline: self.plans[0].timeline(), first_index, progress };
-        let found = match users {
-            RestoreUsers::Newest if target != Target::Latest => search.find().await,
-            RestoreUsers::AtIndex(index) => search.at(index).await,
-            RestoreUsers::Newest | RestoreUsers::Old => Ok(None),
+            NewestUsers { archive, timeline: self.replays[0].timeline(), first_index, progress };
+        let found = match self.options.situation.options {
+            // All hosts must get the users that the first one has named.
+            Options { users_index: Some(index), .. } => search.at(index).await,
+            Options { wants_old_users: false, .. } if target != Target::Latest => {
+                search.find().await
+            }
+            _ => Ok(None),
         };
         let found = found.map_err(|error| {
             refusal(format!("the newest users and roles cannot be read: {error}\n{OLD_USERS}"))
         })?;
         let Some((users_index, mut users)) = found else {
-            return Ok(State { moment, users: old, users_index: first_index.saturating_sub(1) });
+            return Ok((first_index.saturating_sub(1), old));
         };
         if old.state().is_enabled {
             users.enable();
@@ -363,22 +315,17 @@ impl Restore<'_> {
                 "users, roles or limits have changed since this state, and the restore takes the newest. {OLD_USERS}"
             ));
         }
-        Ok(State { moment, users, users_index })
+        Ok((users_index, users))
     }
 
-    /// Decides on a result without authentication, although the restored or the latest state has it on.
-    fn check_open_access(&self) -> Result<(), BackupError> {
-        if self.options.users != RestoreUsers::Old {
-            return Err(refusal(format!(
-                "authentication cannot stay on: the newest users cannot be read, or have no root. {OLD_USERS}"
-            )));
-        }
-        self.progress.print(
-            "authentication is off in this state, and on in the latest one: anybody who reaches the \
-             restored cluster can read and write all keys. Check its users and roles, and run \
-             `etcdctl auth enable`",
-        );
-        Ok(())
+    /// Adds what the archive shows to the situation. `auth` says whether the restored or the latest state is closed:
+    /// the source is open all the same if the newest users cannot be read, or have no root.
+    fn plan(&self, source: DataCopy, auth: AuthState) -> Result<Plan, BackupError> {
+        let mut situation = self.options.situation.clone();
+        let revision = self.ends.iter().map(|end| end.moment.revision).max().unwrap_or_default();
+        let name = source.name.clone();
+        situation.others.push(DataCopy { name, revision, auth, ..DataCopy::default() });
+        Ok(etcd_recovery::plan(source, &situation)?)
     }
 
     /// Writes the users, bumps the revision, and compacts, so that the new cluster starts within its quota. Returns the
@@ -392,8 +339,8 @@ impl Restore<'_> {
         let mut batch = Batch::new();
         state.users.save(&mut batch);
         storage.commit(batch)?;
-        if self.bumped(moment)? > moment.revision {
-            bump_state(storage, self.bumped(moment)?)?;
+        if state.plan.bump > 0 {
+            bump_state(storage, state.plan.revision())?;
         }
         remove_compacted(storage)?;
         let mut leases = Vec::new();
@@ -402,20 +349,6 @@ impl Restore<'_> {
             ControlFlow::Continue(())
         })?;
         Ok(leases)
-    }
-
-    fn origin(&self, moment: Moment) -> Origin {
-        Origin::new(self.plans[0].timeline().id, moment.revision)
-    }
-
-    fn bumped(&self, moment: Moment) -> Result<i64, Error> {
-        let bump = match self.options.bumps_beyond_archive {
-            true => bump::beyond(&self.ends, self.origin(moment), self.cluster, self.options.used),
-            false => self.options.bump_revision,
-        };
-        let revision = moment.revision.checked_add_unsigned(bump);
-        let too_large = || Error::Options("--bump-revision is too large".to_owned());
-        revision.filter(|revision| *revision < i64::MAX / 2).ok_or_else(too_large)
     }
 }
 

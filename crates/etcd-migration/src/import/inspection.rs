@@ -4,7 +4,7 @@ use etcd_proto::CHECKSUM_ALARM_ID;
 use etcd_storage::Table;
 use rustix::fs::Access;
 
-use crate::AuthState;
+use crate::auth_tables::auth_state;
 use crate::database::Database;
 use crate::directory::guard;
 use crate::directory::staging;
@@ -65,7 +65,7 @@ impl Inspection {
             let cluster = etcd.last_cluster()?;
             let own = cluster.members.get(etcd.identity().member);
             let alarms = etcd.database.alarms()?;
-            let auth = AuthState::read(|key| etcd.database.get(Table::Auth, key).ok()?);
+            let auth = auth_state(|key| etcd.database.get(Table::Auth, key).ok()?);
             Ok(Inspection {
                 cluster_version: cluster.version.clone(),
                 members: cluster.members.len(),

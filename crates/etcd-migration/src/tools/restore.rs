@@ -12,6 +12,7 @@ use etcd_membership::{ClusterId, MemberId, Members};
 use etcd_proto::leasepb::Lease;
 use etcd_proto::raftpb::{ConfChange, ConfChangeType, ConfState, Entry, EntryType, HardState};
 use etcd_proto::walpb::Snapshot;
+use etcd_recovery::DataCopy;
 use etcd_storage::Table;
 use etcd_wal::{Metadata, SnapshotFile, Wal, WalWriter};
 use prost::Message as _;
@@ -26,10 +27,10 @@ use crate::export::v2_members;
 use crate::export::working_copy::WorkingCopy;
 use crate::files::{self, parent};
 use crate::tools::history::{SCHEDULED_COMPACTION, compact_revision, encode_revision, last_change};
-use crate::tools::provenance::Fingerprint;
+use crate::tools::provenance;
 use crate::tools::restore_target::RestoreTarget;
 use crate::tools::rewrite::{Edits, Rewrite};
-use crate::{DataPaths, Error, EtcdDirectory, Provenance};
+use crate::{DataPaths, Error, EtcdDirectory};
 
 /// The term of a new cluster's first entries.
 const FIRST_TERM: u64 = 1;
@@ -54,15 +55,6 @@ pub struct SnapshotRestore {
     source: Option<PathBuf>,
 }
 
-/// The result of bumping the revision of a snapshot.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct BumpedRevision {
-    /// The last revision of the snapshot.
-    pub from: i64,
-    /// The revision of the restored data. All earlier revisions count as compacted.
-    pub to: i64,
-}
-
 impl SnapshotRestore {
     /// Opens a snapshot without checking its digest. The file may also be the database of a member,
     /// which must not change while it is read. Waits up to `lock_timeout` for a running member to
@@ -79,18 +71,17 @@ impl SnapshotRestore {
     /// Temporary files go to the disk of `target`.
     ///
     /// # Errors
-    /// The data are missing, damaged or still locked, or the log is in a `--wal-dir`.
+    /// The data are missing, damaged or still locked.
     pub fn open_directory(
-        data_dir: &Path,
+        paths: &DataPaths,
         target: &Path,
         lock_timeout: Option<Duration>,
     ) -> Result<SnapshotRestore, Error> {
-        let paths = DataPaths { data_dir: data_dir.to_owned(), wal_dir: None };
         let scratch = target.ancestors().find(|it| it.is_dir()).unwrap_or(Path::new("."));
-        let copy = applied_copy(&paths, scratch, lock_timeout)?;
+        let copy = applied_copy(paths, scratch, lock_timeout)?;
         let file = tempfile::tempfile_in(scratch).map_err(Error::io(scratch))?;
         write_database(&copy.views, &file, scratch)?;
-        let database = Database::of(data_dir, file)?;
+        let database = Database::of(&paths.data_dir, file)?;
         Ok(SnapshotRestore { database, edits: Edits::default(), source: Some(paths.member()) })
     }
 
@@ -133,7 +124,7 @@ impl SnapshotRestore {
         RestoreTarget::lock(data_dir, None).map(drop)
     }
 
-    /// Reads all keys, as [`SnapshotRestore::write`] would.
+    /// Reads all keys, as [`SnapshotRestore::prepare`] would.
     ///
     /// # Errors
     /// The snapshot is corrupt.
@@ -141,42 +132,18 @@ impl SnapshotRestore {
         self.database.rows(Table::Key).try_for_each(|row| row.map(drop))
     }
 
-    /// The last revision of the snapshot.
+    /// What the snapshot has, and where it comes from.
     ///
     /// # Errors
-    /// The pages that lead to it are corrupt.
-    pub fn revision(&self) -> Result<i64, Error> {
+    /// The pages that lead to its last revision are corrupt.
+    pub fn describe(&self) -> Result<DataCopy, Error> {
+        Ok(provenance::of_snapshot(&self.database, self.revision()?))
+    }
+
+    fn revision(&self) -> Result<i64, Error> {
         let last = last_change(&self.database)?.map_or(0, |change| change.revision.0);
         // The last changes may have been deletions that a compaction removed.
         Ok(last.max(compact_revision(&self.database)?.unwrap_or_default()))
-    }
-
-    /// Where the snapshot comes from.
-    pub fn provenance(&self) -> Provenance {
-        Provenance::of_snapshot(&self.database)
-    }
-
-    /// Whether data with this provenance and this last revision can be a later state of the snapshot's cluster. A later
-    /// state has only lost changes up to the snapshot's revision, and gained none.
-    ///
-    /// # Errors
-    /// The snapshot is corrupt.
-    pub fn may_precede(&self, data: &Provenance, revision: i64) -> Result<bool, Error> {
-        let own = self.revision()?;
-        let Some(oldest) = data.oldest_change.as_ref().filter(|_| revision >= own) else {
-            return Ok(false);
-        };
-        if oldest.row_key >= encode_revision(own.saturating_add(1)) {
-            // No change is left to compare. Only a bump shows that the cluster was not founded anew.
-            return Ok(revision.abs_diff(own) > crate::BUMP_STEP / 2);
-        }
-        for row in self.database.rows(Table::Key) {
-            let (key, row) = row?;
-            if key >= oldest.row_key {
-                return Ok(Fingerprint::of(&key, &row) == *oldest);
-            }
-        }
-        Ok(false)
     }
 
     /// Gives the leases the ids that [`bump_state`](crate::bump_state) would, for a bump to `revision`. They are all
@@ -197,11 +164,11 @@ impl SnapshotRestore {
     }
 
     /// Raises the last revision, so that clients that have seen later ones than the snapshot's
-    /// never see one twice.
+    /// never see one twice. Returns the new one, below which all counts as compacted.
     ///
     /// # Errors
     /// The snapshot is corrupt, or the revision would overflow.
-    pub fn bump_revision(&mut self, amount: u64) -> Result<BumpedRevision, Error> {
+    pub fn bump_revision(&mut self, amount: u64) -> Result<i64, Error> {
         let from = self.revision()?;
         let to = from.checked_add_unsigned(amount).ok_or_else(|| {
             let reason = format!("its revision {from} cannot be raised by {amount}");
@@ -209,22 +176,14 @@ impl SnapshotRestore {
         })?;
         self.edits.put(Table::Key, &encode_revision(to), Vec::new());
         self.edits.put(Table::Meta, SCHEDULED_COMPACTION, encode_revision(to));
-        Ok(BumpedRevision { from, to })
+        Ok(to)
     }
 
-    /// Writes the data of `member`. The `member` directory appears only when it is complete.
+    /// Writes the data of `member`. No server can start on them before [`PreparedRestore::commit`].
     ///
     /// # Errors
     /// The snapshot is corrupt, or an I/O error occurs. Partial output is removed, and the directory
     /// stays [reserved](SnapshotRestore::reserve).
-    pub fn write(self, paths: &DataPaths, member: &NewMember) -> Result<(), Error> {
-        self.prepare(paths, member)?.commit()
-    }
-
-    /// Like [`SnapshotRestore::write`], but no server can start on the data before [`PreparedRestore::commit`].
-    ///
-    /// # Errors
-    /// As [`SnapshotRestore::write`].
     pub fn prepare(
         mut self,
         paths: &DataPaths,
@@ -291,6 +250,8 @@ fn applied_copy(
         return Err(Error::data(&paths.data_dir, reason));
     };
     copy.apply_all()?;
+    let history = etcd_raft::history_id(&copy.log)?;
+    provenance::record_ids(&copy.views.storage, copy.identity.cluster, history)?;
     Ok(copy)
 }
 

@@ -13,6 +13,7 @@ use etcd_apply::Applier;
 use etcd_mvcc::{CompactorOptions, KeyRange, Mvcc, Previous, Replica};
 use etcd_proto::mvccpb::KeyValue;
 use etcd_raft::Applied;
+use etcd_recovery::DataCopy;
 use etcd_storage::{Batch, Log, Salvaged, Storage, StorageOptions, Table};
 use prost::Message as _;
 
@@ -20,7 +21,8 @@ pub use self::authentication::Authentication;
 use self::data_files::DataFiles;
 use self::logged_requests::write_log;
 use crate::export::snapshot_file::save_snapshot;
-use crate::{DataPaths, Error, Provenance};
+use crate::tools::provenance;
+use crate::{DataPaths, Error};
 
 const BATCH_BYTES: usize = 4 << 20;
 /// Stands in for a lost value while the log is applied.
@@ -30,9 +32,6 @@ const PUT_KEY_LEN: usize = 17;
 /// More unflushed rows than this prove that a lost table file had listed them.
 const MAX_UNFLUSHED_BYTES: usize = 256 << 20;
 
-const AUTHENTICATION_LOST: &str = "the damage hides whether authentication was on, so nothing was saved: give \
-    --auth=on or --auth=off. It was on only if somebody has run `etcdctl auth enable`, which Kubernetes does not";
-
 /// What is wrong with the data of a member.
 #[derive(Debug, Default)]
 #[non_exhaustive]
@@ -41,12 +40,10 @@ pub struct DamageReport {
     pub findings: Vec<String>,
     /// The keys with a lost value, each with the revision of that value.
     pub lost_values: Vec<(Bytes, i64)>,
-    /// The last revision that a salvage recovers, without its own deletion of lost keys. [`verify`] leaves it zero.
-    pub revision: i64,
     /// Whether authentication may have been on, although no readable row says so. [`verify`] leaves it false.
     pub is_authentication_lost: bool,
-    /// Where the data come from. [`verify`] leaves it empty.
-    pub provenance: Provenance,
+    /// What a salvage recovers, without its own deletion of lost keys. [`verify`] leaves it empty.
+    pub copy: DataCopy,
 }
 
 impl DamageReport {
@@ -121,16 +118,8 @@ fn read(paths: &DataPaths, mut visit: impl FnMut(Salvaged<'_>)) -> Result<(), Er
 ///
 /// # Errors
 /// As [`verify`]; or `target` exists, its disk has no room for twice the data, or
-/// [the state of authentication is lost](DamageReport::is_authentication_lost).
-pub fn salvage(paths: &DataPaths, target: &Path) -> Result<DamageReport, Error> {
-    salvage_with_authentication(paths, target, Authentication::Unchanged)
-}
-
-/// As [`salvage`], and sets whether the snapshot has authentication on.
-///
-/// # Errors
-/// As [`salvage`]. Only [`Authentication::Unchanged`] fails for a lost state of authentication.
-pub fn salvage_with_authentication(
+/// [the state of authentication is lost](DamageReport::is_authentication_lost) and is to be [`Authentication::Unchanged`].
+pub fn salvage(
     paths: &DataPaths,
     target: &Path,
     wanted: Authentication,
@@ -142,10 +131,10 @@ pub fn salvage_with_authentication(
     let scratch =
         tempfile::TempDir::with_prefix_in("salvage.", &parent).map_err(Error::io(&parent))?;
     let (storage, mut report) = recover(paths, scratch.path(), wanted)?;
-    if report.is_authentication_lost && wanted == Authentication::Unchanged {
-        return Err(Error::data(&paths.data_dir, AUTHENTICATION_LOST));
+    report.findings.extend(authentication::decide(&storage, wanted, &report, &paths.data_dir)?);
+    if let Some(cluster) = report.copy.cluster {
+        provenance::record_ids(&storage, cluster, report.copy.history)?;
     }
-    report.findings.extend(authentication::set(&storage, wanted)?);
     report.findings.extend(authentication::give_root_a_password(&storage, target)?);
     let (_, views) = Applier::open(storage).map_err(Error::state(&paths.data_dir))?;
     save_snapshot(&views, scratch.path(), target)?;
@@ -178,13 +167,13 @@ fn recover(
     }
     if let Some(rebuilt) = found.rebuild(&storage, scratch)? {
         storage = rebuilt;
-        found.report.revision = last_revision(&storage)?;
+        found.report.copy.revision = last_revision(&storage)?;
     } else {
         let (findings, has_lost_entries) = found.apply_entries(&storage, scratch, wanted)?;
         found.report.findings.extend(findings);
         found.add_unflushed_rows(&storage)?;
         found.report.findings.extend(table_rules::restore(&storage).map_err(state_error)?);
-        found.report.revision = last_revision(&storage)?;
+        found.report.copy.revision = last_revision(&storage)?;
         delete_lost_keys(&storage, &mut found.report).map_err(state_error)?;
         // `auth enable` needs the user root, so without one it is not among the lost entries.
         let may_be_in_log = (has_lost_entries || found.is_log_cut)
@@ -193,11 +182,11 @@ fn recover(
             (found.may_lack_auth_row || may_be_in_log) && !authentication::is_on(&storage)?;
     }
     let mut report = found.report;
-    report.provenance = Provenance::of_state(&storage, report.revision)?;
+    report.copy = provenance::of_state(&storage, report.copy.revision)?;
     // Damage can leave revisions without their entries.
-    report.provenance.index.take_if(|_| !report.findings.is_empty());
+    report.copy.index.take_if(|_| !report.findings.is_empty());
     if let Some(log) = DataFiles::find(paths)?.log {
-        report.provenance.add_ids(&log, &scratch.join("marks"));
+        provenance::add_ids(&mut report.copy, &log, &scratch.join("marks"));
     }
     Ok((storage, report))
 }

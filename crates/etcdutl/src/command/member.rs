@@ -3,8 +3,8 @@
 use etcd_cli::{Action, Command, Flag, Kind};
 
 use super::{
-    ACCEPT_DOUBTFUL, ADDITIONS, MANIFEST, OLD_USERS, TIMELINE, TO_INDEX, TO_REVISION, TO_TIME,
-    Task, UNIT, USERS_INDEX,
+    ACCEPT_DOUBTFUL, ADDITIONS, BUMP_REVISION, MANIFEST, OLD_USERS, TIMELINE, TO_INDEX,
+    TO_REVISION, TO_TIME, Task, UNIT, USERS_INDEX,
 };
 
 pub(super) const MEMBER: Command<Task> = Command {
@@ -47,7 +47,7 @@ const FORCE_NEW_CLUSTER: Command<Task> = Command {
     synopsis: "force-new-cluster [--unit {name} | --manifest {file}] [flags] [-- {etcd's flags}]",
     about: "Makes a member a cluster of one, with all its data",
     action: Action::Run(Task::MemberForceNewCluster),
-    flags: &[ACCEPT_SECOND_CLUSTER, MANIFEST, OLD_USERS, UNIT],
+    flags: &[ACCEPT_SECOND_CLUSTER, BUMP_REVISION, MANIFEST, OLD_USERS, UNIT],
     ..Command::EMPTY
 };
 
@@ -59,12 +59,7 @@ const RESTORE: Command<Task> = Command {
     flags: &[
         ACCEPT_DOUBTFUL,
         ACCEPT_SECOND_CLUSTER,
-        Flag::new(
-            "bump-revision",
-            Kind::Uint,
-            "1000000000",
-            "Raise the revision by this, mark it compacted, and give leases new ids; 0 does none of that. Without this flag and a token, it grows to pass earlier restores",
-        ),
+        BUMP_REVISION,
         Flag::new(
             "initial-cluster",
             Kind::Text,

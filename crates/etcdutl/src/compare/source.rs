@@ -4,14 +4,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-use etcd_backup::{Moment, Timeline, TimelineId};
+use etcd_backup::{Timeline, TimelineId};
 use etcd_cli::{Failure, time};
-use etcd_membership::Member;
-use etcd_migration::{AuthState, DataPaths, Provenance, SnapshotRestore};
+use etcd_migration::{DataPaths, SnapshotRestore};
+use etcd_recovery::{AuthState, DataCopy};
 use etcd_storage::{KeepReason, KeptCopy};
 
 use super::remedy::Remedy;
-use crate::past::Past;
 use crate::settings::Settings;
 use crate::{backup, snapshot};
 
@@ -38,12 +37,8 @@ pub(crate) enum Kind {
 }
 
 pub(crate) struct Source {
-    pub(crate) revision: i64,
+    pub(crate) copy: DataCopy,
     pub(crate) kind: Kind,
-    pub(crate) name: String,
-    pub(crate) past: Past,
-    /// Of a backup, only how far it restricts access, and until when it is complete.
-    pub(crate) provenance: Provenance,
     /// When it was last written, as a phrase.
     pub(crate) written: String,
     /// What to do with it.
@@ -66,26 +61,19 @@ impl Source {
 
     /// `None` if nothing of it is restorable.
     pub(crate) fn timeline(url: &str, timeline: &Timeline) -> Option<Source> {
-        let (id, Moment { revision, time_micros, .. }) = (timeline.id, timeline.end()?);
-        let (past, written) = (Past::of_timeline(timeline), last_write(time_micros));
-        let mut name = format!("timeline {id} of the backup {url}");
-        let mut flags = vec![format!("--timeline={id}")];
-        if timeline.problems.is_empty() {
-            name += &format!(", complete until {}", time::format(timeline.complete_micros));
+        let end = timeline.end()?;
+        let mut copy = timeline.copy_at(end);
+        let mut flags = vec![format!("--timeline={}", timeline.id)];
+        copy.name += &if timeline.problems.is_empty() {
+            format!(" {url}, complete until {}", time::format(timeline.complete_micros))
         } else {
-            name += ", which has problems: see `etcdutl backup verify`";
-            flags.push(format!("--to-revision={revision}"));
-        }
-        let (mut provenance, auth) = (Provenance::default(), timeline.auth_revision());
-        provenance.auth = AuthState { is_enabled: auth.is_some(), revision: auth.unwrap_or(0) };
-        provenance.written_micros = Some(timeline.complete_micros);
+            flags.push(format!("--to-revision={}", end.revision));
+            format!(" {url}, which has problems: see `etcdutl backup verify`")
+        };
         Some(Source {
-            revision,
+            copy,
             kind: Kind::Backup,
-            name,
-            past,
-            provenance,
-            written,
+            written: last_write(end.time_micros),
             advice: format!("restore the backup {url} with {}", flags.join(" ")),
             remedy: Remedy::Restore([vec![url.to_owned()], flags].concat()),
             unverified: None,
@@ -101,14 +89,10 @@ impl Source {
     pub(crate) fn database(path: &Path, lock_timeout: Option<Duration>) -> Result<Source, Failure> {
         let snapshot = SnapshotRestore::open(path, lock_timeout)?;
         snapshot.verify()?;
-        let (revision, provenance) = (snapshot.revision()?, snapshot.provenance());
         Ok(Source {
-            revision,
-            past: Past::of_data(&provenance, revision),
-            provenance,
+            copy: snapshot.describe()?,
             written: last_change(path),
             kind: Kind::Snapshot,
-            name: format!("the snapshot {}", path.display()),
             advice: format!("restore the snapshot {}", path.display()),
             remedy: Remedy::restore(path),
             unverified: None,
@@ -148,22 +132,11 @@ impl Source {
             Kind::KeptData if is_replaced(&paths.data_dir) => Remedy::restore(&paths.data_dir),
             _ => Remedy::Salvage(paths.clone()),
         };
-        let (revision, provenance) = (report.revision, report.provenance);
+        let copy = DataCopy { name, ..report.copy };
         let log = paths.wal_dir.clone().unwrap_or_else(|| member.join("log"));
         let changed = || last_change(if log.exists() { &log } else { &member });
-        let written = provenance.written_micros.map_or_else(changed, last_write);
-        let past = Past::of_data(&provenance, revision);
-        Ok(Source {
-            revision,
-            kind,
-            name,
-            past,
-            provenance,
-            written,
-            advice,
-            remedy,
-            unverified: None,
-        })
+        let written = copy.written_micros.map_or_else(changed, last_write);
+        Ok(Source { copy, kind, written, advice, remedy, unverified: None })
     }
 
     /// What to do with it. If the member is known, that ends with the commands to paste.
@@ -175,7 +148,7 @@ impl Source {
                 (self.advice.clone(), &Remedy::Force)
             }
             // Forcing the member would serve its own data instead of these.
-            (Kind::IntactData, remedy) => (format!("restore {}", self.name), remedy),
+            (Kind::IntactData, remedy) => (format!("restore {}", self.copy.name), remedy),
             (_, remedy) => (self.advice.clone(), remedy),
         };
         let advice = match advice.strip_suffix('`').zip(settings.member_flag.as_ref()) {
@@ -185,25 +158,20 @@ impl Source {
         format!("{advice}\nTo do that, {}", remedy.steps(settings))
     }
 
-    /// The members of its cluster. A backup does not show them.
-    pub(crate) fn members(&self) -> &[Member] {
-        &self.provenance.current_members
-    }
-
     /// Its line in a list of several pasts.
     pub(crate) fn dated_line(&self) -> String {
-        format!("  revision {}, {}: {}\n", self.revision, self.written, self.name)
+        format!("  revision {}, {}: {}\n", self.copy.revision, self.written, self.copy.name)
     }
 
     /// The best source of a past has the highest. Users and roles change without a revision.
     pub(crate) fn rank(&self) -> (i64, u64, Kind) {
-        let users = match self.provenance.auth {
+        let users = match self.copy.auth {
             AuthState { is_enabled, .. } if !is_enabled || self.kind <= Kind::DamagedData => 0,
             // An archive before format 8 does not tell, and may have the latest.
             AuthState { revision: 0, .. } => u64::MAX,
             AuthState { revision, .. } => revision,
         };
-        (self.revision, users, self.kind)
+        (self.copy.revision, users, self.kind)
     }
 }
 

@@ -3,10 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use etcd_membership::{Member, Members};
+use etcd_cli::Failure;
+use etcd_membership::Member;
 use etcd_migration::{DataPaths, known_peers};
+use etcd_recovery::{DataCopy, Host, urls_of};
 
-use super::peers::{have_same_others, urls_of};
 use crate::compare::source::{Source, replaced_directories};
 use crate::progress::print_error;
 use crate::settings::Settings;
@@ -19,73 +20,65 @@ pub(super) struct Earlier {
     pub(super) copies: Vec<(PathBuf, Source)>,
     /// Whether the member has had later data than these, which are unreadable.
     pub(super) is_outdated: bool,
-    /// Whether it may have had later ones: they are unreadable, or were deleted.
-    may_be_outdated: bool,
-    /// The peer URLs that the member has last noted beside its data. They outlast damage to the data.
-    pub(super) peers: Vec<String>,
+    /// The member, with the peers and the members of its last cluster.
+    pub(super) host: Host,
 }
 
 impl Earlier {
-    /// Reads the data of a stopped member, and those that recoveries have replaced.
-    pub(super) fn read(paths: &DataPaths) -> Earlier {
+    /// Reads the data of a stopped member in `paths`, and those that recoveries have replaced.
+    pub(super) fn read(settings: &Settings, paths: &DataPaths) -> Earlier {
         let replaced = replaced_directories(&paths.data_dir).into_iter().rev();
         let replaced = replaced.map(|data_dir| DataPaths { data_dir, wal_dir: None });
-        let mut earlier = Earlier {
-            copies: Vec::new(),
-            is_outdated: false,
-            may_be_outdated: false,
-            peers: known_peers(paths),
-        };
+        let mut host = Host { known_peers: known_peers(paths), ..settings.host() };
+        let mut copies: Vec<(PathBuf, Source)> = Vec::new();
+        let mut is_outdated = false;
         for paths in [paths.clone()].into_iter().chain(replaced) {
-            let copy = read(&paths);
+            let source = read(&paths);
+            let has_members = source.as_ref().is_some_and(|it| !it.copy.members.is_empty());
             // Restored data have no such note before their first start.
-            let is_latest = earlier.copies.is_empty() && !earlier.is_outdated;
-            if is_latest
-                && earlier.peers.is_empty()
-                && copy.as_ref().is_none_or(|it| it.members().is_empty())
-            {
-                earlier.peers = known_peers(&paths);
+            if copies.is_empty() && !is_outdated && host.known_peers.is_empty() && !has_members {
+                host.known_peers = known_peers(&paths);
             }
-            match copy {
-                Some(copy) if may_have_served(&copy) => earlier.copies.push((paths.data_dir, copy)),
-                // These are restored, and have yet to serve.
-                Some(copy) if !copy.members().is_empty() => {}
-                _ if earlier.copies.is_empty() => {
-                    earlier.may_be_outdated = true;
-                    earlier.is_outdated |= has_had_data(&paths);
-                }
-                _ => {}
+            match source.filter(|it| may_have_served(&it.copy)) {
+                Some(source) => copies.push((paths.data_dir, source)),
+                // Data with members are restored, and have yet to serve.
+                None => is_outdated |= copies.is_empty() && !has_members && has_had_data(&paths),
             }
-            if earlier.copies.len() == MAX_COPIES {
+            if copies.len() == MAX_COPIES {
                 break;
             }
         }
-        earlier
+        if let Some((path, Source { copy, .. })) = copies.first() {
+            // The members may have changed since a recovery has replaced this copy.
+            let is_current = *path == settings.paths.data_dir
+                || host.known_peers.is_empty() && !is_outdated
+                || host.have_same_others([host.known_peers.clone(), urls_of(&copy.members)]);
+            if is_current {
+                host.members.clone_from(&copy.members);
+            }
+        }
+        Earlier { copies, is_outdated, host }
     }
+}
 
-    /// The highest revision that a client may have seen.
-    pub(super) fn revision(&self) -> Option<i64> {
-        self.copies.iter().map(|(_, it)| it.revision).max()
+/// Fails if the member's peer URL is a guess that its data do not confirm. They would pass for another host's copy,
+/// whose peers are not asked for a leader. `stored` reads the members in the data.
+pub(super) fn confirm_own_url(
+    settings: &Settings,
+    stored: impl FnOnce() -> Vec<Member>,
+) -> Result<(), Failure> {
+    let host = settings.host();
+    if !settings.is_peer_url_guessed
+        || host.is_among(&host.known_peers)
+        || host.is_among(&urls_of(&stored()))
+    {
+        return Ok(());
     }
-
-    /// The data with which the member has last served, if they can be read.
-    pub(super) fn latest(&self) -> Option<&Source> {
-        self.copies.first().filter(|_| !self.may_be_outdated).map(|(_, copy)| copy)
-    }
-
-    /// The members of the last cluster; none if they are unknown.
-    pub(super) fn members(&self, settings: &Settings) -> &[Member] {
-        let Some((path, copy)) = self.copies.first() else { return &[] };
-        // The members may have changed since a recovery has replaced this copy.
-        let is_current = *path == settings.paths.data_dir
-            || self.peers.is_empty() && !self.is_outdated
-            || have_same_others(settings, [self.peers.clone(), urls_of(copy.members())]);
-        if is_current { copy.members() } else { &[] }
-    }
-
-    pub(super) fn shares_ids_with(&self, members: &Members) -> bool {
-        self.copies.iter().any(|(_, copy)| members.iter().any(|it| copy.past.has_had(it.id)))
-    }
+    Err(Failure::error(
+        "the unit hides the member's peer URL, so nothing was changed. After --, add \
+         --initial-advertise-peer-urls URLS, and the --name, --initial-cluster and --peer-* flags \
+         for TLS that etcd gets",
+    ))
 }
 
 fn read(paths: &DataPaths) -> Option<Source> {
@@ -110,9 +103,9 @@ fn has_had_data(paths: &DataPaths) -> bool {
 }
 
 /// A member publishes its client URLs before it serves, and that needs a quorum.
-fn may_have_served(source: &Source) -> bool {
-    match source.members().is_empty() {
-        true => source.revision > 1,
-        false => source.members().iter().any(|it| !it.client_urls.is_empty()),
+fn may_have_served(copy: &DataCopy) -> bool {
+    match copy.members.is_empty() {
+        true => copy.revision > 1,
+        false => copy.members.iter().any(|it| !it.client_urls.is_empty()),
     }
 }

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use etcd_cli::{Failure, ParsedArgs, shell_word};
 use etcd_membership::{ClusterId, Member};
+use etcd_recovery::urls_of;
 use etcd_transport::{DialOptions, Dialer, Tls};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use super::peers::{has_own, others, own_urls, urls_of};
 use crate::backup::block_on;
 use crate::progress::print_error;
 use crate::settings::Settings;
@@ -72,8 +72,9 @@ fn serving(
     clusters: &[Vec<String>],
     is_wanted: impl Fn(ClusterId) -> bool + Copy + Send + 'static,
 ) -> Result<Vec<Serving>, Failure> {
-    let urls = clusters.iter().filter(|urls| has_own(settings, urls)).flatten();
-    let urls = others(settings, urls.cloned().collect());
+    let host = settings.host();
+    let urls = clusters.iter().filter(|urls| host.is_among(urls)).flatten();
+    let urls = host.others(urls.cloned().collect());
     if urls.is_empty() {
         return Ok(Vec::new());
     }
@@ -81,7 +82,7 @@ fn serving(
         let dialer = dialer(settings);
         let mut probes = JoinSet::new();
         for url in urls {
-            probes.spawn(if_serving(dialer.clone(), url, own_urls(settings), is_wanted));
+            probes.spawn(if_serving(dialer.clone(), url, host.peer_urls.clone(), is_wanted));
         }
         Ok::<_, Infallible>(probes.join_all().await.into_iter().flatten().collect())
     })

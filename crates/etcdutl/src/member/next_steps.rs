@@ -3,15 +3,12 @@
 use std::path::PathBuf;
 
 use etcd_cli::printable;
+use etcd_recovery::{DataCopy, NewCluster, Options, urls_of};
 
 use super::earlier::Earlier;
-use super::new_cluster::{NewCluster, voter_list};
-use super::peers::{have_same_others, urls_of};
 use super::source::RestoreSource;
 use crate::compare;
 use crate::compare::source::{Kind, Source};
-use crate::report::Recovered;
-use crate::settings::Settings;
 
 const WAY_BACK: &str = "To take the restore back, or use another copy, see deploy/manual/backup.md#taking-a-restore-back\n";
 
@@ -22,23 +19,23 @@ pub(super) fn kept(directories: &[PathBuf]) -> String {
 
 /// What a restore has replaced, and where the manual says how to get that back. It has no command, which would look
 /// like the one for the other hosts.
-pub(super) fn way_back(settings: &Settings, earlier: &Earlier, cluster: &NewCluster) -> String {
-    let last = earlier.copies.first().filter(|(_, copy)| copy.kind > Kind::DamagedData);
-    let Some((_, copy)) = last.filter(|_| !earlier.is_outdated) else { return WAY_BACK.to_owned() };
+pub(super) fn way_back(earlier: &Earlier, cluster: &NewCluster) -> String {
+    let Earlier { copies, is_outdated, host } = earlier;
+    let last = copies.first().filter(|(_, it)| it.kind > Kind::DamagedData && !is_outdated);
+    let Some((_, Source { copy, .. })) = last else { return WAY_BACK.to_owned() };
     // Without the list, the way back would take the members of this restore.
-    let is_same =
-        have_same_others(settings, [urls_of(copy.members()), urls_of(cluster.members.iter())]);
-    let members = voter_list(settings, copy.members()).filter(|_| !is_same);
+    let is_same = host.have_same_others([urls_of(&copy.members), urls_of(cluster.members.iter())]);
+    let members = host.voter_list(&copy.members).filter(|_| !is_same);
     let members =
         members.map(|list| format!(", and the members {}", printable(&list))).unwrap_or_default();
     format!("This member had revision {}{members}\n{WAY_BACK}", copy.revision)
 }
 
 /// Says on stderr whether the earlier data or the backup have writes that the restored data lack.
-pub(super) fn report_other_copies(restored: &Recovered, earlier: Earlier, mut copies: Vec<Source>) {
-    for (data_dir, copy) in earlier.copies {
-        let name = format!("the earlier data of this member, in {}", data_dir.display());
-        copies.push(Source { name, ..copy });
+pub(super) fn report_other_copies(restored: &DataCopy, earlier: Earlier, mut copies: Vec<Source>) {
+    for (data_dir, mut source) in earlier.copies {
+        source.copy.name = format!("the earlier data of this member, in {}", data_dir.display());
+        copies.push(source);
     }
     // The way back covers them.
     for copy in &mut copies {
@@ -48,16 +45,12 @@ pub(super) fn report_other_copies(restored: &Recovered, earlier: Earlier, mut co
 }
 
 /// What completes a restore. On the first host of several, the last line is the command for the others.
-pub(super) fn onward(
-    settings: &Settings,
-    source: &RestoreSource<'_>,
-    cluster: &NewCluster,
-    restored: &Recovered,
-) -> String {
-    let done = format!("{} is restored. Start the member", settings.paths.data_dir.display());
+pub(super) fn onward(source: &RestoreSource<'_>, cluster: &NewCluster, plan: &Options) -> String {
+    let done =
+        format!("{} is restored. Start the member", source.settings.paths.data_dir.display());
     match cluster.members.len() {
         1 => return format!("{done}: it is a cluster of one\n"),
-        size if !cluster.is_first_host => {
+        size if source.given.token.is_some() => {
             return format!("{done}. Each of the {size} members needs this same restore\n");
         }
         _ => {}
@@ -69,9 +62,6 @@ pub(super) fn onward(
         true => String::new(),
         false => format!(", with a copy of {}", source.location),
     };
-    let flags = restored.state_flags.iter().chain(&restored.users_flag).cloned();
-    let flags = flags.chain([format!("--bump-revision={}", restored.bump)]);
-    let command = settings
-        .command_for_others(&source.words(flags.chain(cluster.flags())), &settings.and_start());
+    let command = source.command_for_others(plan);
     format!("{done}\nOn {}{copy}, {command}\n", printable(&others.join(" and ")))
 }

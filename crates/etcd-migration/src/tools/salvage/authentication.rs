@@ -6,9 +6,11 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use etcd_proto::authpb::User;
+use etcd_recovery::{Access, AuthState, Options};
 use etcd_storage::{Batch, Storage, Table};
 use prost::Message as _;
 
+use super::DamageReport;
 use super::table_rules::ROOT;
 use crate::import::password;
 use crate::{Error, files};
@@ -17,6 +19,9 @@ const ENABLED: &[u8] = b"authEnabled";
 /// Stands in for the hash of root's lost password. No password matches it.
 const LOST_PASSWORD: &[u8] = b"lost";
 const PASSWORD_BYTES: usize = 18;
+const LOST: &str = "the damage hides whether authentication was on, so nothing was saved: give \
+    --auth=on or --auth=off. It was on only if somebody has run `etcdctl auth enable`, which Kubernetes does not";
+const OPENED: &str = "AUTHENTICATION IS OFF in this snapshot, but was on: anybody can read and write after a restore";
 
 /// Whether a salvaged snapshot has authentication on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,15 +47,32 @@ pub(super) fn has_root(storage: &Storage) -> Result<bool, Error> {
     Ok(root(storage)?.is_some())
 }
 
-/// Returns a sentence if that opens a state which is known to have been closed.
-pub(super) fn set(storage: &Storage, wanted: Authentication) -> Result<Option<String>, Error> {
-    let was_on = is_on(storage)?;
-    if wanted == Authentication::Unchanged || was_on == (wanted == Authentication::On) {
-        return Ok(None);
+/// Sets it as wanted, unless that may open access unasked. Returns a sentence if it is known to have been closed.
+pub(super) fn decide(
+    storage: &Storage,
+    wanted: Authentication,
+    report: &DamageReport,
+    data_dir: &Path,
+) -> Result<Option<String>, Error> {
+    let found = report.copy.auth;
+    set(storage, wanted)?;
+    let salvaged = AuthState { is_enabled: is_on(storage)?, ..found };
+    let before =
+        AuthState { is_enabled: found.is_enabled || report.is_authentication_lost, ..found };
+    let options = Options { wants_old_users: wanted == Authentication::Off, ..Options::default() };
+    match Access::decide(salvaged, before, &options) {
+        Access::Kept => Ok(None),
+        Access::Opened => Ok(found.is_enabled.then(|| OPENED.to_owned())),
+        Access::Refused => Err(Error::data(data_dir, LOST)),
     }
-    put(storage, Table::Auth, ENABLED, &[u8::from(!was_on)])?;
-    let warning = "AUTHENTICATION IS OFF in this snapshot, but was on: anybody can read and write after a restore";
-    Ok(was_on.then(|| warning.to_owned()))
+}
+
+pub(super) fn set(storage: &Storage, wanted: Authentication) -> Result<(), Error> {
+    let wants_on = wanted == Authentication::On;
+    if wanted == Authentication::Unchanged || is_on(storage)? == wants_on {
+        return Ok(());
+    }
+    put(storage, Table::Auth, ENABLED, &[u8::from(wants_on)])
 }
 
 /// If authentication is on, gives the state the user root with the role root, without which nobody could manage it.
