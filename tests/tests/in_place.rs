@@ -8,4 +8,5 @@ mod kills;
 mod later_states;
 mod promises;
 mod restores;
+mod sources;
 mod units;

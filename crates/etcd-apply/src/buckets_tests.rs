@@ -231,3 +231,10 @@ fn a_file_in_parts_is_the_whole_file_of_one_moment() {
         assert!(joined == whole && count > 1, "{keys} keys in {count} parts");
     }
 }
+
+#[test]
+fn a_history_row_counts_only_at_the_index_of_its_snapshot() {
+    let value = crate::HistoryRow { cluster: 1, history: 2 }.encode(9);
+    let ids = |index| crate::HistoryRow::decode(&value, index).map(|it| (it.cluster, it.history));
+    assert_eq!([ids(9), ids(10)], [Some((1, 2)), None]);
+}

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use etcd_proto::backuppb::Point;
-use etcd_recovery::may_share_past;
+use etcd_recovery::has_later_writes;
 use tokio::time::sleep;
 
 use crate::read::damage::Damage;
@@ -45,14 +45,9 @@ pub(crate) async fn warn_of_longer_timeline(
     Point { index, revision, .. }: Point,
 ) {
     let ends = ends(archive, source, |id| *id != own).await.into_iter().flatten();
-    // A restore raises the revision, so its timeline does not prove that this member lacks data. It
-    // counts only if this member is empty.
-    let later = ends.filter(|(_, end)| {
-        revision <= 1 || may_share_past((index, revision), (end.index, end.revision))
-    });
-    if let Some((timeline, end)) = later.max_by_key(|(_, end)| end.revision)
-        && end.revision > revision
-    {
+    let later =
+        ends.filter(|(_, end)| has_later_writes((end.index, end.revision), (index, revision)));
+    if let Some((timeline, end)) = later.max_by_key(|(_, end)| end.revision) {
         status.longer_timeline_found.set(now_micros() / 1_000_000);
         tracing::error!(
             revision,

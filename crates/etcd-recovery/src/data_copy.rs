@@ -64,7 +64,7 @@ impl DataCopy {
         is_same_cluster
             && agree(self.history, other.history)
             && agree(self.timeline.as_ref(), other.timeline.as_ref())
-            && self.point().zip(other.point()).is_none_or(|(one, other)| may_share_past(one, other))
+            && self.point().zip(other.point()).is_none_or(|(one, other)| fits(one, other))
     }
 
     /// A timeline that no member has written has no history id, and counts the entries by itself.
@@ -85,9 +85,14 @@ impl DataCopy {
     }
 }
 
-/// Whether two states, each the index of an entry and the revision after it, can lie on one past. A restore raises the
-/// revision and begins a new log, so the restored states do not fit those of the original.
-pub fn may_share_past(one: (u64, i64), other: (u64, i64)) -> bool {
+/// Whether the state `other` of a cluster has writes that its state `own` lacks. Each is the index of an entry and the
+/// revision after it. A bumped state proves that only of an empty one.
+pub fn has_later_writes(other: (u64, i64), own: (u64, i64)) -> bool {
+    other.1 > own.1 && (own.1 <= 1 || fits(own, other))
+}
+
+/// Whether two such states can lie on one past. A bump raises the revision by more than its log can explain.
+fn fits(one: (u64, i64), other: (u64, i64)) -> bool {
     let (earlier, later) = (one.min(other), one.max(other));
     let most = (later.0 - earlier.0).saturating_add(1).saturating_mul(MAX_REVISIONS_PER_ENTRY);
     earlier.1 <= later.1 && earlier.1.abs_diff(later.1) <= most

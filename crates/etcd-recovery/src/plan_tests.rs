@@ -76,7 +76,7 @@ fn a_given_bump_and_a_force_are_compared_with_the_backup() {
     for (task, token, bump, backup, expected) in [
         (Task::Force(InEachQuorum), None, None, 7, Ok(7)),
         (Task::Force(InEachQuorum), None, None, 8, Ok(CLOCK)),
-        (Task::Force(MayLackWrites), None, Some(CLOCK), CLOCK, Ok(CLOCK + 7)),
+        (Task::Force(MayLackWrites), None, Some(CLOCK as u64), CLOCK, Ok(CLOCK + 7)),
         (Task::Force(MayLackWrites), None, Some(2), 9, Err("served up to revision 9")),
         (Task::Force(Alone), None, Some(5), 7, Ok(7)),
         (Task::Force(Alone), None, None, 8, Err("alone already")),

@@ -1,6 +1,5 @@
 //! The commands `backup describe`, `verify`, `restore` and `run`.
 
-use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 
@@ -146,13 +145,13 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
         // The plan will be a refusal, which must not leave a directory behind.
         output = RestoreOutput::Nothing;
     }
-    let options = restore_options(parsed, situation, cluster, output)?;
-    let done = run_restore(open(parsed)?, &options)?.map_err(|refusal| match &refusal {
+    let explain = |refusal| match &refusal {
         Refusal::NeedsCommonBump(options) => {
             Failure::error(format!("{refusal}\n{}", exact_command(parsed, options)))
         }
         _ => Failure::error(refusal),
-    })?;
+    };
+    let done = run_restore(parsed, open(parsed)?, situation, cluster, output, explain)?;
     situation::warn(&done.plan);
     print_error(&(exact_command(parsed, &done.plan.options) + "\n"));
     if is_dry {
@@ -165,41 +164,32 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
             state.flags().join(" ").replace('=', " "),
         ));
     }
-    let mut output =
-        format!("{} {}\n", if is_dry { "would restore" } else { "restored" }, summary(&done));
+    let verb = if is_dry { "would restore" } else { "restored" };
+    let mut output = format!("{verb} {}\n", summary(&done));
     output.extend(done.paths.iter().map(|path| format!("{}\n", path.display())));
     Ok(Recovered { output, copy: Some(done.plan.source) })
 }
 
-pub(crate) fn restore_options(
+/// Restores the state that the flags name. `explain` adds the command's own advice to a refusal.
+pub(crate) fn run_restore(
     parsed: &ParsedArgs,
+    archive: Archive,
     situation: Situation,
     cluster: NewCluster,
     output: RestoreOutput,
-) -> Result<RestoreOptions, Failure> {
-    Ok(RestoreOptions {
-        timeline: timeline(parsed)?,
-        target: target(parsed)?,
-        situation,
-        cluster,
-        output,
-    })
-}
-
-/// A refusal is returned apart, since each command has its own advice for it.
-pub(crate) fn run_restore(
-    archive: Archive,
-    options: &RestoreOptions,
-) -> Result<Result<Restored, Refusal>, Failure> {
+    explain: impl FnOnce(Refusal) -> Failure,
+) -> Result<Restored, Failure> {
+    let timeline = timeline(parsed)?;
+    let options = RestoreOptions { timeline, target: target(parsed)?, situation, cluster, output };
     progress::end();
-    let archive = with_retries(archive);
-    match block_on(async { Ok::<_, Infallible>(etcd_follow::restore(&archive, options).await) })? {
-        Err(BackupError::Refused(refusal)) => Ok(Err(refusal)),
-        done => Ok(Ok(done?)),
+    match complete(etcd_follow::restore(&with_retries(archive), &options))? {
+        Err(BackupError::Refused(refusal)) => Err(explain(refusal)),
+        done => Ok(done?),
     }
 }
 
-pub(crate) fn summary(Restored { moment, timeline, plan, .. }: &Restored) -> String {
+pub(crate) fn summary(Restored { moment, plan, .. }: &Restored) -> String {
+    let timeline = plan.source.timeline.as_deref().unwrap_or_default();
     format!("{moment} of timeline {timeline} as revision {}", plan.revision())
 }
 
@@ -276,11 +266,16 @@ fn is_json(parsed: &ParsedArgs) -> Result<bool, Failure> {
 pub(crate) fn block_on<T>(
     work: impl Future<Output = Result<T, impl ToString>>,
 ) -> Result<T, Failure> {
+    complete(work)?.map_err(Failure::error)
+}
+
+/// Fails only if no runtime starts.
+pub(crate) fn complete<T>(work: impl Future<Output = T>) -> Result<T, Failure> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     let runtime = builder.worker_threads(2).enable_all().build().map_err(Failure::error)?;
     let outcome = runtime.block_on(work);
     runtime.shutdown_background();
-    outcome.map_err(Failure::error)
+    Ok(outcome)
 }
 
 fn keys(timeline: &Timeline) -> Vec<String> {

@@ -6,7 +6,6 @@ mod source;
 mod next_steps;
 mod restore;
 
-use std::convert::Infallible;
 use std::os::unix::ffi::OsStrExt as _;
 
 use etcd_cli::{Failure, ParsedArgs, shell_word};
@@ -39,8 +38,8 @@ pub(crate) fn force_new_cluster(parsed: &ParsedArgs) -> Result<String, Failure> 
     let timelines = url.map(|url| compare::timelines(url)).unwrap_or_default();
     let mut situation = situation::of(parsed, Task::Force(Survivor::MayLackWrites))?;
     situation.timelines.extend(timelines.iter().map(|it| it.copy.clone()));
-    let forcing = async { Ok::<_, Infallible>(recovery.prepare_new_cluster(&mut situation).await) };
-    let plan = backup::block_on(forcing)?.map_err(|error| match error {
+    let forced = backup::complete(recovery.prepare_new_cluster(&mut situation))?;
+    let plan = forced.map_err(|error| match error {
         Error::Refused(Refusal::NeedsRestore(_)) => advise_restore(&settings, &error),
         _ => Failure::error(error),
     })?;

@@ -11,7 +11,7 @@ use etcd_migration::{AuthTables, Bootstrap, bump_state};
 use etcd_mvcc::Replica;
 use etcd_proto::backuppb::Record;
 use etcd_proto::leasepb::Lease;
-use etcd_recovery::{AuthState, DataCopy, Options, Plan, Situation, may_share_past};
+use etcd_recovery::{AuthState, DataCopy, Options, Plan, Situation, has_later_writes};
 use etcd_storage::{Batch, Storage, Table};
 use prost::Message as _;
 use tokio::time::sleep;
@@ -67,8 +67,6 @@ pub enum RestoreOutput {
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Restored {
-    /// The timeline that was read.
-    pub timeline: TimelineId,
     /// The state that was restored.
     pub moment: Moment,
     /// What was made of it.
@@ -115,8 +113,7 @@ pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Rest
             (state, plan.local_members.into_iter().map(|member| member.data_dir).collect())
         }
     };
-    let timeline = restore.replays[0].timeline().id;
-    Ok(Restored { timeline, moment: state.moment, plan: state.plan, paths })
+    Ok(Restored { moment: state.moment, plan: state.plan, paths })
 }
 
 fn refusal(reason: impl Into<String>) -> BackupError {
@@ -141,13 +138,9 @@ async fn ends_of_all(
 /// `--force-new-cluster` on an outdated copy.
 fn warn_of_longer_timelines(all: &[TimelineEnd], chosen: &Timeline, progress: &Progress) {
     let (index, own) = chosen.end().map_or((0, 0), |end| (end.index, end.revision));
-    // A restore raises the revision, so its timeline does not prove that the chosen one lacks data.
-    // It counts only if the chosen one is empty.
-    let compares =
-        |end: &Moment| own <= 1 || may_share_past((index, own), (end.index, end.revision));
     let others = all.iter().filter(|it| it.cluster_id == chosen.cluster_id && it.id != chosen.id);
     for TimelineEnd { id, moment: end, .. } in others {
-        if end.revision > own && compares(end) {
+        if has_later_writes((end.index, end.revision), (index, own)) {
             progress.print(&format!(
                 "timeline {id} of the same cluster has more: it reaches {end}, and this one revision {own}"
             ));

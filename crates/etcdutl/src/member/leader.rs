@@ -1,6 +1,5 @@
 //! Asks the peers whether the cluster that a command would leave still serves.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use etcd_cli::{Failure, ParsedArgs, shell_word};
@@ -10,7 +9,7 @@ use etcd_transport::{DialOptions, Dialer, Tls};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use crate::backup::block_on;
+use crate::backup::complete;
 use crate::progress::print_error;
 use crate::settings::Settings;
 
@@ -78,13 +77,13 @@ fn serving(
     if urls.is_empty() {
         return Ok(Vec::new());
     }
-    block_on(async {
+    complete(async {
         let dialer = dialer(settings);
         let mut probes = JoinSet::new();
         for url in urls {
             probes.spawn(if_serving(dialer.clone(), url, host.peer_urls.clone(), is_wanted));
         }
-        Ok::<_, Infallible>(probes.join_all().await.into_iter().flatten().collect())
+        probes.join_all().await.into_iter().flatten().collect()
     })
 }
 

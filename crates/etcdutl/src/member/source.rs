@@ -103,10 +103,10 @@ impl<'a> RestoreSource<'a> {
         if self.is_archive {
             let key_file = env::var_os("ETCD_BACKUP_KEY_FILE").filter(|it| !it.is_empty());
             let archive = Archive::open(&self.location, key_file.as_deref().map(Path::new));
+            let archive = archive.map_err(Failure::bad_arguments)?;
             let output = RestoreOutput::DataDir { data_dir, wal_dir: None };
-            let options = backup::restore_options(self.parsed, situation, flags, output)?;
-            let done = backup::run_restore(archive.map_err(Failure::bad_arguments)?, &options)?;
-            let done = done.map_err(explain)?;
+            let done =
+                backup::run_restore(self.parsed, archive, situation, flags, output, explain)?;
             let text = format!("restored {}\n", backup::summary(&done));
             return Ok((done.plan, text));
         }
@@ -123,11 +123,8 @@ impl<'a> RestoreSource<'a> {
                 snapshot.bump_revision(plan.bump)?;
                 snapshot.replace_lease_ids(plan.revision())?;
             }
-            let text = format!(
-                "restored revision {} as revision {}\n",
-                plan.source.revision,
-                plan.revision()
-            );
+            let revision = plan.source.revision;
+            let text = format!("restored revision {revision} as revision {}\n", plan.revision());
             Ok((plan, text))
         })
     }
