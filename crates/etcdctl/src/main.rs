@@ -4,6 +4,7 @@
 
 mod terminal;
 mod arguments;
+mod exit_code;
 mod words;
 mod child;
 mod output;
@@ -20,7 +21,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::process::ExitCode;
 
-use etcd_cli::{Dispatch, Failure, dispatch_with_lookup};
+use etcd_cli::{Dispatch, Failure, Invocation, dispatch_with_lookup};
 
 type Result<T = (), E = Failure> = std::result::Result<T, E>;
 
@@ -31,8 +32,11 @@ fn main() -> ExitCode {
 fn run() -> Result {
     terminal::exit_at_signals()?;
     let args: Vec<Vec<u8>> = std::env::args_os().skip(1).map(OsString::into_vec).collect();
+    let flags = Invocation::of(commands::PROGRAM, &args).command().flags;
+    let has_exit_code = exit_code::is_given(flags, &args);
+    let adjust = |failure| if has_exit_code { exit_code::distinguish(failure) } else { failure };
     let dispatched = dispatch_with_lookup(commands::PROGRAM, &args, commands::completion::lookup);
-    match dispatched.map_err(|failure| Failure::silent(failure.status))? {
+    match dispatched.map_err(|failure| Failure::silent(adjust(failure).status))? {
         Dispatch::Print(text) => terminal::print(text),
         Dispatch::Run(task, args) => {
             // The command runs on this thread, and may block on the terminal or on a file. The
@@ -44,7 +48,7 @@ fn run() -> Result {
             let outcome = runtime.block_on(task(&args));
             // A name lookup or a read of stdin may still be blocked.
             runtime.shutdown_background();
-            outcome
+            outcome.map_err(adjust)
         }
     }
 }
