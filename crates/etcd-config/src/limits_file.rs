@@ -1,5 +1,6 @@
 //! The contents of `--limits-file`, and of the file of `etcdctl tenant apply`.
 
+mod blanks;
 mod entry;
 
 use std::collections::BTreeMap;
@@ -36,6 +37,8 @@ pub struct UserLimits {
     pub bytes_per_second: Option<u64>,
     /// The most watchers.
     pub max_watchers: Option<u64>,
+    /// The most leases that it owns in the cluster.
+    pub max_leases: Option<u64>,
     /// The prefixes that it may read.
     pub read: Option<Vec<String>>,
     /// The prefixes that it may read and write.
@@ -76,8 +79,10 @@ impl TryFrom<LimitsEntry> for PrefixLimits {
 
     fn try_from(entry: LimitsEntry) -> Result<PrefixLimits, &'static str> {
         let user = entry.user();
-        match user.has_rights() || user.max_watchers.is_some() {
-            true => Err("only a user can have read, read-write, password-file or max-watchers"),
+        match user.has_rights() || user.max_watchers.is_some() || user.max_leases.is_some() {
+            true => Err(
+                "only a user can have read, read-write, password-file, max-watchers or max-leases",
+            ),
             false => Ok(entry.prefix()),
         }
     }
@@ -104,6 +109,7 @@ impl LimitsEntry {
             requests_per_second: self.get(|entry| &entry.requests_per_second),
             bytes_per_second: self.get(|entry| &entry.bytes_per_second),
             max_watchers: self.get(|entry| &entry.max_watchers),
+            max_leases: self.get(|entry| &entry.max_leases),
             read: self.get(|entry| &entry.read),
             read_write: self.get(|entry| &entry.read_write),
             password_file: self.get(|entry| &entry.password_file),
@@ -132,6 +138,20 @@ impl LimitsFile {
         let bytes =
             etcd_input::read_to_end(file, MAX_FILE_BYTES).map_err(|error| error.to_string())?;
         LimitsFile::from_bytes(&bytes)
+    }
+
+    /// Like [`LimitsFile::read`], but refuses a document, section, entry or list that is blank. Lines that are
+    /// commented out leave those, and must not remove permissions or exempt a user. `{}` and `[]` are accepted.
+    ///
+    /// # Errors
+    /// As [`LimitsFile::read`], or what is blank.
+    pub fn read_without_blanks(file: impl Read) -> Result<LimitsFile, String> {
+        let bytes =
+            etcd_input::read_to_end(file, MAX_FILE_BYTES).map_err(|error| error.to_string())?;
+        let text = etcd_input::decode(&bytes).map_err(|error| error.to_string())?;
+        let limits = LimitsFile::parse(&text)?;
+        blanks::refuse(&text)?;
+        Ok(limits)
     }
 
     /// Parses a file in UTF-8, or in UTF-16 with a byte order mark.
@@ -199,6 +219,7 @@ prefixes:
             ("prefixes: {/a/: {max-keys: 1, max-keys: 2}}", "duplicate field"),
             ("users: {ann: {max-keys: 1}}", "only a prefix"),
             ("prefixes: {/a/: {read: [/a/]}}", "only a user"),
+            ("prefixes: {/a/: {max-leases: 1}}", "only a user"),
             ("users: {ann: {read: /a/}}", "expected a list"),
             ("users: {ann: {read: [/a/, ~]}}", "has no prefix"),
             ("users: {ann: {read-write: [\"\", null]}}", "has no prefix"),
@@ -218,6 +239,29 @@ prefixes:
         }
         let file = LimitsFile::parse("users:\n  ann:\n").expect("valid");
         assert_eq!(file.users["ann"].requests_per_second, Some(0));
+    }
+
+    #[test]
+    fn the_file_of_tenant_apply_must_spell_out_what_is_empty() {
+        let read = |text: &str| LimitsFile::read_without_blanks(text.as_bytes());
+        for (text, expected) in [
+            ("\n", "the file is empty"),
+            ("# none\n", "the file is empty"),
+            ("---\n", "the file is empty"),
+            ("users:\n#  ann: {}\nprefixes: {}", "users is empty"),
+            ("users:\n  ann:\n#    max-leases: 5\n", "users: ann is empty"),
+            ("users: {<<: {ann: ~}}", "users: ann is empty"),
+            ("users:\n  ann:\n    read:\n#    - /a/\n", "users: ann: read is empty"),
+            ("prefixes:\n  /a/:\n", "prefixes: /a/ is empty"),
+        ] {
+            let error = read(text).expect_err(text);
+            assert!(error.starts_with(expected), "{error}");
+        }
+        for text in ["{}", "users: {}", "users: {007: {}, ann: {read: [''], read-write: []}}"] {
+            assert_eq!(read(text), LimitsFile::parse(text));
+        }
+        let only_leases = read("users: {ann: {max-leases: 0}}").expect("valid");
+        assert!(!only_leases.users["ann"].has_rates());
     }
 
     /// A file in which 3,000 users share one list of prefixes.

@@ -45,7 +45,7 @@ fn visit_first_document<'t>(text: &'t str, seed: impl DeserializeSeed<'t>) -> Op
 
 /// A mapping whose merges are resolved.
 #[derive(Default)]
-struct Mapping(Dict);
+pub(crate) struct Mapping(pub(crate) Dict);
 
 impl<'de> Deserialize<'de> for Mapping {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Mapping, D::Error> {

@@ -22,6 +22,8 @@ pub(crate) struct LimitsEntry {
     pub(crate) max_bytes: Option<u64>,
     #[serde(deserialize_with = "count")]
     pub(crate) max_watchers: Option<u64>,
+    #[serde(deserialize_with = "count")]
+    pub(crate) max_leases: Option<u64>,
     #[serde(deserialize_with = "prefixes")]
     pub(crate) read: Option<Vec<String>>,
     #[serde(deserialize_with = "prefixes")]
