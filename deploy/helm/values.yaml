@@ -95,7 +95,7 @@ auth:
 applications: {}
 
 # Limits of users and prefixes, as in the manual's page on tenants. This needs what `applications` needs. For example:
-#   users: {shop: {requests-per-second: 500}}
+#   users: {shop: {requests-per-second: 500, max-leases: 1000}}
 #   prefixes: {/shop/: {max-keys: 100000, max-bytes: 500MiB}}
 # A job sets only the limits that are named here. To remove one, set it to 0.
 limits: {}
