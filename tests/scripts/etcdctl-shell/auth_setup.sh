@@ -18,6 +18,13 @@ denied put a/1 value
 denied get c
 denied user list
 
+prints 'belongs to the chart' fails root tenant delete 'etcd client' --yes
+
+# The job cannot ask, so its doubts are warnings, and only when the values change.
+shared='{"etcd client": {"readWrite": ["b/"]}, "standby": {"readWrite": ["b/"]}}'
+[[ $(root auth setup --applications "$shared" 2>&1) = *'Warning: user standby gets write access to b/'* ]]
+[[ -z $(root auth setup --applications "$shared" 2>&1) ]]
+
 root auth setup --applications '{"etcd client": {"read": ["b/"]}}'
 client get b/1
 denied put b/1 value

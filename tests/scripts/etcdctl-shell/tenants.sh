@@ -20,7 +20,7 @@ END
 for fault in 'read-writ: []' 'password-file: missing' 'read: [~]' 'max-keys: 1'; do
     prints 'nothing was changed' fails apply "{users: {a: {read: [a]}, z: {$fault}}, prefixes: {a: {max-keys: 1}}}"
 done
-prints 'all rights' fails apply 'users: {root: {read: [a]}}'
+prints 'all permissions' fails apply 'users: {root: {read: [a]}}'
 prints 'set max-keys to 2.*Dry run' root tenant apply teams/all.yaml --dry-run
 rates='{"requests-per-second":500000,"bytes-per-second":10737418240}'
 [[ $(json) = '{"replicated":false,"default-rates":'$rates',"users":[],"prefixes":[]}' ]]
@@ -31,7 +31,7 @@ etcdctl user add root:secret
 etcdctl auth enable
 status=$(root auth status)
 [[ $(root tenant apply teams/all.yaml) = 'Nothing to change' && $(root auth status) = "$status" ]]
-[[ $(apply 'users: {shop: {read: [/shared/]}}') = 'Nothing to change' ]]
+[[ $(apply 'users: {shop: {max-watchers: 1}}') = 'Nothing to change' ]]
 [[ $(apply 'users: {shop: {requests-per-second: 0}}' --dry-run) != *exempt* ]]
 prints 'cannot get one' fails apply 'users: {mail: {password-file: teams/shop.password}}'
 
@@ -43,7 +43,9 @@ prints 'permission denied' fails shop put /shared/a 1
 prints 'permission denied' fails shop tenant apply - <<< 'prefixes: {/shop/: {max-keys: 0}}'
 own=$(shop tenant list -w json)
 [[ $own =~ \"keys\":2,\"bytes\":16,\"history-bytes\":[1-9] && $own =~ \"requests-per-second\":500 && ! $own =~ mail ]]
-prints 'read-write /mail/.*max-keys 7' root tenant list
+prints 'read-write /mail/.*max-leases 100000.*max-keys 7' root tenant list
+shop lease grant 600
+prints '"tenant":true.*"leases":1,' shop tenant list -w json
 
 etcdctl --user "shop:$password" watch /shop/a &
 await watchers 1
@@ -55,9 +57,9 @@ await watchers 0
 password=other
 echo $password > teams/shop.password
 prints 'set the password' root tenant apply teams/all.yaml
-apply '{users: {shop: {read: [/shop/]}}, prefixes: {/shop/: {max-keys: 0}}}'
+apply '{users: {shop: {read: [/shop/], max-leases: 9}}, prefixes: {/shop/: {max-keys: 0}}}'
 prints 'permission denied' fails shop put /shop/a 1
-prints '"requests-per-second":500,"max-watchers":1},"exempt":false.*"limits":\{"max-bytes":1048576}' shop tenant list -w json
+prints '"requests-per-second":500,"max-watchers":1,"max-leases":9},"exempt":false.*"limits":\{"max-bytes":1048576}' shop tenant list -w json
 prints 'user mail: exempt' apply 'users: {mail: {}}'
 
 root role add other

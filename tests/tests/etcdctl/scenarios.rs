@@ -127,6 +127,21 @@ fn tenant_apply_sets_what_a_file_names_and_tenant_list_shows_it() {
 }
 
 #[test]
+fn tenant_apply_changes_nothing_while_it_has_doubts() {
+    check("tenant_doubts", &ClusterConfig::loopback(1).flag("--unsafe-no-fsync"));
+}
+
+#[test]
+fn tenant_applies_at_once_lose_neither_limits_nor_permissions() {
+    check("tenant_conflicts", &ClusterConfig::loopback(1).flag("--bcrypt-cost=4"));
+}
+
+#[test]
+fn tenant_delete_takes_nothing_of_another_tenant() {
+    check("tenant_delete", &ClusterConfig::loopback(1).flag("--unsafe-no-fsync"));
+}
+
+#[test]
 fn auth_setup_gives_an_application_exactly_its_prefixes() {
     check("auth_setup", &ClusterConfig::loopback(1).client_tls().flag("--bcrypt-cost=4"));
 }

@@ -8,16 +8,13 @@ use etcd_client_core::users::{ROOT, enable};
 use etcd_config::LimitsFile;
 
 use super::Command;
-use super::tenant::limits::{self, LimitPlan};
-use super::tenant::rights::{Rights, RightsPlan, permissions};
+use super::tenant::apply::{Applier, Mode};
+use super::tenant::file::{CHART_ROLE_PREFIX, TenantFile};
+use super::tenant::rights::{Rights, permissions};
 use crate::Result;
 use crate::arguments::exactly;
-use crate::output::lines;
 use crate::settings::connect;
 use crate::terminal::print;
-
-/// This command owns the roles whose names start so.
-const ROLE_PREFIX: &str = "etcdctl-setup/";
 
 pub(super) const SETUP: Command = Command {
     name: "setup",
@@ -47,26 +44,24 @@ async fn setup(args: &ParsedArgs) -> Result {
     let [] = exactly(args, "auth setup command does not accept any arguments")?;
     let applications = args.is_set("applications").then(|| parse(&args.text("applications")));
     let applications = applications.transpose()?;
-    let file = args.is_set("limits").then(|| parse_limits(&args.text("limits"))).transpose()?;
+    let limits = args.is_set("limits").then(|| parse_limits(&args.text("limits"))).transpose()?;
     let (client, _) = connect(args).await?;
-    let mut limited = Ok(());
-    if let Some(file) = file {
-        let current = limits::current(&client).await?.limits.unwrap_or_default();
-        let plan = LimitPlan::new(&file, current, false);
-        print(lines(plan.lines()))?;
-        // Neither rights nor authentication wait for a missing member.
-        limited = plan.execute(&client).await;
+    let mut applied = Ok(());
+    if applications.is_some() || limits.is_some() {
+        let file = TenantFile {
+            limits: limits.unwrap_or_default(),
+            prunes_limits: false,
+            pruned_roles: applications.is_some().then_some(CHART_ROLE_PREFIX),
+            rights: applications.unwrap_or_default(),
+        };
+        applied = Applier::new(&client, file, Mode::Chart).run(&|| Ok(())).await.map(drop);
     }
-    if let Some(applications) = applications {
-        let plan = RightsPlan::new(&client, &applications, Some(ROLE_PREFIX)).await?;
-        print(lines(plan.lines()))?;
-        plan.execute(&client).await?;
-    }
+    // Authentication does not wait for a missing member, which the first limits need.
     if args.is_true("enable") {
         enable(&client).await?;
         print("Authentication Enabled\n")?;
     }
-    limited
+    applied
 }
 
 fn parse(json: &str) -> Result<Vec<Rights>> {
@@ -84,10 +79,10 @@ fn parse(json: &str) -> Result<Vec<Rights>> {
             return Err(invalid(format!("{unknown:?} is neither read nor readWrite")));
         }
         applications.push(Rights {
-            unnamed: None,
-            role: Some(format!("{ROLE_PREFIX}{user}")),
+            missing_list: None,
+            role: Some(format!("{CHART_ROLE_PREFIX}{user}")),
             user,
-            permissions: Some(permissions(&read, &read_write)),
+            permissions: permissions(&read, &read_write),
             password: None,
             replaces_password: false,
         });
@@ -100,7 +95,7 @@ fn parse_limits(text: &str) -> Result<LimitsFile> {
     let file = LimitsFile::parse(text).map_err(invalid)?;
     match file.users.iter().find(|(_, user)| user.has_rights()) {
         Some((user, _)) => {
-            Err(invalid(format!("the rights of {user:?} belong into --applications")))
+            Err(invalid(format!("the permissions of {user:?} belong into --applications")))
         }
         None => Ok(file),
     }

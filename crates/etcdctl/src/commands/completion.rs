@@ -44,7 +44,7 @@ pub(crate) fn lookup(blank: &Blank<'_>) -> Option<Vec<String>> {
         | ("role revoke-permission", 1 | 2) => Subject::Keys,
         ("member remove" | "member update" | "member promote" | "member replace", 0)
         | ("move-leader", 0) => Subject::Members,
-        ("user get" | "user delete" | "user passwd", 0)
+        ("user get" | "user delete" | "user passwd" | "tenant delete", 0)
         | ("user grant-role" | "user revoke-role", 0) => Subject::Users,
         ("role get" | "role delete" | "role grant-permission" | "role revoke-permission", 0)
         | ("user grant-role" | "user revoke-role", 1) => Subject::Roles,

@@ -1,40 +1,45 @@
 //! The commands below `tenant`.
 
-mod file;
-pub(super) mod limits;
+mod ranges;
 pub(super) mod rights;
+pub(super) mod limits;
+pub(super) mod file;
+mod doubts;
+mod measure;
+mod plan;
+mod attempts;
+pub(super) mod apply;
+mod delete;
 mod list;
 
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs, printable};
 
+use self::apply::{Applier, Mode};
 use self::file::TenantFile;
-use self::limits::LimitPlan;
-use self::rights::RightsPlan;
 use super::{AUTHENTICATION, Command};
-use crate::Result;
 use crate::arguments::exactly;
-use crate::output::lines;
 use crate::settings::connect;
 use crate::terminal::print;
+use crate::{Result, exit_code};
 
-/// `tenant apply` owns the roles whose names start so.
-const ROLE_PREFIX: &str = "etcdctl-tenant/";
+const DRY_RUN: Flag = Flag::new("dry-run", Kind::Bool, "false", "only show what would change");
 
 /// The command is hidden so that `t` still stands for `txn`.
 pub(super) const TENANT: Command = Command {
     name: "tenant",
-    about: "Sets and shows the rights and limits of teams that share the cluster",
+    about: "Sets and shows the permissions and limits of teams that share the cluster",
     is_hidden: true,
     group: AUTHENTICATION,
-    subcommands: &[APPLY, LIST],
+    subcommands: &[APPLY, DELETE, LIST],
     ..Command::EMPTY
 };
 
 const APPLY: Command = Command {
     name: "apply",
     synopsis: "apply [options] <file or -> [flags]",
-    about: "Sets the rights and limits that a file names",
-    description: "Sets the rights and limits that a file names, and prints each change. It can be repeated.\n\
+    about: "Sets the permissions and limits that a file names",
+    description: "Sets the permissions and limits that a file names, and prints each change. It can be repeated.\n\
+                  It changes nothing if it has doubts, such as new write access to the keys of another tenant.\n\
                   It never enables authentication.",
     examples: "  cat > tenants.yaml <<END
   users:
@@ -45,7 +50,9 @@ const APPLY: Command = Command {
   etcdctl tenant apply tenants.yaml",
     action: run!(apply),
     flags: &[
-        Flag::new("dry-run", Kind::Bool, "false", "only show what would change"),
+        DRY_RUN,
+        exit_code::FLAG,
+        Flag::new("force", Kind::Bool, "false", "apply the file despite doubts"),
         Flag::new(
             "prune",
             Kind::Bool,
@@ -57,65 +64,75 @@ const APPLY: Command = Command {
     ..Command::EMPTY
 };
 
+const DELETE: Command = Command {
+    name: "delete",
+    synopsis: "delete [options] <user name> [flags]",
+    about: "Deletes a tenant's user, role and limits",
+    description: "Deletes a tenant's user, its role, its limits and those of the prefixes that only it may write.\n\
+                  It keeps the keys unless --delete-keys is given. It can be repeated after a failure.",
+    action: run!(delete),
+    flags: &[
+        Flag::new("delete-keys", Kind::Bool, "false", "also delete the keys that it may write"),
+        DRY_RUN,
+        Flag::new("yes", Kind::Bool, "false", "do not ask before deleting"),
+    ],
+    ..Command::EMPTY
+};
+
 const LIST: Command = Command {
     name: "list",
     synopsis: "list [flags]",
-    about: "Lists the rights, the limits and their use",
-    description: "Lists the rights, the limits and their use. A user other than root sees what applies to itself.",
+    about: "Lists the permissions, the limits and their use",
+    description: "Lists the permissions, the limits and their use. A user other than root sees what applies to itself.",
     action: run!(list),
     ..Command::EMPTY
 };
 
 async fn apply(args: &ParsedArgs) -> Result {
     let [name] = exactly(args, "name one file, or - for standard input")?;
-    let (prunes, is_dry_run) = (args.is_true("prune"), args.is_true("dry-run"));
-    let asks = prunes && !is_dry_run && !args.is_true("yes");
+    exit_code::check(args)?;
+    let is_dry_run = args.is_true("dry-run");
+    let asks = args.is_true("prune") && !is_dry_run && !args.is_true("yes");
     if asks && name == "-" {
         return Err(Failure::bad_arguments(
             "--prune cannot ask while the file is standard input: add --yes or --dry-run",
         ));
     }
-    let unchanged = |reason: String| {
+    let mut file = TenantFile::read(&name).map_err(|reason| {
         Failure::error(printable(&format!("nothing was changed: {name}: {reason}")))
-    };
-    let file = TenantFile::read(&name, ROLE_PREFIX).map_err(unchanged)?;
-    let (client, _) = connect(args).await?;
-    let has_passwords = file.rights.iter().any(|it| it.password.is_some());
-    let current = match prunes || has_passwords || limits::names_any(&file.limits) {
-        true => limits::current(&client).await?,
-        false => Default::default(),
-    };
-    file.check_passwords(&current.users).map_err(unchanged)?;
-    let limits = LimitPlan::new(&file.limits, current.limits.unwrap_or_default(), prunes);
-    let rights = RightsPlan::new(&client, &file.rights, prunes.then_some(ROLE_PREFIX)).await?;
-    let changes = Vec::from_iter(limits.lines().chain(rights.lines()));
-    print(lines(&changes))?;
-    if changes.is_empty() || is_dry_run {
-        return print(if is_dry_run {
-            "Dry run: nothing was changed\n"
-        } else {
-            "Nothing to change\n"
-        });
+    })?;
+    if args.is_true("prune") {
+        file.prune();
     }
-    if asks && (limits.prunes() || rights.prunes()) {
+    let (client, _) = connect(args).await?;
+    let mode = if args.is_true("force") { Mode::Forced } else { Mode::Checked };
+    let applier = Applier::new(&client, file, mode);
+    if is_dry_run {
+        let has_changes = applier.show().await?;
+        print("Dry run: nothing was changed\n")?;
+        return if has_changes { exit_code::changes_found(args) } else { Ok(()) };
+    }
+    let confirm = || if asks { super::undo::confirm(args) } else { Ok(()) };
+    let has_changed = applier.run(&confirm).await?;
+    print(if has_changed { "Applied\n" } else { "Nothing to change\n" })
+}
+
+async fn delete(args: &ParsedArgs) -> Result {
+    let [user] = exactly(args, "name one tenant")?;
+    let (client, _) = connect(args).await?;
+    let mut deletion = delete::Deletion::new(&client, &user).await?;
+    if args.is_true("delete-keys") {
+        deletion.add_keys().await?;
+    }
+    print(deletion.describe())?;
+    if args.is_true("dry-run") {
+        return print("Dry run: nothing was changed\n");
+    }
+    if !args.is_true("yes") {
         super::undo::confirm(args)?;
     }
-    // A new tenant has its limits before its rights. But rights do not wait for a missing member.
-    let is_first = limits.is_first();
-    let limited = limits.execute(&client).await;
-    rights.execute(&client).await?;
-    limited?;
-    if is_first {
-        // Only now does this member show what the files of the others had.
-        let all = limits::current(&client).await?.limits.unwrap_or_default();
-        let rest = LimitPlan::new(&file.limits, all, prunes);
-        print(lines(rest.lines()))?;
-        if asks && rest.prunes() {
-            super::undo::confirm(args)?;
-        }
-        rest.execute(&client).await?;
-    }
-    print("Applied\n")
+    deletion.execute().await?;
+    print("Deleted\n")
 }
 
 async fn list(args: &ParsedArgs) -> Result {

@@ -13,22 +13,31 @@ use etcd_proto::etcdserverpb::TenantUser;
 
 use super::rights::{Rights, permissions};
 
+/// `tenant apply` owns the roles whose names start so. The members know their users as tenants by that.
+pub(super) const TENANT_ROLE_PREFIX: &str = "etcdctl-tenant/";
+/// The same for the chart's job.
+pub(crate) const CHART_ROLE_PREFIX: &str = "etcdctl-setup/";
 /// bcrypt takes no longer password.
 const MAX_PASSWORD_BYTES: usize = 72;
 const MAX_PASSWORD_FILE_BYTES: u64 = 4 << 10;
 
-pub(super) struct TenantFile {
-    pub(super) limits: LimitsFile,
+/// What the cluster shall have.
+pub(crate) struct TenantFile {
+    pub(crate) limits: LimitsFile,
     /// Of the users that have any.
-    pub(super) rights: Vec<Rights>,
+    pub(crate) rights: Vec<Rights>,
+    /// Whether all other limits are removed.
+    pub(crate) prunes_limits: bool,
+    /// All other roles that start so are deleted.
+    pub(crate) pruned_roles: Option<&'static str>,
 }
 
 impl TenantFile {
     /// `name` is a path, or `-`. The paths in the file start at its directory.
-    pub(super) fn read(name: &str, role_prefix: &str) -> Result<TenantFile, String> {
+    pub(super) fn read(name: &str) -> Result<TenantFile, String> {
         let limits = match name {
-            "-" => LimitsFile::read(io::stdin()),
-            path => LimitsFile::read(File::open(path).map_err(|error| error.to_string())?),
+            "-" => LimitsFile::read_without_blanks(io::stdin()),
+            path => LimitsFile::read_without_blanks(File::open(path).map_err(|it| it.to_string())?),
         }?;
         if limits.users.contains_key("") {
             return Err("a user has no name".to_owned());
@@ -36,7 +45,7 @@ impl TenantFile {
         let directory = Path::new(name).parent().unwrap_or(Path::new(""));
         let users = limits.users.iter().filter(|(_, entry)| entry.has_rights());
         let rights = users.map(|(user, entry)| {
-            rights(user, entry, directory, role_prefix).map_err(|it| format!("user {user:?}: {it}"))
+            rights(user, entry, directory).map_err(|it| format!("user {user:?}: {it}"))
         });
         let rights = rights.collect::<Result<_, _>>()?;
         let granted = limits.users.values().flat_map(|it| it.read.iter().chain(&it.read_write));
@@ -44,7 +53,16 @@ impl TenantFile {
         for name in names.filter(|name| name.contains('*')) {
             log("warn", "the file has no wildcards: * matches only itself", &[("name", name)]);
         }
-        Ok(TenantFile { limits, rights })
+        Ok(TenantFile { limits, rights, prunes_limits: false, pruned_roles: None })
+    }
+
+    /// Takes the file for the whole truth, so that a missing list is no mistake either.
+    pub(super) fn prune(&mut self) {
+        self.prunes_limits = true;
+        self.pruned_roles = Some(TENANT_ROLE_PREFIX);
+        for user in &mut self.rights {
+            user.missing_list = None;
+        }
     }
 
     /// A server accepts a password for a user without one, and drops it.
@@ -60,14 +78,11 @@ impl TenantFile {
     }
 }
 
-fn rights(
-    user: &str,
-    entry: &UserLimits,
-    directory: &Path,
-    role_prefix: &str,
-) -> Result<Rights, String> {
+fn rights(user: &str, entry: &UserLimits, directory: &Path) -> Result<Rights, String> {
     if user == ROOT {
-        return Err("it has all rights, and `etcdctl user passwd` sets its password".to_owned());
+        return Err(
+            "it has all permissions, and `etcdctl user passwd` sets its password".to_owned()
+        );
     }
     let password = entry.password_file.as_ref().map(|path| {
         let path = directory.join(path);
@@ -76,9 +91,13 @@ fn rights(
     let [read, read_write] = [&entry.read, &entry.read_write].map(Option::as_deref);
     Ok(Rights {
         user: user.to_owned(),
-        role: read.or(read_write).map(|_| format!("{role_prefix}{user}")),
-        permissions: Some(permissions(read.unwrap_or_default(), read_write.unwrap_or_default())),
-        unnamed: read.map_or(Some(Type::Read), |_| read_write.is_none().then_some(Type::Readwrite)),
+        role: read.or(read_write).map(|_| format!("{TENANT_ROLE_PREFIX}{user}")),
+        permissions: permissions(read.unwrap_or_default(), read_write.unwrap_or_default()),
+        missing_list: match (read, read_write) {
+            (None, _) => Some(Type::Read),
+            (_, None) => Some(Type::Readwrite),
+            _ => None,
+        },
         password: password.transpose()?,
         replaces_password: true,
     })

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use etcd_cli::Failure;
 use etcd_client_core::Client;
 use etcd_client_core::error::Error;
 use etcd_config::{LimitsFile, PrefixLimits, UserLimits};
@@ -12,12 +11,15 @@ use etcd_proto::etcdserverpb::{
 };
 use tonic::Code;
 
+use super::rights::Outcome;
 use crate::Result;
 use crate::output::word;
 
 /// Whether a file has a limit, or exempts a user.
-pub(super) fn names_any(file: &LimitsFile) -> bool {
-    file.users.values().any(|it| it.has_rates() || it.max_watchers.is_some())
+fn names_any(file: &LimitsFile) -> bool {
+    let is_limited =
+        |it: &UserLimits| it.has_rates() || it.max_watchers.is_some() || it.max_leases.is_some();
+    file.users.values().any(is_limited)
         || file.prefixes.values().any(|it| *it != PrefixLimits::default())
 }
 
@@ -49,6 +51,7 @@ pub(super) fn of_prefix(it: &PrefixLimit) -> Vec<(&'static str, u64)> {
     all.into_iter().filter(|(_, value)| *value > 0).collect()
 }
 
+/// A `max-leases` of zero is listed, since it replaces the default.
 pub(super) fn of_user(it: &UserLimit) -> Vec<(&'static str, u64)> {
     let rates = it.rates.unwrap_or_default();
     let all = [
@@ -56,7 +59,8 @@ pub(super) fn of_user(it: &UserLimit) -> Vec<(&'static str, u64)> {
         ("bytes-per-second", rates.bytes_per_second),
         ("max-watchers", it.max_watchers),
     ];
-    all.into_iter().filter(|(_, value)| *value > 0).collect()
+    let max_leases = it.max_leases.map(|most| ("max-leases", most));
+    all.into_iter().filter(|(_, value)| *value > 0).chain(max_leases).collect()
 }
 
 pub(super) fn is_exempt(user: &UserLimit) -> bool {
@@ -65,19 +69,21 @@ pub(super) fn is_exempt(user: &UserLimit) -> bool {
 
 /// The entries that change.
 #[derive(Default)]
-pub(crate) struct LimitPlan {
-    request: TenantLimitRequest,
+pub(super) struct LimitPlan {
+    /// The old and the new form of each entry that is sent.
+    users: Vec<(UserLimit, UserLimit)>,
+    prefixes: Vec<(PrefixLimit, PrefixLimit)>,
+    /// Of the limits that the plan has read. The cluster refuses the plan once they have another.
+    generation: u64,
     lines: Vec<String>,
     /// Whether a limit goes because the file lacks it.
     prunes: bool,
-    /// Whether it makes the limits replicated.
-    is_first: bool,
 }
 
 impl LimitPlan {
     /// A limit that the file leaves out stays, unless it `prunes`.
-    pub(crate) fn new(file: &LimitsFile, current: TenantLimits, prunes: bool) -> LimitPlan {
-        let mut plan = LimitPlan::default();
+    pub(super) fn new(file: &LimitsFile, current: TenantLimits, prunes: bool) -> LimitPlan {
+        let mut plan = LimitPlan { generation: current.generation, ..LimitPlan::default() };
         // The first change sends all that the file names, since other members may have other files.
         let is_first = !current.is_replicated && names_any(file);
         let users = BTreeMap::from_iter(current.users.into_iter().map(|it| (it.name.clone(), it)));
@@ -86,23 +92,8 @@ impl LimitPlan {
             let (old, entry) = (users.get(name).unwrap_or(&none), file.users.get(name));
             let new = with_user(if prunes { &none } else { old }, entry);
             plan.prunes |= new != with_user(old, entry);
-            plan.compare(&format!("user {}", word(name)), &of_user(old), &of_user(&new));
-            if is_exempt(old) != is_exempt(&new) {
-                let change = if is_exempt(old) { "end the exemption" } else { "exempt" };
-                plan.lines.push(format!("user {}: {change} from all rates", word(name)));
-            }
-            if old.rates.is_none()
-                && new
-                    .rates
-                    .is_some_and(|it| (it.requests_per_second == 0) != (it.bytes_per_second == 0))
-            {
-                plan.lines.push(format!(
-                    "user {}: replace both rates of the flags --max-user-*",
-                    word(name)
-                ));
-            }
             if new != *old || is_first && entry.is_some() && new != none {
-                plan.request.users.push(new);
+                plan.change_user(old.clone(), new);
             }
         }
         let named =
@@ -114,17 +105,92 @@ impl LimitPlan {
                 (*prefixes.get(prefix).unwrap_or(&&none), named.get(prefix).copied());
             let new = with_prefix(if prunes { &none } else { old }, entry);
             plan.prunes |= new != with_prefix(old, entry);
-            plan.compare(&format!("prefix {}", word(prefix)), &of_prefix(old), &of_prefix(&new));
             if new != *old || is_first && entry.is_some() && new != none {
-                plan.request.prefixes.push(new);
+                plan.change_prefix(old.clone(), new);
             }
         }
-        plan.is_first = !current.is_replicated && plan.request != TenantLimitRequest::default();
-        if plan.is_first {
+        if !current.is_replicated && !plan.is_empty() {
             let line = "cluster: store all limits, also those of --limits-file, and from now on ignore that flag";
             plan.lines.insert(0, line.to_owned());
         }
         plan
+    }
+
+    /// Removes the limits of a user, and those of the prefixes that are `its_own`. Those of limits files stay.
+    pub(super) fn removal(
+        current: TenantLimits,
+        user: &str,
+        its_own: impl Fn(&[u8]) -> bool,
+    ) -> LimitPlan {
+        let mut plan = LimitPlan { generation: current.generation, ..LimitPlan::default() };
+        if !current.is_replicated {
+            return plan;
+        }
+        if let Some(old) = current.users.into_iter().find(|it| it.name == user) {
+            plan.change_user(old, UserLimit { name: user.to_owned(), ..UserLimit::default() });
+        }
+        for old in current.prefixes.into_iter().filter(|it| its_own(&it.prefix)) {
+            let none = PrefixLimit { prefix: old.prefix.clone(), ..PrefixLimit::default() };
+            plan.change_prefix(old, none);
+        }
+        plan
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.users.is_empty() && self.prefixes.is_empty()
+    }
+
+    pub(super) fn lines(&self) -> impl Iterator<Item = String> {
+        self.lines.iter().cloned()
+    }
+
+    pub(super) fn prunes(&self) -> bool {
+        self.prunes
+    }
+
+    /// The new entries of the users that change.
+    pub(super) fn users(&self) -> impl Iterator<Item = &UserLimit> {
+        self.users.iter().filter(|(old, new)| old != new).map(|(_, new)| new)
+    }
+
+    /// The old and the new entries of the prefixes that change.
+    pub(super) fn prefix_changes(&self) -> Vec<(PrefixLimit, PrefixLimit)> {
+        self.prefixes.iter().filter(|(old, new)| old != new).cloned().collect()
+    }
+
+    pub(super) async fn execute(self, client: &Client) -> Result<Outcome, Error> {
+        if self.is_empty() {
+            return Ok(Outcome::Done);
+        }
+        let request = TenantLimitRequest {
+            prefixes: self.prefixes.into_iter().map(|(_, new)| new).collect(),
+            users: self.users.into_iter().map(|(_, new)| new).collect(),
+            expected_generation: Some(self.generation),
+        };
+        match client.timed().call(request).await {
+            Err(Error::Status(Code::Aborted, _)) => Ok(Outcome::Conflict),
+            response => response.map(|_| Outcome::Done),
+        }
+    }
+
+    fn change_user(&mut self, old: UserLimit, new: UserLimit) {
+        let subject = format!("user {}", word(&old.name));
+        self.compare(&subject, &of_user(&old), &of_user(&new));
+        if is_exempt(&old) != is_exempt(&new) {
+            let change = if is_exempt(&old) { "end the exemption" } else { "exempt" };
+            self.lines.push(format!("{subject}: {change} from all rates"));
+        }
+        let has_one_rate =
+            |it: UserRates| (it.requests_per_second == 0) != (it.bytes_per_second == 0);
+        if old.rates.is_none() && new.rates.is_some_and(has_one_rate) {
+            self.lines.push(format!("{subject}: replace both rates of the flags --max-user-*"));
+        }
+        self.users.push((old, new));
+    }
+
+    fn change_prefix(&mut self, old: PrefixLimit, new: PrefixLimit) {
+        self.compare(&format!("prefix {}", word(&old.prefix)), &of_prefix(&old), &of_prefix(&new));
+        self.prefixes.push((old, new));
     }
 
     fn compare(&mut self, subject: &str, old: &[(&str, u64)], new: &[(&str, u64)]) {
@@ -140,30 +206,6 @@ impl LimitPlan {
             });
         }
     }
-
-    pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
-        self.lines.iter().cloned()
-    }
-
-    pub(super) fn is_first(&self) -> bool {
-        self.is_first
-    }
-
-    pub(super) fn prunes(&self) -> bool {
-        self.prunes
-    }
-
-    pub(crate) async fn execute(self, client: &Client) -> Result {
-        if self.request == TenantLimitRequest::default() {
-            return Ok(());
-        }
-        client.timed().call(self.request).await.map(drop).map_err(|error| {
-            Failure::error(format!(
-                "the rights are set, but setting the limits failed: {}",
-                explain(error)
-            ))
-        })
-    }
 }
 
 fn with_user(old: &UserLimit, entry: Option<&UserLimits>) -> UserLimit {
@@ -177,7 +219,8 @@ fn with_user(old: &UserLimit, entry: Option<&UserLimits>) -> UserLimit {
     // The removal of a user's last rate is no exemption.
     let exempts = [entry.requests_per_second, entry.bytes_per_second] == [Some(0); 2];
     let rates = rates.map_or(old.rates, |it| (exempts || it != UserRates::default()).then_some(it));
-    UserLimit { name: old.name.clone(), rates, max_watchers, max_leases: old.max_leases }
+    let max_leases = entry.max_leases.or(old.max_leases);
+    UserLimit { name: old.name.clone(), rates, max_watchers, max_leases }
 }
 
 fn with_prefix(old: &PrefixLimit, entry: Option<&PrefixLimits>) -> PrefixLimit {

@@ -8,6 +8,7 @@ use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb::{PrefixLimit, PrefixUse, TenantListRequest, TenantUser, UserLimit};
 use serde_json::{Value, json};
 
+use super::ranges::Range;
 use super::{limits, rights};
 use crate::Result;
 use crate::output::{Printer, word};
@@ -34,7 +35,8 @@ pub(super) async fn print_all(client: &Client, printer: Printer) -> Result {
         });
         return print(printable_json(&json.to_string()) + "\n");
     }
-    print(table(&["user", "rights", "limits", "watchers"], &Vec::from_iter(users.map(user_row))))?;
+    let names = ["user", "permissions", "limits", "leases", "watchers"];
+    print(table(&names, &Vec::from_iter(users.map(user_row))))?;
     if !defaults.is_empty() {
         let rates = limit_texts(defaults).join(", ");
         print(format!("Users without a rate of their own have this member's: {rates}\n"))?;
@@ -51,14 +53,21 @@ fn limit_texts(limits: Vec<(&str, u64)>) -> Vec<String> {
     limits.into_iter().map(text).collect()
 }
 
+/// The limits of a user that are in force. Its `max-leases` may be the default.
+fn in_force(user: &TenantUser, limit: &UserLimit) -> Vec<(&'static str, u64)> {
+    let max_leases = Some(user.max_leases).filter(|most| *most > 0);
+    limits::of_user(&UserLimit { max_leases, ..limit.clone() })
+}
+
 fn user_row((user, limit): (&TenantUser, &UserLimit)) -> Vec<String> {
     let rights = match user.is_root {
         true => "root".to_owned(),
         false => Vec::from_iter(user.permissions.iter().map(rights::describe)).join(", "),
     };
-    let mut limits = limit_texts(limits::of_user(limit));
+    let mut limits = limit_texts(in_force(user, limit));
     limits.extend(limits::is_exempt(limit).then(|| "exempt from all rates".to_owned()));
-    vec![word(&user.name), rights, limits.join(", "), user.watchers.to_string()]
+    let leases = if user.is_tenant { user.leases.to_string() } else { String::new() };
+    vec![word(&user.name), rights, limits.join(", "), leases, user.watchers.to_string()]
 }
 
 fn prefix_row((limit, used): (&PrefixLimit, Option<&PrefixUse>)) -> Vec<String> {
@@ -76,17 +85,20 @@ fn user_json((user, limit): (&TenantUser, &UserLimit)) -> Value {
     json!({
         "name": user.name,
         "root": user.is_root,
+        "tenant": user.is_tenant,
         "rights": Vec::from_iter(user.permissions.iter().map(permission_json)),
-        "limits": limits_json(limits::of_user(limit)),
+        "limits": limits_json(in_force(user, limit)),
         "exempt": limits::is_exempt(limit),
+        "leases": user.leases,
         "watchers": user.watchers,
     })
 }
 
 fn permission_json(it: &Permission) -> Value {
-    let (kind, text) = (rights::kind(it), String::from_utf8_lossy);
-    match rights::prefix(it) {
-        Some(prefix) => json!({"kind": kind, "prefix": text(prefix)}),
+    let kind = rights::kind(it);
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    match Range::of(it).prefix() {
+        Some(prefix) => json!({"kind": kind, "prefix": text(&prefix)}),
         None => json!({"kind": kind, "key": text(&it.key), "range-end": text(&it.range_end)}),
     }
 }

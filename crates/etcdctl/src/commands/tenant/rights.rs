@@ -3,27 +3,40 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_client_core::Client;
+use etcd_client_core::error::Error;
 use etcd_client_core::key_range::with_prefix;
+use etcd_client_core::users::ROOT;
 use etcd_proto::authpb::permission::Type;
 use etcd_proto::authpb::{Permission, UserAddOptions};
 use etcd_proto::etcdserverpb as pb;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
+use super::ranges::Range;
 use crate::Result;
 use crate::output::word;
 
 /// So many users are read or changed at a time, so that their commands share syncs.
 const USERS_AT_ONCE: usize = 16;
+const USER_NOT_FOUND: &str = "user name not found";
+const ROLE_NOT_FOUND: &str = "role name not found";
+/// A step fails so if somebody else has changed its user or role since the plan.
+const CONFLICTS: [&str; 5] = [
+    "user name already exists",
+    "role name already exists",
+    USER_NOT_FOUND,
+    ROLE_NOT_FOUND,
+    "permission is not granted to the role",
+];
 
 /// What one user shall have.
 pub(crate) struct Rights {
     pub(crate) user: String,
     /// Its other roles stay.
     pub(crate) role: Option<String>,
-    /// Exactly those of the role. With `None` they stay.
-    pub(crate) permissions: Option<Vec<Permission>>,
-    /// The kind of permission that the file leaves out. Those stay, unless the plan prunes.
-    pub(crate) unnamed: Option<Type>,
+    /// Exactly those of the role.
+    pub(crate) permissions: Vec<Permission>,
+    /// The kind of permission whose list the entry lacks.
+    pub(crate) missing_list: Option<Type>,
     /// A user that is added without one can only use a certificate.
     pub(crate) password: Option<String>,
     /// Whether an existing user gets the password too.
@@ -50,20 +63,8 @@ pub(super) fn kind(permission: &Permission) -> &'static str {
     }
 }
 
-/// The prefix of a permission, if it has exactly one.
-pub(super) fn prefix(Permission { key, range_end, .. }: &Permission) -> Option<&[u8]> {
-    [&b""[..], key].into_iter().find(|it| with_prefix(it) == (key.clone(), range_end.clone()))
-}
-
 pub(super) fn describe(permission: &Permission) -> String {
-    let Permission { key, range_end, .. } = permission;
-    let keys = match prefix(permission) {
-        Some([]) => "all keys".to_owned(),
-        Some(prefix) => word(prefix),
-        None if range_end.is_empty() => format!("the key {}", word(key)),
-        None => format!("from {} before {}", word(key), word(range_end)),
-    };
-    format!("{} {keys}", kind(permission))
+    format!("{} {}", kind(permission), Range::of(permission))
 }
 
 enum Step {
@@ -95,7 +96,7 @@ impl Step {
         }
     }
 
-    async fn execute(self, client: Client) -> Result {
+    async fn execute(self, client: Client) -> Result<(), Error> {
         match self {
             Step::AddUser(request) => drop(client.call(request).await?),
             Step::SetPassword(request) => drop(client.call(request).await?),
@@ -113,12 +114,32 @@ impl Step {
     }
 }
 
-/// The steps of each user, in their order.
-pub(crate) struct RightsPlan(Vec<Vec<Step>>);
+/// What a plan does to the permissions that one user has through its role.
+#[derive(Default)]
+pub(super) struct UserChange {
+    pub(super) user: String,
+    pub(super) old: Vec<Permission>,
+    pub(super) new: Vec<Permission>,
+    /// Those of `old` that go because the entry lacks their list.
+    pub(super) unlisted: Vec<Permission>,
+    /// In their order.
+    steps: Vec<Step>,
+}
+
+/// Whether a plan was executed to its end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Done,
+    /// Somebody else has changed what the plan had read, so the rest needs a new plan.
+    Conflict,
+}
+
+/// The users that change.
+pub(super) struct RightsPlan(Vec<UserChange>);
 
 impl RightsPlan {
     /// Compares `wanted` with the cluster. Other roles that start with `pruned` are to be deleted.
-    pub(crate) async fn new(
+    pub(super) async fn new(
         client: &Client,
         wanted: &[Rights],
         pruned: Option<&str>,
@@ -129,85 +150,144 @@ impl RightsPlan {
             BTreeSet::from_iter(client.timed().call(pb::AuthUserListRequest {}).await?.users);
         let kept = BTreeSet::from_iter(wanted.iter().flat_map(|it| &it.role));
         let others = roles.iter().filter(|role| !kept.contains(role));
-        let others = others.filter(|role| pruned.is_some_and(|prefix| role.starts_with(prefix)));
-        let mut steps = Vec::from_iter(others.map(|role| vec![Step::DeleteRole(role.clone())]));
-        let plans =
-            stream::iter(wanted).map(|it| plan_user(client, it, pruned.is_some(), &users, &roles));
-        steps.extend(plans.buffered(USERS_AT_ONCE).try_collect::<Vec<_>>().await?);
-        Ok(RightsPlan(steps))
+        let others = others.filter_map(|role| Some((role.strip_prefix(pruned?)?, role)));
+        let deletions = stream::iter(others).map(|(user, role)| plan_deletion(client, user, role));
+        let mut changes: Vec<_> = deletions.buffered(USERS_AT_ONCE).try_collect().await?;
+        let plans = stream::iter(wanted).map(|it| plan_user(client, it, &users, &roles));
+        changes.extend(plans.buffered(USERS_AT_ONCE).try_collect::<Vec<_>>().await?);
+        changes.retain(|it| !it.steps.is_empty());
+        Ok(RightsPlan(changes))
     }
 
-    pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
-        self.0.iter().flatten().map(Step::line)
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn changes(&self) -> &[UserChange] {
+        &self.0
+    }
+
+    pub(super) fn lines(&self) -> impl Iterator<Item = String> {
+        self.0.iter().flat_map(|it| &it.steps).map(Step::line)
     }
 
     pub(super) fn prunes(&self) -> bool {
-        self.0.iter().flatten().any(|step| matches!(step, Step::DeleteRole(_) | Step::Revoke(..)))
+        let mut steps = self.0.iter().flat_map(|it| &it.steps);
+        steps.any(|step| matches!(step, Step::DeleteRole(_) | Step::Revoke(..)))
     }
 
-    pub(crate) async fn execute(self, client: &Client) -> Result {
-        let execute = async |steps: Vec<Step>| {
-            for step in steps {
-                step.execute(client.timed()).await?;
+    /// A conflict ends only the steps of its user. So no command is under way when the next plan reads.
+    pub(super) async fn execute(self, client: &Client) -> Result<Outcome> {
+        let execute = async |change: UserChange| {
+            for step in change.steps {
+                match step.execute(client.timed()).await {
+                    Err(error) if CONFLICTS.iter().any(|text| error.is(text)) => {
+                        return Ok(Outcome::Conflict);
+                    }
+                    executed => executed?,
+                }
             }
-            Ok(())
+            Ok::<_, Error>(Outcome::Done)
         };
-        stream::iter(self.0).map(execute).buffer_unordered(USERS_AT_ONCE).try_collect().await
+        let outcomes = stream::iter(self.0).map(execute).buffer_unordered(USERS_AT_ONCE);
+        let outcomes: Vec<_> = outcomes.try_collect().await?;
+        Ok(if outcomes.contains(&Outcome::Conflict) { Outcome::Conflict } else { Outcome::Done })
     }
 }
 
+async fn plan_deletion(client: &Client, user: &str, role: &str) -> Result<UserChange> {
+    Ok(UserChange {
+        user: user.to_owned(),
+        old: permissions_of(client, role).await?.unwrap_or_default(),
+        steps: vec![Step::DeleteRole(role.to_owned())],
+        ..UserChange::default()
+    })
+}
+
+/// `users` and `roles` are those that exist.
 async fn plan_user(
     client: &Client,
     wanted: &Rights,
-    prunes: bool,
     users: &BTreeSet<String>,
     roles: &BTreeSet<String>,
-) -> Result<Vec<Step>> {
-    let (name, password) = (wanted.user.clone(), wanted.password.clone().unwrap_or_default());
-    let (mut steps, mut held, hashed_password) = (Vec::new(), Vec::new(), String::new());
-    if users.contains(&name) {
-        held = client.timed().call(pb::AuthUserGetRequest { name: name.clone() }).await?.roles;
-        if wanted.replaces_password
-            && !password.is_empty()
-            && !logs_in(client, &name, &password).await?
-        {
-            steps.push(Step::SetPassword(pb::AuthUserChangePasswordRequest {
-                name,
-                password,
-                hashed_password,
-            }));
-        }
-    } else {
+) -> Result<UserChange> {
+    let name = wanted.user.clone();
+    let password = wanted.password.clone().unwrap_or_default();
+    let mut change = UserChange { user: name.clone(), ..UserChange::default() };
+    let held = if users.contains(&name) { roles_of(client, &name).await? } else { None };
+    if held.is_none() {
         let options = Some(UserAddOptions { no_password: password.is_empty() });
-        steps.push(Step::AddUser(pb::AuthUserAddRequest {
-            name,
-            password,
-            options,
-            hashed_password,
-        }));
+        let request = pb::AuthUserAddRequest { name, password, options, ..Default::default() };
+        change.steps.push(Step::AddUser(request));
+    } else if wanted.replaces_password
+        && !password.is_empty()
+        && !logs_in(client, &name, &password).await?
+    {
+        let request = pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
+        change.steps.push(Step::SetPassword(request));
     }
-    let Some(role) = &wanted.role else { return Ok(steps) };
-    let mut current = Vec::new();
-    if !roles.contains(role) {
-        steps.push(Step::AddRole(pb::AuthRoleAddRequest { name: role.clone() }));
-    } else if wanted.permissions.is_some() {
-        current = client.timed().call(pb::AuthRoleGetRequest { role: role.clone() }).await?.perm;
+    let Some(role) = &wanted.role else { return Ok(change) };
+    let current = if roles.contains(role) { permissions_of(client, role).await? } else { None };
+    if current.is_none() {
+        change.steps.push(Step::AddRole(pb::AuthRoleAddRequest { name: role.clone() }));
     }
-    // Grants come first, so that a running application never loses a key that it keeps.
-    let permissions = wanted.permissions.as_deref().unwrap_or_default();
-    let missing = permissions.iter().filter(|it| !current.contains(it));
-    steps.extend(missing.map(|it| Step::Grant(role.clone(), it.clone())));
-    current.retain(|it| {
-        !permissions.iter().any(|kept| kept.key == it.key && kept.range_end == it.range_end)
-    });
-    current.retain(|it| prunes || wanted.unnamed != Some(it.perm_type()));
-    current.dedup_by(|one, next| one.key == next.key && one.range_end == next.range_end);
-    steps.extend(current.into_iter().map(|it| Step::Revoke(role.clone(), it)));
-    if !held.contains(role) {
-        let (user, role) = (wanted.user.clone(), role.clone());
-        steps.push(Step::GrantRole(pb::AuthUserGrantRoleRequest { user, role }));
+    let current = current.unwrap_or_default();
+    plan_permissions(role, &current, wanted, &mut change);
+    if held.is_some_and(|held| held.contains(role)) {
+        change.old = current;
+    } else {
+        let request =
+            pb::AuthUserGrantRoleRequest { user: wanted.user.clone(), role: role.clone() };
+        change.steps.push(Step::GrantRole(request));
     }
-    Ok(steps)
+    Ok(change)
+}
+
+/// Grants come first, so that a running application never loses a key that it keeps.
+fn plan_permissions(role: &str, current: &[Permission], wanted: &Rights, change: &mut UserChange) {
+    let granted = BTreeSet::from_iter(current.iter().map(|it| (Range::of(it), it.perm_type)));
+    let missing =
+        wanted.permissions.iter().filter(|it| !granted.contains(&(Range::of(it), it.perm_type)));
+    change.steps.extend(missing.map(|it| Step::Grant(role.to_owned(), it.clone())));
+    // One revocation takes all permissions on its range.
+    let mut settled = BTreeSet::from_iter(wanted.permissions.iter().map(Range::of));
+    for permission in current.iter().filter(|it| settled.insert(Range::of(it))) {
+        if wanted.missing_list == Some(permission.perm_type()) {
+            change.unlisted.push(permission.clone());
+        }
+        change.steps.push(Step::Revoke(role.to_owned(), permission.clone()));
+    }
+    change.new.clone_from(&wanted.permissions);
+}
+
+/// The roles of a user, or `None` if it does not exist.
+pub(super) async fn roles_of(client: &Client, user: &str) -> Result<Option<Vec<String>>> {
+    match client.timed().call(pb::AuthUserGetRequest { name: user.to_owned() }).await {
+        Err(error) if error.is(USER_NOT_FOUND) => Ok(None),
+        response => Ok(Some(response?.roles)),
+    }
+}
+
+/// The permissions of a role, or `None` if it does not exist.
+pub(super) async fn permissions_of(client: &Client, role: &str) -> Result<Option<Vec<Permission>>> {
+    match client.timed().call(pb::AuthRoleGetRequest { role: role.to_owned() }).await {
+        Err(error) if error.is(ROLE_NOT_FOUND) => Ok(None),
+        response => Ok(Some(response?.perm)),
+    }
+}
+
+/// All users with their permissions, from a server that cannot list tenants.
+pub(super) async fn read_users(client: &Client) -> Result<Vec<pb::TenantUser>> {
+    let read = async |name: String| -> Result<pb::TenantUser> {
+        let mut user = pb::TenantUser { name, ..Default::default() };
+        for role in roles_of(client, &user.name).await?.unwrap_or_default() {
+            user.is_root |= role == ROOT;
+            user.permissions.extend(permissions_of(client, &role).await?.unwrap_or_default());
+        }
+        Ok(user)
+    };
+    let names = client.timed().call(pb::AuthUserListRequest {}).await?.users;
+    stream::iter(names).map(read).buffered(USERS_AT_ONCE).try_collect().await
 }
 
 /// Setting the same password again would end the user's tokens. While authentication is off, there are none.

@@ -1,0 +1,138 @@
+//! Deletes a tenant: its user, its role, its limits and, on request, its keys.
+
+use etcd_cli::Failure;
+use etcd_client_core::Client;
+use etcd_client_core::users::ROOT;
+use etcd_proto::authpb::Permission;
+use etcd_proto::etcdserverpb as pb;
+
+use super::attempts::Attempts;
+use super::file::{CHART_ROLE_PREFIX, TENANT_ROLE_PREFIX};
+use super::limits::LimitPlan;
+use super::plan::{access, list};
+use super::ranges::{Access, Range, RangeIndex, allows_writes};
+use super::rights::{Outcome, permissions_of, roles_of};
+use crate::Result;
+use crate::output::{lines, word};
+
+pub(super) struct Deletion<'c> {
+    client: &'c Client,
+    user: &'c str,
+    has_user: bool,
+    /// `None` if the role does not exist.
+    role: Option<String>,
+    /// The permissions of the role that allow writes.
+    written: Vec<Permission>,
+    /// The permissions of all other users.
+    others: Access,
+    limits: pb::TenantLimits,
+    /// The ranges whose keys are deleted, with their numbers of keys.
+    keys: Vec<(Permission, i64)>,
+}
+
+impl<'c> Deletion<'c> {
+    pub(super) async fn new(client: &'c Client, user: &'c str) -> Result<Deletion<'c>> {
+        let role = format!("{TENANT_ROLE_PREFIX}{user}");
+        let permissions = permissions_of(client, &role).await?;
+        let held = roles_of(client, user).await?;
+        let holds = |role: &str| held.iter().flatten().any(|it| it == role);
+        if user == ROOT || holds(ROOT) {
+            return Err(refusal(user, "is an administrator, and no tenant"));
+        }
+        if holds(&format!("{CHART_ROLE_PREFIX}{user}")) {
+            let reason = "belongs to the chart: set it to false in `applications` first";
+            return Err(refusal(user, reason));
+        }
+        let list = list(client).await?;
+        let mut others = access(&list);
+        others.remove(user);
+        let deletion = Deletion {
+            client,
+            user,
+            has_user: held.is_some(),
+            role: permissions.is_some().then_some(role),
+            written: permissions.into_iter().flatten().filter(allows_writes).collect(),
+            others,
+            limits: list.limits.unwrap_or_default(),
+            keys: Vec::new(),
+        };
+        match deletion.has_user || deletion.role.is_some() || !deletion.limit_plan().is_empty() {
+            true => Ok(deletion),
+            false => Err(refusal(user, "does not exist")),
+        }
+    }
+
+    /// Fails if some of the keys may be those of others.
+    pub(super) async fn add_keys(&mut self) -> Result {
+        let writers = RangeIndex::new(&self.others, allows_writes);
+        for permission in &self.written {
+            let range = Range::of(permission);
+            if let Some(others) = shared_with(&range, &writers) {
+                let reason = format!("shares {range} with {others}: leave out --delete-keys");
+                return Err(refusal(self.user, &reason));
+            }
+            let Permission { key, range_end, .. } = permission.clone();
+            let count = pb::RangeRequest { key, range_end, count_only: true, ..Default::default() };
+            self.keys.push((permission.clone(), self.client.timed().call(count).await?.count));
+        }
+        Ok(())
+    }
+
+    pub(super) fn describe(&self) -> String {
+        let user = self.has_user.then(|| format!("user {}: delete", word(self.user)));
+        let deleted =
+            self.keys.iter().map(|(it, count)| format!("keys {}: delete {count}", Range::of(it)));
+        let kept = self.written.iter().filter(|_| self.keys.is_empty());
+        let kept = kept.map(|it| format!("keys {}: keep", Range::of(it)));
+        let limits = self.limit_plan();
+        let role = self.role.as_ref().map(|role| format!("role {}: delete", word(role)));
+        lines(user.into_iter().chain(deleted).chain(kept).chain(limits.lines()).chain(role))
+    }
+
+    /// The user goes first, so that it writes nothing without limits. The role goes last, since it tells a repeated
+    /// command the prefixes.
+    pub(super) async fn execute(mut self) -> Result {
+        let client = self.client;
+        if self.has_user {
+            client.timed().call(pb::AuthUserDeleteRequest { name: self.user.to_owned() }).await?;
+        }
+        for (Permission { key, range_end, .. }, _) in std::mem::take(&mut self.keys) {
+            client.timed().call(pb::DeleteRangeRequest { key, range_end, prev_kv: false }).await?;
+        }
+        let mut attempts = Attempts::default();
+        while self.limit_plan().execute(client).await? == Outcome::Conflict {
+            attempts.pause().await?;
+            let list = list(client).await?;
+            self.others = access(&list);
+            self.limits = list.limits.unwrap_or_default();
+        }
+        if let Some(role) = self.role {
+            client.timed().call(pb::AuthRoleDeleteRequest { role }).await?;
+        }
+        Ok(())
+    }
+
+    fn limit_plan(&self) -> LimitPlan {
+        let writers = RangeIndex::new(&self.others, allows_writes);
+        let own = self.written.iter().filter(|it| !Range::of(it).is_everything());
+        let own = Access::from([(self.user.to_owned(), own.cloned().collect())]);
+        let own = RangeIndex::new(&own, allows_writes);
+        LimitPlan::removal(self.limits.clone(), self.user, |prefix| {
+            let range = Range::of_prefix(prefix);
+            own.containing(&range).next().is_some() && shared_with(&range, &writers).is_none()
+        })
+    }
+}
+
+/// Names somebody else who may have written keys in a range.
+fn shared_with(range: &Range, writers: &RangeIndex<'_>) -> Option<String> {
+    if range.is_everything() {
+        return Some("all other clients".to_owned());
+    }
+    let mut teams = writers.overlapping(range).filter(|it| !it.range.is_everything());
+    teams.next()?.users.first().map(|user| format!("user {}", word(user)))
+}
+
+fn refusal(user: &str, reason: &str) -> Failure {
+    Failure::error(format!("nothing was changed: user {} {reason}", word(user)))
+}

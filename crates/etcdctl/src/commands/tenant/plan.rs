@@ -1,0 +1,105 @@
+//! Compares a file with the cluster. The result is what has to change, and has no effect yet.
+
+use std::collections::BTreeSet;
+
+use etcd_cli::{Failure, printable};
+use etcd_client_core::Client;
+use etcd_proto::authpb::Permission;
+use etcd_proto::etcdserverpb::{TenantListResponse, UserLimit};
+
+use super::doubts::Change;
+use super::file::TenantFile;
+use super::limits::{self, LimitPlan};
+use super::ranges::{Access, Range};
+use super::rights::{self, RightsPlan};
+use crate::Result;
+
+/// A prefix may have this fraction of the store's quota as history.
+const HISTORY_DIVISOR: u64 = 10;
+
+pub(super) struct Plan {
+    /// What the plan has read.
+    pub(super) list: TenantListResponse,
+    pub(super) limits: LimitPlan,
+    pub(super) rights: RightsPlan,
+}
+
+impl Plan {
+    pub(super) async fn new(client: &Client, file: &TenantFile) -> Result<Plan> {
+        let list = list(client).await?;
+        file.check_passwords(&list.users).map_err(|reason| {
+            Failure::error(printable(&format!("nothing was changed: {reason}")))
+        })?;
+        let current = list.limits.clone().unwrap_or_default();
+        let limits = LimitPlan::new(&file.limits, current, file.prunes_limits);
+        let rights = RightsPlan::new(client, &file.rights, file.pruned_roles).await?;
+        Ok(Plan { list, limits, rights })
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.limits.is_empty() && self.rights.is_empty()
+    }
+
+    pub(super) fn lines(&self) -> impl Iterator<Item = String> {
+        self.limits.lines().chain(self.rights.lines())
+    }
+
+    /// Whether the member has newer rules for tenants than those in force.
+    pub(super) fn can_upgrade(&self) -> bool {
+        self.list.limits.as_ref().is_some_and(|it| it.rules < self.list.newest_rules)
+    }
+
+    /// What the plan does, for the doubts.
+    pub(super) fn change(&self) -> Change {
+        let before = access(&self.list);
+        let mut after = before.clone();
+        let mut unlisted = Vec::new();
+        for change in self.rights.changes() {
+            let permissions = after.entry(change.user.clone()).or_default();
+            remove_once(permissions, &change.old);
+            permissions.extend(change.new.iter().cloned());
+            unlisted.extend(change.unlisted.iter().map(|it| (change.user.clone(), it.clone())));
+        }
+        let is_limit = |it: &&UserLimit| !limits::of_user(it).is_empty();
+        Change {
+            before,
+            after,
+            unlisted,
+            prefixes: self.limits.prefix_changes(),
+            limited_users: self.limits.users().filter(is_limit).map(|it| it.name.clone()).collect(),
+            store_quota_bytes: store_quota_bytes(&self.list),
+        }
+    }
+}
+
+/// The users and the limits. etcd has no such list, and no limits.
+pub(super) async fn list(client: &Client) -> Result<TenantListResponse> {
+    let mut list = limits::current(client).await?;
+    if list.limits.is_none() {
+        list.users = rights::read_users(client).await?;
+    }
+    Ok(list)
+}
+
+pub(super) fn access(list: &TenantListResponse) -> Access {
+    let users = list.users.iter().map(|user| match user.is_root {
+        true => (user.name.clone(), Vec::new()),
+        false => (user.name.clone(), user.permissions.clone()),
+    });
+    users.collect()
+}
+
+/// The largest quota of which the list's `max_history_bytes` can be the fraction, or zero without a quota.
+fn store_quota_bytes(list: &TenantListResponse) -> u64 {
+    match list.max_history_bytes {
+        0 => 0,
+        fraction => fraction * HISTORY_DIVISOR + (HISTORY_DIVISOR - 1),
+    }
+}
+
+/// Removes the permissions of one role. Where another role has the same, that one stays.
+fn remove_once(permissions: &mut Vec<Permission>, removed: &[Permission]) {
+    let identify = |it: &Permission| (Range::of(it), it.perm_type);
+    let mut removed = BTreeSet::from_iter(removed.iter().map(identify));
+    permissions.retain(|it| !removed.remove(&identify(it)));
+}
