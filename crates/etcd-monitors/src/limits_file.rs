@@ -149,6 +149,11 @@ fn convert(file: LimitsFile) -> Result<TenantLimits, String> {
     if let Some((name, _)) = file.users.iter().find(|(_, user)| user.has_rights()) {
         return Err(format!("user {name:?} has rights, which only `etcdctl tenant apply` sets"));
     }
+    if let Some((name, _)) = file.users.iter().find(|(_, user)| user.max_leases.is_some()) {
+        return Err(format!(
+            "user {name:?} has max-leases, which only `etcdctl tenant apply` sets"
+        ));
+    }
     let signed = |limit: Option<u64>| i64::try_from(limit.unwrap_or(0)).unwrap_or(i64::MAX);
     let prefixes = file.prefixes.into_iter().map(|(prefix, it)| PrefixLimit {
         prefix: prefix.into(),
