@@ -16,7 +16,7 @@ use crate::Result;
 use crate::output::word;
 
 /// Whether a file has a limit, or exempts a user.
-fn names_any(file: &LimitsFile) -> bool {
+pub(super) fn names_any(file: &LimitsFile) -> bool {
     let is_limited =
         |it: &UserLimits| it.has_rates() || it.max_watchers.is_some() || it.max_leases.is_some();
     file.users.values().any(is_limited)

@@ -16,6 +16,7 @@ use crate::Result;
 
 /// A prefix may have this fraction of the store's quota as history.
 const HISTORY_DIVISOR: u64 = 10;
+const DENIED: &str = "etcdserver: permission denied";
 
 pub(super) struct Plan {
     /// What the plan has read.
@@ -26,7 +27,12 @@ pub(super) struct Plan {
 
 impl Plan {
     pub(super) async fn new(client: &Client, file: &TenantFile) -> Result<Plan> {
-        let list = list(client).await?;
+        let needs_limits = file.prunes_limits || limits::names_any(&file.limits);
+        let list = match list(client).await {
+            // While authentication is off, a client without a certificate may change users, but not always list tenants.
+            Err(error) if error.message == DENIED && !needs_limits => users_only(client).await?,
+            list => list?,
+        };
         file.check_passwords(&list.users).map_err(|reason| {
             Failure::error(printable(&format!("nothing was changed: {reason}")))
         })?;
@@ -74,11 +80,13 @@ impl Plan {
 
 /// The users and the limits. etcd has no such list, and no limits.
 pub(super) async fn list(client: &Client) -> Result<TenantListResponse> {
-    let mut list = limits::current(client).await?;
-    if list.limits.is_none() {
-        list.users = rights::read_users(client).await?;
-    }
-    Ok(list)
+    let list = limits::current(client).await?;
+    if list.limits.is_some() { Ok(list) } else { users_only(client).await }
+}
+
+async fn users_only(client: &Client) -> Result<TenantListResponse> {
+    let users = rights::read_users(client).await?;
+    Ok(TenantListResponse { users, ..TenantListResponse::default() })
 }
 
 pub(super) fn access(list: &TenantListResponse) -> Access {
