@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true,tls.certManager.enabled=true --show-only templates/certificates.yaml`. Checksum: 2315261ecd0d1b87
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true,tls.certManager.enabled=true --show-only templates/certificates.yaml`. Checksum: 524b66f458e02d11
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1
