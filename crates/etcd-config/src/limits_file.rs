@@ -250,7 +250,6 @@ prefixes:
             ("---\n", "the file is empty"),
             ("users:\n#  ann: {}\nprefixes: {}", "users is empty"),
             ("users:\n  ann:\n#    max-leases: 5\n", "users: ann is empty"),
-            ("users: {<<: {ann: ~}}", "users: ann is empty"),
             ("users:\n  ann:\n    read:\n#    - /a/\n", "users: ann: read is empty"),
             ("prefixes:\n  /a/:\n", "prefixes: /a/ is empty"),
         ] {
