@@ -3,6 +3,7 @@
 mod costs;
 mod leases;
 mod quotas;
+mod bulk;
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;

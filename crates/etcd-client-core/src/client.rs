@@ -20,6 +20,7 @@ use crate::config::{Config, Credentials};
 use crate::error::Error;
 use crate::log::log;
 use crate::method::{Kind, Method, Unary};
+use crate::refusals::Refusals;
 use crate::stream::Stream;
 
 const MAX_ATTEMPTS: usize = 100;
@@ -38,7 +39,10 @@ pub struct Client {
     pub config: Arc<Config>,
     pub(crate) balancer: Arc<Balancer>,
     token: Arc<Mutex<Option<AsciiMetadataValue>>>,
+    refusals: Arc<Refusals>,
     deadline: Option<Instant>,
+    /// Whether the time that a call loses to refusals moves its deadline.
+    is_patient: bool,
     /// Whether each call is one attempt, which a member without a leader refuses.
     is_pinned: bool,
 }
@@ -63,7 +67,9 @@ impl Client {
             config: Arc::new(config),
             balancer,
             token: Arc::default(),
+            refusals: Arc::default(),
             deadline: None,
+            is_patient: false,
             is_pinned: false,
         };
         let dialing =
@@ -93,7 +99,9 @@ impl Client {
             config: Arc::new(config),
             balancer,
             token: Arc::default(),
+            refusals: Arc::default(),
             deadline: None,
+            is_patient: false,
             is_pinned: true,
         }
     }
@@ -112,6 +120,22 @@ impl Client {
         Client { deadline: Instant::now().checked_add(limit), ..self.clone() }
     }
 
+    /// A client for a bulk command. The time for which members say `try again later` does not count against its limits.
+    pub fn patient(&self) -> Client {
+        Client { is_patient: true, ..self.clone() }
+    }
+
+    /// Whether this client or a clone has said that it waits after a refusal.
+    pub fn has_waited(&self) -> bool {
+        self.refusals.has_logged()
+    }
+
+    /// Makes the calls of this client and its clones end with their next refusal. Unlike dropping a call, that leaves
+    /// no write with an unknown outcome.
+    pub fn stop_waiting(&self) {
+        self.refusals.stop();
+    }
+
     /// Like [`Client::within`], but each call is one attempt, which a member without a leader refuses.
     pub(crate) fn pinned_within(&self, limit: Duration) -> Client {
         Client { is_pinned: true, ..self.within(limit) }
@@ -128,8 +152,8 @@ impl Client {
         method: Method,
         request: R,
     ) -> Result<R::Response, Error> {
-        let stream = self.open(method, &request).await?;
-        self.limit(stream.single()).await
+        let (stream, client) = self.start(method, request.encode_to_vec().into()).await?;
+        client.limit(stream.single()).await
     }
 
     /// Starts a call, and retries it until its first response.
@@ -138,7 +162,40 @@ impl Client {
         method: Method,
         request: &impl Message,
     ) -> BoxFuture<'_, Result<Stream, Error>> {
-        Box::pin(self.limit(self.retry(method, request.encode_to_vec().into())))
+        let started = self.start(method, request.encode_to_vec().into());
+        Box::pin(async { Ok(started.await?.0) })
+    }
+
+    /// Repeats a call while it is refused. Also returns a client with the deadline for the rest of the call.
+    fn start(
+        &self,
+        method: Method,
+        message: Bytes,
+    ) -> BoxFuture<'_, Result<(Stream, Client), Error>> {
+        Box::pin(async move {
+            let started = Instant::now();
+            let mut client = self.clone();
+            loop {
+                let refusal = match client.limit(client.retry(method, message.clone())).await {
+                    Ok(stream) => return Ok((stream, client)),
+                    Err(error) if error.is_refusal() && !self.is_pinned => error,
+                    Err(error) => return Err(error),
+                };
+                let deadline = self.deadline.filter(|_| !self.is_patient);
+                if !self.refusals.pause(started, deadline).await {
+                    return Err(refusal);
+                }
+                if !self.balancer.is_quiet {
+                    self.refusals.log(&refusal);
+                }
+                if self.is_patient {
+                    client.deadline =
+                        self.deadline.and_then(|it| it.checked_add(started.elapsed()));
+                }
+                // Each member has rates and memory of its own.
+                self.balancer.rotate();
+            }
+        })
     }
 
     /// Applies the deadline to `work`.
@@ -191,6 +248,7 @@ impl Client {
             let channel = self.balancer.pick(method.kind).await?;
             let error = match Stream::open(channel, method, token, message.clone()).await {
                 Ok(stream) => return Ok(stream),
+                Err(error) if error.is_refusal() => return Err(error),
                 Err(error) => error,
             };
             attempts += 1;

@@ -19,6 +19,12 @@ const SHOWN_WITH_CODE: [&str; 6] = [
     "context deadline exceeded",
 ];
 
+/// How the errors begin with which a member refuses a request for now.
+const REFUSALS: [&str; 2] = [
+    "etcdserver: rate limit exceeded, try again later",
+    "etcdserver: memory budget exhausted, try again later",
+];
+
 /// The error of a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Error {
@@ -56,6 +62,18 @@ impl Error {
         self.is("request is too large")
             || self.is("too many operations in txn request")
             || matches!(self, Error::Status(_, text) if text.contains("message larger than max"))
+    }
+
+    /// Whether the member has said `try again later`. The request has had no effect.
+    pub fn is_refusal(&self) -> bool {
+        let Error::Status(Code::Unavailable, text) = self else { return false };
+        REFUSALS.iter().any(|start| text.starts_with(start))
+    }
+
+    /// Whether the quota of a key prefix has refused a write.
+    pub fn is_prefix_quota(&self) -> bool {
+        let Error::Status(Code::ResourceExhausted, text) = self else { return false };
+        text.starts_with("etcdserver: quota of the key prefix exceeded")
     }
 
     /// Whether the client or the server has given up at the deadline.

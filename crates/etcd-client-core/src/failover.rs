@@ -7,12 +7,13 @@ use etcd_cli::Failure;
 use etcd_transport::Dialer;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tonic::Code;
 
 use crate::Client;
 use crate::config::{Config, Credentials};
 use crate::error::Error;
+use crate::refusals::Refusals;
 
 /// Why [`Failover::call`] has failed.
 #[derive(Debug, thiserror::Error)]
@@ -84,6 +85,7 @@ impl Failover {
     }
 
     /// Tries `attempt` at the endpoints in turn, at most once more than there are endpoints. `limit` is for each.
+    /// Within that limit it repeats an attempt that the member refuses for now.
     ///
     /// # Errors
     /// See [`FailoverError`].
@@ -98,9 +100,18 @@ impl Failover {
         let mut reasons = Vec::new();
         for _ in 0..=self.config.endpoints.len() {
             let connection = self.current.lock().clone();
+            let started = Instant::now();
             let result = timeout(limit, async {
                 connection.login.get_or_init(|| connection.client.authenticate()).await.clone()?;
-                attempt(connection.clone()).await
+                loop {
+                    let refusal = match attempt(connection.clone()).await {
+                        Err(error) if error.is_refusal() => error,
+                        outcome => return outcome,
+                    };
+                    if !Refusals::default().pause(started, started.checked_add(limit)).await {
+                        return Err(refusal);
+                    }
+                }
             });
             let error = match result.await {
                 Ok(Ok(result)) => return Ok(result),

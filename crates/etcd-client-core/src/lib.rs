@@ -15,6 +15,7 @@ pub mod stream;
 pub mod config;
 mod diagnosis;
 mod balancer;
+mod refusals;
 mod client;
 pub mod failover;
 pub mod freshness;

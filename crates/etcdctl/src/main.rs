@@ -9,6 +9,7 @@ mod words;
 mod child;
 mod output;
 mod scan;
+mod pace;
 mod usage;
 mod context;
 mod environment;

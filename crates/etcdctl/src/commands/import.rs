@@ -19,11 +19,11 @@ use super::undo::report::{Report, Scope};
 use super::undo::step::Step;
 use super::undo::{self, plan, room};
 use super::{Command, KEY_VALUE};
-use crate::Result;
 use crate::export_file::reader::Export;
 use crate::past::keys::Keys;
 use crate::past::reader::{PastReader, Values};
 use crate::terminal::{prompt_on_stderr, prompt_on_terminal};
+use crate::{Result, exit_code};
 
 const ROOM_ADVICE: &str = "Compact and defragment, which discards earlier values. Or raise \
                            --quota-backend-bytes on all members, or make room if a disk is full";
@@ -45,6 +45,7 @@ pub(super) const IMPORT: Command = Command {
         Flag::new("dest-prefix", Kind::Text, "", "write under this prefix instead of the export's"),
         Flag::new("diff", Kind::Bool, "false", "show how each value would change"),
         Flag::new("dry-run", Kind::Bool, "false", "only show what would be written"),
+        exit_code::FLAG,
         Flag::new("force", Kind::Bool, "false", "go on although the command looks like a slip"),
         Flag::new("prune", Kind::Bool, "false", "delete the keys of the prefix that the file lacks"),
         Flag::new(
@@ -59,6 +60,7 @@ pub(super) const IMPORT: Command = Command {
 };
 
 async fn import(args: &ParsedArgs) -> Result {
+    exit_code::check(args)?;
     let mut export = read(args)?;
     let is_whole = export.prefix.is_some();
     let lacks_leased_keys = export.lacks_leased_keys;
@@ -89,14 +91,15 @@ async fn import(args: &ParsedArgs) -> Result {
     undo::explain_leased(&steps);
     findings.print_notes();
     findings.doubts.extend(pruning.doubts(&steps));
+    findings.doubts.extend(room::shortages(&reader, &steps, async { ROOM_ADVICE }).await);
     let doubt = findings.doubt();
     if args.is_true("dry-run") {
         doubt.iter().for_each(|doubt| print_error(&format!("This needs --force: {doubt}.\n")));
-        return report.result(&steps, None);
+        report.result(&steps, None)?;
+        let differs = steps.iter().any(|step| step.status.is_failure());
+        return if differs { exit_code::changes_found(args) } else { Ok(()) };
     }
     undo::check(args, doubt)?;
-    let shortage = room::shortage(&reader, &steps).await;
-    undo::check(args, shortage.map(|shortage| format!("{shortage}. {ROOM_ADVICE}")))?;
     let scope = Scope { arguments: &[prefix.into()], is_prefix: true };
     let advice = async { ROOM_ADVICE };
     let steps = undo::carry_out(args, scope, &reader, &report, steps, advice).await?;

@@ -33,6 +33,7 @@ async fn ls(args: &ParsedArgs) -> Result {
     let root = args.raw_arguments.first().map_or(&[][..], Vec::as_slice);
     let has_counts = args.is_true("count");
     let (client, printer) = connect(args).await?;
+    let client = client.patient();
     if matches!(printer.format, Format::Fields | Format::Protobuf) {
         return Err(Failure::unsupported("ls prints only text, a table or JSON"));
     }

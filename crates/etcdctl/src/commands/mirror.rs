@@ -5,18 +5,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error};
+use etcd_client_core::Client;
 use etcd_client_core::config::Config;
+use etcd_client_core::error::Error;
 use etcd_client_core::key_range::{prefix_request, successor, with_prefix};
 use etcd_client_core::method::WATCH;
 use etcd_client_core::watcher::Watcher;
-use etcd_client_core::{Client, TXN_BYTES};
 use etcd_kube::{Encryption, Place, Stored};
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::mvccpb::event::EventType;
 use etcd_proto::mvccpb::{Event, KeyValue};
 use futures_util::FutureExt as _;
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::join_all;
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -24,12 +25,13 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use super::{Command, UTILITY};
 use crate::Result;
 use crate::arguments::{conflict, exactly};
+use crate::pace::{Pace, tenant_limits};
 use crate::past::memory::{MAX_BYTES, held_bytes};
 use crate::settings::{connect, credentials, tls_files};
 use crate::terminal::{print, progress_bar};
 
 const PAGE_KEYS: i64 = 1000;
-/// So many of Kubernetes' objects are read or written at once.
+/// So many of Kubernetes' objects are read at once.
 const OBJECTS_IN_FLIGHT: usize = 128;
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -157,20 +159,38 @@ impl Mirror {
             self.read_changes(start, followed).await
         };
         let write = async {
+            let pace = self.pace().await;
             while let Some((kvs, _memory)) = pages.recv().await {
-                self.copy(kvs).await?;
+                self.copy(kvs, pace).await.map_err(|error| self.explain(&error))?;
             }
             let style = ProgressStyle::with_template("{spinner} following, {pos} keys mirrored")?;
             self.progress.set_style(style);
             self.progress.enable_steady_tick(Duration::from_millis(250));
             while let Some((events, _memory)) = changes.recv().await {
-                self.apply(&events).await?;
+                self.apply(&events, pace).await.map_err(|error| self.explain(&error))?;
             }
             Ok(())
         };
         // What was read before the source has failed is still written.
         let (read, ()) = tokio::try_join!(read.map(Ok::<_, Failure>), write)?;
         read
+    }
+
+    async fn pace(&self) -> Pace {
+        let written = self.destination_prefix.as_bytes();
+        let limits = tenant_limits(&self.destination).await;
+        Pace::of(&limits, |prefix| prefix.starts_with(written) || written.starts_with(prefix))
+    }
+
+    /// A write that a limit of the destination has refused has had no effect, so the count is exact.
+    fn explain(&self, error: &Error) -> Failure {
+        if !error.is_prefix_quota() && !error.is_refusal() {
+            return Failure::error(error);
+        }
+        let count = self.progress.position();
+        Failure::error(format!(
+            "{error}. The mirror is incomplete: {count} keys were written or deleted"
+        ))
     }
 
     /// Reads all keys at one revision, and returns it.
@@ -206,17 +226,15 @@ impl Mirror {
 
     /// Puts keys in txns. One that the destination refuses for its size is halved, down to a plain put. Each of
     /// Kubernetes' objects gets a revision of its own.
-    async fn copy(&self, mut kvs: Vec<KeyValue>) -> Result {
+    async fn copy(&self, mut kvs: Vec<KeyValue>, pace: Pace) -> Result<(), Error> {
         let objects = Vec::from_iter(kvs.extract_if(.., |kv| Stored::of(&kv.value).is_some()));
-        for objects in objects.chunks(OBJECTS_IN_FLIGHT) {
-            try_join_all(objects.iter().map(|kv| self.destination.call(self.put(kv)))).await?;
-            self.progress.inc(objects.len() as u64);
+        for objects in pace.batches(&objects, |kv| kv.key.len() + kv.value.len()) {
+            let puts = objects.chunks(1).map(|object| self.put_all(object, pace));
+            join_all(puts).await.into_iter().try_for_each(|put| put.map(drop))?;
         }
         let mut pending: Vec<_> = kvs.chunks(self.max_txn_ops).rev().collect();
         while let Some(batch) = pending.pop() {
-            if self.put_all(batch).await? {
-                self.progress.inc(batch.len() as u64);
-            } else {
+            if !self.put_all(batch, pace).await? {
                 let (first, second) = batch.split_at(batch.len() / 2);
                 pending.extend([second, first]);
             }
@@ -225,33 +243,36 @@ impl Mirror {
     }
 
     /// Returns false if several keys are too large for one txn.
-    async fn put_all(&self, kvs: &[KeyValue]) -> Result<bool> {
+    async fn put_all(&self, kvs: &[KeyValue], pace: Pace) -> Result<bool, Error> {
         if let [kv] = kvs {
             self.destination.call(self.put(kv)).await?;
+            self.progress.inc(1);
             return Ok(true);
         }
         let put = |kv| pb::RequestOp { request: Some(Request::RequestPut(self.put(kv))) };
         let txn = pb::TxnRequest { success: kvs.iter().map(put).collect(), ..Default::default() };
-        if prost::Message::encoded_len(&txn) > TXN_BYTES {
+        if prost::Message::encoded_len(&txn) > pace.bytes_at_once() {
             return Ok(false);
         }
         match self.destination.call(txn).await {
-            Ok(_) => Ok(true),
-            Err(error) if error.is_too_large() => Ok(false),
-            Err(error) => Err(error.into()),
+            Ok(_) => self.progress.inc(kvs.len() as u64),
+            Err(error) if error.is_too_large() => return Ok(false),
+            Err(error) => return Err(error),
         }
+        Ok(true)
     }
 
     /// Applies each revision as one transaction, unless it has too many changes or Kubernetes' objects.
-    async fn apply(&self, events: &[Event]) -> Result {
+    async fn apply(&self, events: &[Event], pace: Pace) -> Result<(), Error> {
         let revision = |event: &Event| event.kv.as_ref().map(|kv| kv.mod_revision);
         for events in events.chunk_by(|one, next| revision(one) == revision(next)) {
             let (objects, others) = self.split(events).await;
             for batch in others.chunks(self.max_txn_ops) {
                 self.write(batch).await?;
             }
-            for objects in objects.chunks(OBJECTS_IN_FLIGHT) {
-                try_join_all(objects.chunks(1).map(|object| self.write(object))).await?;
+            for objects in pace.batches(&objects, |event| prost::Message::encoded_len(*event)) {
+                let writes = objects.chunks(1).map(|object| self.write(object));
+                join_all(writes).await.into_iter().collect::<Result<(), Error>>()?;
             }
         }
         Ok(())
@@ -289,7 +310,7 @@ impl Mirror {
         found.is_ok_and(|found| found.kvs.iter().any(|kv| Stored::of(&kv.value).is_some()))
     }
 
-    async fn write(&self, events: &[&Event]) -> Result {
+    async fn write(&self, events: &[&Event]) -> Result<(), Error> {
         let success = events.iter().map(|event| self.operation(event)).collect();
         self.destination.call(pb::TxnRequest { success, ..pb::TxnRequest::default() }).await?;
         self.progress.inc(events.len() as u64);

@@ -5,6 +5,7 @@ pub(super) mod step;
 mod later;
 pub(super) mod plan;
 pub(super) mod slips;
+mod quotas;
 mod writes;
 pub(super) mod kubernetes;
 pub(super) mod room;
@@ -180,10 +181,8 @@ async fn undo(args: &ParsedArgs) -> Result {
         report.show_plan(&steps)?;
     }
     findings.print_notes();
+    findings.doubts.extend(room::shortages(&reader, &steps, room::advice(&reader, &sources)).await);
     check(findings.doubt())?;
-    if let Some(shortage) = room::shortage(&reader, &steps).await {
-        check(Some(format!("{shortage}. {}", room::advice(&reader, &sources).await)))?;
-    }
     if steps.is_empty() {
         check(slips::revision_as_key(args))?;
         print_error(&format!("There is nothing to undo.{}\n", slips::hint(args, &reader.keys)));

@@ -65,7 +65,7 @@ impl PastReader {
     pub(crate) async fn connect(args: &ParsedArgs, keys: Keys) -> Result<(PastReader, Printer)> {
         let Settings { args, config, printer } = Settings::read(args).await?;
         let timeout = args.is_set("command-timeout").then_some(config.command_timeout);
-        let client = Client::connect(config).await?;
+        let client = Client::connect(config).await?.patient();
         let Keys { key, range_end, .. } = keys.clone();
         let count = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
         let current = match client.timed().call(count).await {
@@ -101,9 +101,12 @@ impl PastReader {
         if let Ok(response) = timeout(QUIET_TIME, &mut call).await {
             return response;
         }
-        print_error(
-            "Still waiting for the member. The bucket of its backup may be slow or down: see `etcdctl doctor`.\n",
-        );
+        // After a refusal, the client has named the cause itself.
+        if !client.has_waited() {
+            print_error(
+                "Still waiting for the member. The bucket of its backup may be slow or down: see `etcdctl doctor`.\n",
+            );
+        }
         call.await
     }
 
@@ -178,6 +181,7 @@ impl PastReader {
         let request = RangeRequest { key, range_end, revision, ..RangeRequest::default() };
         let mut stream = match self.store().open(RANGE_STREAM, &request).await {
             Ok(stream) => stream,
+            Err(error) if error.is_refusal() => return Err(error.into()),
             Err(error) => return failed(error),
         };
         // Only the last message has a header.
@@ -244,7 +248,9 @@ impl PastReader {
                 });
                 return Ok(Some(kvs.collect()));
             }
-            Err(error @ Error::DeadlineExceeded) => return Err(error.into()),
+            Err(error) if error == Error::DeadlineExceeded || error.is_refusal() => {
+                return Err(error.into());
+            }
             // Single reads get past damage and the limits of a txn, and tell a compaction.
             Err(_) => {}
         }

@@ -1,10 +1,13 @@
-//! Checks that the quota has room for a plan. An undo that exceeds it would stop all writes of the cluster.
+//! Checks that the quotas have room for a plan. An undo that exceeds the store's would stop all writes of the cluster, and
+//! one that exceeds a prefix's would stop halfway.
 
 use etcd_cli::size;
 use etcd_proto::etcdserverpb::StatusRequest;
 
+use super::quotas::QuotaUse;
 use super::step::{Status, Step};
 use super::writes::TXN_KEYS;
+use crate::pace::tenant_limits;
 use crate::past::reader::PastReader;
 
 /// What a revision takes beside its key and value, rounded up.
@@ -14,14 +17,28 @@ const CHECKED_PUT_BYTES: usize = 256;
 /// etcd's quota counts the pages of bbolt, which may be half empty: two values of 2.1 kB take two pages of 4 KiB.
 const BBOLT_GROWTH: u64 = 2;
 
-/// Says why the plan does not fit. `None` if it does, or if the member does not tell its quota.
-pub(crate) async fn shortage(reader: &PastReader, steps: &[Step]) -> Option<String> {
-    let planned = || steps.iter().filter(|step| step.status == Status::Planned);
-    // The quota lets deletions pass.
-    let puts = planned().filter(|step| step.target.is_some()).count();
-    if puts == 0 {
-        return None;
+/// Says why the plan does not fit. `advice` says what to do if the store lacks space.
+pub(crate) async fn shortages(
+    reader: &PastReader,
+    steps: &[Step],
+    advice: impl Future<Output = &'static str>,
+) -> Vec<String> {
+    if !steps.iter().any(|step| step.status == Status::Planned && step.target.is_some()) {
+        // All quotas let deletions pass.
+        return Vec::new();
     }
+    let quotas = QuotaUse::of(&tenant_limits(&reader.client).await, steps);
+    let mut shortages = Vec::from_iter(quotas.iter().filter_map(QuotaUse::shortage));
+    if let Some(shortage) = store_shortage(reader, steps).await {
+        shortages.push(format!("{shortage}. {}", advice.await));
+    }
+    shortages
+}
+
+/// `None` if the plan fits the store, or if the member does not tell its quota.
+async fn store_shortage(reader: &PastReader, steps: &[Step]) -> Option<String> {
+    let planned = || steps.iter().filter(|step| step.status == Status::Planned);
+    let puts = planned().filter(|step| step.target.is_some()).count();
     let row = |step: &Step| {
         ROW_BYTES + step.key.len() + step.target.as_ref().map_or(0, |kv| kv.value.len())
     };

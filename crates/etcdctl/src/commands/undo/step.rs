@@ -15,6 +15,8 @@ pub(crate) struct Step {
     pub(crate) mod_revision: i64,
     /// The revision that created the key as it is now; zero if it does not exist.
     pub(crate) create_revision: i64,
+    /// The length of the key and its value now, as a quota counts it; zero if it does not exist.
+    pub(crate) live_bytes: i64,
     /// Whether the key has a lease now, would get one, or is a Lease of Kubernetes.
     pub(crate) is_leased: bool,
     /// Set if the key is Kubernetes'.
@@ -67,7 +69,27 @@ impl Step {
             _ if is_target_lost => Status::Damaged,
             _ => Status::Planned,
         };
-        Some(Step { key, target, mod_revision, create_revision, is_leased, kubernetes, status })
+        let live_bytes = quota_bytes(now);
+        Some(Step {
+            key,
+            target,
+            mod_revision,
+            create_revision,
+            live_bytes,
+            is_leased,
+            kubernetes,
+            status,
+        })
+    }
+
+    /// One for a creation, and minus one for a deletion.
+    pub(crate) fn added_keys(&self) -> i64 {
+        i64::from(self.target.is_some()) - i64::from(self.mod_revision != 0)
+    }
+
+    /// By how much it grows its prefix. It is negative if the prefix shrinks.
+    pub(crate) fn added_bytes(&self) -> i64 {
+        quota_bytes(self.target.as_ref()) - self.live_bytes
     }
 
     /// `creation` is the word for a key that does not exist.
@@ -135,6 +157,10 @@ impl Status {
                 | Status::Repaired
         )
     }
+}
+
+fn quota_bytes(kv: Option<&KeyValue>) -> i64 {
+    kv.map_or(0, |kv| (kv.key.len() + kv.value.len()) as i64)
 }
 
 /// The revision that a comparison sees.

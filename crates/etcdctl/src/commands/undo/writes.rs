@@ -1,22 +1,35 @@
 //! Writes the steps of a plan in guarded txns.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 
 use etcd_cli::Failure;
+use etcd_client_core::Client;
 use etcd_client_core::error::Error;
-use etcd_client_core::{Client, TXN_BYTES};
 use etcd_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 
+use super::quotas::QuotaUse;
 use super::step::{Status, Step};
 use crate::Result;
+use crate::pace::{Pace, tenant_limits};
 use crate::terminal::{interruption, progress_bar};
 
 /// This fits etcd's default limit. A txn that a member refuses is halved.
 pub(super) const TXN_KEYS: usize = 128;
+
+const INTERRUPTED: &str = "interrupted: run it again to write the rest";
+
+/// When a step is written if a quota is short. A member does not count the room that a txn makes for that txn's own puts.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Turn {
+    Deletion,
+    ShorterValue,
+    Other,
+}
 
 /// Sets the status of each step that it tries. A signal ends it after the txns in flight. `advice` says what to
 /// do for a lack of space.
@@ -25,7 +38,20 @@ pub(super) async fn execute(
     steps: &mut [Step],
     advice: impl Future<Output = &'static str>,
 ) -> Result {
-    let mut stages = stages(steps);
+    let planned = || steps.iter().filter(|step| step.status == Status::Planned);
+    let mut keys = Vec::from_iter(planned().map(|step| &step.key));
+    if keys.is_empty() {
+        return Ok(());
+    }
+    keys.sort();
+    let limits = tenant_limits(client).await;
+    let pace = Pace::of(&limits, |prefix| {
+        let first = keys.get(keys.partition_point(|key| &key[..] < prefix));
+        first.is_some_and(|key| key.starts_with(prefix))
+    });
+    pace.announce(planned().map(put_bytes).sum::<usize>() as u64);
+    let is_room_short = QuotaUse::of(&limits, steps).iter().any(QuotaUse::needs_room_first);
+    let mut stages = stages(steps, |step| if is_room_short { turn(step) } else { Turn::Other });
     let count = stages.iter().map(Vec::len).sum::<usize>();
     let bar = progress_bar(count as u64, "{wide_bar} {pos}/{len}");
     let mut interrupted = interruption()?;
@@ -33,13 +59,18 @@ pub(super) async fn execute(
         Vec::from_iter(stages.iter_mut().flat_map(|it| it.chunks_mut(TXN_KEYS)).rev());
     while let Some(batch) = pending.pop() {
         if (&mut interrupted).now_or_never().is_some() {
-            return Err(Failure::interrupted("interrupted: run it again to write the rest"));
+            return Err(Failure::interrupted(INTERRUPTED));
         }
         // Each of Kubernetes' objects gets a txn of its own, and those of a batch are in flight together. A batch
-        // with more bytes than that may have is too large for one txn as well, and so gets halved.
-        let is_apart = batch[0].kubernetes.is_some() && value_bytes(batch) <= TXN_BYTES;
+        // that is too much for that gets halved.
+        let is_apart = batch[0].kubernetes.is_some();
+        if is_apart && batch.len() > 1 && !fits_in_flight(batch, pace) {
+            pending.extend(halves(batch));
+            continue;
+        }
         let txns = if is_apart { batch.chunks_mut(1).collect() } else { vec![batch] };
-        let outcomes = join_all(txns.iter().map(|txn| write(client, txn))).await;
+        let writes = join_all(txns.iter().map(|txn| write(client, txn, pace)));
+        let (outcomes, is_interrupted) = finish(client, writes, &mut interrupted).await;
         let mut first_error = None;
         for (txn, outcome) in txns.into_iter().zip(outcomes) {
             match outcome {
@@ -47,10 +78,7 @@ pub(super) async fn execute(
                     txn.iter_mut().for_each(|step| step.status = status);
                     bar.inc(txn.len() as u64);
                 }
-                Ok(_) => {
-                    let (first, second) = txn.split_at_mut(txn.len() / 2);
-                    pending.extend([second, first]);
-                }
+                Ok(_) => pending.extend(halves(txn)),
                 Err(error) => {
                     if is_unanswered(&error) {
                         txn.iter_mut().for_each(|step| step.status = Status::Unknown);
@@ -59,6 +87,9 @@ pub(super) async fn execute(
                 }
             }
         }
+        if is_interrupted && (first_error.is_some() || !pending.is_empty()) {
+            return Err(Failure::interrupted(INTERRUPTED));
+        }
         if let Some(error) = first_error {
             return Err(explain(error, advice).await);
         }
@@ -66,30 +97,70 @@ pub(super) async fn execute(
     Ok(())
 }
 
-/// The planned steps, in groups that are written one after the other: the keys that are not Kubernetes', and then
-/// each stage of its objects.
-fn stages(steps: &mut [Step]) -> Vec<Vec<&mut Step>> {
+/// Waits for the txns in flight, and also returns whether a signal has come. After one, no refused txn is repeated.
+async fn finish<T>(
+    client: &Client,
+    writes: impl Future<Output = T>,
+    interrupted: impl Future<Output = ()>,
+) -> (T, bool) {
+    let mut writes = pin!(writes);
+    tokio::select! {
+        outcomes = &mut writes => (outcomes, false),
+        () = interrupted => {
+            client.stop_waiting();
+            (writes.await, true)
+        }
+    }
+}
+
+/// The second half first, for a stack.
+fn halves<T>(batch: &mut [T]) -> [&mut [T]; 2] {
+    let (first, second) = batch.split_at_mut(batch.len() / 2);
+    [second, first]
+}
+
+/// The puts of Kubernetes' objects keep their order, since a volume that precedes its claim may be erased.
+fn turn(step: &Step) -> Turn {
+    match step.target {
+        None => Turn::Deletion,
+        Some(_) if step.added_bytes() < 0 && step.kubernetes.is_none() => Turn::ShorterValue,
+        Some(_) => Turn::Other,
+    }
+}
+
+/// The planned steps, in groups that are written one after the other. In each turn those are the keys that are not
+/// Kubernetes', and then each stage of its objects.
+fn stages(steps: &mut [Step], turn: impl Fn(&Step) -> Turn) -> Vec<Vec<&mut Step>> {
     let objects = Vec::from_iter(steps.iter().filter_map(Step::planned_object));
     let mut of_objects = etcd_kube::stages(&objects).into_iter();
     let mut stages = BTreeMap::<_, Vec<_>>::new();
     for step in steps.iter_mut().filter(|step| step.status == Status::Planned) {
         let stage = step.kubernetes.as_ref().and_then(|_| of_objects.next());
-        stages.entry(stage).or_default().push(step);
+        stages.entry((turn(step), stage)).or_default().push(step);
     }
     stages.into_values().collect()
 }
 
-fn value_bytes(batch: &[&mut Step]) -> usize {
-    batch.iter().flat_map(|step| &step.target).map(|kv| kv.value.len()).sum()
+fn put_bytes(step: &Step) -> usize {
+    step.target.as_ref().map_or(0, |kv| kv.key.len() + kv.value.len())
+}
+
+fn fits_in_flight(batch: &[&mut Step], pace: Pace) -> bool {
+    let bytes: usize = batch.iter().map(|step| put_bytes(step)).sum();
+    batch.len() <= pace.requests_at_once() && bytes <= pace.bytes_at_once()
 }
 
 fn is_unanswered(error: &Error) -> bool {
-    error.is_unavailable() || *error == Error::DeadlineExceeded
+    (error.is_unavailable() && !error.is_refusal()) || *error == Error::DeadlineExceeded
 }
 
 async fn explain(error: Error, advice: impl Future<Output = &'static str>) -> Failure {
-    if is_unanswered(&error) {
+    if is_unanswered(&error) || error.is_refusal() {
         Failure::error(format!("{error}: run it again to write the rest"))
+    } else if error.is_prefix_quota() {
+        Failure::error(format!(
+            "{error}. The keys that were not written are as they were. Make room, and run this again to write them"
+        ))
     } else if error.is("mvcc: database space exceeded") {
         Failure::error(format!(
             "{error}. {}. Then disarm the alarm, and run this again to write the rest",
@@ -102,10 +173,10 @@ async fn explain(error: Error, advice: impl Future<Output = &'static str>) -> Fa
 
 /// Writes all steps in one txn, or none. After a failure, the status applies to at least one step,
 /// or for `TooLarge` to their total size.
-async fn write(client: &Client, batch: &[&mut Step]) -> Result<Status, Error> {
+async fn write(client: &Client, batch: &[&mut Step], pace: Pace) -> Result<Status, Error> {
     let (compare, success) = batch.iter().map(|step| (guard(step), operation(step))).unzip();
     let txn = TxnRequest { compare, success, failure: Vec::new() };
-    if batch.len() > 1 && prost::Message::encoded_len(&txn) > TXN_BYTES {
+    if batch.len() > 1 && prost::Message::encoded_len(&txn) > pace.bytes_at_once() {
         return Ok(Status::TooLarge);
     }
     match client.timed().call(txn).await {

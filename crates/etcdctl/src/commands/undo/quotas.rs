@@ -1,0 +1,135 @@
+//! Compares a plan with the quotas of key prefixes.
+
+use std::collections::HashMap;
+
+use etcd_cli::quote;
+use etcd_proto::etcdserverpb::TenantListResponse;
+
+use super::step::{Status, Step};
+
+/// What a step adds to the use of a quota.
+type Added = fn(&Step) -> i64;
+
+/// What a plan does to one quota: `max-keys` or `max-bytes` of one prefix.
+pub(super) struct QuotaUse {
+    /// The prefix and the quota, for a message.
+    name: String,
+    max: i64,
+    used: i64,
+    /// The sums of what the steps add: of all, of the puts, and of the puts that add something.
+    net: i64,
+    of_puts: i64,
+    of_growing: i64,
+    creates_keys: bool,
+}
+
+impl QuotaUse {
+    /// The quotas of all prefixes in which the plan writes.
+    pub(super) fn of(list: &TenantListResponse, steps: &[Step]) -> Vec<QuotaUse> {
+        let mut planned = Vec::from_iter(steps.iter().filter(|it| it.status == Status::Planned));
+        planned.sort_by_key(|step| &step.key);
+        let uses: HashMap<_, _> = list.prefixes.iter().map(|it| (&it.prefix, it)).collect();
+        let mut quotas = Vec::new();
+        for limit in list.limits.iter().flat_map(|it| &it.prefixes) {
+            let from = &planned[planned.partition_point(|step| step.key < limit.prefix)..];
+            let steps = &from[..from.partition_point(|step| step.key.starts_with(&limit.prefix))];
+            let Some(used) = uses.get(&limit.prefix) else { continue };
+            let both: [(_, _, _, Added); 2] = [
+                ("max-keys", limit.max_keys, used.keys, Step::added_keys),
+                ("max-bytes", limit.max_bytes, used.bytes, Step::added_bytes),
+            ];
+            for (quota, max, used, added) in both {
+                if max == 0 || steps.is_empty() {
+                    continue;
+                }
+                let puts = || steps.iter().filter(|step| step.target.is_some());
+                quotas.push(QuotaUse {
+                    name: format!("{quota} of the prefix {}", quote(&limit.prefix)),
+                    max,
+                    used,
+                    net: steps.iter().map(|step| added(step)).sum(),
+                    of_puts: puts().map(|step| added(step)).sum(),
+                    of_growing: puts().map(|step| added(step).max(0)).sum(),
+                    creates_keys: puts().any(|step| step.added_keys() > 0),
+                });
+            }
+        }
+        quotas
+    }
+
+    /// Says why the plan does not fit. A prefix that is over its quota may still shrink, but takes no new key.
+    pub(super) fn shortage(&self) -> Option<String> {
+        let QuotaUse { name, max, used, net, .. } = self;
+        let needed = used + net;
+        let grows = self.of_puts > 0 && (*net > 0 || self.creates_keys);
+        (grows && needed > *max).then(|| {
+            format!(
+                "{name} is {max}, and the plan needs {needed}, so it would stop halfway. Delete keys, or have the \
+                 quota raised"
+            )
+        })
+    }
+
+    /// Whether the plan fits only if it makes room before it uses that.
+    pub(super) fn needs_room_first(&self) -> bool {
+        self.of_growing > 0
+            && self.used + self.of_growing > self.max
+            && self.used + self.net <= self.max
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_proto::etcdserverpb::{PrefixLimit, PrefixUse, TenantLimits};
+    use etcd_proto::mvccpb::KeyValue;
+
+    use super::*;
+
+    /// Each change is a key, and the lengths of its value before and after. The prefix `t/` may have 100 bytes.
+    fn verdict(
+        used: i64,
+        changes: &[(&'static str, Option<usize>, Option<usize>)],
+    ) -> &'static str {
+        let step = |&(key, before, after): &(&'static str, Option<usize>, Option<usize>)| {
+            let kv = |length| KeyValue {
+                key: key.into(),
+                value: vec![0; length].into(),
+                mod_revision: 2,
+                ..KeyValue::default()
+            };
+            Step::new(before.map(kv).as_ref(), after.map(kv)).expect("a change")
+        };
+        let limit = PrefixLimit { prefix: "t/".into(), max_bytes: 100, ..PrefixLimit::default() };
+        let list = TenantListResponse {
+            limits: Some(TenantLimits { prefixes: vec![limit], ..TenantLimits::default() }),
+            prefixes: vec![PrefixUse { prefix: "t/".into(), bytes: used, ..PrefixUse::default() }],
+            ..TenantListResponse::default()
+        };
+        match QuotaUse::of(&list, &Vec::from_iter(changes.iter().map(step))).first() {
+            Some(quota) if quota.shortage().is_some() => "refused",
+            Some(quota) if quota.needs_room_first() => "room first",
+            _ => "as it is",
+        }
+    }
+
+    #[test]
+    fn a_plan_fits_if_its_result_does() {
+        assert_eq!(verdict(90, &[("t/a", None, Some(7))]), "as it is");
+        assert_eq!(verdict(90, &[("t/a", None, Some(8))]), "refused");
+        assert_eq!(verdict(90, &[("s/a", None, Some(8)), ("u/a", None, Some(8))]), "as it is");
+        assert_eq!(verdict(90, &[("t/a", None, Some(8)), ("t/b", Some(0), None)]), "room first");
+        assert_eq!(
+            verdict(90, &[("t/a", Some(0), Some(20)), ("t/b", Some(10), Some(0))]),
+            "room first"
+        );
+    }
+
+    #[test]
+    fn a_prefix_over_its_quota_may_shrink_but_takes_no_new_key() {
+        assert_eq!(verdict(150, &[("t/a", Some(9), None), ("t/b", Some(9), Some(1))]), "as it is");
+        assert_eq!(verdict(150, &[("t/a", Some(9), None), ("t/b", Some(1), Some(2))]), "as it is");
+        assert_eq!(verdict(150, &[("t/b", Some(1), Some(2))]), "refused");
+        assert_eq!(verdict(150, &[("t/a", Some(9), None), ("t/b", None, Some(1))]), "refused");
+        assert_eq!(verdict(150, &[("t/a", Some(90), None), ("t/b", None, Some(1))]), "room first");
+    }
+}
