@@ -7,6 +7,7 @@ mod flags;
 mod gateway;
 mod parity;
 mod watches;
+mod limits;
 mod restores;
 mod pushed_progress;
 mod leases;

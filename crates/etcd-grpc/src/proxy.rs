@@ -15,6 +15,12 @@ use crate::{gzip, header_checks, methods, response_stream, status_compat};
 
 /// The metadata with which a call of Watch declines progress that it has not asked for.
 pub const NO_PROGRESS_PUSH: &str = "no-progress-push";
+/// The metadata of a call of Watch that has the watchers of many clients. A watcher for which there is no room is
+/// rejected at once, and delays or ends no other.
+pub const SHARED_WATCH: &str = "shared-watch";
+/// In such a call, a request for a watcher with this id only asks for the permission and the revision. etcd creates
+/// the watcher, so a proxy cancels it with its next request.
+pub const CHECK_WATCH_ID: i64 = i64::MAX;
 
 /// Passes a call to `service` and counts it, if it is a well-formed call of the client API.
 pub async fn serve<F: Future<Output = Response<Body>>>(

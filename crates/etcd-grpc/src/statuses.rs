@@ -3,6 +3,9 @@
 
 use tonic::Status;
 
+/// How the reason begins for which a watcher beyond `--max-watchers` or its user's limit is rejected.
+pub const TOO_MANY_WATCHERS: &str = "etcdserver: too many watchers";
+
 /// The request timed out.
 pub fn timeout() -> Status {
     Status::unavailable("etcdserver: request timed out")

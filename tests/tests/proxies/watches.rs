@@ -3,9 +3,7 @@
 use super::setup::{grpc_proxy, proxy_metric, single, wait_for_watchers};
 use super::watch_stream::{WatchStream, revisions};
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
-use etcd_proto::etcdserverpb::{
-    CompactionRequest, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest,
-};
+use etcd_proto::etcdserverpb::{CompactionRequest, WatchCancelRequest, WatchProgressRequest};
 use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Scrape, Signal};
 
@@ -181,14 +179,42 @@ fn a_watcher_that_no_member_takes_is_not_confirmed() {
     let mut other = WatchStream::open(&cluster.members[0], &[]);
     assert!(!other.create("other", 0).canceled);
     let mut stream = WatchStream::open(&proxy, &[]);
-    stream.ask("k", 2);
-    assert_eq!(stream.next().unwrap_err().code(), tonic::Code::Unavailable);
+    assert_eq!(stream.create("k", 2).cancel_reason, "etcdserver: too many watchers");
 }
 
-fn watch_key(stream: &WatchStream, number: i64, start_revision: i64) {
-    let key = format!("k{number}").into();
-    let request = WatchCreateRequest { key, start_revision, ..Default::default() };
-    stream.send(RequestUnion::CreateRequest(request));
+#[test]
+fn a_watcher_that_starts_during_writes_gets_all_events_after_its_header() {
+    let cluster = single();
+    let (proxy, client) = (grpc_proxy(&cluster, &[]), cluster.members[0].client());
+    std::thread::scope(|scope| {
+        let watching = scope.spawn(|| {
+            for _ in 0..30 {
+                let written = client.put("k", "v").unwrap();
+                let mut stream = WatchStream::open(&proxy, &[]);
+                let start = stream.create("k", 0).header.unwrap().revision + 1;
+                assert!(start > written);
+                let seen = stream.revisions_until(start + 2);
+                assert_eq!(seen, Vec::from_iter((start..).take(seen.len())));
+            }
+        });
+        while !watching.is_finished() {
+            client.put("k", "v").unwrap();
+        }
+    });
+}
+
+#[test]
+fn a_watch_leaves_a_member_that_is_cut_off_from_the_others() {
+    let cluster = Cluster::start(&ClusterConfig::namespaces());
+    let network = cluster.network.as_ref().expect("the members have namespaces");
+    let proxy = grpc_proxy(&cluster, &[]);
+    let mut stream = WatchStream::open(&proxy, &[]);
+    stream.create("k", 0);
+    let watched = wait_for_watchers(&cluster, 1);
+    network.drop_inbound(watched);
+    let client = cluster.members[(watched + 1) % 3].client();
+    let revision = eventually("a put", || client.put("k", "v").ok());
+    assert_eq!(stream.revisions_until(revision), Vec::from_iter(2..=revision));
 }
 
 #[test]
@@ -197,7 +223,7 @@ fn watchers_of_different_keys_share_one_stream_once_they_have_caught_up() {
     let (proxy, member) = (grpc_proxy(&cluster, &[]), &cluster.members[0]);
     let mut stream = WatchStream::open(&proxy, &[]);
     let first = member.client().put("k0", "v").unwrap();
-    (0..600).for_each(|number| watch_key(&stream, number, number % 2 * first));
+    (0..600).for_each(|number| stream.ask(&format!("k{number}"), number % 2 * first));
     assert!((0..600).all(|id| stream.next().is_ok_and(|it| it.created && it.watch_id == id)));
     wait_for_watchers(&cluster, 600);
     let streams = || Scrape::of(&member.client_url).value("etcd_debugging_mvcc_watch_stream_total");
@@ -229,7 +255,7 @@ fn watches_that_join_the_shared_stream_during_writes_get_each_event_once() {
             scope.spawn(move || (0..400).map(|turn| put((2 * turn + half) % KEYS)).max())
         });
         for number in 0..KEYS {
-            watch_key(&stream, number, 2);
+            stream.ask(&format!("k{number}"), 2);
             seen.extend(events_until_created(&mut stream));
         }
         cluster.members[0].stop(Signal::KILL);

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use etcd_apply::{Reply, Views};
 use etcd_budget::{Client, Pool, Reservation, WatcherShare};
-use etcd_grpc::proxy::NO_PROGRESS_PUSH;
+use etcd_grpc::proxy::{CHECK_WATCH_ID, NO_PROGRESS_PUSH, SHARED_WATCH};
 use etcd_grpc::status_compat;
 use etcd_grpc::status_compat::is_failure;
 use etcd_metrics::Stopwatch;
@@ -94,6 +94,8 @@ pub(crate) struct WatchCall {
     /// The caller's permissions are checked for each new watcher.
     caller: Caller,
     client: Client,
+    /// Whether the watchers are those of many clients of a proxy.
+    is_shared: bool,
     permit: WatchPermit,
     stream: WatchStream,
     /// `None` when the client has closed its side. Its watchers go on.
@@ -162,6 +164,7 @@ impl WatchCall {
         progress.set_missed_tick_behavior(MissedTickBehavior::Delay);
         WatchCall {
             permit: WatchPermit::new(&service.authorizer, &service.limits),
+            is_shared: caller.metadata().contains_key(SHARED_WATCH),
             unrecorded_bytes: 0,
             share: service.admission.budget().watchers().share(&client.user),
             watcher_memory: service.admission.budget().reservation(Pool::Watchers, client.clone()),
@@ -270,9 +273,7 @@ impl WatchCall {
             _ => 0,
         };
         match request {
-            Some(request) if self.lacks_memory(&request) || self.exceeds_share(&request) => {
-                self.postpone(request)
-            }
+            Some(request) if !self.is_shared && self.lacks_room(&request) => self.postpone(request),
             Some(request) => self.execute(request).await,
             None => self.requests = None,
         }
@@ -291,15 +292,18 @@ impl WatchCall {
         let Some(RequestUnion::CreateRequest(create)) = &request.request_union else {
             return false;
         };
-        let is_guaranteed = self.watchers.len() < GUARANTEED_WATCHERS
-            && create.key.len() + create.range_end.len() < WATCHER_BYTES;
+        self.lacks_memory_for(create.key.len() + create.range_end.len())
+    }
+
+    fn lacks_memory_for(&self, key_bytes: usize) -> bool {
+        let is_guaranteed = self.watchers.len() < GUARANTEED_WATCHERS && key_bytes < WATCHER_BYTES;
         !is_guaranteed && self.service.admission.budget().is_full(Pool::Watchers)
     }
 
     /// Such a request waits before it is refused, or a user at its limit could keep the member busy with more.
-    fn exceeds_share(&self, request: &WatchRequest) -> bool {
+    fn lacks_room(&self, request: &WatchRequest) -> bool {
         matches!(request.request_union, Some(RequestUnion::CreateRequest(_)))
-            && self.share.is_full()
+            && (self.lacks_memory(request) || self.share.is_full())
     }
 
     /// The delay is random, so the first streams that end make room for the others.
@@ -343,6 +347,11 @@ impl WatchCall {
 
     async fn execute_request(&mut self, request: WatchRequest) {
         match request.request_union {
+            Some(RequestUnion::CreateRequest(request))
+                if self.is_shared && request.watch_id == CHECK_WATCH_ID =>
+            {
+                Box::pin(self.check(request)).await;
+            }
             Some(RequestUnion::CreateRequest(request)) => self.create(request).await,
             Some(RequestUnion::CancelRequest(request)) => {
                 self.cancel(request.watch_id, String::new());

@@ -1,14 +1,13 @@
 //! Health and metrics over plain HTTP: the cluster's, and under `/proxy/` the proxy's own.
 
 use std::sync::Arc;
-use std::task::Waker;
 use std::time::Duration;
 
 use axum::Router;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
-use etcd_proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
+use etcd_proto::etcdserverpb::{MemberListRequest, WatchCreateRequest};
 use http::{StatusCode, header};
 use prometheus::{TEXT_FORMAT, TextEncoder};
 use serde_json::json;
@@ -16,9 +15,11 @@ use tokio::time::timeout;
 use tonic::{Code, Status};
 
 use crate::grpc::caller::Caller;
+use crate::grpc::codec::encode;
+use crate::grpc::methods;
 use crate::grpc::services::Services;
 
-/// The key that the health checks read and watch, and their time limits, as in etcd.
+/// The key that a health check watches, and the time limits of the checks, as in etcd.
 const KEY: &str = "a";
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 const WATCH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -44,21 +45,24 @@ async fn proxy_health(State(services): State<Arc<Services>>) -> Response {
         return health(Err(reason));
     }
     let request = WatchCreateRequest { key: KEY.into(), ..WatchCreateRequest::default() };
-    let watch = services.watchers.clone().create(Caller::default(), request, Waker::noop().clone());
+    let watch = services.watchers.clone().create(Caller::default(), request);
     health(match timeout(WATCH_TIMEOUT, watch).await {
         Ok(Ok(_)) => Ok(()),
         _ => Err("WATCH TIMEOUT".to_owned()),
     })
 }
 
-/// Makes a linearizable read. A cluster that refuses it for lack of a user is healthy.
+/// Makes a linearizable read that no rate counts. A cluster that refuses it for lack of a user is healthy.
 async fn check_read(services: &Services) -> Result<(), String> {
-    let request = RangeRequest { key: KEY.into(), ..RangeRequest::default() };
+    let request = encode(&MemberListRequest { linearizable: true });
+    let nobody = Caller::default();
     let is_refusal = |status: &Status| {
         status.code() == Code::PermissionDenied
             || status.message() == etcd_grpc::statuses::user_empty().message()
     };
-    match timeout(READ_TIMEOUT, services.kv.read(&Caller::default(), request)).await {
+    match timeout(READ_TIMEOUT, services.upstream.read(&nobody, methods::MEMBER_LIST, &request))
+        .await
+    {
         Ok(Err(status)) if !is_refusal(&status) => Err(format!("GET ERROR:{}", status.message())),
         Ok(_) => Ok(()),
         Err(_) => Err("GET ERROR:context deadline exceeded".to_owned()),

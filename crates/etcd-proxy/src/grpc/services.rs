@@ -66,8 +66,13 @@ impl Services {
     pub(crate) fn new(upstream: Upstream, flags: &GrpcProxyFlags) -> Services {
         let (upstream, metrics) = (Arc::new(upstream), Arc::new(Metrics::new()));
         let kv = Arc::new(Kv::new(upstream.clone(), metrics.clone(), flags));
+        tokio::spawn(Upstream::check_leaders(Arc::downgrade(&upstream)));
         Services {
-            watchers: Arc::new(Watchers::new(upstream.clone(), metrics.clone(), kv.clone())),
+            watchers: Arc::new(Watchers::new(
+                upstream.clone(),
+                metrics.clone(),
+                kv.namespace.clone(),
+            )),
             renewals: Renewals::new(upstream.clone()),
             member_list: MemberList::new(kv.clone(), flags),
             logs_messages: flags.experimental_enable_grpc_logging,

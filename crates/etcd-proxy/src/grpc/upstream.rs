@@ -3,8 +3,9 @@
 pub(crate) mod connector;
 mod pool;
 mod fence;
+mod cut_off;
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crate::config::GrpcProxyFlags;
@@ -13,11 +14,12 @@ use etcd_grpc::status_compat::convert_stream_status;
 use etcd_proto::etcdserverpb::MemberListRequest;
 use etcd_proto::grpc_framing::with_prefix;
 use etcd_transport::SharedConnection;
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http::Request;
 use http_body_util::{BodyExt as _, Full};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tonic::body::Body;
 use tonic::{Code, Status, Streaming};
 
@@ -25,6 +27,7 @@ use crate::grpc::caller::Caller;
 use crate::grpc::codec::{BytesCodec, Messages, encode};
 use crate::grpc::methods;
 use crate::grpc::upstream::connector::Connector;
+use crate::grpc::upstream::cut_off::{CHECK_INTERVAL, CutOff, Leader};
 use crate::grpc::upstream::fence::Fence;
 use crate::grpc::upstream::pool::Pool;
 
@@ -39,6 +42,9 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 /// The services whose calls have no effect if a fence refuses them.
 const FENCED_SERVICES: [&str; 2] = ["/etcdserverpb.KV/", "/etcdserverpb.Lease/"];
 const ALARM: &str = "/etcdserverpb.Maintenance/Alarm";
+const NO_LEADER: &str = "etcdserver: no leader";
+/// The trailer that says how long a client should wait after a rate limit has refused it.
+const RETRY_PUSHBACK: &str = "grpc-retry-pushback-ms";
 
 /// The cluster behind the proxy.
 pub(crate) struct Upstream {
@@ -46,7 +52,7 @@ pub(crate) struct Upstream {
     /// For calls whose responses the proxy reads at once.
     pub(crate) pool: Pool,
     /// For watches, which could otherwise take all streams that a member allows on a connection.
-    pub(crate) watch_pool: Pool,
+    watch_pool: Pool,
     /// For lease renewals, which must not queue behind calls that wait for a lock.
     pub(crate) renewal_pool: Pool,
     /// For responses that are read as fast as a client reads them. Stalled clients can use up the
@@ -55,6 +61,7 @@ pub(crate) struct Upstream {
     pub(crate) max_send_bytes: usize,
     max_recv_bytes: usize,
     fence: Fence,
+    cut_off: CutOff,
 }
 
 impl Upstream {
@@ -71,6 +78,7 @@ impl Upstream {
             streaming_pool: Pool::new(connector.clone()),
             connector,
             fence: Fence::default(),
+            cut_off: CutOff::default(),
             max_send_bytes: limit(flags.max_send_bytes, FALLBACK_SEND_BYTES),
             max_recv_bytes: limit(flags.max_recv_bytes, MAX_MESSAGE_BYTES),
         }
@@ -79,6 +87,48 @@ impl Upstream {
     pub(crate) fn set_urls(&self, urls: &[String]) {
         for pool in self.pools() {
             pool.set_urls(urls);
+        }
+    }
+
+    /// The connections for a new watch, in the order in which it should try them; at least one.
+    pub(crate) async fn watch_connections(&self) -> Result<Vec<Arc<SharedConnection>>, Status> {
+        let mut connections = self.watch_pool.connections().await?;
+        connections.sort_by_key(|connection| self.cut_off.contains(connection));
+        Ok(connections)
+    }
+
+    /// Completes once the member of such a connection has lost the leader that other members have.
+    pub(crate) fn cut_off(
+        &self,
+        connection: &Arc<SharedConnection>,
+    ) -> impl Future<Output = ()> + use<> {
+        self.cut_off.wait(connection.clone())
+    }
+
+    /// Looks for members that are [cut off](Upstream::cut_off), for as long as the proxy exists.
+    pub(crate) async fn check_leaders(upstream: Weak<Upstream>) {
+        while let Some(upstream) = upstream.upgrade() {
+            let connections = upstream.watch_pool.connected();
+            let mut answers = Vec::new();
+            if connections.len() > 1 {
+                answers = join_all(connections.iter().map(|it| upstream.leader_at(it))).await;
+            }
+            upstream.cut_off.record(connections.into_iter().zip(answers).collect());
+            sleep(CHECK_INTERVAL).await;
+        }
+    }
+
+    /// The health check needs no user, and no rate counts it.
+    async fn leader_at(&self, connection: &SharedConnection) -> Leader {
+        let mut caller = Caller::default();
+        caller.requires_leader = true;
+        let Ok(request) = self.request(&caller, methods::HEALTH_CHECK, &[]) else {
+            return Leader::NoAnswer;
+        };
+        match timeout(CHECK_INTERVAL, self.unary(connection, request)).await {
+            Ok(Ok(_)) => Leader::Known,
+            Ok(Err(status)) if status.message() == NO_LEADER => Leader::Lost,
+            _ => Leader::NoAnswer,
         }
     }
 
@@ -178,7 +228,13 @@ impl Upstream {
         let (head, body) = connection.send(request).await.map_err(broken)?.into_parts();
         match Status::from_header_map(&head.headers) {
             Some(status) if status.code() == Code::Ok => Ok(stream::empty().boxed()),
-            Some(status) => Err(Status::new(status.code(), status.message())),
+            Some(status) => {
+                let mut passed = Status::new(status.code(), status.message());
+                if let Some(pushback) = status.metadata().get(RETRY_PUSHBACK) {
+                    passed.metadata_mut().insert(RETRY_PUSHBACK, pushback.clone());
+                }
+                Err(passed)
+            }
             None => {
                 let (body, limit) = (body.map_err(broken), Some(self.max_recv_bytes));
                 let responses = Streaming::new_response(BytesCodec, body, head.status, None, limit);

@@ -3,6 +3,7 @@
 mod encoded_events;
 mod event_log;
 mod member_call;
+mod read_barrier;
 mod shared_call;
 mod restore_check;
 mod member_watch;

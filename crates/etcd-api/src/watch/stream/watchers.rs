@@ -4,6 +4,7 @@ use etcd_budget::Pool;
 use etcd_grpc::client_library::{
     is_python, resumes_from_created, revision_before_start, status_for_revocation,
 };
+use etcd_grpc::statuses::TOO_MANY_WATCHERS;
 use etcd_mvcc::KeyRange;
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
@@ -14,8 +15,6 @@ use super::{NO_WATCHER, Progress, WATCHER_BYTES, WatchCall, WatchOptions};
 use crate::Error;
 use crate::call::span_attributes;
 
-/// The reason for which a watcher beyond `--max-watchers` or its user's limit is rejected.
-const TOO_MANY_WATCHERS: &str = "etcdserver: too many watchers";
 /// The message with which a stream ends after a change of its user's password.
 const PASSWORD_REPLACED: &str = "etcdserver: the password of this stream's user has changed";
 
@@ -54,15 +53,34 @@ impl WatchCall {
                 self.end = Some(Status::unavailable(reason));
                 return;
             }
-            Err(cancel_reason) => WatchResponse {
-                watch_id: NO_WATCHER,
-                created: true,
-                canceled: true,
-                cancel_reason,
-                ..self.response(self.service.views.mvcc.revision())
-            },
+            Err(reason) => self.rejection(reason),
         };
         self.send(response);
+    }
+
+    /// Responds as if it had created a watcher, if the caller has the permission. It takes no room.
+    pub(super) async fn check(&mut self, request: WatchCreateRequest) {
+        let WatchCreateRequest { key, range_end, watch_id, .. } = request;
+        let permit =
+            self.permit.authorize(&self.service.authorizer, &self.caller, &key, &range_end);
+        let response = match permit.await {
+            Ok(()) => {
+                let response = self.response(self.service.views.mvcc.revision());
+                WatchResponse { watch_id, created: true, ..response }
+            }
+            Err(reason) => self.rejection(reason),
+        };
+        self.send(response);
+    }
+
+    fn rejection(&self, cancel_reason: String) -> WatchResponse {
+        WatchResponse {
+            watch_id: NO_WATCHER,
+            created: true,
+            canceled: true,
+            cancel_reason,
+            ..self.response(self.service.views.mvcc.revision())
+        }
     }
 
     /// Creates a watcher, or returns why it is rejected. The checks have etcd's order.
@@ -80,6 +98,10 @@ impl WatchCall {
         if self.service.views.hub.metrics().watchers.get() >= budget.options().max_watchers as u64 {
             budget.report(Pool::Watchers.name(), &self.client);
             return Err(TOO_MANY_WATCHERS.to_owned());
+        }
+        if self.is_shared && self.lacks_memory_for(key.len() + range_end.len()) {
+            budget.report(Pool::Watchers.name(), &self.client);
+            return Err(etcd_budget::Error::Exhausted.to_string());
         }
         if let Err(limit) = self.share.add() {
             budget.report("user-watchers", &self.client);

@@ -70,6 +70,11 @@ impl Pool {
         self.connected.borrow().keys().next().cloned()
     }
 
+    /// The open connections, if there are any. It does not take a turn.
+    pub(crate) fn connected(&self) -> Vec<Arc<SharedConnection>> {
+        self.connected.borrow().values().cloned().collect()
+    }
+
     /// The open connections in the order in which a call should try them; at least one.
     pub(crate) async fn connections(&self) -> Result<Vec<Arc<SharedConnection>>, Status> {
         let mut connected = self.connected.subscribe();

@@ -6,23 +6,23 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_grpc::client_library::{
-    resumes_from_created, revision_before_start, status_for_revocation,
+    is_python, resumes_from_created, revision_before_start, status_for_revocation,
 };
 use etcd_grpc::status_compat::convert_stream_status;
 use etcd_grpc::watch_fragments::fragments;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
-use futures_util::future::{BoxFuture, OptionFuture};
-use futures_util::stream::{self, Fuse};
-use futures_util::{FutureExt as _, StreamExt as _};
+use futures_util::StreamExt as _;
+use futures_util::stream::{self, Fuse, FuturesOrdered};
 use http::HeaderMap;
 use tokio::time::{Instant, timeout_at};
+use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 
 use crate::grpc::caller::Caller;
 use crate::grpc::codec::{Messages, decode, encode};
 use crate::grpc::watch::encoded_events::Response;
-use crate::grpc::watch::member_call::NO_WATCHER;
+use crate::grpc::watch::member_call::{NO_WATCHER, is_over_limit};
 use crate::grpc::watch::ready_set::ReadySet;
 use crate::grpc::watch::watcher::{Creation, Watcher, Watchers};
 
@@ -35,6 +35,10 @@ const PROGRESS_BACKOFF: Duration = Duration::from_secs(20);
 const FRAGMENT_OVERHEAD_BYTES: usize = 512 << 10;
 /// The task yields after this many requests without a response, which flow control does not interrupt.
 const REQUESTS_PER_YIELD: usize = 64;
+/// The most watchers of a call that are created at the same time. They share their round trips to the members.
+const MAX_CREATING: usize = 256;
+/// No further watcher is created beside one whose keys are longer, which bounds the memory of those that wait.
+const SHORT_KEY_BYTES: usize = 4 << 10;
 
 /// What the library of a client needs from a call of Watch.
 #[derive(Clone, Default)]
@@ -42,6 +46,8 @@ pub(crate) struct ClientLibrary {
     /// Ends the call in place of a response that cancels a watcher for its permission.
     revocation: Option<Status>,
     resumes_from_created: bool,
+    /// Whether it ignores that a watcher is rejected, and notices only the end of the call.
+    ignores_rejection: bool,
 }
 
 impl ClientLibrary {
@@ -49,6 +55,7 @@ impl ClientLibrary {
         ClientLibrary {
             revocation: status_for_revocation(request),
             resumes_from_created: resumes_from_created(request),
+            ignores_rejection: is_python(request),
         }
     }
 }
@@ -58,8 +65,13 @@ struct WatchCall {
     caller: Caller,
     /// The watchers go on when the client has closed its side.
     requests: Fuse<Messages>,
-    /// Later requests wait for this one, since clients match responses by their order.
-    creation: Option<BoxFuture<'static, Result<Creation, Status>>>,
+    /// In the order of their requests, by which clients match the responses. Each is a task, since this call runs
+    /// only while its client reads.
+    creations: FuturesOrdered<AbortOnDropHandle<Result<Creation, Status>>>,
+    /// How many of them there may be. It is one after a rejection, so that a client at its limit keeps no member busy.
+    max_creations: usize,
+    /// A cancel or a progress request that waits for `creations`.
+    waiting: Option<WatchRequest>,
     watchers: BTreeMap<i64, Watcher>,
     /// Watchers that a compaction has ended. As at a member, they count until the client cancels them.
     compacted: BTreeSet<i64>,
@@ -91,7 +103,9 @@ pub(crate) fn serve(
         factory,
         caller,
         requests: requests.fuse(),
-        creation: None,
+        creations: FuturesOrdered::new(),
+        max_creations: MAX_CREATING,
+        waiting: None,
         watchers: BTreeMap::new(),
         compacted: BTreeSet::new(),
         next_id: 0,
@@ -127,17 +141,23 @@ impl WatchCall {
     async fn fill(&mut self) -> Result<(), Status> {
         let mut requests = 0_usize;
         while self.responses.is_empty() {
+            if let Some(request) = self.waiting.take_if(|_| self.creations.is_empty()) {
+                self.execute(request).await;
+                continue;
+            }
+            let takes_requests =
+                self.waiting.is_none() && self.creations.len() < self.max_creations;
             tokio::select! {
-                Some(request) = self.requests.next(), if self.creation.is_none() => {
+                Some(request) = self.requests.next(), if takes_requests => {
                     self.execute(request.and_then(decode).map_err(convert_stream_status)?).await;
                     requests += 1;
                     if requests.is_multiple_of(REQUESTS_PER_YIELD) {
                         tokio::task::yield_now().await;
                     }
                 }
-                Some(creation) = OptionFuture::from(self.creation.as_mut()) => {
-                    self.creation = None;
-                    self.finish_creation(creation?);
+                Some(creation) = self.creations.next() => {
+                    let creation = creation.map_err(|error| Status::internal(error.to_string()))?;
+                    self.finish_creation(creation?)?;
                 }
                 id = self.ready.take_after(self.last_served) => self.serve_watcher(id)?,
             }
@@ -157,6 +177,9 @@ impl WatchCall {
     async fn execute(&mut self, request: WatchRequest) {
         match request.request_union {
             Some(RequestUnion::CreateRequest(request)) => self.begin_creation(request),
+            request_union if !self.creations.is_empty() => {
+                self.waiting = Some(WatchRequest { request_union });
+            }
             Some(RequestUnion::CancelRequest(request)) => {
                 let (watch_id, header) = (request.watch_id, Some(self.header));
                 if self.watchers.remove(&watch_id).is_some() || self.compacted.remove(&watch_id) {
@@ -170,47 +193,63 @@ impl WatchCall {
         }
     }
 
-    fn begin_creation(&mut self, mut request: WatchCreateRequest) {
-        if request.watch_id == 0 {
+    fn begin_creation(&mut self, request: WatchCreateRequest) {
+        if request.key.len() + request.range_end.len() > SHORT_KEY_BYTES {
+            self.max_creations = 1;
+        }
+        let creation = self.factory.clone().create(self.caller.clone(), request);
+        self.creations.push_back(AbortOnDropHandle::new(tokio::spawn(creation)));
+    }
+
+    fn finish_creation(&mut self, Creation { header, watcher }: Creation) -> Result<(), Status> {
+        let header = header.unwrap_or(self.header);
+        let cancel_reason = match watcher {
+            Ok(watcher)
+                if watcher.request.watch_id == 0 || !self.is_used(watcher.request.watch_id) =>
+            {
+                self.max_creations = MAX_CREATING.min(self.max_creations + 1);
+                self.add_watcher(watcher, header);
+                return Ok(());
+            }
+            Ok(_) => "mvcc: duplicate watch ID provided on the WatchStream".to_owned(),
+            Err(reason) if self.library.ignores_rejection && is_over_limit(&reason) => {
+                return Err(Status::unavailable(reason));
+            }
+            Err(reason) => reason,
+        };
+        self.max_creations = 1;
+        self.send(WatchResponse {
+            header: Some(header),
+            watch_id: NO_WATCHER,
+            created: true,
+            canceled: true,
+            cancel_reason,
+            ..WatchResponse::default()
+        });
+        Ok(())
+    }
+
+    fn add_watcher(&mut self, mut watcher: Watcher, header: ResponseHeader) {
+        let mut watch_id = watcher.request.watch_id;
+        if watch_id == 0 {
             while self.is_used(self.next_id) {
                 self.next_id += 1;
             }
-            request.watch_id = self.next_id;
+            watch_id = self.next_id;
         }
-        let waker = self.ready.waker(request.watch_id);
-        self.creation =
-            Some(self.factory.clone().create(self.caller.clone(), request, waker).boxed());
-    }
-
-    fn finish_creation(&mut self, Creation { header, watcher }: Creation) {
-        let header = header.unwrap_or(self.header);
-        let response =
-            WatchResponse { header: Some(header), created: true, ..WatchResponse::default() };
-        let cancel_reason = match watcher {
-            Ok(watcher) if !self.is_used(watcher.request.watch_id) => {
-                let watch_id = watcher.request.watch_id;
-                self.next_id += i64::from(watch_id == self.next_id);
-                let start = watcher.request.start_revision;
-                let is_past = (1..=header.revision).contains(&start);
-                self.watchers.insert(watch_id, watcher);
-                self.ready.add(watch_id);
-                let revision = match self.library.resumes_from_created {
-                    true => revision_before_start(start, header.revision),
-                    false => header.revision,
-                };
-                let header = Some(ResponseHeader { revision, ..header });
-                self.send(WatchResponse { header, watch_id, ..response });
-                return self.unserved.extend(is_past.then_some((watch_id, start)));
-            }
-            Ok(_) => "mvcc: duplicate watch ID provided on the WatchStream".to_owned(),
-            Err(reason) => reason,
+        self.next_id += i64::from(watch_id == self.next_id);
+        let start = watcher.request.start_revision;
+        let is_past = (1..=header.revision).contains(&start);
+        watcher.start(watch_id, self.ready.waker(watch_id));
+        self.watchers.insert(watch_id, watcher);
+        self.ready.add(watch_id);
+        let revision = match self.library.resumes_from_created {
+            true => revision_before_start(start, header.revision),
+            false => header.revision,
         };
-        self.send(WatchResponse {
-            watch_id: NO_WATCHER,
-            canceled: true,
-            cancel_reason,
-            ..response
-        });
+        let header = Some(ResponseHeader { revision, ..header });
+        self.send(WatchResponse { header, watch_id, created: true, ..WatchResponse::default() });
+        self.unserved.extend(is_past.then_some((watch_id, start)));
     }
 
     fn is_used(&self, id: i64) -> bool {
@@ -225,7 +264,11 @@ impl WatchCall {
                 if let (0, Some(status)) =
                     (response.head.compact_revision, &self.library.revocation)
                 {
-                    return Err(status.clone());
+                    let reason = response.head.cancel_reason;
+                    return Err(match is_over_limit(&reason) {
+                        true => Status::unavailable(reason),
+                        false => status.clone(),
+                    });
                 }
                 self.watchers.remove(&id);
                 self.compacted.extend((response.head.compact_revision != 0).then_some(id));

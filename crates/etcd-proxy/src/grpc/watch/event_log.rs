@@ -1,6 +1,6 @@
 //! The events of one watch at a member, kept until its watchers have read them.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::Waker;
@@ -40,6 +40,14 @@ pub(crate) enum Phase {
     Failed(Status),
 }
 
+/// The first revision that a new reader needs.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Start {
+    At(i64),
+    /// The next revision of the cluster. It is at least this one.
+    Now(i64),
+}
+
 /// What a reader finds in the log.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Read {
@@ -61,7 +69,13 @@ pub(crate) struct EventLog {
     /// `next` when the watch last lost its member. New readers get nothing older: the cluster may
     /// have been restored from a snapshot, and use those revisions again.
     resumed_at: i64,
+    /// The earliest start of a reader that starts [now](Start::Now). The cluster has reached the revision before it.
+    least_now: i64,
+    /// Whether the log may still begin later: no member has served it, and all readers start [now](Start::Now).
+    is_movable: bool,
     readers: HashMap<u64, ReaderState>,
+    /// Invariant: it has `next` and the number of each reader.
+    positions: BTreeSet<(i64, u64)>,
     readers_added: u64,
     pub(crate) phase: Phase,
     /// The header of the newest progress notification.
@@ -87,7 +101,10 @@ struct ReaderState {
 }
 
 impl EventLog {
-    pub(crate) fn new(start: i64, all_bytes: AllBytes) -> EventLog {
+    pub(crate) fn new(start: Start, all_bytes: AllBytes) -> EventLog {
+        let least_now = if let Start::Now(revision) = start { revision } else { 0 };
+        let is_movable = matches!(start, Start::Now(_));
+        let (Start::At(start) | Start::Now(start)) = start;
         EventLog {
             batches: VecDeque::new(),
             bytes: 0,
@@ -95,7 +112,10 @@ impl EventLog {
             first: start,
             next: start,
             resumed_at: start,
+            least_now,
+            is_movable,
             readers: HashMap::new(),
+            positions: BTreeSet::new(),
             readers_added: 0,
             phase: Phase::Connecting,
             progress: ResponseHeader::default(),
@@ -106,7 +126,8 @@ impl EventLog {
     }
 
     /// Whether a new reader would get all events from a revision on, without a long wait.
-    pub(crate) fn admits(&self, start: i64) -> bool {
+    pub(crate) fn admits(&self, start: Start) -> bool {
+        let start = self.resolve(start);
         start >= self.first.max(self.resumed_at)
             && match self.phase {
                 Phase::Synced => true,
@@ -115,14 +136,43 @@ impl EventLog {
             }
     }
 
-    pub(crate) fn add_reader(&mut self, next: i64, waker: Waker) -> u64 {
+    fn resolve(&self, start: Start) -> i64 {
+        match start {
+            Start::At(revision) => revision,
+            Start::Now(revision) => revision.max(self.least_now),
+        }
+    }
+
+    /// Lets the log begin where its first member's events do, if no reader needs earlier ones. That saves reading history.
+    pub(crate) fn begin_at(&mut self, revision: i64) {
+        if !std::mem::take(&mut self.is_movable) || revision <= self.next {
+            return;
+        }
+        self.first = revision;
+        self.next = revision;
+        self.least_now = revision;
+        for (_, reader) in Vec::from_iter(self.positions.range(..(revision, 0)).copied()) {
+            self.advance(reader, revision);
+        }
+    }
+
+    pub(crate) fn add_reader(&mut self, start: Start, waker: Waker) -> u64 {
+        let next = self.resolve(start);
+        self.is_movable &= matches!(start, Start::Now(_));
         self.readers_added += 1;
+        self.positions.insert((next, self.readers_added));
         self.readers.insert(self.readers_added, ReaderState { next, waker });
         self.readers_added
     }
 
     pub(crate) fn remove_reader(&mut self, reader: u64) {
+        self.positions.remove(&(self.position(reader), reader));
         self.readers.remove(&reader);
+        self.drop_read();
+    }
+
+    pub(crate) fn set_waker(&mut self, reader: u64, waker: Waker) {
+        self.readers.get_mut(&reader).expect("it was added").waker = waker;
     }
 
     pub(crate) fn readers(&self) -> usize {
@@ -136,22 +186,32 @@ impl EventLog {
 
     /// Reads the next events whose revisions are less than `end`.
     pub(crate) fn read(&mut self, reader: u64, end: i64) -> Read {
-        let next = &mut self.readers.get_mut(&reader).expect("it was added").next;
-        if *next < self.first {
+        let next = self.position(reader);
+        if next < self.first {
             return Read::Lagged;
         }
-        let index = self.batches.partition_point(|batch| batch.last_revision < *next);
+        let index = self.batches.partition_point(|batch| batch.last_revision < next);
         if let Some(batch) = self.batches.get(index) {
             let revision = batch.header.revision.min(end - 1);
             let header = Some(ResponseHeader { revision, ..batch.header });
             let head = WatchResponse { header, ..WatchResponse::default() };
-            if let Some(response) = batch.events.response(head, *next..end) {
-                *next = response.last_revision.map_or(*next, |last| last + 1);
+            if let Some(response) = batch.events.response(head, next..end) {
+                self.advance(reader, response.last_revision.map_or(next, |last| last + 1));
                 return Read::Events(response);
             }
         }
-        *next = self.next.min(end).max(*next);
+        self.advance(reader, self.next.min(end));
         Read::Nothing
+    }
+
+    /// Moves a reader forward, and frees what it was the last to need. An idle watch may get no further response.
+    fn advance(&mut self, reader: u64, to: i64) {
+        let next = &mut self.readers.get_mut(&reader).expect("it was added").next;
+        if *next < to {
+            self.positions.remove(&(std::mem::replace(next, to), reader));
+            self.positions.insert((to, reader));
+            self.drop_read();
+        }
     }
 
     /// Appends the events that are new.
@@ -188,18 +248,28 @@ impl EventLog {
 
     /// Drops the events that all have read and, while the log is full, those that anyone has read.
     pub(crate) fn trim(&mut self) {
-        let positions = self.readers.values().map(|reader| reader.next);
-        let positions = positions.filter(|next| *next >= self.first);
-        let slowest = positions.clone().min().unwrap_or(self.first);
-        let fastest = positions.max().unwrap_or(self.first);
-        while let Some(batch) = self.batches.front()
-            && batch.last_revision < if self.is_full() { fastest } else { slowest }
-        {
-            self.first = batch.last_revision + 1;
-            self.bytes -= batch.bytes;
-            self.all_bytes.fetch_sub(batch.bytes, Relaxed);
-            self.batches.pop_front();
-        }
+        self.drop_read();
+        let fastest = self.positions.last().map_or(self.first, |(next, _)| *next);
+        while self.is_full() && self.drop_batch_before(fastest) {}
+    }
+
+    fn drop_read(&mut self) {
+        // A reader that lags has no use for the log.
+        let slowest = self.positions.range((self.first, 0)..).next();
+        let slowest = slowest.map_or(self.first, |(next, _)| *next);
+        while self.drop_batch_before(slowest) {}
+    }
+
+    /// Drops the oldest batch if it ends before a revision, and returns whether it did.
+    fn drop_batch_before(&mut self, revision: i64) -> bool {
+        let Some(batch) = self.batches.pop_front_if(|batch| batch.last_revision < revision) else {
+            return false;
+        };
+        self.first = batch.last_revision + 1;
+        self.least_now = self.first;
+        self.bytes -= batch.bytes;
+        self.all_bytes.fetch_sub(batch.bytes, Relaxed);
+        true
     }
 
     pub(crate) fn is_full(&self) -> bool {
@@ -223,6 +293,7 @@ impl Drop for EventLog {
 mod tests {
     use etcd_proto::mvccpb::KeyValue;
 
+    use super::Start::{At, Now};
     use super::*;
 
     fn push(log: &mut EventLog, revisions: &[i64], bytes: usize) {
@@ -245,21 +316,33 @@ mod tests {
 
     #[test]
     fn each_reader_gets_each_event_from_its_start_once() {
-        let mut log = EventLog::new(3, AllBytes::default());
-        let [early, late] = [3, 5].map(|start| log.add_reader(start, Waker::noop().clone()));
+        let mut log = EventLog::new(At(3), AllBytes::default());
+        let [early, late] = [3, 5].map(|start| log.add_reader(At(start), Waker::noop().clone()));
         push(&mut log, &[2, 3, 3, 5], 0);
         push(&mut log, &[5, 8], 0);
         assert_eq!(read(&mut log, early, 5), [3, 3]);
         assert_eq!(read(&mut log, early, i64::MAX), [5, 8]);
         assert_eq!(read(&mut log, late, i64::MAX), [5, 8]);
-        log.trim();
-        assert_eq!((log.bytes, log.admits(8), log.admits(9)), (0, false, true));
+        assert_eq!((log.bytes, log.admits(At(8)), log.admits(At(9))), (0, false, true));
+    }
+
+    #[test]
+    fn a_log_begins_later_only_if_no_reader_names_its_start() {
+        for (second, expected) in [(Now(2), [7, 7]), (Now(9), [7, 9]), (At(4), [3, 4])] {
+            let mut log = EventLog::new(Now(3), AllBytes::default());
+            let readers =
+                [Now(3), second].map(|start| log.add_reader(start, Waker::noop().clone()));
+            log.begin_at(7);
+            log.begin_at(20);
+            assert_eq!(readers.map(|reader| log.position(reader)), expected);
+            assert_eq!(log.next, expected[0]);
+        }
     }
 
     /// The revision in the header of what a new reader gets of one response of a member.
     fn covered(revisions: std::ops::Range<i64>, header: i64, end: i64) -> i64 {
-        let mut log = EventLog::new(1, AllBytes::default());
-        let reader = log.add_reader(1, Waker::noop().clone());
+        let mut log = EventLog::new(At(1), AllBytes::default());
+        let reader = log.add_reader(At(1), Waker::noop().clone());
         let event = |mod_revision| Event {
             kv: Some(KeyValue { mod_revision, ..KeyValue::default() }),
             ..Event::default()
@@ -281,7 +364,8 @@ mod tests {
     #[test]
     fn all_logs_share_a_bound() {
         let all_bytes = AllBytes::default();
-        let [mut large, mut small] = [1, 1].map(|start| EventLog::new(start, all_bytes.clone()));
+        let [mut large, mut small] =
+            [1, 1].map(|start| EventLog::new(At(start), all_bytes.clone()));
         push(&mut small, &[1], TIGHT_BYTES);
         push(&mut small, &[2], 0);
         assert!(!small.is_full());
@@ -293,8 +377,8 @@ mod tests {
 
     #[test]
     fn a_full_log_waits_for_its_fastest_reader_only() {
-        let mut log = EventLog::new(1, AllBytes::default());
-        let [fast, stalled] = [1, 1].map(|start| log.add_reader(start, Waker::noop().clone()));
+        let mut log = EventLog::new(At(1), AllBytes::default());
+        let [fast, stalled] = [1, 1].map(|start| log.add_reader(At(start), Waker::noop().clone()));
         push(&mut log, &[1], MAX_BYTES);
         push(&mut log, &[2], 0);
         assert!(log.is_full());
@@ -306,10 +390,10 @@ mod tests {
 
     #[test]
     fn new_readers_get_nothing_from_before_a_disconnect() {
-        let mut log = EventLog::new(1, AllBytes::default());
+        let mut log = EventLog::new(At(1), AllBytes::default());
         log.push_progress(ResponseHeader { revision: 9, ..ResponseHeader::default() });
-        assert!(log.admits(5));
+        assert!(log.admits(At(5)));
         log.disconnect();
-        assert!(!log.admits(5) && log.admits(10));
+        assert!(!log.admits(At(5)) && log.admits(At(10)));
     }
 }

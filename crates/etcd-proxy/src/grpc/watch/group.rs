@@ -6,8 +6,9 @@ use std::task::Waker;
 use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::grpc::watch::event_log::{EventLog, Phase};
+use crate::grpc::watch::event_log::{EventLog, Phase, Start};
 use crate::grpc::watch::member_watch::{MemberWatch, Source};
+use crate::grpc::watch::shared_call::CallHandle;
 
 /// The watches at members for such watchers. There is more than one only while some watchers read
 /// history: those that have caught up move to the oldest watch.
@@ -36,14 +37,20 @@ impl WatchGroup {
         WatchGroup { source: Arc::new(source), watches: Mutex::default() }
     }
 
-    /// Subscribes to the events from a revision on. It starts a watch if none has them.
-    pub(crate) fn subscribe(&self, start: i64, waker: &Waker) -> Subscription {
+    /// Subscribes to the events from a revision on. It starts a watch if none has them, which tries `first_choice`
+    /// before the other members.
+    pub(crate) fn subscribe(
+        &self,
+        start: Start,
+        waker: &Waker,
+        first_choice: Option<CallHandle>,
+    ) -> Subscription {
         let mut watches = self.watches.lock();
         watches.retain(|watch| watch.strong_count() > 0);
         join(watches.iter(), waker, |log| log.admits(start).then_some(start)).unwrap_or_else(|| {
             let watch = Arc::new(MemberWatch::new(self.source.clone(), start));
             let reader = watch.log.lock().add_reader(start, waker.clone());
-            let task = AbortOnDropHandle::new(tokio::spawn(watch.clone().run()));
+            let task = AbortOnDropHandle::new(tokio::spawn(watch.clone().run(first_choice)));
             let running = Arc::new(Running { watch, _task: task });
             watches.push(Arc::downgrade(&running));
             Subscription { running, reader, periodic_notifications: 0 }
@@ -57,6 +64,7 @@ impl WatchGroup {
         start: i64,
         waker: &Waker,
     ) -> Option<Subscription> {
+        let start = Start::At(start);
         let watches = self.watches.lock();
         let older =
             watches.iter().take_while(|watch| watch.as_ptr() != Arc::as_ptr(&current.running));
@@ -65,7 +73,9 @@ impl WatchGroup {
 
     /// Makes a synced watch keep its next events, for a watcher that does not know its start yet.
     pub(crate) fn retain_events(&self) -> Option<Subscription> {
-        join(self.watches.lock().iter(), Waker::noop(), |log| is_synced(log).then_some(log.next))
+        join(self.watches.lock().iter(), Waker::noop(), |log| {
+            is_synced(log).then_some(Start::At(log.next))
+        })
     }
 }
 
@@ -77,7 +87,7 @@ fn is_synced(log: &EventLog) -> bool {
 fn join<'w>(
     watches: impl Iterator<Item = &'w Weak<Running>>,
     waker: &Waker,
-    start: impl Fn(&EventLog) -> Option<i64>,
+    start: impl Fn(&EventLog) -> Option<Start>,
 ) -> Option<Subscription> {
     watches.filter_map(Weak::upgrade).find_map(|running| {
         let mut log = running.watch.log.lock();

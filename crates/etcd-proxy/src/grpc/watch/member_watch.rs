@@ -2,17 +2,14 @@
 //!
 //! It takes a seat in its caller's shared call first. If it lacks events from before that, it reads them in a call of
 //! its own, until it has all that the seat has missed. The log drops those that come twice.
+//! If a limit of watchers has no room for both, it gives up the seat, and stays in its own call.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
-use etcd_proto::etcdserverpb::{
-    RangeRequest, RangeResponse, ResponseHeader, WatchCreateRequest, WatchResponse,
-};
-use etcd_transport::SharedConnection;
+use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use futures_util::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, mpsc};
@@ -21,19 +18,25 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 
 use crate::grpc::caller::Caller;
-use crate::grpc::codec::{decode, encode};
-use crate::grpc::methods;
 use crate::grpc::metrics::Metrics;
 use crate::grpc::namespace::Namespace;
 use crate::grpc::upstream::connector::DIAL_TIMEOUT;
 use crate::grpc::upstream::{Upstream, ended_early};
-use crate::grpc::watch::event_log::{AllBytes, EventLog, Phase};
-use crate::grpc::watch::member_call::{MemberCall, NO_WATCHER, PROGRESS_REQUEST, RETRY_INTERVAL};
+use crate::grpc::watch::event_log::{AllBytes, EventLog, Phase, Start};
+use crate::grpc::watch::member_call::{
+    MemberCall, NO_WATCHER, PROGRESS_INTERVAL, PROGRESS_REQUEST, RETRY_INTERVAL, is_over_limit,
+};
 use crate::grpc::watch::restore_check::RestoreCheck;
-use crate::grpc::watch::shared_call::{End, Seat, SharedCalls};
+use crate::grpc::watch::shared_call::{CallHandle, End, Seat, SharedCalls};
 
 /// How long a watch may be without a member before its clients are told.
 const MAX_OUTAGE: Duration = Duration::from_secs(60);
+/// How long it waits for room below a limit of watchers. The member may not have seen the end of another watcher yet.
+const ROOM_TIMEOUT: Duration = Duration::from_millis(500);
+/// The pause between two attempts to connect doubles up to this, so that many watches do not overload a member.
+const MAX_RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The reason for which a member rejects a watcher while it lacks memory.
+const NO_MEMORY: &str = "etcdserver: memory budget exhausted, try again later";
 
 /// What is watched, where, and for whom.
 pub(crate) struct Source {
@@ -43,6 +46,7 @@ pub(crate) struct Source {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) namespace: Namespace,
     pub(crate) caller: Caller,
+    /// Its keys are those at the member.
     pub(crate) request: WatchCreateRequest,
     pub(crate) restore_check: RestoreCheck,
 }
@@ -65,12 +69,18 @@ enum Connection {
     Synced(Seat, End),
     /// The log has to catch up first.
     Behind(Seat, OwnCall),
+    /// There is no room for a seat beside this call.
+    Alone(OwnCall),
 }
 
-/// Why a member that has answered does not serve the watch.
+/// Why a member does not serve the watch.
 enum Refusal {
+    /// It has not answered, or is unavailable.
+    Failed(Status),
     /// It has rejected the watch for this reason.
     Rejected(String),
+    /// It has too many watchers, and says so in this response. Some of them may be about to end.
+    OverLimit { response: Box<WatchResponse>, may_pass: bool },
     /// It belongs to another cluster, or has lost revisions that the watchers have seen.
     OtherPast,
 }
@@ -79,11 +89,33 @@ enum Refusal {
 struct OwnCall {
     requests: mpsc::Sender<RequestUnion>,
     responses: MemberCall,
-    _turn: OwnedSemaphorePermit,
+    /// It is held while the call reads history.
+    turn: Option<OwnedSemaphorePermit>,
+}
+
+impl From<Status> for Refusal {
+    fn from(status: Status) -> Refusal {
+        Refusal::Failed(status)
+    }
+}
+
+impl Refusal {
+    /// Fails if `created` rejects a watcher.
+    fn check(created: &WatchResponse, call: &CallHandle) -> Result<(), Refusal> {
+        match created.cancel_reason.as_str() {
+            _ if !created.canceled => Ok(()),
+            NO_MEMORY => Err(Status::unavailable(NO_MEMORY).into()),
+            reason if is_over_limit(reason) => Err(Refusal::OverLimit {
+                response: Box::new(WatchResponse { created: false, ..created.clone() }),
+                may_pass: call.is_catching_up(),
+            }),
+            reason => Err(Refusal::Rejected(reason.to_owned())),
+        }
+    }
 }
 
 impl MemberWatch {
-    pub(crate) fn new(source: Arc<Source>, start: i64) -> MemberWatch {
+    pub(crate) fn new(source: Arc<Source>, start: Start) -> MemberWatch {
         MemberWatch {
             log: Mutex::new(EventLog::new(start, source.all_bytes.clone())),
             source,
@@ -100,11 +132,11 @@ impl MemberWatch {
     }
 
     /// Fills the log until the watch is canceled or fails.
-    pub(crate) async fn run(self: Arc<Self>) {
+    pub(crate) async fn run(self: Arc<Self>, mut first_choice: Option<CallHandle>) {
         let start = self.log.lock().next;
         let end = loop {
             // Boxed, so that the task of an idle watch is small.
-            let result = match Box::pin(self.connect()).await {
+            let result = match Box::pin(self.connect(first_choice.take())).await {
                 Ok(Connection::Synced(seat, end)) => self.follow(&seat, end).await,
                 Ok(Connection::Behind(seat, call)) => {
                     match Box::pin(self.catch_up(&seat, call)).await {
@@ -113,7 +145,8 @@ impl MemberWatch {
                         Err(status) => Err(status),
                     }
                 }
-                Err(status) => break Phase::Failed(status),
+                Ok(Connection::Alone(call)) => Box::pin(self.follow_alone(call)).await,
+                Err(end) => break end,
             };
             let next = self.log.lock().next;
             // The start itself may be in the future.
@@ -142,95 +175,125 @@ impl MemberWatch {
         self.update(|log| log.phase = end);
     }
 
-    async fn connect(self: &Arc<Self>) -> Result<Connection, Status> {
+    /// Fails with the phase in which the watch ends.
+    async fn connect(
+        self: &Arc<Self>,
+        first_choice: Option<CallHandle>,
+    ) -> Result<Connection, Phase> {
+        if let Some(call) = first_choice
+            && let Ok(connection) = self.resume_in(&call).await
+        {
+            return Ok(connection);
+        }
         let started = Instant::now();
+        let mut full_since = None;
+        let mut pause = RETRY_INTERVAL;
         loop {
-            match self.try_members().await {
-                Ok(Ok(connection)) => return Ok(connection),
+            let refusal = match self.try_members().await {
+                Ok(connection) => return Ok(connection),
+                Err(refusal) => refusal,
+            };
+            let is_late = started.elapsed() >= MAX_OUTAGE;
+            match refusal {
                 // The caller's token has expired, for example. Clients reconnect with a new one, as they do
                 // when they lose a member, and then learn whether they may still watch.
-                Ok(Err(Refusal::Rejected(reason))) => {
-                    return Err(Status::unavailable(format!("grpc-proxy: cannot watch: {reason}")));
+                Refusal::Rejected(reason) => {
+                    let text = format!("grpc-proxy: cannot watch: {reason}");
+                    return Err(Phase::Failed(Status::unavailable(text)));
                 }
-                Ok(Err(Refusal::OtherPast)) => {
-                    return Err(self.source.restore_check.mark_restored());
+                Refusal::OtherPast => {
+                    return Err(Phase::Failed(self.source.restore_check.mark_restored()));
                 }
-                Err(status) if status.code() == Code::ResourceExhausted => return Err(status),
-                Err(_) if !self.source.caller.requires_leader && started.elapsed() < MAX_OUTAGE => {
+                Refusal::OverLimit { response, may_pass } => {
+                    let since = full_since.filter(|_| !may_pass).unwrap_or_else(Instant::now);
+                    if is_late || since.elapsed() >= ROOM_TIMEOUT {
+                        return Err(Phase::Canceled(*response));
+                    }
+                    full_since = Some(since);
                 }
-                Err(status) => return Err(status),
+                Refusal::Failed(status) => {
+                    let is_too_large = status.code() == Code::ResourceExhausted;
+                    if is_late || is_too_large || self.source.caller.requires_leader {
+                        return Err(Phase::Failed(status));
+                    }
+                }
             }
-            sleep(RETRY_INTERVAL).await;
+            sleep(pause).await;
+            pause = MAX_RETRY_INTERVAL.min(pause * 2);
         }
     }
 
     /// The endpoints may belong to two clusters, as during a live move. The watch stays in its own while that answers.
-    async fn try_members(self: &Arc<Self>) -> Result<Result<Connection, Refusal>, Status> {
-        let mut failure = etcd_grpc::statuses::timeout();
-        let mut has_other_past = false;
-        for connection in self.source.upstream.watch_pool.connections().await? {
-            match self.resume_at(&connection).await {
-                Ok(Err(Refusal::OtherPast)) => has_other_past = true,
-                Ok(answer) => return Ok(answer),
-                Err(status) => failure = status,
-            }
+    async fn try_members(self: &Arc<Self>) -> Result<Connection, Refusal> {
+        let Source { upstream, calls, caller, request, .. } = &*self.source;
+        let mut refusal = Refusal::Failed(etcd_grpc::statuses::timeout());
+        for connection in upstream.watch_connections().await? {
+            let latest = match self.resume_in(&calls.get(caller, &connection, request)).await {
+                Ok(connection) => return Ok(connection),
+                Err(latest) => latest,
+            };
+            refusal = match (refusal, latest) {
+                (_, rejected @ Refusal::Rejected(_)) => return Err(rejected),
+                (kept @ Refusal::OverLimit { may_pass: true, .. }, _)
+                | (kept @ Refusal::OverLimit { .. }, Refusal::OtherPast | Refusal::Failed(_))
+                | (kept @ Refusal::OtherPast, Refusal::Failed(_)) => kept,
+                (_, latest) => latest,
+            };
         }
-        if has_other_past { Ok(Err(Refusal::OtherPast)) } else { Err(failure) }
+        Err(refusal)
     }
 
     /// Names a start revision only if the member has reached it, since members report no progress
     /// to a watcher of the future.
-    async fn resume_at(
-        self: &Arc<Self>,
-        connection: &Arc<SharedConnection>,
-    ) -> Result<Result<Connection, Refusal>, Status> {
-        let Source { upstream, calls, namespace, caller, request, restore_check, .. } =
-            &*self.source;
-        let mut create = WatchCreateRequest { progress_notify: true, ..request.clone() };
-        namespace.prefix_range(&mut create.key, &mut create.range_end);
-        let seat = calls.join(caller, connection, create.clone()).await?;
-        if seat.created().canceled {
-            return Ok(Err(Refusal::Rejected(seat.created().cancel_reason.clone())));
-        }
-        let read = in_time(self.read_header(connection, create.key.clone()));
+    async fn resume_in(self: &Arc<Self>, call: &CallHandle) -> Result<Connection, Refusal> {
+        let Source { request, restore_check, .. } = &*self.source;
+        let seat = call.join(request).await?;
+        Refusal::check(seat.created(), call)?;
+        let read = async {
+            call.wait_for_writes().await?;
+            Ok(call.check(request).await?.header.unwrap_or_default())
+        };
         if !restore_check.has_same_past(seat.created().header.unwrap_or_default(), read).await? {
-            return Ok(Err(Refusal::OtherPast));
+            return Err(Refusal::OtherPast);
         }
         if let Some(end) = self.attach(&seat)? {
-            return Ok(Ok(Connection::Synced(seat, end)));
+            return Ok(Connection::Synced(seat, end));
         }
-        let turn = seat.turn_to_catch_up().await;
-        create.start_revision = self.log.lock().next;
+        let turn = call.turn_to_catch_up().await;
+        match self.open_own(call).await {
+            Ok(own) => return Ok(Connection::Behind(seat, OwnCall { turn: Some(turn), ..own })),
+            Err(Refusal::OverLimit { .. }) => drop(seat),
+            Err(refusal) => return Err(refusal),
+        }
+        // Its response follows the end of the seat.
+        call.check(request).await?;
+        let own = self.open_own(call).await?;
+        Ok(Connection::Alone(OwnCall { turn: Some(turn), ..own }))
+    }
+
+    /// Opens a call beside the shared one, for the events that the log lacks.
+    async fn open_own(&self, shared: &CallHandle) -> Result<OwnCall, Refusal> {
+        let Source { upstream, caller, request, .. } = &*self.source;
+        let start_revision = self.log.lock().next;
+        let create = WatchCreateRequest { start_revision, ..request.clone() };
         let (requests, later) = mpsc::channel(1);
         let all =
             stream::iter([RequestUnion::CreateRequest(create)]).chain(ReceiverStream::new(later));
-        let mut responses = in_time(MemberCall::open(upstream, connection, caller, all)).await?;
+        let mut responses =
+            in_time(MemberCall::open(upstream, shared.connection(), caller, all)).await?;
         let created = in_time(responses.next()).await?;
-        if created.canceled {
-            return Ok(Err(Refusal::Rejected(created.cancel_reason)));
-        }
+        Refusal::check(&created, shared)?;
         self.update(|log| log.phase = Phase::Unsynced(created.header.unwrap_or_default().revision));
-        Ok(Ok(Connection::Behind(seat, OwnCall { requests, responses, _turn: turn })))
-    }
-
-    /// Makes a linearizable read at one member. The caller may read the first key of its watch.
-    async fn read_header(
-        &self,
-        connection: &SharedConnection,
-        key: Bytes,
-    ) -> Result<ResponseHeader, Status> {
-        let Source { upstream, caller, .. } = &*self.source;
-        let count = encode(&RangeRequest { key, count_only: true, ..RangeRequest::default() });
-        let request = upstream.request(caller, methods::RANGE, &count)?;
-        let response = upstream.unary(connection, request).await;
-        // Whatever the read has met, clients must resume their watches.
-        let response = response.map_err(|status| Status::unavailable(status.message()))?;
-        Ok(decode::<RangeResponse>(response)?.header.unwrap_or_default())
+        Ok(OwnCall { requests, responses, turn: None })
     }
 
     /// Lets the seat fill the log, if that leaves no gap.
     fn attach(self: &Arc<Self>, seat: &Seat) -> Result<Option<End>, Status> {
-        let next = self.log.lock().next;
+        let next = |first_of_seat| {
+            let mut log = self.log.lock();
+            log.begin_at(first_of_seat);
+            log.next
+        };
         seat.attach(next, || {
             self.update(|log| log.phase = Phase::Synced);
             let watch = self.clone();
@@ -261,6 +324,33 @@ impl MemberWatch {
             if let Some(end) = self.attach(seat)? {
                 return Ok(ControlFlow::Continue(end));
             }
+        }
+    }
+
+    /// Fills the log from a call of its own, until the log is full or the watch is canceled.
+    async fn follow_alone(&self, mut call: OwnCall) -> Result<Phase, Status> {
+        let mut asked_at = Instant::now();
+        loop {
+            let (is_synced, wants_progress) = {
+                let log = self.log.lock();
+                (matches!(log.phase, Phase::Synced), log.wants_progress)
+            };
+            call.turn.take_if(|_| is_synced);
+            let interval =
+                if is_synced && !wants_progress { PROGRESS_INTERVAL } else { RETRY_INTERVAL };
+            tokio::select! {
+                response = call.responses.next() => {
+                    match self.receive(response?) {
+                        Some(phase) => return Ok(phase),
+                        None => continue,
+                    }
+                }
+                () = self.progress_wanted.notified() => {}
+                () = sleep_until(asked_at + interval) => {}
+            }
+            // If the queue is full, a request is on its way.
+            let _ = call.requests.try_send(PROGRESS_REQUEST);
+            asked_at = Instant::now();
         }
     }
 

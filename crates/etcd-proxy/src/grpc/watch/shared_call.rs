@@ -9,30 +9,38 @@ use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_grpc::proxy::CHECK_WATCH_ID;
+use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{
-    ResponseHeader, WatchCancelRequest, WatchCreateRequest, WatchResponse,
+    MemberListRequest, ResponseHeader, WatchCancelRequest, WatchCreateRequest, WatchResponse,
 };
 use etcd_transport::SharedConnection;
-use futures_util::stream;
+use futures_util::StreamExt as _;
+use futures_util::stream::{self, BoxStream, PollNext};
 use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_stream::wrappers::{ReceiverStream, UnboundedReceiverStream};
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Status};
 
 use crate::grpc::caller::Caller;
+use crate::grpc::codec::encode;
+use crate::grpc::methods;
 use crate::grpc::shared_map::{Shared, SharedMap};
 use crate::grpc::upstream::connector::DIAL_TIMEOUT;
-use crate::grpc::upstream::{Upstream, ended_early};
+use crate::grpc::upstream::{Upstream, ended_early, is_unavailable};
 use crate::grpc::watch::encoded_events::revision;
 use crate::grpc::watch::event_log::Phase;
-use crate::grpc::watch::member_call::{MemberCall, NO_WATCHER, PROGRESS_REQUEST, RETRY_INTERVAL};
+use crate::grpc::watch::member_call::{
+    MemberCall, NO_WATCHER, PROGRESS_INTERVAL, PROGRESS_REQUEST, RETRY_INTERVAL,
+};
+use crate::grpc::watch::read_barrier::ReadBarrier;
 
-/// How often a call asks for progress, so that its watches do not resume at a compacted revision.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a linearizable read waits for a quorum.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many requests for watchers wait to be sent. Further ones wait with their watches.
 const QUEUED_REQUESTS: usize = 64;
 /// How many of its watches may read history at the same time, each in a call of its own.
@@ -54,9 +62,17 @@ pub(crate) struct SharedCalls {
     calls: SharedMap<Key, Running>,
 }
 
-/// A call and its task, which ends with the last seat.
+/// Keeps a call open.
+#[derive(Clone)]
+pub(crate) struct CallHandle(Arc<Shared<Key, Running>>);
+
+/// A call and its task, which ends with the last handle.
 struct Running {
     call: Arc<SharedCall>,
+    upstream: Arc<Upstream>,
+    caller: Caller,
+    connection: Arc<SharedConnection>,
+    barrier: ReadBarrier,
     _task: AbortOnDropHandle<()>,
 }
 
@@ -83,6 +99,8 @@ struct State {
     /// The newest progress, and how many came. Only seats that ask or end get it, so that idle ones cost nothing.
     progress: (ResponseHeader, u64),
     failure: Option<Status>,
+    /// Whether the member has stopped answering requests for watchers. New watches then get another call.
+    is_stalled: bool,
 }
 
 struct SeatState {
@@ -103,7 +121,7 @@ struct Watcher {
 /// The place of one watch in a call.
 pub(crate) struct Seat {
     watcher: Watcher,
-    _running: Arc<Shared<Key, Running>>,
+    _call: CallHandle,
 }
 
 impl SharedCalls {
@@ -111,41 +129,34 @@ impl SharedCalls {
         SharedCalls { upstream, calls: SharedMap::new() }
     }
 
-    /// Asks a member for a watcher that starts now. The member may have [rejected](Seat::created) it.
-    pub(crate) async fn join(
+    /// The call in which a caller asks a member for the watcher `create`.
+    pub(crate) fn get(
         &self,
         caller: &Caller,
         connection: &Arc<SharedConnection>,
-        create: WatchCreateRequest,
-    ) -> Result<Seat, Status> {
+        create: &WatchCreateRequest,
+    ) -> CallHandle {
         let key = (caller.clone(), Arc::as_ptr(connection).addr());
-        let get = || self.calls.get_or_make(&key, || self.start(caller, connection));
-        let mut running = get();
-        if running.value.call.state.lock().failure.is_some() {
-            self.calls.forget(&running);
-            running = get();
+        let start = || self.start(caller, connection);
+        // A message that is too large ends its call, so one that may be gets a call of its own.
+        if create.encoded_len() >= ACCEPTED_BYTES {
+            return CallHandle(SharedMap::new().get_or_make(&key, start));
         }
-        let is_short = create.encoded_len() < ACCEPTED_BYTES;
-        let call = &running.value.call;
-        let created = tokio::select! {
-            created = call.create(WatchCreateRequest { start_revision: 0, ..create }) => created,
-            () = call.stalled() => Err(etcd_grpc::statuses::timeout()),
-        };
-        match created {
-            Ok(watcher) => Ok(Seat { watcher, _running: running }),
-            // The message of another watch was too large.
-            Err(status) if is_short && status.code() == Code::ResourceExhausted => {
-                Err(Status::unavailable(status.message()))
-            }
-            Err(status) => Err(status),
+        let running = self.calls.get_or_make(&key, start);
+        if running.value.call.state.lock().takes_watchers() {
+            return CallHandle(running);
         }
+        self.calls.forget(&running);
+        CallHandle(self.calls.get_or_make(&key, start))
     }
 
     fn start(&self, caller: &Caller, connection: &Arc<SharedConnection>) -> Running {
         let (requests, queued) = mpsc::channel(QUEUED_REQUESTS);
         let (cancels, canceled) = mpsc::unbounded_channel();
-        let all =
-            stream::select(ReceiverStream::new(queued), UnboundedReceiverStream::new(canceled));
+        let queued = ReceiverStream::new(queued).flat_map(|it| stream::iter(end_check(it)));
+        // Cancels go first, since later watchers may need their room.
+        let canceled = UnboundedReceiverStream::new(canceled);
+        let all = stream::select_with_strategy(canceled, queued, cancels_first);
         let call = Arc::new(SharedCall {
             state: Mutex::default(),
             requests,
@@ -153,21 +164,118 @@ impl SharedCalls {
             progress_wanted: Notify::new(),
             catching_up: Arc::new(Semaphore::new(MAX_CATCHING_UP)),
         });
-        let (upstream, caller, connection) =
-            (self.upstream.clone(), caller.clone(), connection.clone());
-        let served = call.clone();
-        let task = tokio::spawn(async move {
-            let Err(status) = match MemberCall::open(&upstream, &connection, &caller, all).await {
-                Ok(responses) => served.serve(responses).await,
-                Err(status) => Err(status),
-            };
-            served.state.lock().fail(&status);
-        });
-        Running { call, _task: AbortOnDropHandle::new(task) }
+        let task = tokio::spawn(call.clone().run(
+            self.upstream.clone(),
+            caller.clone(),
+            connection.clone(),
+            all.boxed(),
+        ));
+        Running {
+            call,
+            upstream: self.upstream.clone(),
+            caller: caller.clone(),
+            connection: connection.clone(),
+            barrier: ReadBarrier::new(),
+            _task: AbortOnDropHandle::new(task),
+        }
+    }
+}
+
+fn cancels_first((): &mut ()) -> PollNext {
+    PollNext::Left
+}
+
+/// Adds the cancel to the request of a check. So a member that creates that watcher never has two of them.
+fn end_check(request: RequestUnion) -> impl Iterator<Item = RequestUnion> {
+    let is_check =
+        matches!(&request, RequestUnion::CreateRequest(it) if it.watch_id == CHECK_WATCH_ID);
+    let cancel = RequestUnion::CancelRequest(WatchCancelRequest { watch_id: CHECK_WATCH_ID });
+    std::iter::once(request).chain(is_check.then_some(cancel))
+}
+
+impl CallHandle {
+    pub(crate) fn connection(&self) -> &Arc<SharedConnection> {
+        &self.0.value.connection
+    }
+
+    /// Waits until the member has applied all writes that were acknowledged before. No rate counts that.
+    pub(crate) async fn wait_for_writes(&self) -> Result<(), Status> {
+        let Running { upstream, caller, connection, barrier, .. } = &self.0.value;
+        let read = async {
+            let list = encode(&MemberListRequest { linearizable: true });
+            let request = upstream.request(caller, methods::MEMBER_LIST, &list)?;
+            match timeout(QUORUM_TIMEOUT, upstream.unary(connection, request)).await {
+                Ok(Err(status)) if is_unavailable(&status) => Err(status),
+                // A member checks the token after it has caught up.
+                Ok(_) => Ok(()),
+                Err(_) => Err(etcd_grpc::statuses::timeout()),
+            }
+        };
+        barrier.pass(read).await
+    }
+
+    /// The member's response to a request for a watcher, which has its revision and says whether the caller has the
+    /// permission. No watcher remains, and no rate counts that.
+    pub(crate) async fn check(&self, create: &WatchCreateRequest) -> Result<WatchResponse, Status> {
+        let check = WatchCreateRequest {
+            key: create.key.clone(),
+            range_end: create.range_end.clone(),
+            watch_id: CHECK_WATCH_ID,
+            filters: vec![FilterType::Noput.into(), FilterType::Nodelete.into()],
+            ..WatchCreateRequest::default()
+        };
+        Ok(self.create(check).await?.created.clone())
+    }
+
+    /// Asks the member for a watcher that starts now. The member may have [rejected](Seat::created) it.
+    pub(crate) async fn join(&self, create: &WatchCreateRequest) -> Result<Seat, Status> {
+        let watcher =
+            self.create(WatchCreateRequest { start_revision: 0, ..create.clone() }).await?;
+        Ok(Seat { watcher, _call: self.clone() })
+    }
+
+    async fn create(&self, create: WatchCreateRequest) -> Result<Watcher, Status> {
+        let is_short = create.encoded_len() < ACCEPTED_BYTES;
+        let call = &self.0.value.call;
+        let created = tokio::select! {
+            biased;
+            created = call.create(create) => created,
+            () = call.stalled() => Err(etcd_grpc::statuses::timeout()),
+        };
+        created.map_err(|status| match status.code() {
+            // The message of another watch was too large.
+            Code::ResourceExhausted if is_short => Status::unavailable(status.message()),
+            _ => status,
+        })
+    }
+
+    /// Waits until a watch may open a call for its history.
+    pub(crate) async fn turn_to_catch_up(&self) -> OwnedSemaphorePermit {
+        let turns = self.0.value.call.catching_up.clone();
+        turns.acquire_owned().await.expect("nobody closes the semaphore")
+    }
+
+    /// Whether a watch reads history, and so may have two watchers at the member.
+    pub(crate) fn is_catching_up(&self) -> bool {
+        self.0.value.call.catching_up.available_permits() < MAX_CATCHING_UP
     }
 }
 
 impl SharedCall {
+    async fn run(
+        self: Arc<Self>,
+        upstream: Arc<Upstream>,
+        caller: Caller,
+        connection: Arc<SharedConnection>,
+        requests: BoxStream<'static, RequestUnion>,
+    ) {
+        let Err(status) = match MemberCall::open(&upstream, &connection, &caller, requests).await {
+            Ok(responses) => self.serve(responses).await,
+            Err(status) => Err(status),
+        };
+        self.state.lock().fail(&status);
+    }
+
     async fn create(&self, create: WatchCreateRequest) -> Result<Watcher, Status> {
         let (reply, watcher) = oneshot::channel();
         let place = self.requests.reserve().await;
@@ -188,6 +296,7 @@ impl SharedCall {
         while std::mem::replace(&mut before, answered()) != before {
             sleep(DIAL_TIMEOUT).await;
         }
+        self.state.lock().is_stalled = true;
     }
 
     /// Passes the responses to the seats, until the call fails.
@@ -222,7 +331,7 @@ impl SharedCall {
         if !response.created {
             return state.deliver(response);
         }
-        if !response.canceled {
+        if is_seated(&response) {
             let missed = response.header.unwrap_or_default().revision;
             let seat = SeatState { sink: None, missed, progress_seen: state.progress.1 };
             state.seats.insert(response.watch_id, seat);
@@ -236,7 +345,16 @@ impl SharedCall {
     }
 }
 
+/// Whether the response to a request for a watcher leaves one at the member.
+fn is_seated(created: &WatchResponse) -> bool {
+    !created.canceled && created.watch_id != CHECK_WATCH_ID
+}
+
 impl State {
+    fn takes_watchers(&self) -> bool {
+        self.failure.is_none() && !self.is_stalled
+    }
+
     fn deliver(&mut self, response: WatchResponse) {
         let id = response.watch_id;
         if response.canceled {
@@ -299,27 +417,17 @@ impl Seat {
         &self.watcher.created
     }
 
-    /// Waits until the watch may open a call for its history.
-    pub(crate) async fn turn_to_catch_up(&self) -> OwnedSemaphorePermit {
-        self.watcher
-            .call
-            .catching_up
-            .clone()
-            .acquire_owned()
-            .await
-            .expect("nobody closes the semaphore")
-    }
-
-    /// Passes all further responses to a sink, if they have every event from the revision `next` on.
+    /// Passes all further responses to a sink, if they have every event that the watch needs. `next` gets the first
+    /// revision whose events the seat is sure to have, and returns the first that is needed.
     /// Fails if the seat has ended.
     pub(crate) fn attach(
         &self,
-        next: i64,
+        next: impl FnOnce(i64) -> i64,
         sink: impl FnOnce() -> Sink,
     ) -> Result<Option<End>, Status> {
         let mut state = self.watcher.call.state.lock();
         let seat = state.seats.get_mut(&self.created().watch_id).ok_or_else(ended_early)?;
-        Ok((seat.missed < next).then(|| {
+        Ok((seat.missed < next(seat.missed + 1)).then(|| {
             let (ended, end) = oneshot::channel();
             seat.sink = Some((sink(), ended));
             end
@@ -335,8 +443,8 @@ impl Seat {
 
 impl Drop for Watcher {
     fn drop(&mut self) {
-        let WatchResponse { watch_id, canceled: is_rejected, .. } = self.created;
-        if !is_rejected {
+        let watch_id = self.created.watch_id;
+        if is_seated(&self.created) {
             let mut state = self.call.state.lock();
             state.seats.remove(&watch_id);
             state.asked.remove(&watch_id);

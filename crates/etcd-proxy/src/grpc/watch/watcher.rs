@@ -5,30 +5,26 @@ use std::task::Waker;
 use std::time::Duration;
 
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
-use etcd_proto::etcdserverpb::{
-    RangeRequest, RangeResponse, ResponseHeader, WatchCreateRequest, WatchResponse,
-};
-use tokio::time::timeout;
-use tonic::Status;
+use etcd_proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::{Code, Status};
 
 use crate::grpc::caller::Caller;
-use crate::grpc::codec::decode;
 use crate::grpc::key_range::{UNBOUNDED, contains};
-use crate::grpc::kv::Kv;
 use crate::grpc::metrics::Metrics;
+use crate::grpc::namespace::Namespace;
 use crate::grpc::shared_map::{Shared, SharedMap};
 use crate::grpc::upstream::{Upstream, is_unavailable};
 use crate::grpc::watch::encoded_events::Response;
-use crate::grpc::watch::event_log::{AllBytes, Phase, Read};
+use crate::grpc::watch::event_log::{AllBytes, Phase, Read, Start};
 use crate::grpc::watch::group::{Subscription, WatchGroup};
-use crate::grpc::watch::member_call::RETRY_INTERVAL;
+use crate::grpc::watch::member_call::{RETRY_INTERVAL, is_over_limit};
 use crate::grpc::watch::member_watch::{MemberWatch, Source};
 use crate::grpc::watch::restore_check::RestoreCheck;
-use crate::grpc::watch::shared_call::SharedCalls;
+use crate::grpc::watch::shared_call::{CallHandle, SharedCalls};
 
-/// How long a new watcher waits for a quorum, and then for a single member.
-const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
-const COUNT_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a new watcher waits for members that are silent.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What watchers must have in common to share a watch.
 type GroupKey = (Caller, WatchCreateRequest);
@@ -37,7 +33,7 @@ type GroupKey = (Caller, WatchCreateRequest);
 pub(crate) struct Watchers {
     pub(crate) upstream: Arc<Upstream>,
     metrics: Arc<Metrics>,
-    kv: Arc<Kv>,
+    namespace: Namespace,
     groups: SharedMap<GroupKey, WatchGroup>,
     calls: Arc<SharedCalls>,
     all_bytes: AllBytes,
@@ -52,12 +48,16 @@ pub(crate) struct Creation {
 }
 
 impl Watchers {
-    pub(crate) fn new(upstream: Arc<Upstream>, metrics: Arc<Metrics>, kv: Arc<Kv>) -> Watchers {
+    pub(crate) fn new(
+        upstream: Arc<Upstream>,
+        metrics: Arc<Metrics>,
+        namespace: Namespace,
+    ) -> Watchers {
         let calls = Arc::new(SharedCalls::new(upstream.clone()));
         Watchers {
             upstream,
             metrics,
-            kv,
+            namespace,
             groups: SharedMap::new(),
             calls,
             all_bytes: AllBytes::default(),
@@ -66,19 +66,20 @@ impl Watchers {
 
     /// Creates a watcher if a member lets its caller read the keys now: the token of an existing
     /// watch may have lost that right. Fails if no member is available.
+    ///
+    /// Other watchers may wait for this future, so it must be polled until it ends or is dropped.
     pub(crate) async fn create(
         self: Arc<Self>,
         caller: Caller,
         mut request: WatchCreateRequest,
-        waker: Waker,
     ) -> Result<Creation, Status> {
         if request.key.is_empty() {
             request.key = UNBOUNDED;
         }
         let group = self.group(&caller, &request);
         let _retained = group.value.retain_events();
-        let header = match self.count(&caller, &request).await {
-            Ok(response) => response.header,
+        let (call, checked) = match self.check(&group.value.source).await {
+            Ok(checked) => checked,
             Err(status) if is_unavailable(&status) => return Err(status),
             Err(status) => {
                 let reason =
@@ -86,40 +87,66 @@ impl Watchers {
                 return Ok(Creation { header: None, watcher: Err(reason) });
             }
         };
-        let rejected = |reason: &str| Ok(Creation { header, watcher: Err(reason.to_owned()) });
+        let mut header = checked.header.unwrap_or_default();
+        let rejected = move |reason: &str| {
+            Ok(Creation { header: Some(header), watcher: Err(reason.to_owned()) })
+        };
+        // A watcher that joins a watch needs no room at the member.
+        if checked.canceled && !is_over_limit(&checked.cancel_reason) {
+            return rejected(&checked.cancel_reason);
+        }
         let start = match request.start_revision {
             ..0 => return rejected(etcd_grpc::statuses::compacted().message()),
-            0 => header.unwrap_or_default().revision + 1,
-            start => start,
+            0 => Start::Now(header.revision + 1),
+            start => Start::At(start),
         };
         if !contains(&request.key, &request.range_end, &request.key) {
             return rejected("mvcc: watcher range is empty");
         }
-        group.value.source.restore_check.record_header(header.unwrap_or_default());
-        let subscription = group.value.subscribe(start, &waker);
+        group.value.source.restore_check.record_header(header);
+        let waker = Waker::noop().clone();
+        let subscription = group.value.subscribe(start, &waker, Some(call));
         // Otherwise a compaction right after the response could cancel the watcher.
-        connected(subscription.watch()).await?;
-        Ok(Creation { header, watcher: Ok(Watcher { request, subscription, group, waker }) })
+        if let Some(reason) = connected(subscription.watch()).await? {
+            return rejected(&reason);
+        }
+        if let Start::Now(_) = start {
+            header.revision = subscription.watch().log.lock().position(subscription.reader) - 1;
+        }
+        let watcher = Watcher { request, subscription, group, waker };
+        Ok(Creation { header: Some(header), watcher: Ok(watcher) })
     }
 
-    /// Counts the watched keys, for the permission and the current revision. The read is
-    /// linearizable if possible: a member that lags would start the watcher before its client's
-    /// earlier writes.
-    async fn count(
-        &self,
-        caller: &Caller,
-        watch: &WatchCreateRequest,
-    ) -> Result<RangeResponse, Status> {
-        let (key, range_end) = (watch.key.clone(), watch.range_end.clone());
-        let count = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
-        let mut result = Err(etcd_grpc::statuses::timeout());
-        for (serializable, limit) in [(false, QUORUM_TIMEOUT), (true, COUNT_TIMEOUT)] {
-            if result.as_ref().is_err_and(is_unavailable) {
-                let read = self.kv.read(caller, RangeRequest { serializable, ..count.clone() });
-                result = timeout(limit, read).await.unwrap_or(result);
+    /// Asks a member for the permission and the current revision. It prefers one that has a quorum: a member that
+    /// lags would start the watcher before its client's earlier writes.
+    async fn check(&self, source: &Source) -> Result<(CallHandle, WatchResponse), Status> {
+        let Source { caller, request, .. } = source;
+        let timed_out = etcd_grpc::statuses::timeout();
+        let started = Instant::now();
+        let mut needs_quorum = true;
+        loop {
+            let mut failure = timed_out.clone();
+            for connection in self.upstream.watch_connections().await? {
+                let call = self.calls.get(caller, &connection, request);
+                if needs_quorum && call.wait_for_writes().await.is_err() {
+                    continue;
+                }
+                match call.check(request).await {
+                    Ok(checked) => return Ok((call, checked)),
+                    Err(status) if status.code() == Code::ResourceExhausted => return Err(status),
+                    Err(status) => failure = status,
+                }
+            }
+            let is_silent = failure.message() == timed_out.message();
+            if !needs_quorum && (!is_silent || started.elapsed() >= CHECK_TIMEOUT) {
+                return Err(failure);
+            }
+            needs_quorum = false;
+            // A member may also report a timeout at once.
+            if is_silent {
+                sleep(RETRY_INTERVAL).await;
             }
         }
-        decode(result?)
     }
 
     fn group(
@@ -139,14 +166,16 @@ impl Watchers {
         };
         let key = (caller.clone(), request.clone());
         let make = || {
+            let mut request = WatchCreateRequest { progress_notify: true, ..request.clone() };
+            self.namespace.prefix_range(&mut request.key, &mut request.range_end);
             WatchGroup::new(Source {
                 upstream: self.upstream.clone(),
                 calls: self.calls.clone(),
                 all_bytes: self.all_bytes.clone(),
                 metrics: self.metrics.clone(),
-                namespace: self.kv.namespace.clone(),
+                namespace: self.namespace.clone(),
                 caller: caller.clone(),
-                request: request.clone(),
+                request,
                 restore_check: RestoreCheck::default(),
             })
         };
@@ -161,14 +190,17 @@ impl Watchers {
 }
 
 /// Waits until a member has created the watch. A client that got `created` for a watch that has failed might
-/// resume after the revision of that response.
-async fn connected(watch: &MemberWatch) -> Result<(), Status> {
+/// resume after the revision of that response. Returns the reason if the members have rejected it.
+async fn connected(watch: &MemberWatch) -> Result<Option<String>, Status> {
     loop {
         let changed = watch.changed.notified();
         match &watch.log.lock().phase {
             Phase::Connecting => {}
             Phase::Failed(status) => return Err(status.clone()),
-            _ => return Ok(()),
+            Phase::Canceled(end) if end.compact_revision == 0 => {
+                return Ok(Some(end.cancel_reason.clone()));
+            }
+            _ => return Ok(None),
         }
         changed.await;
     }
@@ -184,6 +216,13 @@ pub(crate) struct Watcher {
 }
 
 impl Watcher {
+    /// Gives the watcher its id, and the waker of that.
+    pub(crate) fn start(&mut self, id: i64, waker: Waker) {
+        self.request.watch_id = id;
+        self.subscription.watch().log.lock().set_waker(self.subscription.reader, waker.clone());
+        self.waker = waker;
+    }
+
     /// The next response, or `None` if none is ready. The watcher's waker is woken when there may
     /// be another.
     pub(crate) fn next_response(&mut self) -> Result<Option<Response>, Status> {
@@ -198,10 +237,10 @@ impl Watcher {
             let group = &self.group.value;
             self.subscription = match (read, phase) {
                 (Read::Events(response), _) => return Ok(Some(self.own(response))),
-                (Read::Lagged, _) => group.subscribe(next, &self.waker),
+                (Read::Lagged, _) => group.subscribe(Start::At(next), &self.waker, None),
                 // Only revisions that other watchers wanted are compacted.
                 (_, Phase::Canceled(end)) if (1..=next).contains(&end.compact_revision) => {
-                    group.subscribe(next, &self.waker)
+                    group.subscribe(Start::At(next), &self.waker, None)
                 }
                 (_, Phase::Canceled(end)) => {
                     return Ok(Some(self.own(end.into())));
