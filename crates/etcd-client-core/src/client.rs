@@ -181,8 +181,7 @@ impl Client {
                     Err(error) if error.is_refusal() && !self.is_pinned => error,
                     Err(error) => return Err(error),
                 };
-                let deadline = self.deadline.filter(|_| !self.is_patient);
-                if !self.refusals.pause(started, deadline).await {
+                if !self.refusals.pause(started, self.end_of_wait(method, started)).await {
                     return Err(refusal);
                 }
                 if !self.balancer.is_quiet {
@@ -196,6 +195,17 @@ impl Client {
                 self.balancer.rotate();
             }
         })
+    }
+
+    /// Until when a refused call is repeated. A write has a limit even if its command has no deadline, as `txn` has none.
+    fn end_of_wait(&self, method: Method, started: Instant) -> Option<Instant> {
+        match self.deadline {
+            _ if self.is_patient => None,
+            None if method.kind == Kind::AtMostOnce => {
+                started.checked_add(self.config.command_timeout)
+            }
+            deadline => deadline,
+        }
     }
 
     /// Applies the deadline to `work`.

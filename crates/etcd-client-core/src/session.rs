@@ -62,7 +62,8 @@ impl Session {
     pub async fn acquire(&self, value: Bytes) -> Result<(i64, RangeResponse), Error> {
         let put =
             PutRequest { key: self.key.clone(), value, lease: self.lease, ..PutRequest::default() };
-        let mut revision = self.client.call(put).await?.header.unwrap_or_default().revision;
+        let mut revision =
+            self.client.patient().call(put).await?.header.unwrap_or_default().revision;
         let predecessor =
             RangeRequest { max_create_revision: revision - 1, ..self.first(SortOrder::Descend) };
         let mut has_waited = false;

@@ -96,8 +96,9 @@ fn a_plain_command_ends_at_its_timeout_with_the_refusal() {
     let fixture = Fixture::new();
     let member = fixture.start(&[]);
     use_up_rate(&member);
-    for command in [&["put", "t/key", "v"][..], &["get", "t/key"]] {
-        let output = etcdctl(&member).run(&[command, &["--command-timeout=6s"]].concat(), "");
+    for command in [&["put", "t/key", "v"][..], &["get", "t/key"], &["txn"]] {
+        let arguments = [command, &["--command-timeout=5s"]].concat();
+        let output = etcdctl(&member).run(&arguments, "\nput t/key v\n\n\n");
         assert_ends(&output, 1, OVER_RATE);
     }
 }
@@ -167,6 +168,24 @@ fn a_plan_that_exceeds_a_quota_changes_nothing_and_one_that_fits_deletes_first()
         assert_ends(&undo(old, "--force"), 0, "350 written");
         assert_eq!([count(&member, "t/"), count(&member, "t/old/")], [150, 150]);
     }
+}
+
+#[test]
+fn a_plan_for_a_prefix_with_too_much_history_deletes_nothing() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--quota-backend-bytes=16777216", "--unsafe-no-fsync"]);
+    apply(&member, "prefixes: {t/: {max-keys: 200}, t/quiet/: {max-keys: 9}}");
+    assert_ends(&import(&member, &export("t/old/", 150, 1), &[]), 0, "150 written");
+    let client = member.client();
+    let value = "v".repeat(200_000);
+    assert!((0..100).any(|_| client.put("t/state", &value).is_err()));
+    let refused = import(&member, &export("t/updated/", 150, 1), &["--prune"]);
+    assert_ends(&refused, 1, r#"nothing was written: the prefix "t/" has"#);
+    assert_eq!(count(&member, "t/old/"), 150);
+    assert_ends(&import(&member, &export("t/quiet/", 1, 1), &[]), 0, "1 written");
 }
 
 #[test]

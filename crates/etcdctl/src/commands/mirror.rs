@@ -126,7 +126,8 @@ async fn make_mirror(args: &ParsedArgs) -> Result {
         credentials,
         ..source.config.only(&endpoint)
     })
-    .await?;
+    .await?
+    .patient();
     let (prefix, revision) = (args.text("prefix"), args.int("rev"));
     let destination_prefix =
         match (args.text("dest-prefix").as_str(), args.is_true("no-dest-prefix")) {

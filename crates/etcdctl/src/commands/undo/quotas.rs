@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
-use etcd_cli::quote;
-use etcd_proto::etcdserverpb::TenantListResponse;
+use etcd_cli::{quote, size};
+use etcd_proto::etcdserverpb::{PrefixUse, TenantListResponse};
 
 use super::step::{Status, Step};
 
@@ -78,9 +78,39 @@ impl QuotaUse {
     }
 }
 
+/// Says why a prefix takes none of the plan's puts while the store has only `free_bytes` left: its history is too large.
+pub(super) fn excess_history(
+    list: &TenantListResponse,
+    steps: &[Step],
+    free_bytes: u64,
+) -> Option<String> {
+    let max = list.max_history_bytes;
+    if free_bytes >= max {
+        return None;
+    }
+    let mut over = list.prefixes.iter().filter(|it| it.history_bytes.unsigned_abs() > max);
+    let PrefixUse { prefix, history_bytes, .. } = over.find(|outer| {
+        // History counts only for the longest limited prefix of a key.
+        let inner = list.prefixes.iter().map(|it| &it.prefix);
+        let inner = Vec::from_iter(
+            inner.filter(|it| **it != outer.prefix && it.starts_with(&outer.prefix)),
+        );
+        let mut puts =
+            steps.iter().filter(|it| it.status == Status::Planned && it.target.is_some());
+        puts.any(|put| {
+            put.key.starts_with(&outer.prefix) && !inner.iter().any(|it| put.key.starts_with(it))
+        })
+    })?;
+    Some(format!(
+        "the prefix {} has {} of history, so it takes no puts while the store is nearly full",
+        quote(prefix),
+        size(history_bytes.unsigned_abs())
+    ))
+}
+
 #[cfg(test)]
 mod tests {
-    use etcd_proto::etcdserverpb::{PrefixLimit, PrefixUse, TenantLimits};
+    use etcd_proto::etcdserverpb::{PrefixLimit, TenantLimits};
     use etcd_proto::mvccpb::KeyValue;
 
     use super::*;

@@ -2,9 +2,9 @@
 //! one that exceeds a prefix's would stop halfway.
 
 use etcd_cli::size;
-use etcd_proto::etcdserverpb::StatusRequest;
+use etcd_proto::etcdserverpb::{StatusRequest, TenantListResponse};
 
-use super::quotas::QuotaUse;
+use super::quotas::{QuotaUse, excess_history};
 use super::step::{Status, Step};
 use super::writes::TXN_KEYS;
 use crate::pace::tenant_limits;
@@ -27,16 +27,21 @@ pub(crate) async fn shortages(
         // All quotas let deletions pass.
         return Vec::new();
     }
-    let quotas = QuotaUse::of(&tenant_limits(&reader.client).await, steps);
+    let limits = tenant_limits(&reader.client).await;
+    let quotas = QuotaUse::of(&limits, steps);
     let mut shortages = Vec::from_iter(quotas.iter().filter_map(QuotaUse::shortage));
-    if let Some(shortage) = store_shortage(reader, steps).await {
+    if let Some(shortage) = store_shortage(reader, &limits, steps).await {
         shortages.push(format!("{shortage}. {}", advice.await));
     }
     shortages
 }
 
 /// `None` if the plan fits the store, or if the member does not tell its quota.
-async fn store_shortage(reader: &PastReader, steps: &[Step]) -> Option<String> {
+async fn store_shortage(
+    reader: &PastReader,
+    limits: &TenantListResponse,
+    steps: &[Step],
+) -> Option<String> {
     let planned = || steps.iter().filter(|step| step.status == Status::Planned);
     let puts = planned().filter(|step| step.target.is_some()).count();
     let row = |step: &Step| {
@@ -47,6 +52,9 @@ async fn store_shortage(reader: &PastReader, steps: &[Step]) -> Option<String> {
     let status = reader.client.timed().call(StatusRequest {}).await.ok()?;
     let quota = u64::try_from(status.db_size_quota).ok().filter(|quota| *quota > 0)?;
     let free = quota.saturating_sub(status.db_size_in_use.unsigned_abs());
+    if let Some(excess) = excess_history(limits, steps, free) {
+        return Some(excess);
+    }
     let (needed, extent, verb) = match reader.is_etcd().await {
         true => (stored * BBOLT_GROWTH + checked, "up to", "could"),
         false => (stored + checked, "about", "would"),
