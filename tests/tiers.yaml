@@ -112,6 +112,7 @@
     - "overload::floods::"
     - "overload::response_memory::the_memory_of_a_range_does_not_grow_with_its_keys"
     - "proxies::silent_peers::a_hung_member_fails_keepalive_and_suspends_progress_requests"
+    - "proxies::watches::a_watch_leaves_a_member_that_is_cut_off"
     - "reads::without_a_quorum_serializable_reads_succeed_and_linearizable_reads_time_out"
     - "reconfiguration::checksums::a_member_that_was_restored_with_another_value_lease_or_user_gets_the_data_of_the_others"
     - "reconfiguration::growth::a_cluster_grows_to_five_and_removes_its_leader_without_losing_a_write"

@@ -4,12 +4,17 @@ use super::leases::renewals;
 use super::setup::{grpc_proxy, proxy_metric, single, wait_for_watchers};
 use super::watch_stream::WatchStream;
 use etcd_proto::authpb::Permission;
-use etcd_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, RangeRequest};
-use etcd_tests::{Call, Cluster, Etcdctl, Member, Outcome, RawClient};
+use etcd_proto::etcdserverpb::watch_request::RequestUnion;
+use etcd_proto::etcdserverpb::{
+    AuthenticateRequest, AuthenticateResponse, RangeRequest, WatchCancelRequest,
+};
+use etcd_tests::process::server_is_ours;
+use etcd_tests::{Call, Cluster, Etcdctl, Member, Outcome, RawClient, Scrape};
 use prost::Message as _;
 use tonic::Code;
 
 const PASSWORD: &str = "open-sesame";
+const REFUSED_WATCHERS: &str = r#"etcd_budget_limit_reached_total{limit="user-watchers""#;
 
 /// A proxy, and the tokens of root, of ann, who may read `k`, and of bob. Lease 1 has that key.
 fn with_users(cluster: &Cluster) -> (Member, [String; 3]) {
@@ -107,6 +112,32 @@ fn a_client_that_would_not_report_a_revoked_watcher_loses_its_stream_and_no_hist
     as_root(&cluster.members[0], "user revoke-role ann reader");
     assert_eq!(ann.next().unwrap().header.unwrap().revision, 2, "the revision to resume after");
     assert_eq!(ann.next().unwrap_err().code(), Code::Unavailable);
+}
+
+#[test]
+fn a_user_at_its_limit_of_watchers_can_share_and_replace_them() {
+    if !server_is_ours() {
+        return;
+    }
+    let cluster = single();
+    let member = &cluster.members[0];
+    let (proxy, [root, ..]) = with_users(&cluster);
+    let apply = ["tenant", "apply", "-", &format!("--user=root:{PASSWORD}")];
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
+    assert!(etcdctl.run(&apply, "users: {root: {max-watchers: 1}}").status.success());
+    let mut stream = WatchStream::open(&proxy, &[("token", &root)]);
+    assert!([0, 1].into_iter().all(|id| stream.create("a", 0).watch_id == id));
+    let reached = || {
+        Scrape::of(&member.client_url).with_prefix(REFUSED_WATCHERS).any(|(_, count)| count > 0.0)
+    };
+    assert!(!reached(), "the check of the second watcher has needed no room");
+    assert!(stream.create("b", 0).cancel_reason.ends_with(r#"user "root" has max-watchers 1"#));
+    assert!(reached());
+    for watch_id in [0, 1] {
+        stream.send(RequestUnion::CancelRequest(WatchCancelRequest { watch_id }));
+        assert!(stream.next().unwrap().canceled);
+    }
+    assert_eq!(stream.create("b", 0).watch_id, 2);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use etcd_budget::{Options, Pool, Reservation};
+use etcd_grpc::proxy::{CHECK_WATCH_ID, SHARED_WATCH};
 use etcd_proto::etcdserverpb::request_op::Request as Operation;
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
@@ -33,9 +34,13 @@ impl Client {
     }
 
     fn open_as(harness: &Harness, user_agent: &'static str) -> Client {
+        Client::open_with(harness, "user-agent", user_agent)
+    }
+
+    fn open_with(harness: &Harness, name: &'static str, value: &'static str) -> Client {
         let (requests, receiver) = mpsc::unbounded_channel();
         let mut request = tonic::Request::new(UnboundedReceiverStream::new(receiver));
-        request.metadata_mut().insert("user-agent", user_agent.parse().expect("ASCII"));
+        request.metadata_mut().insert(name, value.parse().expect("ASCII"));
         let mut client = harness.watch();
         Client { requests, responses: responses(async move { client.watch(request).await }) }
     }
@@ -461,4 +466,24 @@ async fn a_watcher_without_memory_gets_a_second_try_and_then_a_code_from_which_c
     client.create(on("a"));
     let status = client.responses.try_next().await.expect_err("no memory");
     assert_eq!(status.code(), Code::Unavailable);
+}
+
+#[tokio::test]
+async fn a_proxys_stream_outlasts_a_lack_of_memory_and_its_checks_need_none() {
+    let harness = Harness::alone().await;
+    let budget = harness.views.budget();
+    budget.configure(Options { memory_bytes: 0, ..Options::UNLIMITED });
+    let _others = budget.charge(Pool::Watchers, Pool::MIN_BYTES);
+    let mut client = Client::open_with(&harness, SHARED_WATCH, "true");
+    for id in 0..4 {
+        client.create(on("a"));
+        assert_eq!(client.text().await, format!("{id} @1 created"));
+    }
+    client.create(on("a"));
+    assert_eq!(client.next().await.cancel_reason, etcd_budget::Error::Exhausted.to_string());
+    client.create(WatchCreateRequest { watch_id: CHECK_WATCH_ID, ..on("a") });
+    client.cancel(CHECK_WATCH_ID);
+    client.cancel(0);
+    assert_eq!(client.text().await, format!("{CHECK_WATCH_ID} @1 created"));
+    assert_eq!(client.text().await, "0 @1 canceled");
 }
