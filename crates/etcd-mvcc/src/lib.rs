@@ -64,7 +64,7 @@ pub use read::usage::{KeyUsage, UsageWalk};
 pub use replica::Replica;
 pub use revision::{Kind, Revision};
 pub use store::hash_cache::KeyValueHash;
-pub use time_search::{Reading, TimeSearch, UnclearTime};
+pub use time_search::{KnownStates, Reading, TimeSearch, UnclearTime};
 pub use writer::Writer;
 pub use writer::write_txn::{
     DeleteOutcome, LeaseChange, Previous, PutArgs, PutOutcome, TxnOutcome, WriteTxn,

@@ -43,11 +43,22 @@ struct Period {
     skipped: Range<i64>,
 }
 
+/// How far back the states reach that a search can read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KnownStates {
+    /// A moment before the oldest one lies before the cluster had data, so no time means it.
+    All,
+    /// Older ones are compacted, have expired or have no time, and a time may mean one of those.
+    Recent,
+}
+
 /// The clocks disagree on the state that a time means.
 #[derive(Debug, Clone, PartialEq)]
 pub struct UnclearTime {
     by_latest: Option<Point>,
     by_earlier: Vec<Point>,
+    /// Whether an earlier clock also gives a state that is no longer known.
+    has_lost_state: bool,
     is_after_jumps: bool,
 }
 
@@ -83,17 +94,24 @@ impl TimeSearch {
     /// time. `None` stands for a moment before the oldest known state.
     ///
     /// # Errors
-    /// The states differ.
-    pub fn finish(&self, states: &[Option<Point>]) -> Result<Option<Point>, UnclearTime> {
+    /// The states differ, also if only one of them is still known.
+    pub fn finish(
+        &self,
+        states: &[Option<Point>],
+        known: KnownStates,
+    ) -> Result<Option<Point>, UnclearTime> {
         let by_latest = states[0].filter(|_| !self.is_forgotten);
         let mut by_earlier = Vec::from_iter(states.iter().flatten().copied());
         by_earlier.retain(|it| by_latest.map(position) != Some(position(*it)));
         by_earlier.sort_by_key(|it| position(*it));
         by_earlier.dedup_by_key(|it| position(*it));
-        if by_earlier.is_empty() {
+        let has_lost_state =
+            known == KnownStates::Recent && by_latest.is_some() && states.contains(&None);
+        if by_earlier.is_empty() && !has_lost_state {
             return Ok(by_latest);
         }
-        Err(UnclearTime { by_latest, by_earlier, is_after_jumps: self.readings[0].until == LAST })
+        let is_after_jumps = self.readings[0].until == LAST;
+        Err(UnclearTime { by_latest, by_earlier, has_lost_state, is_after_jumps })
     }
 }
 
@@ -146,6 +164,11 @@ impl Reading {
 }
 
 impl UnclearTime {
+    /// Whether a longer history could name a state that this one lacks.
+    pub fn lacks_state(&self) -> bool {
+        self.has_lost_state || self.by_latest.is_none()
+    }
+
     /// The revision, if the time was counted back from the present and the clock has not jumped since.
     pub fn revision_for_age(&self) -> Option<i64> {
         self.by_latest.filter(|_| self.is_after_jumps).map(|state| state.revision)
@@ -162,12 +185,13 @@ impl fmt::Display for UnclearTime {
                 _ => format!("revision {} at index {}", state.revision, state.index),
             }
         };
+        let lost = self.has_lost_state.then(|| "an unknown revision".to_owned());
         write!(
             f,
             "the leader's clock has jumped, so this time is doubtful: it means {} by the latest clock, \
              and {} by an earlier one. Give a revision instead of the time",
             self.by_latest.as_ref().map_or("no known revision".to_owned(), name),
-            Vec::from_iter(self.by_earlier.iter().map(name)).join(" or ")
+            Vec::from_iter(lost.into_iter().chain(self.by_earlier.iter().map(name))).join(" or ")
         )
     }
 }
@@ -215,7 +239,10 @@ mod tests {
         fn find(&self, minute: i64) -> Result<Option<i64>, Vec<i64>> {
             let search = TimeSearch::new(&self.jumps, (EPOCH + minute) * MINUTE + MINUTE / 2);
             let state = |it: &Reading| self.states.iter().copied().rfind(|at| it.has_passed(*at));
-            match search.finish(&Vec::from_iter(search.readings().iter().map(state))) {
+            let states = Vec::from_iter(search.readings().iter().map(state));
+            let is_compacted = self.states[0].revision > 0;
+            let known = if is_compacted { KnownStates::Recent } else { KnownStates::All };
+            match search.finish(&states, known) {
                 Ok(state) => Ok(state.map(|it| it.revision)),
                 Err(it) => {
                     Err(it.by_latest.iter().chain(&it.by_earlier).map(|it| it.revision).collect())
@@ -273,7 +300,28 @@ mod tests {
         assert_eq!(history.find(192), Ok(Some(192)));
     }
 
+    #[test]
+    fn a_compaction_leaves_the_times_alone_that_only_one_clock_has_shown() {
+        let mut history = History::new(&[(20, 10), (40, 0)], true);
+        history.states.drain(..22);
+        assert_eq!([25, 40].map(|minute| history.find(minute)), [Err(vec![25]), Ok(Some(40))]);
+    }
+
     proptest! {
+        #[test]
+        fn no_compaction_makes_a_doubtful_time_mean_a_state(
+            periods in prop::collection::vec((1..20_usize, -30..30_i64), 1..6),
+            compacted in any::<prop::sample::Index>(),
+        ) {
+            let mut history = History::new(&periods, true);
+            let mut doubtful = Vec::from_iter(-30..130);
+            doubtful.retain(|minute| history.find(*minute).is_err());
+            history.states.drain(..compacted.index(history.states.len()));
+            for minute in doubtful {
+                prop_assert_eq!(history.find(minute).ok().flatten(), None, "{}", minute);
+            }
+        }
+
         #[test]
         fn once_the_clock_is_right_no_time_means_another_state(
             mut periods in prop::collection::vec((1..20_usize, -30..30_i64), 0..6),

@@ -119,6 +119,51 @@ fn a_time_that_occurred_twice_is_refused_with_both_revisions() {
 }
 
 #[test]
+fn a_time_that_occurred_twice_stays_doubtful_if_only_the_first_occurrence_is_compacted() {
+    let (mut setup, clock, etcdctl) = start(-62 * 60);
+    let time = (chrono::Utc::now() - chrono::TimeDelta::minutes(61)).to_rfc3339();
+    // The time lies after the revisions 2 and 4.
+    setup.upload(1);
+    rest_until(&mut setup, &clock, -60 * 60);
+    setup.upload(1);
+    clock.set_offset(-90 * 60);
+    let revision = setup.upload(1);
+    rest_until(&mut setup, &clock, 0);
+    setup.upload(1);
+    setup.client().compact(CompactionRequest { revision, physical: true }).expect("a compaction");
+    assert_doubtful(&setup, &etcdctl, &time, [4, 2]);
+
+    setup.member().set_flag("--backup-url", "");
+    rest_until(&mut setup, &clock, 0);
+    let both = "revision 4 by the latest clock, and an unknown revision by";
+    for command in [&["undo", "key0", "--yes", "--to"][..], &["history", "key0", "--since"]] {
+        let said = etcdctl.fail(&[command, &[&time]].concat());
+        assert!(said.contains(both), "{said}");
+    }
+}
+
+#[test]
+fn a_time_that_occurred_twice_is_doubtful_if_the_archive_lacks_the_first_occurrence() {
+    let mut setup = Setup::prepare(1);
+    let clock = preload::install(&mut setup.cluster, None).remove(0);
+    let time = (chrono::Utc::now() - chrono::TimeDelta::minutes(61)).to_rfc3339();
+    setup.member().set_flag("--backup-url", "");
+    clock.set_offset(-62 * 60);
+    setup.cluster.start_all();
+    setup.client().put("key0", "").expect("a put");
+    setup.archive.configure(&mut setup.cluster.members[0], "10ms");
+    rest_until(&mut setup, &clock, -60 * 60);
+    setup.archive.wait_for(2);
+    setup.upload(1);
+    clock.set_offset(-90 * 60);
+    setup.upload(1);
+    rest_until(&mut setup, &clock, 0);
+    setup.upload(1);
+    let both = "revision 4 by the latest clock, and an unknown revision by";
+    assert_fails(restore(&setup, &time), &[both]);
+}
+
+#[test]
 fn a_correction_by_minutes_leaves_the_pauses_of_a_quiet_cluster_alone() {
     const DAY: i64 = 24 * 3600;
     let (mut setup, clock, etcdctl) = start(-6 * DAY);

@@ -95,11 +95,13 @@ impl HistoryService {
             move |it: UnclearTime| it.revision_for_age().filter(|_| age_micros > 0).ok_or(it);
         let read = move |views: &Views, _: &mut _| stored::revision_at(views, time_micros, settle);
         let mut found = self.reader.read_admitted(&caller, PAGE_MEMORY_BYTES, read).await?.0;
-        let is_open = found.as_ref().is_ok_and(|it| !it.exact);
+        let is_open = found.as_ref().map_or_else(UnclearTime::lacks_state, |it| !it.exact);
         if let Some(archive) = self.archive_for(&identity).ok().filter(|_| is_open) {
             let least = found.as_ref().map_or(EMPTY_REVISION, |it| it.revision);
             let is_possible = |it: i64| (least..=self.views.mvcc.revision()).contains(&it);
             let archived = self.archived_revision_at(&caller, archive, time_micros).await?;
+            // The archive may not have the latest jump yet, so it settles no doubt. It can name the revisions.
+            let archived = archived.map(|revision| revision.filter(|_| found.is_ok()));
             match archived.or_else(|unclear| settle(unclear).map(Some)) {
                 Ok(Some(revision)) if is_possible(revision) => {
                     found = Ok(RevisionAtResponse { revision, exact: true, ..Default::default() });

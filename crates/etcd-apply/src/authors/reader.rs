@@ -2,12 +2,15 @@
 
 use std::ops::ControlFlow;
 
-use etcd_mvcc::{ClockJumps, TimeSearch, UnclearTime};
+use etcd_mvcc::{ClockJumps, KnownStates, TimeSearch, UnclearTime};
 use etcd_proto::backuppb::Point;
 use etcd_storage::{Storage, TableId};
 
 use crate::Error;
 use crate::authors::row::{self, Authorship};
+
+/// The revision of the first write to an empty store.
+const FIRST_WRITTEN_REVISION: i64 = 2;
 
 /// The times and authors of the revisions from the compact revision on. Revisions that come from etcd or from a
 /// format before 3 have none. All calls may block on storage.
@@ -57,8 +60,11 @@ impl<'s> Authors<'s> {
         let search = TimeSearch::new(&jumps, time_micros);
         let states =
             search.readings().iter().map(|it| self.newest(current, |at| it.has_passed(at)));
-        let found = search.finish(&states.collect::<Result<Vec<_>, _>>()?);
-        Ok(found.map(|state| state.map(|it| it.revision)))
+        let states = states.collect::<Result<Vec<_>, _>>()?;
+        // This is read last, since a compaction may run meanwhile.
+        let has_first = !self.row_at(FIRST_WRITTEN_REVISION)?.is_empty();
+        let known = if has_first { KnownStates::All } else { KnownStates::Recent };
+        Ok(search.finish(&states, known).map(|state| state.map(|it| it.revision)))
     }
 
     /// The newest dated revision up to `current` that fits.

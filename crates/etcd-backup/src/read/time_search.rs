@@ -2,7 +2,7 @@
 
 use std::slice;
 
-use etcd_mvcc::{ClockJumps, Reading, TimeSearch};
+use etcd_mvcc::{ClockJumps, KnownStates, Reading, TimeSearch};
 use etcd_proto::backuppb::Point;
 use tokio::task::spawn_blocking;
 
@@ -12,6 +12,9 @@ use crate::moment::point_after;
 use crate::read::plan::{NOT_RESTORABLE, refusal};
 use crate::read::wrong_clocks;
 use crate::{Archive, Error, Moment, Plan, Target, Timeline};
+
+/// The revision of the empty store.
+const EMPTY_REVISION: i64 = 1;
 
 /// The plans for a time, even if the timeline ends before it. If the clock has jumped, it looks for the
 /// state already and returns that too, and the plans lead to its index.
@@ -40,7 +43,10 @@ pub(crate) async fn plans_for_time<'t>(
     }
     let unknown = || refusal(NOT_RESTORABLE, timelines);
     let reading = &search.readings()[0];
-    let (found, plan) = search.finish(&states)?.zip(plan_for(reading)).ok_or_else(unknown)?;
+    let (found, plan) = search
+        .finish(&states, known_states(timeline))?
+        .zip(plan_for(reading))
+        .ok_or_else(unknown)?;
     if reading.has_passed(first_unknown(plan)) {
         let incomplete = plan.check_complete().err().filter(|_| plan.span.is_current);
         return Err(incomplete.unwrap_or_else(unknown));
@@ -48,6 +54,12 @@ pub(crate) async fn plans_for_time<'t>(
     let mut plans = Plan::all(slice::from_ref(timeline), Target::Index(found.index))?;
     plans.sort_by_key(|it| it.span.last.chain != plan.span.last.chain);
     Ok((plans, Some(Moment::of(found))))
+}
+
+/// A timeline lacks the states from before the backup was set up, and those that have expired.
+fn known_states(timeline: &Timeline) -> KnownStates {
+    let begins_empty = timeline.spans.iter().any(|span| span.start.revision <= EMPTY_REVISION);
+    if begins_empty { KnownStates::All } else { KnownStates::Recent }
 }
 
 /// The first moment at which the cluster may have had changes that the span of a plan lacks.
