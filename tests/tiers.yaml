@@ -155,6 +155,7 @@
     - "follow::a_source_that_was_compacted_at_its_last_revision_is_verified"
     - "follow::three_members_are_followed_while_their_leader_is_killed"
     - "history::a_plain_etcd_gets_keys_back_from_its_snapshot"
+    - "in_place::future_watchers::a_restore_by_etcds_own_code"
     - "in_place::restores::a_majority_of_etcd_3_4"
     - "interrupted::snapshot_install::"
     - "leases::etcdctl_manages_leases"

@@ -4,6 +4,7 @@ pub(crate) mod steps;
 pub(crate) mod terminal;
 mod advice;
 mod commands;
+mod future_watchers;
 mod kills;
 mod later_states;
 mod promises;

@@ -15,6 +15,7 @@ pub mod status_compat;
 pub mod decoder;
 pub mod unary_fast_path;
 pub mod watch_fragments;
+pub mod future_watchers;
 pub mod method_metrics;
 pub mod call_metrics;
 pub mod request_counter;

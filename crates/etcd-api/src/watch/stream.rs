@@ -2,6 +2,7 @@
 
 mod events;
 mod ending;
+mod future_watchers;
 mod watchers;
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -25,6 +26,7 @@ use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use tonic::{Status, Streaming};
 
+use self::future_watchers::FutureWatchers;
 use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
@@ -106,6 +108,7 @@ pub(crate) struct WatchCall {
     /// Returns a request that found no room, when it is time for its second try. Later requests wait for it.
     postponed: Option<BoxFuture<'static, WatchRequest>>,
     watchers: BTreeMap<i64, WatchOptions>,
+    future_watchers: FutureWatchers,
     watcher_memory: Reservation,
     share: WatcherShare,
     /// The length of the events since the last portion that was recorded.
@@ -177,6 +180,7 @@ impl WatchCall {
             resumed_in_a_row: 0,
             postponed: None,
             watchers: BTreeMap::new(),
+            future_watchers: FutureWatchers::default(),
             steps: HashMap::new(),
             responses: Vec::new(),
             paged: None,
@@ -255,6 +259,9 @@ impl WatchCall {
             }
             next = self.stream.next() => self.respond_to_all(next.map_err(unreadable)?).await?,
             () = self.permit.outdated(&self.service.authorizer) => self.reauthorize().await,
+            checked = self.future_watchers.next(&self.service.raft), if !self.future_watchers.is_empty() => {
+                self.cancel_beyond_recovery(checked);
+            }
             _ = self.progress.tick() => self.tick(),
             error = &mut self.cancellation => self.end = Some(error.into()),
         }

@@ -6,6 +6,7 @@ mod member_call;
 mod read_barrier;
 mod shared_call;
 mod restore_check;
+mod future_watcher;
 mod member_watch;
 mod group;
 mod ready_set;

@@ -5,12 +5,14 @@ use etcd_grpc::client_library::{
     is_python, resumes_from_created, revision_before_start, status_for_revocation,
 };
 use etcd_grpc::statuses::TOO_MANY_WATCHERS;
+use etcd_grpc::future_watchers::{cancellation, is_beyond_recovery};
 use etcd_mvcc::KeyRange;
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use etcd_watch::{Created, Filter, Interest};
 use tonic::Status;
 
+use super::future_watchers::StartRevisions;
 use super::{NO_WATCHER, Progress, WATCHER_BYTES, WatchCall, WatchOptions};
 use crate::Error;
 use crate::call::span_attributes;
@@ -33,6 +35,9 @@ impl WatchCall {
         let response = match self.create_watcher(request).await {
             Ok(Created { id, revision }) => {
                 self.unserved.extend((1..=revision).contains(&start).then_some((id, start)));
+                if is_beyond_recovery(start, self.service.headers.header(revision)) {
+                    self.future_watchers.add(id, start);
+                }
                 self.watcher_memory.resize(self.watcher_memory.bytes() + options.bytes);
                 self.watchers
                     .insert(id, WatchOptions { _counted: self.caller.count_watcher(), ..options });
@@ -153,6 +158,17 @@ impl WatchCall {
         }
     }
 
+    /// Cancels those of the watchers that still start in the future after a read index.
+    pub(super) fn cancel_beyond_recovery(&mut self, checked: StartRevisions) {
+        let header = self.service.headers.header(self.service.views.mvcc.revision());
+        for (id, start) in checked {
+            if is_beyond_recovery(start, header) {
+                self.remove(id);
+                self.send(cancellation(id, header));
+            }
+        }
+    }
+
     /// Cancels a watcher. An unknown id gets no response, as in etcd.
     pub(super) fn cancel(&mut self, id: i64, cancel_reason: String) {
         if let Some(revision) = self.remove(id) {
@@ -167,6 +183,7 @@ impl WatchCall {
         let freed = self.watchers.remove(&id).map_or(0, |options| options.bytes);
         self.watcher_memory.resize(self.watcher_memory.bytes() - freed);
         self.share.remove(1);
+        self.future_watchers.remove(id);
         self.steps.remove(&id);
         self.unserved.remove(&id);
         Some(revision)

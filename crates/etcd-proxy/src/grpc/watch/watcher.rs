@@ -17,6 +17,7 @@ use crate::grpc::shared_map::{Shared, SharedMap};
 use crate::grpc::upstream::{Upstream, is_unavailable};
 use crate::grpc::watch::encoded_events::Response;
 use crate::grpc::watch::event_log::{AllBytes, Phase, Read, Start};
+use crate::grpc::watch::future_watcher;
 use crate::grpc::watch::group::{Subscription, WatchGroup};
 use crate::grpc::watch::member_call::{RETRY_INTERVAL, is_over_limit};
 use crate::grpc::watch::member_watch::{MemberWatch, Source};
@@ -103,6 +104,8 @@ impl Watchers {
         if !contains(&request.key, &request.range_end, &request.key) {
             return rejected("mvcc: watcher range is empty");
         }
+        let end = future_watcher::check(&call, &group.value.source.request, &request, header);
+        let end = end.await.map(Box::new);
         group.value.source.restore_check.record_header(header);
         let waker = Waker::noop().clone();
         let subscription = group.value.subscribe(start, &waker, Some(call));
@@ -113,7 +116,7 @@ impl Watchers {
         if let Start::Now(_) = start {
             header.revision = subscription.watch().log.lock().position(subscription.reader) - 1;
         }
-        let watcher = Watcher { request, subscription, group, waker };
+        let watcher = Watcher { request, subscription, group, waker, end };
         Ok(Creation { header: Some(header), watcher: Ok(watcher) })
     }
 
@@ -213,6 +216,8 @@ pub(crate) struct Watcher {
     subscription: Subscription,
     group: Arc<Shared<GroupKey, WatchGroup>>,
     waker: Waker,
+    /// Cancels the watcher right after its creation.
+    end: Option<Box<WatchResponse>>,
 }
 
 impl Watcher {
@@ -226,6 +231,9 @@ impl Watcher {
     /// The next response, or `None` if none is ready. The watcher's waker is woken when there may
     /// be another.
     pub(crate) fn next_response(&mut self) -> Result<Option<Response>, Status> {
+        if let Some(end) = self.end.take() {
+            return Ok(Some((*end).into()));
+        }
         loop {
             let watch = self.subscription.watch().clone();
             let mut log = watch.log.lock();
