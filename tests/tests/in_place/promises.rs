@@ -2,6 +2,9 @@
 //! most one holder, and each recorded revocation holds.
 
 mod clients;
+mod plan;
+mod hosts;
+mod series;
 
 use etcd_tests::backup::Archive;
 use etcd_tests::process::server_is_ours;

@@ -1,6 +1,6 @@
 //! Watchers, lock holders and users, with what each of them believes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_tests::wait::eventually;
 use etcd_tests::{Etcdctl, Member};
@@ -16,6 +16,8 @@ const SESSIONS: usize = 3;
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Outcome {
     WritesLost,
+    /// After a wrong clock, a recovery that has no later copy cannot know how high the revision was.
+    RevisionMayGoBack,
     /// No client may be disturbed then.
     NothingLost,
 }
@@ -133,6 +135,33 @@ impl Clients {
         revision
     }
 
+    /// Like [`Clients::put`], in a cluster that has just started.
+    pub(super) fn put_after_election(&mut self) -> i64 {
+        eventually("a leader", || self.try_run("get any"));
+        self.put()
+    }
+
+    /// The ids of all leases in the cluster.
+    pub(super) fn leases(&self) -> BTreeSet<String> {
+        self.run("lease list").lines().skip(1).map(str::to_owned).collect()
+    }
+
+    /// Makes unopposed swaps as a Lua client does, whose JSON library sends 14 digits of a revision. It makes several,
+    /// since a longer revision can end in zeros.
+    pub(super) fn swap_with_14_digits(&self) -> Result<(), String> {
+        for _ in 0..2 {
+            let revision = self.revision_after("put swapped old");
+            let sent: f64 = format!("{:.13e}", revision as f64).parse().expect("a number");
+            let txn = format!("mod(\"swapped\") = \"{sent}\"\n\nget swapped\n\n\n");
+            let output = self.etcdctl.run(&as_root("txn"), &txn);
+            assert!(output.status.success(), "{output:?}");
+            if !output.stdout.starts_with(b"SUCCESS") {
+                return Err(format!("a swap fails, since revision {revision} is sent as {sent}"));
+            }
+        }
+        Ok(())
+    }
+
     fn lock(&mut self) {
         let name = self.name("lock");
         let lease = self.sessions[self.random.random_range(..SESSIONS)].clone();
@@ -171,7 +200,7 @@ impl Clients {
         for got in &self.watchers {
             let (_, seen) = self.changes[got - 1];
             assert!(
-                seen < revision,
+                seen < revision || outcome == Outcome::RevisionMayGoBack,
                 "a watcher that has seen {seen} misses a change at {revision}"
             );
             let missed = self.changes[*got..].iter().map(|(key, _)| format!("PUT\n{key}\nvalue\n"));
@@ -180,7 +209,7 @@ impl Clients {
             let output = self.etcdctl.run_until(missed.lines().count(), &words, "");
             let is_told = String::from_utf8_lossy(&output.stderr).contains("compacted");
             let has_all = output.stdout == missed.as_bytes();
-            assert!(has_all || is_told && outcome == Outcome::WritesLost, "{output:?}");
+            assert!(has_all || is_told && outcome != Outcome::NothingLost, "{output:?}");
         }
     }
 
@@ -188,7 +217,7 @@ impl Clients {
         let mut sessions = self.sessions.clone();
         sessions
             .retain(|lease| self.try_run(&format!("lease keep-alive --once {lease}")).is_some());
-        assert!(outcome == Outcome::WritesLost || sessions == self.sessions);
+        assert!(outcome != Outcome::NothingLost || sessions == self.sessions);
         self.locks.retain(|_, lease| sessions.contains(lease));
         self.sessions = sessions;
 
