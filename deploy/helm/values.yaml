@@ -48,7 +48,7 @@ persistence:
   # By default global.storageClass or global.defaultStorageClass, or else the cluster's default class.
   storageClass: ""
   # Five times the quota: files are rewritten, and the Raft log and a checkpoint need space too.
-  # To raise it later, see "Larger volumes" in deploy/manual/kubernetes.md.
+  # To raise it later, see deploy/manual/configure.md#grow-the-volumes.
   size: 10Gi
 
 # The chart refuses a cluster that anybody who reaches its ports can read and change, unless this is

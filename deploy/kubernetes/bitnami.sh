@@ -1,4 +1,4 @@
-# The two moves of deploy/manual/bitnami.md. Source this file in bash. Each move reads from the StatefulSet how far an
+# The migration and the rollback of deploy/manual/bitnami.md. Source this file in bash. Each reads from the StatefulSet how far an
 # earlier call got, so it can be repeated.
 source "$(dirname "${BASH_SOURCE[0]}")/procedures.sh"
 
@@ -10,7 +10,7 @@ move_from_bitnami() {
   if ! is_ours "$old"; then
     count=$(field "$new" '{.spec.replicas}') && apply_chart "$@" --dry-run=client > /dev/null || return
     if [ "$old" ]; then
-      [ "$(replicas)" = "$count" ] || { refuse "set replicaCount to $(replicas), and scale after the move"; return; }
+      [ "$(replicas)" = "$count" ] || { refuse "set replicaCount to $(replicas), and scale after the migration"; return; }
       same_layout "$old" "$new" && can_stop_bitnami || return
     fi
     for ((n = 0; n < count; n++)); do
@@ -177,7 +177,7 @@ apply_chart() {
   elif [ "$release" != "$1" ]; then
     refuse "the cluster belongs to the release $release"
   elif [[ $(helm get metadata "$1" --output json) != *'"chart":"etcd"'* ]]; then
-    refuse "the release $1 has more than etcd, and the move would delete the rest"
+    refuse "the release $1 has more than etcd, and the migration would delete the rest"
   else
     helm upgrade "$@" --reset-values --no-hooks
   fi

@@ -1,4 +1,4 @@
-# The steps of the procedures in deploy/manual/kubernetes.md and the runbooks. Source this file in bash. The functions use
+# The steps of the procedures in deploy/manual/helm-chart.md and the runbooks. Source this file in bash. The functions use
 # kubectl's current namespace, and stop at the first command that fails. None deletes a claim.
 #
 # They only call kubectl and curl. What decides about data is in the image: see crates/etcd-pod/src/rules.

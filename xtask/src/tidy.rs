@@ -10,7 +10,7 @@ mod confined_libraries;
 mod crate_layering;
 mod proxy_dependencies;
 mod host_allocator;
-mod host_effects;
+mod json_order;
 mod module_graph;
 mod module_cycles;
 
@@ -34,7 +34,7 @@ pub(crate) fn run(checkout: &Checkout) -> Result<()> {
     problems.extend(crate_layering::check(&tree, &packages));
     problems.extend(proxy_dependencies::check(&tree));
     problems.extend(host_allocator::check(&checkout.root)?);
-    problems.extend(host_effects::check(&tree));
+    problems.extend(json_order::check(&tree));
     problems.extend(packages::check(&tree));
     if !problems.is_empty() {
         bail!("tidy found problems:\n{}", problems.join("\n"));

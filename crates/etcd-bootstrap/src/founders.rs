@@ -210,7 +210,7 @@ impl Founders {
     async fn refuse(&self, other: &OtherCluster) -> Error {
         other.save(self.note.clone()).await;
         Error::Configuration(format!(
-            "refusing to found a second cluster: the initial member at {} serves the cluster {}, and \
+            "refusing to bootstrap a second cluster: the initial member at {} serves the cluster {}, and \
              this member would serve the empty cluster {} beside it; to join that cluster, run \
              `etcdctl member add` there unless it lists this member, and start this member with an \
              empty data directory and --initial-cluster-state=existing; to replace that cluster, stop \

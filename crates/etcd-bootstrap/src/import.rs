@@ -169,7 +169,7 @@ impl Import {
                 _ = callers.changed() => {}
                 _ = log.tick() => tracing::warn!(
                     peers = missing.values().cloned().collect::<Vec<_>>().join("; "),
-                    "the import waits until a quorum of the members runs this server, and answers or \
+                    "the import waits until a quorum of the members runs etcd-rust, and answers or \
                      dials this one; until then etcd can still start on these data"
                 ),
             }

@@ -121,8 +121,8 @@ pub(crate) async fn probe(dialer: &Dialer, url: &str, path: &str, timeout: Durat
 /// The error for a peer that runs etcd.
 pub(crate) fn running_etcd(url: &str) -> Error {
     Error::Configuration(format!(
-        "a running etcd answers at {url}, and this server cannot be a member of its cluster: \
-         stop all members of the cluster first, then start this server on the data of each"
+        "a running etcd answers at {url}, and etcd-rust cannot be a member of its cluster: \
+         stop all members of the cluster first, then start etcd-rust on the data of each"
     ))
 }
 

@@ -117,7 +117,7 @@ impl ServerConfig {
     ) -> Result<ServerConfig, Error> {
         match ServerConfig::load(flags.into_iter().map(Into::into), [], || None)? {
             Action::Run { config, .. } => Ok(*config),
-            Action::Dev { .. } => Err(Error::invalid("--dev is only for the program".to_owned())),
+            Action::Dev { .. } => Err(Error::invalid("--dev is only for the binary".to_owned())),
             _ => Err(Error::invalid("--help and --version configure no member".to_owned())),
         }
     }

@@ -148,7 +148,7 @@ impl Source {
         }
         Err(Error::Options(format!(
             "{endpoint}/v2/keys has data of the v2 API, which ended with etcd 3.5, and cannot be copied. \
-             Move its clients to the v3 API. Then delete its keys, or restart etcd without --enable-v2"
+             Migrate its clients to the v3 API. Then delete its keys, or restart etcd without --enable-v2"
         )))
     }
 

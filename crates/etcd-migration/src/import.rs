@@ -83,7 +83,7 @@ impl EtcdDirectory {
         }
         let database = Database::open(&path)?;
         if paths.state().exists() {
-            let reason = "it holds data of this server, and there are data of an etcd beside it: move \
+            let reason = "it holds data of etcd-rust, and there are data of an etcd beside it: move \
                           away what you do not want";
             return Err(Error::data(&paths.state(), reason));
         }
@@ -227,8 +227,8 @@ impl EtcdDirectory {
             if let Some(user) = trial.apply(Position { term, index }, &entry)? {
                 let reason = format!(
                     "etcd may have acknowledged this txn of the user {user:?}, which lacks a permission that \
-                     this server demands, and its database does not have the txn yet. Start etcd once more on \
-                     all members, put any key, and stop it. If the other members have moved already, empty \
+                     etcd-rust demands, and its database does not have the txn yet. Start etcd once more on \
+                     all members, put any key, and stop it. If the other members are migrated already, empty \
                      this data directory instead, and let the member rejoin"
                 );
                 return Err(unreadable(&self.paths, index, &reason));
@@ -417,7 +417,7 @@ fn reject_newer(version: Option<&str>, database: &Database) -> Result<(), Error>
     let Some(newer) = newer else { return Ok(()) };
     let (newer, own) = (newer.short(), EtcdVersion::NEWEST.short());
     let reason = format!(
-        "invalid downgrade; it is of etcd {newer}, and this server imports up to {own}: run \
+        "invalid downgrade; it is of etcd {newer}, and etcd-rust imports up to {own}: run \
          `etcdctl downgrade enable {own}` with that etcd first"
     );
     Err(Error::data(database.path(), reason))

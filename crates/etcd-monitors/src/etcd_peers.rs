@@ -26,7 +26,7 @@ pub fn monitor(state: &AppState, own: MemberId, dialer: Dialer) -> BoxFuture<'st
         let members = Vec::from_iter(members);
         families.gauges(
             "etcd_member_runs_etcd",
-            "Whether etcd, and not this server, answers at that member's peer URLs.",
+            "Whether etcd, and not etcd-rust, answers at that member's peer URLs.",
             members.iter().map(|(id, runs)| (vec![("Remote", id.as_str())], (*runs).into())),
         );
     });
@@ -56,7 +56,7 @@ fn warn(peer: &Member) {
         remote_peer_id = %peer.id,
         name = peer.name,
         peer_urls = peer.peer_urls.join(","),
-        "a member runs etcd, and takes no part in this cluster: stop that etcd, and start this server \
+        "a member runs etcd, and takes no part in this cluster: stop that etcd, and start etcd-rust \
          on its data. If the cluster goes back to etcd, run `etcdutl rollback` here instead"
     );
 }

@@ -147,7 +147,9 @@ fn read(path: &Path) -> Result<TenantLimits, String> {
 
 fn convert(file: LimitsFile) -> Result<TenantLimits, String> {
     if let Some((name, _)) = file.users.iter().find(|(_, user)| user.has_rights()) {
-        return Err(format!("user {name:?} has rights, which only `etcdctl tenant apply` sets"));
+        return Err(format!(
+            "user {name:?} has permissions, which only `etcdctl tenant apply` sets"
+        ));
     }
     if let Some((name, _)) = file.users.iter().find(|(_, user)| user.max_leases.is_some()) {
         return Err(format!(

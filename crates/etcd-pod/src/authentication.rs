@@ -105,7 +105,7 @@ pub(super) async fn is_enabled(config: &Config) -> Result<bool> {
 /// `accepted` password is not tried again.
 pub(super) async fn check_password(context: &Context, accepted: &mut String) -> Option<String> {
     const ADVICE: &str = "the secret does not have root's password, so jobs and scaling fail: see \
-                          deploy/manual/kubernetes.md#roots-password";
+                          deploy/manual/root-password.md#change-the-password";
     let config = context.peers.config(&context.names.client_url(context.own));
     let Credentials::Password { password, .. } = config.credentials.clone() else { return None };
     if password != *accepted

@@ -41,7 +41,7 @@ pub fn compare(args: &ParsedArgs, print: fn(String) -> Result) -> Result {
     }
     print(losses.join("\n") + "\n")?;
     Err(refusal(
-        "recover from the best copy, mend the pods that cannot be compared, or add --accept-loss",
+        "recover from the best copy, fix the pods that cannot be compared, or add --accept-loss",
     ))
 }
 

@@ -87,7 +87,7 @@ async fn take_steps(context: &Context, local: &Local) -> Result<Start> {
             }
             Step::Start(start @ Start::Found(_)) if !local.has_data => {
                 context.volume.mark_founding(true)?;
-                log("info", "no pod has data, so this one founds the cluster", &[]);
+                log("info", "no pod has data, so this one bootstraps the cluster", &[]);
                 return Ok(start);
             }
             Step::Start(start) => return Ok(start),

@@ -89,6 +89,6 @@ async fn mark_installation(context: &Context, last_marked: &mut Option<Instant>)
     let name = format!("{}-served", context.names.statefulset);
     let written = kubernetes::set_entry(&name, HAS_SERVED, "true").await;
     *last_marked = written.is_ok().then(Instant::now);
-    let risk = "so the pods may found an empty cluster if they lose all volumes";
+    let risk = "so the pods may bootstrap an empty cluster if they lose all volumes";
     written.err().map(|error| format!("cannot mark the ConfigMap {name}, {risk}: {error}"))
 }

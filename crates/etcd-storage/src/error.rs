@@ -15,7 +15,7 @@ pub enum Error {
     },
     /// The directory holds files that this crate did not write.
     #[error(
-        "{path} does not hold this server's data ({reason}): use an empty directory, or move it away"
+        "{path} does not hold etcd-rust's data ({reason}): use an empty directory, or move it away"
     )]
     Foreign {
         /// The directory.

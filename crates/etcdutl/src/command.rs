@@ -102,7 +102,7 @@ const COMPARE: Command<Task> = Command {
 const PREFLIGHT: Command<Task> = Command {
     name: "preflight",
     synopsis: "preflight [--unit {name} | --manifest {file}] [-- {etcd's flags}]",
-    about: "Checks beside a running etcd whether this server can take its place",
+    about: "Checks beside a running etcd whether etcd-rust can take its place",
     action: Action::Run(Task::Preflight),
     is_hidden: true,
     group: ADDITIONS,
@@ -133,7 +133,7 @@ const ROLLBACK: Command<Task> = Command {
             "to-original",
             Kind::Bool,
             "false",
-            "Drop all writes since the move from etcd, or since the last restore",
+            "Drop all writes since the migration from etcd, or since the last restore",
         ),
         UNIT,
         MEMBER_WAL_DIR,
@@ -317,7 +317,7 @@ const ROOT: Command<Task> = Command {
         Command {
             name: "export",
             synopsis: "export --data-dir {data dir} --to {output dir} [flags]",
-            about: "Makes the data directory of an etcd from this server's",
+            about: "Makes the data directory of an etcd from etcd-rust's",
             action: Action::Run(Task::Export),
             is_hidden: true,
             group: ADDITIONS,
@@ -478,7 +478,7 @@ const FOLLOW_FLAGS: &[Flag] = &[
     NAME,
     PASSWORD,
     PASSWORD_FILE,
-    Flag::new("target-version", Kind::Text, "", "Write for this etcd, 3.4 to 3.7, not this server"),
+    Flag::new("target-version", Kind::Text, "", "Write for this etcd, 3.4 to 3.7, not etcd-rust"),
     Flag::new("trigger-file", Kind::Text, "", "Cut over when this file is created")
         .candidates(Candidates::Files),
     USER,

@@ -22,7 +22,7 @@ use crate::{arguments, backup};
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(15);
 
 const SEVERAL_PASTS: &str = "Nothing is advised, since revisions compare only within one past. A restore, a forced \
-    cluster and a rehearsal each begin another one. Choose the past whose writes you want, by their times.\n";
+    cluster and a test restore each begin another one. Choose the past whose writes you want, by their times.\n";
 
 const ONE_HOST: &str = "If other hosts have data, compare there too, and go on with only one host: that with the \
     highest revision.\n";
@@ -71,7 +71,7 @@ pub(crate) fn compare(parsed: &ParsedArgs, member: Option<&Settings>) -> Result<
             best.advice_for(member)
         )),
         _ => Err(Failure::error(format!(
-            "{}\n{text}Nothing is advised, since a copy that cannot be read may have the most. Mend it, or leave it out.",
+            "{}\n{text}Nothing is advised, since a copy that cannot be read may have the most. Fix it, or leave it out.",
             failures.join("\n")
         ))),
     }

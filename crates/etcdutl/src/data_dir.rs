@@ -66,7 +66,7 @@ pub(crate) fn migrate(parsed: &ParsedArgs) -> Result<String, Failure> {
     let paths = paths(parsed)?;
     if paths.state().is_dir() {
         let state = paths.state();
-        let reason = "this server's data are of no version of etcd: there is nothing to migrate";
+        let reason = "etcd-rust's data are of no version of etcd: there is nothing to migrate";
         return Err(Failure::error(format!("{}: {reason}", state.display())));
     }
     let storage = VersionedStorage::open(&paths, parsed.time_limit("timeout"))?;

@@ -10,8 +10,7 @@ use etcd_input::read_password;
 use crate::arguments;
 use crate::progress::{print, print_error};
 
-const HOW_TO_LIFT: &str =
-    "To give the move up, delete all new directories, and run `etcdctl alarm disarm` at the source";
+const HOW_TO_LIFT: &str = "To abandon the migration, delete all new directories, and run `etcdctl alarm disarm` at the source";
 
 /// Copies a running etcd and follows it, until a new cluster takes its place.
 pub(crate) fn follow(parsed: &ParsedArgs) -> Result<String, Failure> {

@@ -28,7 +28,7 @@ pub(crate) fn force_new_cluster(parsed: &ParsedArgs) -> Result<String, Failure> 
     if let Some(url) = leader::ensure_none(parsed, &settings, &[peers], None)? {
         return Err(Failure::error(format!(
             "a former peer already leads a cluster at {url}, without this member, so nothing was changed\n\
-             If this member has more writes, see deploy/manual/mistakes.md#forcing-a-new-cluster. To run two \
+             If this member has more writes, see deploy/manual/runbook-wrong-start.md#undo-a-forced-new-cluster. To run two \
              clusters, give --accept-second-cluster\n\
              Otherwise add it with `etcdctl member add`, and then run here:\n  {}",
             leader::join_command(&settings, &url)

@@ -115,7 +115,7 @@ impl Checks {
             Err(error) => error.to_string(),
         };
         let reason = reason.split("Usage:").next().unwrap_or_default().trim_end();
-        self.add("flags", Err(format!("{reason} (this server has the flags of etcd 3.7)")));
+        self.add("flags", Err(format!("{reason} (etcd-rust has the flags of etcd 3.7)")));
         None
     }
 
@@ -196,12 +196,12 @@ impl Checks {
             size(IMPORT_BYTES_PER_SECOND)
         ));
         if found.has_doubtful_txn {
-            self.note("the import may refuse a txn that etcd has yet to apply: if etcd was killed, start and stop it before the move");
+            self.note("the import may refuse a txn that etcd has yet to apply: if etcd was killed, start and stop it before the migration");
         }
         if members > 1 {
-            self.note("compare the members with `etcdctl doctor`: this server stops one whose data differ");
+            self.note("compare the members with `etcdctl doctor`: etcd-rust stops a member whose data differ");
             self.note(&format!(
-                "stop all {members} members of etcd before one of this server starts"
+                "stop all {members} members of etcd before you start etcd-rust on any"
             ));
         }
         self.note("the cluster will report version 3.7, and a copy of member/snap/db will fail; the manual lists all differences");

@@ -8,8 +8,7 @@ use crate::settings::Settings;
 use crate::{arguments, checksum_alarm, debian};
 
 /// A restore writes files of etcd, which the next start imports and keeps as the original ones.
-const ORIGINAL_DATA: &str =
-    "to the data of the last restore, or of the move if there was none, without the later writes";
+const ORIGINAL_DATA: &str = "to the data of the last restore, or of the migration if there was none, without the later writes";
 
 /// Turns this server's data directory into one of etcd, and says what to start.
 pub(crate) fn rollback(parsed: &ParsedArgs) -> Result<String, Failure> {
@@ -135,7 +134,7 @@ fn ensure_version(
     match found.and_then(|it| it.parse::<EtcdVersion>().ok()).zip(wanted) {
         Some((found, wanted)) if found != wanted => Err(Failure::error(format!(
             "{} has the format of etcd {found}, not {wanted}\n\
-             To convert it, start this server on all members, wait until they are healthy, stop them, \
+             To convert it, start etcd-rust on all members, wait until they are healthy, stop them, \
              and run this command again",
             paths.data_dir.display()
         ))),

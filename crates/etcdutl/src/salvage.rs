@@ -13,7 +13,7 @@ pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
     match lines(&etcd_migration::verify(&paths(parsed))?) {
         lines if lines.is_empty() => Ok("no damage found\n".to_owned()),
         lines => Err(Failure::error(format!(
-            "the data are damaged\n{lines}A member with peers recovers from them. For a lone one, see `etcdutl salvage --help`."
+            "the data are damaged\n{lines}A member with peers recovers from them. For a single-member cluster, see `etcdutl salvage --help`."
         ))),
     }
 }

@@ -90,7 +90,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} lacks entries that others applied five minutes ago'
           description: 'It runs, but does not replicate, so the cluster can take one failure less. Check its disk and its log.'
-          runbook_url: 'deploy/manual/operate.md#a-full-or-stalled-disk'
+          runbook_url: 'deploy/manual/failures.md#a-full-or-stalled-disk'
   - name: etcd speed
     rules:
       - alert: EtcdLogSyncSlow
@@ -121,7 +121,7 @@ groups:
         annotations:
           summary: 'Background writes of {{ $labels.instance }} have failed'
           description: 'The member keeps running. Check its disk and its log.'
-          runbook_url: 'deploy/manual/operate.md#a-full-or-stalled-disk'
+          runbook_url: 'deploy/manual/failures.md#a-full-or-stalled-disk'
       - alert: EtcdCommitSlow
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, le)
@@ -221,7 +221,7 @@ groups:
         annotations:
           summary: 'The audit log of {{ $labels.instance }} has lost lines'
           description: 'Its file cannot be written, or is too slow. The requests were served all the same.'
-          runbook_url: 'deploy/manual/history.md#the-audit-log'
+          runbook_url: 'deploy/manual/audit-log.md'
       - alert: EtcdAuditLogSlow
         expr: 'increase(etcd_audit_early_responses_total[15m]) > 0'
         labels:
@@ -229,7 +229,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has responded before its audit log had the lines'
           description: 'Its file or pipe is too slow, so a crash can lose lines.'
-          runbook_url: 'deploy/manual/history.md#the-audit-log'
+          runbook_url: 'deploy/manual/audit-log.md'
       - alert: EtcdDiskNearlyFull
         expr: 'etcd_member_disk_free_bytes < 256 * 1024 * 1024'
         for: 5m
@@ -287,7 +287,7 @@ groups:
         annotations:
           summary: '{{ $labels.prefix }} has used {{ $value | humanizePercentage }} of its quota'
           description: 'At the quota, puts that grow the prefix are refused. Delete keys, or raise its limits.'
-          runbook_url: 'deploy/manual/tenants.md#quotas'
+          runbook_url: 'deploy/manual/tenant-limits.md#quotas'
       - alert: EtcdPrefixHistoryFillsStore
         expr: >-
           etcd_budget_prefix_history_bytes / ignoring (prefix) group_left () (etcd_server_quota_backend_bytes > 0) > 0.1
@@ -298,7 +298,7 @@ groups:
         annotations:
           summary: 'The history of {{ $labels.prefix }} takes {{ $value | humanizePercentage }} of the quota of {{ $labels.instance }}'
           description: 'From nine tenths of the quota on, puts to this prefix are refused. Compact, and lower its bytes-per-second.'
-          runbook_url: 'deploy/manual/tenants.md#history'
+          runbook_url: 'deploy/manual/tenant-limits.md#history'
       - alert: EtcdDescriptorsNearlyGone
         expr: 'process_open_fds{job="etcd"} / process_max_fds{job="etcd"} > 0.8'
         for: 10m
@@ -318,7 +318,7 @@ groups:
         annotations:
           summary: 'A certificate in --{{ $labels.file }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
           description: 'After that, new connections fail. Replace the file; the member needs no restart.'
-          runbook_url: 'deploy/manual/security.md#renew-a-certificate'
+          runbook_url: 'deploy/manual/certificates.md#renew-a-certificate'
       - alert: EtcdCertificateNearlyExpired
         expr: 'etcd_tls_certificate_expiration_timestamp_seconds - time() < 3 * 86400'
         for: 10m
@@ -327,7 +327,7 @@ groups:
         annotations:
           summary: 'A certificate in --{{ $labels.file }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
           description: 'After that, new connections fail. Replace the file; the member needs no restart.'
-          runbook_url: 'deploy/manual/security.md#renew-a-certificate'
+          runbook_url: 'deploy/manual/certificates.md#renew-a-certificate'
   - name: etcd backup
     rules:
       - alert: EtcdBackupIsBehind
@@ -400,5 +400,5 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.instance }} will delete history of the backup within a day'
-          description: 'Its --backup-retention is shorter than that of the archive. If that is a slip, correct it.'
+          description: 'Its --backup-retention is shorter than that of the archive. If that is a mistake, correct it.'
           runbook_url: 'deploy/manual/continuous-backup.md#retention'

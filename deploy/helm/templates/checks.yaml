@@ -15,7 +15,7 @@ rendered, the API server refuses another volume, and an update to other peer URL
 */ -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "etcd.name" .) -}}
 {{- $text := toJson .spec -}}
-{{- $page := "see deploy/manual/kubernetes.md" -}}
+{{- $page := "see deploy/manual/configure.md#grow-the-volumes" -}}
 {{- if not ($text | contains "/usr/local/bin/etcd") -}}
 {{- fail "the StatefulSet is not of this chart: see deploy/manual/bitnami.md" -}}
 {{- end -}}
@@ -27,7 +27,7 @@ rendered, the API server refuses another volume, and an update to other peer URL
 {{- $size := .spec.resources.requests.storage -}}
 {{- $unit := regexFind "[A-Za-z]+$" $size -}}
 {{- if and (regexMatch (print "^[0-9]+" $unit "$") $.Values.persistence.size) (ne $size $.Values.persistence.size) -}}
-{{- fail (printf "persistence.size is %s, but the StatefulSet has %s: %s, \"Larger volumes\"" $.Values.persistence.size $size $page) -}}
+{{- fail (printf "persistence.size is %s, but the StatefulSet has %s: %s" $.Values.persistence.size $size $page) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -40,8 +40,8 @@ rendered, the API server refuses another volume, and an update to other peer URL
 {{- $open = append $open "peers need no certificate (tls.enabled, tls.peers=mutual)" -}}
 {{- end -}}
 {{- if and $open (not .Values.insecure) -}}
-{{- fail (printf "whoever reaches the members could read and change all data: %s. To accept that, or to upgrade such a cluster as it is, set insecure=true: see deploy/manual/kubernetes.md, \"An open cluster\"" (join ", and " $open)) -}}
+{{- fail (printf "whoever reaches the members could read and change all data: %s. To accept that, or to upgrade such a cluster as it is, set insecure=true: see deploy/manual/helm-chart.md#an-open-cluster" (join ", and " $open)) -}}
 {{- end -}}
 {{- if and (.Values.backup).url (not .Values.backup.keySecret) -}}
-{{- fail "whoever reads the bucket could read all data: set backup.keySecret to a secret whose entry backup.key has a key, or the word none to accept that. See deploy/manual/kubernetes.md, \"Continuous backup\"" -}}
+{{- fail "whoever reads the bucket could read all data: set backup.keySecret to a secret whose entry backup.key has a key, or the word none to accept that. See deploy/manual/helm-chart.md#backup-values" -}}
 {{- end -}}

@@ -31,7 +31,7 @@ denied put b/1 value
 denied get a/1
 
 root tenant apply - <<< '{users: {team: {read: [t/]}}, prefixes: {b/: {max-bytes: 1000}}}'
-prints 'belong into' fails root auth setup --limits '{"users": {"team": {"read": []}}}'
+prints 'belong in' fails root auth setup --limits '{"users": {"team": {"read": []}}}'
 root auth setup --applications '{}' --limits '{"prefixes": {"b/": {"max-keys": 1}}}'
 prints '"max-keys":1,"max-bytes":1000' root tenant list -w json
 denied get b/1

@@ -14,7 +14,7 @@ use etcd_tests::{Cluster, ClusterConfig, History, Signal};
 
 use super::volumes::{ORIGINAL_RUNS, start_copy};
 
-const PAGE: &str = include_str!("../../../deploy/manual/rehearse.md");
+const PAGE: &str = include_str!("../../../deploy/manual/test-restore.md");
 const README: &str = include_str!("../../../README.md");
 const CLEAN_START: &str = r#"env -i PATH="$PATH" etcd "#;
 
@@ -109,7 +109,7 @@ fn a_rehearsal_leaves_the_members_the_data_and_the_archive_alone() {
     archive.wait_for(client.put("real", "yes").expect("a put"));
     let load = History::start(&cluster.client_urls(), 3, "load/");
 
-    let [start, look, end] = &steps(PAGE)[..] else { panic!("the page has three steps") };
+    let [start, look, end, ..] = &steps(PAGE)[..] else { panic!("the page has three steps") };
     let drill = "rehearsal put drill yes\nrehearsal get real\n";
     let private = check_private("rehearsal", "$REHEARSAL");
     let seen = run(&cluster, &home.join("right"), &format!("{start}{look}{drill}{private}{end}"));

@@ -54,7 +54,7 @@ fn without_member_additions(text: &str) -> String {
     let ends = [
         "fill the store\n",
         "and takes changes back\n",
-        "and how to mend it\n",
+        "and how to fix it\n",
         "a voter by a new member\n",
         "once it keeps up\n",
     ];

@@ -37,7 +37,7 @@ fn commands(printed: &str) -> usize {
 
 /// The manual's command that takes back the restore that has printed this.
 pub(super) fn way_back(printed: &str) -> String {
-    assert!(printed.contains("backup.md#taking-a-restore-back"), "{printed}");
+    assert!(printed.contains("restore-details.md#undo-a-restore"), "{printed}");
     let after = |words| printed.lines().find_map(|line| Some(line.split_once(words)?.1));
     let kept = after("The earlier data are now in ").expect("a directory");
     let members = after(", and the members ").map(|list| format!(" --initial-cluster {list}"));

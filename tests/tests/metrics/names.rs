@@ -38,7 +38,7 @@ fn recording_path() -> PathBuf {
 
 /// Returns the names that the manual lists as left out. A trailing `*` marks a prefix.
 fn omitted() -> BTreeSet<String> {
-    let list = [env!("CARGO_MANIFEST_DIR"), "..", "deploy", "manual", "monitor.md"];
+    let list = [env!("CARGO_MANIFEST_DIR"), "..", "deploy", "manual", "observability.md"];
     let text = fs::read_to_string(list.iter().collect::<PathBuf>()).expect("the list");
     let (_, section) = text.split_once("## Left out").expect("what is left out");
     let rows = section.lines().filter_map(|line| line.strip_prefix("| `")?.split_once('`'));

@@ -6,7 +6,7 @@ use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, Member, Signal, growth, http_client};
 
-const REFUSAL: &str = "refusing to found a second cluster";
+const REFUSAL: &str = "refusing to bootstrap a second cluster";
 
 /// The first member serves a key alone. The other two list all three, and are not started.
 fn lone_cluster() -> Cluster {

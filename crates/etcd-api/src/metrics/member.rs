@@ -16,11 +16,11 @@ pub(super) fn collect(
     let version = [(vec![("server_version", server_version)], 1.0)];
     families.gauges(
         "etcd_server_version",
-        "The version of etcd that this server is compatible with.",
+        "The version of etcd that etcd-rust is compatible with.",
         version,
     );
     let build = [(vec![("version", env!("CARGO_PKG_VERSION"))], 1.0)];
-    families.gauges("etcd_build_info", "The version of this server itself.", build);
+    families.gauges("etcd_build_info", "The version of etcd-rust itself.", build);
     let features = features.iter().map(|Feature { name, stage, is_on }| {
         (vec![("name", *name), ("stage", *stage)], f64::from(u8::from(*is_on)))
     });

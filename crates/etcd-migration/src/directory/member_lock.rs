@@ -22,7 +22,7 @@ impl MemberLock {
     /// Waits up to `timeout` for the member to stop, or forever with `None`.
     pub(crate) fn take(paths: &DataPaths, timeout: Option<Duration>) -> Result<MemberLock, Error> {
         if !files::exists(&paths.state())? {
-            return Err(Error::data(&paths.state(), "it holds no data of this server"));
+            return Err(Error::data(&paths.state(), "it holds no data of etcd-rust"));
         }
         check_format(&paths.member())?;
         wait_for_lock(&paths.state(), timeout, || MemberLock::try_take(paths))

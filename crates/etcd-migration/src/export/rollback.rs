@@ -142,8 +142,8 @@ fn prepare(
         }
         None => {
             let reason = "it does not tell which etcd the data came from, since the member has joined or \
-                          lost its data after the move, etcd had never reached all its members, or the \
-                          cluster began on this server: give --target-version, the same for all \
+                          lost its data after the migration, etcd had never reached all its members, or the \
+                          cluster began on etcd-rust: give --target-version, the same for all \
                           members. `etcdutl rollback --dry-run` prints it for a member that knows it";
             return Err(Error::data(&paths.data_dir, reason));
         }
@@ -172,7 +172,7 @@ fn ensure_originals(paths: &DataPaths) -> Result<(), Error> {
         return Ok(());
     }
     let reason = "etcd's original files are missing: give the --wal-dir that the member had, or \
-                  leave --to-original out on all members. A member that has joined after the move \
+                  leave --to-original out on all members. A member that has joined after the migration \
                   has none: leave it stopped, and add it to etcd anew";
     Err(Error::data(&paths.data_dir, reason))
 }

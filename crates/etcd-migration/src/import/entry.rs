@@ -170,7 +170,7 @@ fn v2_request(request: &Request) -> Result<EtcdEntry, String> {
 
 /// The end of the error message for keys of the v2 API: the reason and the remedy.
 pub(crate) const V2_UNSUPPORTED: &str = "ended with etcd 3.5: delete its keys with that etcd \
-    first, or move them to the v3 API, and start it until it has taken a snapshot";
+    first, or migrate them to the v3 API, and start it until it has taken a snapshot";
 
 #[cfg(test)]
 mod tests {

@@ -48,9 +48,9 @@ impl Inspection {
         guard::ensure_complete(paths)?;
         if !paths.has_etcd_database()? {
             let reason = match paths.state().exists() {
-                true => "it has this server's format already",
+                true => "it has etcd-rust's format already",
                 false => {
-                    "it has no data of an etcd, so this server would start empty: check --data-dir"
+                    "it has no data of an etcd, so etcd-rust would start empty: check --data-dir"
                 }
             };
             return Err(Error::data(&paths.data_dir, reason));

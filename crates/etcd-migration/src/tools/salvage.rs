@@ -93,7 +93,7 @@ pub fn verify(paths: &DataPaths) -> Result<DamageReport, Error> {
 fn read(paths: &DataPaths, mut visit: impl FnMut(Salvaged<'_>)) -> Result<(), Error> {
     let DataFiles { state, log } = DataFiles::find(paths)?;
     if !state.try_exists().map_err(Error::io(&paths.data_dir))? {
-        return Err(Error::data(&paths.data_dir, "it holds no data of this server"));
+        return Err(Error::data(&paths.data_dir, "it holds no data of etcd-rust"));
     }
     let Some(log) = log else {
         let empty = tempfile::tempdir().map_err(Error::io(&std::env::temp_dir()))?;

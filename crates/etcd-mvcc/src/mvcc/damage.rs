@@ -69,9 +69,9 @@ impl LostValue {
         let value = lost::value_name(&self.key, self.revision);
         match self.is_superseded {
             true => format!(
-                "{value} is lost, but the key has changed since, so do not put it again: a compaction alone mends this"
+                "{value} is lost, but the key has changed since, so do not put it again: a compaction alone repairs this"
             ),
-            false => format!("{value} is lost; a put of that key and a compaction mend this"),
+            false => format!("{value} is lost; a put of that key and a compaction repair this"),
         }
     }
 }

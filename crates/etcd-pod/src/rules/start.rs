@@ -102,13 +102,13 @@ impl Local {
             Some(url) if self.has_backup => Step::Wait(format!(
                 "the data belong to the cluster of {url}, and so may the archive; to make a \
                  separate cluster of them, empty backup.url, and then run `force_new_cluster {}`: \
-                 see deploy/manual/kubernetes.md#rehearsals",
+                 see deploy/manual/test-restore.md#with-helm",
                 names.name(own)
             )),
             Some(_) if is_forced => Step::Separate,
             Some(url) => Step::Wait(format!(
                 "the data belong to the cluster of {url}; to make a separate cluster of them, run \
-                 `force_new_cluster {}`: see deploy/manual/kubernetes.md#rehearsals",
+                 `force_new_cluster {}`: see deploy/manual/test-restore.md#with-helm",
                 names.name(own)
             )),
             None if self.is_founding => Step::Start(Start::Found(names.entry(own))),
@@ -137,12 +137,12 @@ impl EmptyPod {
     fn found(&self, names: &Names, size: u32) -> Step {
         let wait = |reason: &str| Step::Wait(format!("no member answers, and {reason}"));
         if self.own != Pod::voter(0) {
-            return wait("only the first pod founds a cluster");
+            return wait("only the first pod bootstraps a cluster");
         }
         if self.is_existing {
             return wait(
                 "this installation has had a cluster; restore its data, or ask for an empty one: \
-                 see deploy/manual/kubernetes.md#when-all-volumes-are-lost",
+                 see deploy/manual/helm-chart.md#when-all-volumes-are-lost",
             );
         }
         let volumes = match &self.volumes {
@@ -160,7 +160,7 @@ impl EmptyPod {
             false => String::new(),
         };
         wait(&format!(
-            "{} may have the cluster's data; a new cluster is founded once that pod runs without \
+            "{} may have the cluster's data; a new cluster is bootstrapped once that pod runs without \
              data{advice}",
             names.name(pod)
         ))
@@ -182,7 +182,7 @@ pub(crate) fn why_unready(members: &[Member], size: Option<u32>) -> String {
         ),
         _ => "the member is not ready, and its log says why; where that advises \
               --force-new-cluster, use `force_new_cluster POD`: see \
-              deploy/manual/kubernetes.md#a-lost-quorum"
+              deploy/manual/runbook-lost-quorum.md#with-helm"
             .to_owned(),
     }
 }

@@ -337,7 +337,7 @@ impl Gate {
         self.record_history(id, own.history, theirs.history);
         if is_leader && !own.history.matches(theirs.history) && self.has_always_been_alone() {
             return Err(self.report_damage(format!(
-                "this member has founded a cluster of its own, but the leader {id} at {urls:?} counts it as a member: \
+                "this member has bootstrapped a cluster of its own, but the leader {id} at {urls:?} counts it as a member: \
                  if it had lost its data, list all members in --initial-cluster; if the new cluster is wanted, stop \
                  the old members and remove the file member/damaged"
             )));

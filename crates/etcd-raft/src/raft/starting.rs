@@ -215,7 +215,7 @@ async fn bootstrap(options: &Options) -> Result<(), Error> {
     }
     if options.founding == Founding::AllFounders && membership.members.len() > 1 {
         tracing::info!(
-            "this member founds a cluster, which begins once all founders have answered"
+            "this member bootstraps a cluster, which begins once all initial members have answered"
         );
     }
     membership.position = Position { term: 0, index: 1 };

@@ -89,7 +89,7 @@ async fn ask(client: &Client, member: &Member, all: &[Member]) -> Result<ClientL
     let at = async |urls: &[String]| {
         let list = match client.at(urls)?.timed().call(ClientListRequest::default()).await {
             Err(error) if error.is_unknown_method() => {
-                return Err(Failure::error("it runs etcd, or an earlier release of this server"));
+                return Err(Failure::error("it runs etcd, or an earlier release of etcd-rust"));
             }
             list => list?,
         };

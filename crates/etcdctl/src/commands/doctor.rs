@@ -31,9 +31,9 @@ use crate::terminal::print;
 pub(super) const DOCTOR: Command = Command {
     name: "doctor",
     synopsis: "doctor [flags]",
-    about: "Shows what is wrong with the cluster, and how to mend it",
-    description: "Shows what is wrong with the cluster, and how to mend it. It changes nothing.\n\
-                  Exits with 0 without a finding, 1 with any or without the right to look, and 2 without a quorum or a connection.",
+    about: "Shows what is wrong with the cluster, and how to fix it",
+    description: "Shows what is wrong with the cluster, and how to fix it. It changes nothing.\n\
+                  Exits with 0 without a finding, 1 with any or without the permission to look, and 2 without a quorum or a connection.",
     is_hidden: true,
     group: MAINTENANCE,
     action: run!(doctor),

@@ -46,7 +46,7 @@ pub(super) const IMPORT: Command = Command {
         Flag::new("diff", Kind::Bool, "false", "show how each value would change"),
         Flag::new("dry-run", Kind::Bool, "false", "only show what would be written"),
         exit_code::FLAG,
-        Flag::new("force", Kind::Bool, "false", "go on although the command looks like a slip"),
+        Flag::new("force", Kind::Bool, "false", "go on although the command looks like a mistake"),
         Flag::new("prune", Kind::Bool, "false", "delete the keys of the prefix that the file lacks"),
         Flag::new(
             "with-leases",

@@ -42,7 +42,7 @@ pub(super) const UNDO: Command = Command {
     flags: &[
         Flag::new("diff", Kind::Bool, "false", "show how each value would change"),
         Flag::new("dry-run", Kind::Bool, "false", "only show what would be written"),
-        Flag::new("force", Kind::Bool, "false", "go on although the command looks like a slip"),
+        Flag::new("force", Kind::Bool, "false", "go on although the command looks like a mistake"),
         Flag::new("from-snapshot", Kind::Text, "", "go back to the values in this snapshot file"),
         Keys::MATCH,
         Flag::new(

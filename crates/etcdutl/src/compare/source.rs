@@ -18,7 +18,7 @@ use crate::{backup, snapshot};
 const MARKER: &str = "damaged";
 /// The reasons in that file for data that are readable, but have other writes than the cluster.
 const OTHER_WRITES: [&str; 3] =
-    ["differ from those of its cluster", "does not fit entry", "has founded a cluster of its own"];
+    ["differ from those of its cluster", "does not fit entry", "a cluster of its own"];
 
 /// Of two sources with the same revision, the later kind is the better one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

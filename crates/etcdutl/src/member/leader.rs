@@ -59,7 +59,7 @@ pub(super) fn join_command(settings: &Settings, url: &str) -> String {
 fn still_serves(url: &str) -> Failure {
     Failure::error(format!(
         "this member's cluster still has a leader and serves at {url}, so nothing was changed\n\
-         If only this member needs data, see deploy/manual/runbook-lost-member.md#its-data-are-lost\n\
+         If only this member needs data, see deploy/manual/runbook-lost-member.md#rejoin-the-cluster\n\
          To replace the data of the whole cluster, stop all members, and repeat this command"
     ))
 }

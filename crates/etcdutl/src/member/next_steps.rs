@@ -10,7 +10,7 @@ use super::source::RestoreSource;
 use crate::compare;
 use crate::compare::source::{Kind, Source};
 
-const WAY_BACK: &str = "To take the restore back, or use another copy, see deploy/manual/backup.md#taking-a-restore-back\n";
+const WAY_BACK: &str = "To take the restore back, or use another copy, see deploy/manual/restore-details.md#undo-a-restore\n";
 
 pub(super) fn kept(directories: &[PathBuf]) -> String {
     let line = |path: &PathBuf| format!("The earlier data are now in {}\n", path.display());

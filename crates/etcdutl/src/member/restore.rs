@@ -29,7 +29,7 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
     if let Some(url) = former_peer {
         return Err(Failure::error(format!(
             "a former peer still leads a cluster at {url}, so nothing was changed\n\
-             To keep its writes, add this member to it: see deploy/manual/operate.md#add-a-member\n\
+             To keep its writes, add this member to it: see deploy/manual/members.md#add-a-member\n\
              To discard them, stop it, and repeat this command. To run two clusters, give --accept-second-cluster"
         )));
     }

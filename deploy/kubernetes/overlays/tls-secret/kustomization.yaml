@@ -1,4 +1,4 @@
-# Three members with TLS. Create their secrets yourself, as deploy/manual/kubernetes.md describes.
+# Three members with TLS. Create their secrets yourself, as deploy/manual/helm-chart.md describes.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

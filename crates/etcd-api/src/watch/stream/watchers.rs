@@ -4,8 +4,8 @@ use etcd_budget::Pool;
 use etcd_grpc::client_library::{
     is_python, resumes_from_created, revision_before_start, status_for_revocation,
 };
-use etcd_grpc::statuses::TOO_MANY_WATCHERS;
 use etcd_grpc::future_watchers::{cancellation, is_beyond_recovery};
+use etcd_grpc::statuses::TOO_MANY_WATCHERS;
 use etcd_mvcc::KeyRange;
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};

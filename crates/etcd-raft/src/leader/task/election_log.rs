@@ -86,7 +86,7 @@ fn log_no_quorum(leader: &LeaderWatch, term: u64, duration: Duration) {
         return tracing::warn!(
             ?duration,
             ?unreachable,
-            "no leader: a new cluster waits for all its founders"
+            "no leader: a new cluster waits for all its initial members"
         );
     }
     tracing::warn!(

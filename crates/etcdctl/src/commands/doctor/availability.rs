@@ -134,7 +134,7 @@ fn check_member(survey: &Survey, member: &Member) -> Option<Finding> {
         Health::Behind(entries) => {
             let predicate = format!("is behind by {entries} or more entries");
             let finding = Finding::about(member, "behind", &predicate)
-                .note("Relieve its disk, processors or network.");
+                .note("Relieve its disk, CPUs or network.");
             with_replacement(finding, "If it does not catch up:", survey, member)
         }
         // Without its metrics it may be a read replica.
@@ -154,13 +154,13 @@ fn check_member(survey: &Survey, member: &Member) -> Option<Finding> {
 fn runs_etcd(member: &Member) -> Finding {
     let predicate = format!("runs etcd at {}", member.record.peer_urls.join(","));
     Finding::about(member, "runs-etcd", &predicate)
-        .note("Members of etcd and of this server cannot form one cluster. If its host has missed the move, stop etcd there.")
-        .note("Then install this server, and start it on etcd's data, as on the other hosts. That loses nothing.")
+        .note("Members of etcd and of etcd-rust cannot form one cluster. If its host has missed the migration, stop etcd there.")
+        .note("Then install etcd-rust, and start it on etcd's data, as on the other hosts. That loses nothing.")
         .note("If the cluster goes back to etcd, run `etcdutl rollback` on the other hosts instead.")
 }
 
 fn missed_rollback(member: &Member) -> Finding {
-    Finding::about(member, "missed-rollback", "runs this server, while the others serve as etcd")
+    Finding::about(member, "missed-rollback", "runs etcd-rust, while the others serve as etcd")
         .note("On its host, stop it, and convert its data. That prints the next step:")
         .run("systemctl stop etcd && etcdutl rollback --unit etcd")
 }
@@ -192,13 +192,13 @@ fn no_quorum(survey: &Survey) -> Finding {
             .note("Start the other members, and let all reach each other. That loses nothing.")
             .note("If they log `cluster ID mismatch`, they were started or restored with different --initial-cluster flags.")
     } else if answering > survey.voters().1 / 2 {
-        return finding.note("Most voters run, so force nothing. Mend their disks, or let them reach each other's peer URLs.")
+        return finding.note("Most voters run, so force nothing. Fix their disks, or let them reach each other's peer URLs.")
             .note("Their logs say what fails:").run_on_host("journalctl -u etcd -n 100");
     } else {
         let down = silent.iter().filter(|member| survey.health(member) != Health::Unreachable);
         let names: Vec<_> = down.map(|member| member.name()).collect();
         finding
-            .note(&format!("Start {}, or mend the network. That loses nothing.", names.join(", ")))
+            .note(&format!("Start {}, or fix the network. That loses nothing.", names.join(", ")))
     };
     if let Some(member) = unreachable.clone().next() {
         let name = member.name();
@@ -208,7 +208,7 @@ fn no_quorum(survey: &Survey) -> Finding {
     }
     if is_in_chart() {
         return finding
-            .note("Only if most voters' data are gone for good, follow deploy/manual/runbook-lost-quorum.md#with-the-chart.")
+            .note("Only if most voters' data are gone for good, follow deploy/manual/runbook-lost-quorum.md#with-helm.")
             .note("Other pods may have more writes than those that answer here. `force_new_cluster` compares them.");
     }
     let Some(best) = survivors.into_iter().max_by_key(|member| completeness(member)) else {

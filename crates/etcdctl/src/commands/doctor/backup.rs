@@ -132,7 +132,7 @@ fn shorter_retention(survey: &Survey) -> Option<Finding> {
         format!("deletes all but the last {retention} of the backup from {} on", format_time(at));
     Some(
         Finding::about(member, "backup-shrinks", &predicate)
-            .note("Its --backup-retention is shorter than the archive's. If that is a slip, correct it before then."),
+            .note("Its --backup-retention is shorter than the archive's. If that is a mistake, correct it before then."),
     )
 }
 

@@ -106,7 +106,7 @@ fn with_choice(finding: Finding, survey: &Survey) -> Finding {
     finding
         .note("If the chosen member does not lead, make it the leader, since the others will copy the leader:")
         .run("etcdctl move-leader CHOSEN_ID")
-        .note("Then mend each member that has other data, one at a time.")
+        .note("Then repair each member that has other data, one at a time.")
         .note(REJOIN)
 }
 

@@ -146,7 +146,7 @@ fn unchecked(survey: &Survey) -> Vec<String> {
     if survey.is_disputed() {
         return lines;
     } else if survey.key_hashes.is_none() && names.is_empty() {
-        lines.push("keys from before an upgrade or a move (etcdctl endpoint hashkv --cluster compares them)".to_owned());
+        lines.push("keys from before an upgrade or a migration (etcdctl endpoint hashkv --cluster compares them)".to_owned());
     } else if !names.is_empty() && survey.key_hashes.as_ref().is_some_and(|it| it.len() > 1) {
         lines.push(format!(
             "whether the others have the same leases and users as {} (only the keys were compared)",

@@ -90,8 +90,8 @@ fn corrupt(survey: &Survey, id: u64) -> Finding {
     let finding = match survey.members.iter().find(|member| member.record.id == id) {
         Some(member) => Finding::about(member, "corrupt", "has the alarm CORRUPT"),
         None if is_fence(survey, id) => {
-            return Finding::new("fenced", "a live move has fenced this cluster, so writes fail").note(
-                "Point the clients at the new cluster. Disarm the alarm only to give the move up, and stop the new cluster first.",
+            return Finding::new("fenced", "a live migration has fenced this cluster, so writes fail").note(
+                "Point the clients at the new cluster. Disarm the alarm only to abandon the migration, and stop the new cluster first.",
             );
         }
         None => Finding::new("corrupt", "the alarm CORRUPT is raised"),
@@ -301,7 +301,7 @@ fn unusable_files(member: &Member) -> Option<Finding> {
     (!kinds.is_empty()).then(|| {
         let predicate = format!("would not start again with its files for {}", kinds.join(", "));
         Finding::about(member, "unusable-file", &predicate).note(
-            "Its log line `a file would stop the next start` names the file and the mistake. Mend that before any member restarts.",
+            "Its log line `a file would stop the next start` names the file and the mistake. Fix that before any member restarts.",
         )
     })
 }

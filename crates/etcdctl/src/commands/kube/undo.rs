@@ -35,7 +35,7 @@ pub(super) const UNDO: Command = Command {
         selection::ALL_NAMESPACES,
         Flag::new("dry-run", Kind::Bool, "false", "only show what would be written"),
         selection::PREFIX,
-        Flag::new("force", Kind::Bool, "false", "go on although the command looks like a slip"),
+        Flag::new("force", Kind::Bool, "false", "go on although the command looks like a mistake"),
         Flag::new(
             "manager",
             Kind::Text,
