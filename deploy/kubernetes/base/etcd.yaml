@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set insecure=true`. Checksum: e628fe9e6990c103
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set insecure=true`. Checksum: 699ce8cf053766eb
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true,tls.certManager.enabled=true --show-only templates/certificates.yaml`. Checksum: 524b66f458e02d11
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true,tls.certManager.enabled=true --show-only templates/certificates.yaml`. Checksum: 791223e2f3dfccca
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1
