@@ -223,8 +223,10 @@ impl Applier {
         self.journal.end_batch(&mut batch);
         self.checksum.save(&mut batch);
         applied.save(&mut batch);
-        self.views.quota.count(batch.byte_size());
+        let batch_bytes = batch.byte_size();
         self.storage.commit(batch)?;
+        // Only now: a measurement before the commit lacks the batch, and would take it out of the count again.
+        self.views.quota.count(batch_bytes);
         // The storage has the records of this batch now, and its compactions have not begun.
         self.journal.pin(compacted + 1..=self.writer.compact_revision());
         for (results, selections) in self.paged.drain(..) {

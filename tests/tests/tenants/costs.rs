@@ -216,6 +216,31 @@ fn a_burst_of_writes_that_keep_their_values_does_not_fill_the_store() {
 }
 
 #[test]
+fn a_burst_of_large_writes_does_not_fill_the_store() {
+    if !server_is_ours() {
+        return;
+    }
+    let large = pb::PutRequest { value: vec![b'v'; 200_000].into(), ..put("t/0") };
+    for is_txn in [false, true] {
+        let fixture = Fixture::new();
+        let member = fixture.start(&["--quota-backend-bytes=4194304"]);
+        apply(&member, "prefixes: {t/: {max-keys: 1}}");
+        let answers = Runtime::new().expect("threads").block_on(async {
+            let kv = KvClient::new(connect(&member).await);
+            let write = async |_| match is_txn {
+                true => kv.clone().txn(txn([Op::RequestPut(large.clone())])).await.map(drop),
+                false => kv.clone().put(large.clone()).await.map(drop),
+            };
+            join_all((0..60).map(write)).await
+        });
+        let refusals: Vec<_> = answers.into_iter().filter_map(Result::err).collect();
+        assert!((40..60).contains(&refusals.len()), "{refusals:?}");
+        assert!(refusals.iter().all(|it| it.message().contains("nearly full")), "{refusals:?}");
+        member.client().put("other", "").expect("no alarm");
+    }
+}
+
+#[test]
 fn a_txn_whose_kept_values_would_not_fit_into_memory_is_refused() {
     if !server_is_ours() {
         return;

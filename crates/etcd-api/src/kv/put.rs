@@ -9,7 +9,7 @@ use etcd_proto::etcdserverpb::{PutRequest, PutResponse, RequestOp, TxnRequest, r
 use prost::Message as _;
 use tonic::{Response, Status};
 
-use crate::admission::accounting::{Admission, holding};
+use crate::admission::accounting::{Admission, SMALL_BYTES, holding};
 use crate::call::caller::Caller;
 use crate::call::request_stats::{RequestStats, RequestSummary, ResponseSize};
 use crate::call::response_header::ResponseHeaders;
@@ -20,7 +20,7 @@ use crate::kv::request_checks::check_put;
 use crate::proposal::cancellation::CountedWrite;
 use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
-use crate::proposal::history_booking::BookedHistory;
+use crate::proposal::history_booking::{BookedHistory, HistoryBooking};
 use crate::proposal::history_guard::ExcessHistory;
 use crate::proposal::kept_values::{KeptBooking, KeptValues};
 use crate::proposal::quota::QuotaAlarm;
@@ -78,7 +78,11 @@ impl PutHandler {
         let command = EncodedCommand::put(request);
         let is_booked = memory.is_some() || kept.is_some();
         let (answer, ended) = if is_booked || self.admission.budget().has_low_rate() {
-            let write = CountedWrite { key: request.key.clone(), bytes, memory, kept };
+            let mut history = None;
+            if bytes > SMALL_BYTES && self.views.tenants().has_prefixes() {
+                history = Box::pin(self.book_sent_value(caller, request, bytes)).await?;
+            }
+            let write = CountedWrite { key: request.key.clone(), bytes, memory, kept, history };
             write.propose(&self.writer, caller, command, deadline).await?
         } else {
             self.writer.propose_for(caller, command, &deadline).await?
@@ -91,6 +95,15 @@ impl PutHandler {
         stats.responded(ended, || ResponseSize { count: 0, bytes: len });
         self.admission.record_cost(caller, "Put", &request.key, bytes);
         Ok(holding(response, self.admission.count_response(caller, len)))
+    }
+
+    async fn book_sent_value(
+        &self,
+        caller: &Caller,
+        request: &PutRequest,
+        bytes: usize,
+    ) -> Result<Option<Box<HistoryBooking>>, Error> {
+        self.booked_history.book_sent_values(&self.writer, caller, &as_txn(request), bytes).await
     }
 
     async fn book_kept_value(

@@ -178,6 +178,12 @@ impl TxnHandler {
             Some(_) => None,
             None => self.admission.reserve_proposal(caller, proposed_bytes).await?,
         };
+        let mut history = None;
+        if bytes > SMALL_BYTES && self.views.tenants().has_prefixes() {
+            let booking =
+                self.booked_history.book_sent_values(&self.writer, caller, &request, bytes);
+            history = Box::pin(booking).await?;
+        }
         let is_booked = memory.is_some() || kept.is_some();
         if is_booked {
             deadline = caller.deadline(&self.limits);
@@ -186,7 +192,7 @@ impl TxnHandler {
         let mut command = EncodedCommand::txn(request);
         command.paged = paging.as_ref().map(|(results, _)| results.clone());
         let (answer, ended) = if is_booked || self.admission.budget().has_low_rate() {
-            let write = CountedWrite { key: key.clone(), bytes, memory, kept };
+            let write = CountedWrite { key: key.clone(), bytes, memory, kept, history };
             write.propose(&self.writer, caller, command, deadline).await?
         } else {
             self.writer.propose_for(caller, command, &deadline).await?

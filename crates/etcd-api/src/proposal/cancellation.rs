@@ -14,6 +14,7 @@ use crate::Error;
 use crate::call::caller::Caller;
 use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
+use crate::proposal::history_booking::HistoryBooking;
 use crate::proposal::kept_values::KeptBooking;
 
 type Answer = Result<(CommandResponse, Instant), Error>;
@@ -24,6 +25,8 @@ pub(crate) struct CountedWrite {
     pub(crate) bytes: usize,
     pub(crate) memory: Option<Box<Reservation>>,
     pub(crate) kept: Option<Box<KeptBooking>>,
+    /// That of the values which it sends.
+    pub(crate) history: Option<Box<HistoryBooking>>,
 }
 
 impl CountedWrite {
@@ -36,7 +39,8 @@ impl CountedWrite {
         command: EncodedCommand,
         deadline: Deadline,
     ) -> BoxFuture<'static, Answer> {
-        if self.kept.is_none() || deadline.set_by == SetBy::Member {
+        let has_booking = self.kept.is_some() || self.history.is_some();
+        if !has_booking || deadline.set_by == SetBy::Member {
             return self.propose_until(writer, caller, command, deadline);
         }
         // A client that sets a short deadline must not end the booking of a write that is still to be applied.
@@ -52,12 +56,13 @@ impl CountedWrite {
         command: EncodedCommand,
         deadline: Deadline,
     ) -> BoxFuture<'static, Answer> {
-        let CountedWrite { key, bytes, memory, kept } = self;
+        let CountedWrite { key, bytes, memory, kept, history } = self;
         let (budget, client) = (writer.admission.budget().clone(), writer.admission.client(caller));
         let (writer, caller) = (Arc::clone(writer), caller.clone());
         let charged = key.clone();
         let proposal: BoxFuture<'static, Answer> = Box::pin(async move {
             let _memory = memory;
+            let _history = history;
             let answer = writer.propose_for(&caller, command, &deadline).await;
             if let (Some(kept), Ok((response, _))) = (kept, &answer) {
                 kept.settle(&writer.admission, response);

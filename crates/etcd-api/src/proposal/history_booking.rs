@@ -1,12 +1,19 @@
-//! The history that this member's writes in progress will add by keeping values.
+//! The history that this member's writes in progress will add, by keeping values or by sending large ones.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_apply::Views;
+use etcd_auth::Identity;
+use etcd_nesting::Deep;
+use etcd_proto::etcdserverpb::TxnRequest;
+use etcd_proto::etcdserverpb::request_op::Request;
 use parking_lot::Mutex;
 
+use crate::Error;
+use crate::call::caller::Caller;
+use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::history_guard::{Copies, ExcessHistory};
 
 /// The booked bytes of each limited prefix that has any. Clones share them.
@@ -38,13 +45,50 @@ impl BookedHistory {
     ) -> Result<HistoryBooking, Box<ExcessHistory>> {
         let mut booking = HistoryBooking { booked: self.clone(), bytes: Vec::new() };
         for (key, bytes) in values {
+            let Some(counted) = views.tenants().usage_of(key) else { continue };
+            let copies = booking.add(&counted.prefix, *bytes as u64);
+            // A write may have been applied, and have ended its booking, since the first look.
             let Some(usage) = views.tenants().usage_of(key) else { continue };
-            let copies = booking.add(&usage.prefix, *bytes as u64);
             if let Some(excess) = ExcessHistory::after(views, key, usage, copies) {
                 return Err(excess);
             }
         }
         Ok(booking)
+    }
+
+    /// Books the values that a large write sends, in both branches. Returns `None` for a caller who may not execute
+    /// the txn: it gets its error from the proposal, and must not take the room of a prefix.
+    ///
+    /// # Errors
+    /// As for [`BookedHistory::book`].
+    pub(crate) async fn book_sent_values(
+        &self,
+        writer: &ClientWrites,
+        caller: &Caller,
+        txn: &Deep<TxnRequest>,
+        command_bytes: usize,
+    ) -> Result<Option<Box<HistoryBooking>>, Error> {
+        let deadline = caller.deadline(&writer.admission.limits);
+        let check = |views: &Views, user: &Identity| txn.visit(|txn| views.check_txn(user, txn));
+        if writer.authorizer.permit(caller, deadline, check).await.is_err() {
+            return Ok(None);
+        }
+        let mut values = Vec::new();
+        txn.visit(|txn| add_sent_values(txn, &mut values));
+        match self.book(&writer.admission.views, &values) {
+            Ok(booking) => Ok(Some(Box::new(booking))),
+            Err(excess) => Err(excess.refuse(writer, caller, command_bytes, deadline).await),
+        }
+    }
+}
+
+fn add_sent_values(txn: &TxnRequest, values: &mut Vec<(Bytes, usize)>) {
+    for operation in txn.success.iter().chain(&txn.failure) {
+        match &operation.request {
+            Some(Request::RequestPut(put)) => values.push((put.key.clone(), put.value.len())),
+            Some(Request::RequestTxn(nested)) => add_sent_values(nested, values),
+            _ => {}
+        }
     }
 }
 

@@ -12,7 +12,7 @@ use crate::Error;
 use crate::call::caller::Caller;
 use crate::proposal::client_writes::ClientWrites;
 
-/// The kept values that writes in progress will store again.
+/// The values that writes in progress have booked.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Copies {
     /// Those of one limited prefix.
