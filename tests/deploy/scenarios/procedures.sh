@@ -107,6 +107,10 @@ refuses "permission denied" as_billing put /shared/config two
 as_billing tenant list | grep "max-keys 100000" > /dev/null
 as_billing del /billing/invoice
 documented tenants/check-the-limits-1
+checked tenants/delete-a-team-1 <<< y
+refuses "user name not found" etcdctl user get billing
+# The later steps back up and restore a cluster that has a tenant.
+documented tenants/on-hosts-2
 as_app() { ETCDCTL_CERT=app.crt ETCDCTL_KEY=app.key etcdctl "$@"; }
 intact m1 m2 m3
 checked observability/probes-1
