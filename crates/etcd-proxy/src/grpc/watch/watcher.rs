@@ -232,7 +232,7 @@ impl Watcher {
     /// be another.
     pub(crate) fn next_response(&mut self) -> Result<Option<Response>, Status> {
         if let Some(end) = self.end.take() {
-            return Ok(Some((*end).into()));
+            return Ok(Some(self.own((*end).into())));
         }
         loop {
             let watch = self.subscription.watch().clone();
