@@ -26,7 +26,7 @@ pub(crate) const SECTIONS: &[Section] = &[
     Section { title: "Logging", flags: logging::FLAGS },
     Section { title: "Authors and audit", flags: audit::FLAGS },
     Section { title: "Distributed tracing", flags: tracing::FLAGS },
-    Section { title: "Backup", flags: backup::FLAGS },
+    Section { title: "Flags of the continuous archive", flags: backup::FLAGS },
     Section { title: "Features", flags: tuning::FLAGS },
     Section { title: "Role", flags: role::FLAGS },
     Section { title: "Resource limits", flags: limits::FLAGS },
