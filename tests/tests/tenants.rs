@@ -4,6 +4,7 @@ mod costs;
 mod leases;
 mod quotas;
 mod bulk;
+mod refusals;
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;

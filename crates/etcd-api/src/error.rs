@@ -6,6 +6,8 @@ use tonic::{Code, Status};
 
 /// The trailer with which a gRPC server tells how long to wait before a retry. etcd's clients ignore it.
 const RETRY_PUSHBACK: &str = "grpc-retry-pushback-ms";
+/// How long a client should wait after a refusal for lack of memory.
+const MEMORY_PAUSE: std::time::Duration = std::time::Duration::from_millis(250);
 
 /// Why the rates refuse a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -238,9 +240,13 @@ impl Error {
 impl From<Error> for Status {
     fn from(error: Error) -> Status {
         let mut status = Status::new(error.code(), error.to_string());
-        if let Error::RateLimited(refusal) = error
-            && let Some(wait) = refusal.retry_after
-        {
+        let wait = match error {
+            Error::RateLimited(refusal) => refusal.retry_after,
+            // The trailer also tells that the request has had no effect, which release 0.2.0 does not promise.
+            Error::Budget(etcd_budget::Error::Exhausted) => Some(MEMORY_PAUSE),
+            _ => None,
+        };
+        if let Some(wait) = wait {
             // gRPC's libraries read it as a signed number of 32 bits.
             let millis = i32::try_from(wait.as_millis()).unwrap_or(i32::MAX);
             status.metadata_mut().insert(RETRY_PUSHBACK, millis.into());
@@ -252,6 +258,15 @@ impl From<Error> for Status {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_lack_of_memory_that_has_had_no_effect_tells_when_to_retry() {
+        let tells =
+            |error| Status::from(Error::Budget(error)).metadata().contains_key(RETRY_PUSHBACK);
+        assert!(
+            tells(etcd_budget::Error::Exhausted) && !tells(etcd_budget::Error::ResponseDropped)
+        );
+    }
 
     /// Code and text of every error, as etcd 3.7.5 sends them.
     const WIRE: &str = "

@@ -20,10 +20,10 @@ const SHOWN_WITH_CODE: [&str; 6] = [
 ];
 
 /// How the errors begin with which a member refuses a request for now.
-const REFUSALS: [&str; 2] = [
-    "etcdserver: rate limit exceeded, try again later",
-    "etcdserver: memory budget exhausted, try again later",
-];
+const REFUSALS: [&str; 2] = ["etcdserver: rate limit exceeded, try again later", NO_MEMORY];
+const NO_MEMORY: &str = "etcdserver: memory budget exhausted, try again later";
+/// The trailer of a refusal that has certainly had no effect.
+const RETRY_PUSHBACK: &str = "grpc-retry-pushback-ms";
 
 /// The error of a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +41,16 @@ pub enum Error {
 }
 
 impl Error {
+    /// The error of a request that must not be executed twice. Release 0.2.0 also says `try again later` after it has
+    /// executed a request whose response finds no memory. It sends no trailer, and so its answer is no refusal.
+    pub(crate) fn of_write(status: Status) -> Error {
+        if status.message() == NO_MEMORY && !status.metadata().contains_key(RETRY_PUSHBACK) {
+            let text = "etcdserver: memory budget exhausted, and the write may have been applied";
+            return Error::Status(status.code(), text.to_owned());
+        }
+        status.into()
+    }
+
     /// Whether this is the server's error `etcdserver: TEXT`.
     pub fn is(&self, text: &str) -> bool {
         let Error::Status(_, message) = self else { return false };

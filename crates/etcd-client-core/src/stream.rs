@@ -52,8 +52,10 @@ impl Stream {
         }
         grpc.ready().await.map_err(|error| Error::Unreachable(error.to_string()))?;
         let path = PathAndQuery::from_static(method.path);
-        let mut responses = grpc.streaming(request, path, Encoded).await?.into_inner();
-        let first = responses.message().await?.ok_or_else(ended)?;
+        let error = if method.kind == Kind::AtMostOnce { Error::of_write } else { Error::from };
+        let mut responses =
+            grpc.streaming(request, path, Encoded).await.map_err(error)?.into_inner();
+        let first = responses.message().await.map_err(error)?.ok_or_else(ended)?;
         Ok(Stream { first: Some(first), responses, requests })
     }
 
