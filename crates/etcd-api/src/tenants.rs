@@ -87,12 +87,15 @@ impl TenantService {
         request: Request<TenantUpgradeRequest>,
     ) -> Result<Response<TenantUpgradeResponse>, Status> {
         let Components { raft, views, limits, headers, authorizer, admission, .. } = &*self.0;
-        let (caller, TenantUpgradeRequest {}) = Caller::split(request);
+        let (caller, TenantUpgradeRequest { dry_run }) = Caller::split(request);
         let deadline = caller.deadline(limits);
         make_linearizable(raft, deadline).await?;
         authorizer.permit_admin(&caller, deadline).await?;
-        if !views.tenants().is_upgraded() {
+        let is_due = !views.tenants().is_upgraded();
+        if is_due {
             limits_files::check_all_upgraded(&self.0, deadline).await?;
+        }
+        if is_due && !dry_run {
             let command = LimitsCommand::Upgrade(TenantRules { rules: NEWEST_RULES });
             self.propose(&command, &caller, deadline).await?;
             let client = admission.client(&caller);

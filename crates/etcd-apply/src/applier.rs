@@ -43,6 +43,7 @@ use etcd_storage::{Batch, Storage};
 use etcd_watch::EventBatch;
 use prost::Message as _;
 
+use crate::auth::AuthCommand;
 use crate::auth::log::AuthLog;
 use crate::authors::field::take_author;
 use crate::authors::log_clock::LogClock;
@@ -360,16 +361,14 @@ impl Applier {
                 CommandResponse::LeaseRevoke(self.revoke(request.id, batch)?)
             }
             Command::LeaseCheckpoint(request) => {
+                if !self.quotas.is_upgraded() {
+                    // Release 0.2.0 may have restored leases with owners, and drops those here.
+                    request.checkpoints.iter().for_each(|it| self.leases.forget_owner(it.id));
+                }
                 leases::checkpoint(&mut self.leases, &request, batch);
                 CommandResponse::Done
             }
-            Command::Auth(command) => {
-                let (tokens, index) = (self.views.auth.tokens(), self.position.index);
-                let log = AuthLog::before(&command, &self.auth);
-                let answer = command.execute(&mut self.auth, tokens, index, response_use, batch)?;
-                log.write(&self.auth, &caller.user, index);
-                CommandResponse::Auth(answer, self.writer.revision())
-            }
+            Command::Auth(command) => self.auth_command(caller, command, response_use, batch)?,
             Command::Alarm(request) => {
                 let alarms = Arc::make_mut(&mut self.cluster).alarms.execute(&request, batch);
                 let header = range::header(self.writer.revision());
@@ -399,6 +398,31 @@ impl Applier {
     /// Whether the owners of leases count for the command that is executed.
     fn has_owners(&self) -> bool {
         self.quotas.is_upgraded() && self.auth.is_enabled() && !self.is_from_etcd
+    }
+
+    fn auth_command(
+        &mut self,
+        caller: &Identity,
+        command: AuthCommand,
+        response_use: ResponseUse,
+        batch: &mut Batch,
+    ) -> Result<CommandResponse, Error> {
+        let deleted_user = match &command {
+            AuthCommand::UserDelete(request) => Some(request.name.clone()),
+            _ => None,
+        };
+        let (tokens, index) = (self.views.auth.tokens(), self.position.index);
+        let log = AuthLog::before(&command, &self.auth);
+        let answer = command.execute(&mut self.auth, tokens, index, response_use, batch)?;
+        log.write(&self.auth, &caller.user, index);
+        // A later user of the same name must not inherit the leases.
+        if let Some(user) = deleted_user
+            && self.quotas.is_upgraded()
+            && !self.is_from_etcd
+        {
+            self.leases.disown_all(&user, batch);
+        }
+        Ok(CommandResponse::Auth(answer, self.writer.revision()))
     }
 
     fn grant(

@@ -21,7 +21,7 @@ use tempfile::TempDir;
 use crate::{Applier, CommandResponse, LimitsCommand, NEWEST_RULES, Reply, Views};
 
 pub(crate) struct Harness {
-    storage: Storage,
+    pub(crate) storage: Storage,
     pub(crate) applier: Applier,
     pub(crate) views: Views,
     applied: Applied,

@@ -61,7 +61,7 @@ pub use metrics::{Metrics, Outcome};
 pub use quota::Quota;
 pub use refusal::Refusal;
 pub use reply::{CommandResponse, Reply};
-pub use tenants::record::{LIMITS_KEY, LimitsCommand, NEWEST_RULES};
+pub use tenants::record::{LIMITS_KEY, LimitsCommand, NEWEST_RULES, RULES_KEY, load_limits};
 pub use tenants::view::Tenants;
 pub use version::Version;
 pub use views::{FrozenTxn, Views};

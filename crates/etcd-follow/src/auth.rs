@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use etcd_client_core::Client;
 use etcd_client_core::error::Error as CallError;
-use etcd_migration::LIMITS_KEY;
+use etcd_migration::load_limits;
 use etcd_proto::authpb::{Permission, Role, User};
 use etcd_proto::etcdserverpb as pb;
 use etcd_storage::{Storage, Table};
@@ -45,10 +45,7 @@ impl AuthState {
             revision: revision.unwrap_or(FIRST_REVISION),
             users: by_name(storage, Table::AuthUsers, |user: User| user.roles)?,
             roles: by_name(storage, Table::AuthRoles, |role: Role| role.key_permission)?,
-            limits: storage
-                .get(Table::Cluster, LIMITS_KEY)?
-                .and_then(|record| prost::Message::decode(record).ok())
-                .filter(|limits: &pb::TenantLimits| limits.is_replicated),
+            limits: load_limits(storage).ok().filter(|limits| limits.is_replicated),
         })
     }
 

@@ -33,6 +33,12 @@ impl Owners {
         self.of_leases.get(&id)
     }
 
+    /// The leases that a user owns, in order.
+    pub(crate) fn leases_of(&self, owner: &str) -> Vec<i64> {
+        let owned = self.of_leases.iter().filter(|(_, name)| &***name == owner);
+        owned.map(|(id, _)| *id).take(self.count(owner) as usize).collect()
+    }
+
     pub(crate) fn count(&self, owner: &str) -> u64 {
         self.counts.get(owner).copied().unwrap_or(0)
     }

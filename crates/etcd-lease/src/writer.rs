@@ -99,6 +99,23 @@ impl LeaseWriter {
         state.schedule_checkpoint(id, self.shared.clock.now());
     }
 
+    /// Forgets the owner of a lease, so that the [checkpoint](LeaseWriter::checkpoint) that must follow stores none.
+    pub fn forget_owner(&mut self, id: i64) {
+        self.shared.state.lock().owners.remove(id);
+    }
+
+    /// Leaves all leases of a user without an owner.
+    pub fn disown_all(&mut self, owner: &str, batch: &mut Batch) {
+        let owned = self.shared.state.lock().owners.leases_of(owner);
+        for id in owned {
+            let state = &mut *self.shared.state.lock();
+            state.owners.remove(id);
+            if let Some(lease) = state.leases.get(&id) {
+                row::put(batch, id, lease, &state.owners);
+            }
+        }
+    }
+
     /// Attaches a key to a lease. Has no effect if the lease does not exist.
     pub fn attach(&mut self, id: i64, key: &[u8]) {
         if let Some(lease) = self.shared.state.lock().leases.get_mut(&id) {

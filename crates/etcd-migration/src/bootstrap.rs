@@ -251,9 +251,13 @@ fn initial_batch(position: Position, members: &Members, leases: &[Lease]) -> Bat
     for table in [Table::Alarm, Table::Lease] {
         batch.delete_range(table, &[]..&[]);
     }
-    // Of the other cluster's own records, only the limits stay.
-    batch.delete_range(Table::Cluster, &[]..etcd_apply::LIMITS_KEY);
-    batch.delete_range(Table::Cluster, &[etcd_apply::LIMITS_KEY, b"\0"].concat()[..]..&[]);
+    // Of the other cluster's own records, only the limits and the rules of tenants stay.
+    let mut start = Vec::new();
+    for kept in [etcd_apply::LIMITS_KEY, etcd_apply::RULES_KEY] {
+        batch.delete_range(Table::Cluster, &start[..]..kept);
+        start = [kept, b"\0"].concat();
+    }
+    batch.delete_range(Table::Cluster, &start[..]..&[]);
     for lease in leases {
         batch.put(Table::Lease, &lease.id.to_be_bytes(), &lease.encode_to_vec());
     }

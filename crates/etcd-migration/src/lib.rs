@@ -37,7 +37,7 @@ pub use directory::guard::guard_against_etcd;
 pub use directory::member_lock::is_locked;
 pub use directory::paths::DataPaths;
 pub use error::Error;
-pub use etcd_apply::LIMITS_KEY;
+pub use etcd_apply::load_limits;
 pub use export::delivery::finish_export;
 pub use export::rollback::{RollbackOptions, RollbackPlan, rollback};
 pub use export::{Exported, export, export_for};

@@ -125,7 +125,7 @@ impl LocalLimits {
             return Ok(());
         }
         let (prefixes, deadline) = (quotas.len(), Instant::now() + member.request_timeout);
-        let command = LimitsCommand::FromFile(FileQuotas { quotas, ..FileQuotas::default() });
+        let command = LimitsCommand::FromFile(FileQuotas { quotas });
         let reply = member.raft.propose(command.encode(), deadline).await;
         reply.map_err(|error| error.to_string())?.map_err(|refusal| refusal.to_string())?;
         tracing::info!(prefixes, "updated the quotas of prefixes");

@@ -29,7 +29,7 @@ impl Client {
     ///
     /// [`Failure`].
     pub fn tenant_upgrade(&self) -> Result<(), Failure> {
-        self.call(self.tenants().tenant_upgrade(pb::TenantUpgradeRequest {})).map(drop)
+        self.call(self.tenants().tenant_upgrade(pb::TenantUpgradeRequest::default())).map(drop)
     }
 
     fn tenants(&self) -> TenantsClient<TokenChannel> {

@@ -110,7 +110,7 @@ impl<'c> Calls<'c> {
             results.extend(calls!(self, TenantsClient:
                 "TenantList" tenant_list(pb::TenantListRequest::default()),
                 "TenantLimit" tenant_limit(pb::TenantLimitRequest::default()),
-                "TenantUpgrade" tenant_upgrade(pb::TenantUpgradeRequest {}),
+                "TenantUpgrade" tenant_upgrade(pb::TenantUpgradeRequest::default()),
             ));
             results.extend(
                 calls!(self, ClientsClient: "ClientList" client_list(ClientListRequest::default())),

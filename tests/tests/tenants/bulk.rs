@@ -4,10 +4,11 @@ use std::process::Output;
 
 use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::eventually;
-use etcd_tests::{Fixture, Member, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Fixture, Member, Signal};
 use serde_json::json;
 
 use super::{apply, etcdctl};
+use crate::proxies::setup::grpc_proxy;
 
 const OVER_RATE: &str = "etcdserver: rate limit exceeded, try again later";
 
@@ -160,7 +161,9 @@ fn a_plan_that_exceeds_a_quota_changes_nothing_and_one_that_fits_deletes_first()
         let old = revision(&member);
         let refused = import(&member, &export("t/new/", 201, 1), &["--prune"]);
         assert_ends(&refused, 1, "nothing was written: max-");
-        assert_ends(&undo(big, "--force=false"), 1, r#"of the prefix "t/" is 200"#);
+        let forced = import(&member, &export("t/new/", 201, 1), &["--prune", "--force"]);
+        assert_ends(&forced, 1, "nothing was written: max-");
+        assert_ends(&undo(big, "--force"), 1, r#"of the prefix "t/" is 200"#);
         assert_eq!(revision(&member), old);
 
         assert_ends(&import(&member, &export("t/new/", 200, 1), &["--prune"]), 0, "350 written");
@@ -182,7 +185,9 @@ fn a_plan_for_a_prefix_with_too_much_history_deletes_nothing() {
     let client = member.client();
     let value = "v".repeat(200_000);
     assert!((0..100).any(|_| client.put("t/state", &value).is_err()));
-    let refused = import(&member, &export("t/updated/", 150, 1), &["--prune"]);
+    // That put was refused before it could make the store nearly full.
+    client.put("other", &value.repeat(2)).expect("a key without limits");
+    let refused = import(&member, &export("t/updated/", 150, 1), &["--prune", "--force"]);
     assert_ends(&refused, 1, r#"nothing was written: the prefix "t/" has"#);
     assert_eq!(count(&member, "t/old/"), 150);
     assert_ends(&import(&member, &export("t/quiet/", 1, 1), &[]), 0, "1 written");
@@ -195,9 +200,12 @@ fn a_job_that_a_quota_stops_says_what_it_has_written() {
     }
     let fixture = Fixture::new();
     let member = fixture.start(&[]);
-    apply(&member, "prefixes: {t/: {max-keys: 200}, copy/: {max-keys: 100}}");
-    assert_ends(&import(&member, &export("t/", 300, 1), &["--force"]), 1, "128 written");
-    assert_eq!(count(&member, "t/"), 128);
+    assert_ends(&import(&member, &export("t/", 300, 1), &[]), 0, "300 written");
+    apply(&member, "prefixes: {t/: {max-bytes: 1800}, copy/: {max-keys: 100}}");
+    // The plan does not know how much of it the reserve takes.
+    let stopped = import(&member, &export("t/", 300, 2), &["--force"]);
+    assert_ends(&stopped, 1, "Warning: max-bytes of the prefix");
+    assert_ends(&stopped, 1, "The keys that were not written are as they were");
     let command = [
         "make-mirror",
         "--prefix=t/",
@@ -207,6 +215,18 @@ fn a_job_that_a_quota_stops_says_what_it_has_written() {
     ];
     assert_ends(&etcdctl(&member).run(&command, ""), 1, "80 keys were written");
     assert_eq!(count(&member, "copy/"), 80);
+}
+
+#[test]
+fn force_overrides_a_quota_that_only_seems_to_apply_behind_a_namespace() {
+    if !server_is_ours() {
+        return;
+    }
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
+    apply(&cluster.members[0], "prefixes: {t/: {max-keys: 1}}");
+    let proxy = grpc_proxy(&cluster, &["--namespace=app/"]);
+    assert_ends(&import(&proxy, &export("t/", 2, 1), &["--force"]), 0, "Warning: max-keys");
+    assert_eq!(count(&cluster.members[0], "app/t/"), 2);
 }
 
 #[test]

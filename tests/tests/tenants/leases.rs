@@ -192,3 +192,47 @@ fn a_tenant_whose_leases_fill_the_store_stops_only_itself() {
     let findings = String::from_utf8_lossy(&doctor.stdout);
     assert!(findings.contains("the leases of the user bob take"), "{findings}");
 }
+
+#[test]
+fn undo_tells_the_lease_of_another_user_from_one_that_is_gone() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&QUICK);
+    add_tenants(&member, 0);
+    run(&member, "root", "user grant-role bob etcdctl-tenant/ann").expect("a second role");
+    let lease = grant(&member, "ann").expect("a lease");
+    run(&member, "ann", &format!("put ann/a 1 --lease {lease}")).expect("a put");
+    run(&member, "ann", "del ann/a").expect("a delete");
+    let undo = || {
+        let words = "undo ann/a --revision=3 --with-leases --yes --user=bob:secret";
+        let output = etcdctl(&member).run(&Vec::from_iter(words.split(' ')), "");
+        (output.status.success(), String::from_utf8(output.stdout).expect("text"))
+    };
+    let (has_succeeded, said) = undo();
+    assert!(!has_succeeded && said.contains("lease belongs to another user"), "{said}");
+    run(&member, "ann", &format!("lease revoke {lease}")).expect("her own lease");
+    let (has_succeeded, said) = undo();
+    assert!(has_succeeded && said.contains("lease is gone"), "{said}");
+}
+
+#[test]
+fn deleting_a_tenant_frees_its_leases_and_keeps_a_role_that_another_user_has() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&QUICK);
+    add_tenants(&member, 1);
+    let as_root = |words| run(&member, "root", words).expect(words);
+    as_root("user grant-role ann etcdctl-tenant/bob");
+    grant(&member, "bob").expect("his only lease");
+    let said = as_root("tenant delete bob --yes");
+    assert!(said.contains("leases of bob: keep 1") && said.contains("have it: ann"), "{said}");
+    run(&member, "ann", "put bob/a 1").expect("she still has the role");
+    as_root("user add bob:secret");
+    let limit = ["tenant", "apply", "-", "--user=root:secret"];
+    assert!(etcdctl(&member).run(&limit, "users: {bob: {max-leases: 1}}").status.success());
+    grant(&member, "bob").expect("the first lease of the new bob");
+}

@@ -67,6 +67,14 @@ fn the_new_rules_need_all_members_and_only_they_raise_the_format() {
         refusal.code == Code::FailedPrecondition && refusal.message.ends_with(&reason),
         "{refusal}"
     );
+    let compare = |member: &Member| {
+        let words = ["tenant", "apply", "-", "--dry-run", "--exit-code"];
+        etcdctl(member).run(&words, "prefixes: {db/: {max-keys: 1}}")
+    };
+    let unchanged = compare(&cluster.members[leader]);
+    assert!(unchanged.status.success(), "{unchanged:?}");
+    assert_eq!(unchanged.stdout, b"Dry run: nothing was changed\n");
+    assert!(String::from_utf8_lossy(&unchanged.stderr).contains("one can lose its limits"));
     let ann = pb::UserLimit { name: "ann".into(), max_leases: Some(1), ..Default::default() };
     let max_leases = pb::TenantLimitRequest { users: vec![ann], ..Default::default() };
     let refusal = client.tenant_limit(max_leases.clone()).expect_err("the rules of 0.2.0");
@@ -76,6 +84,7 @@ fn the_new_rules_need_all_members_and_only_they_raise_the_format() {
     client.put_leased("db/leader", "", lease).expect_err("the rules of 0.2.0");
 
     cluster.start_all();
+    assert_eq!(compare(&cluster.members[leader]).status.code(), Some(1));
     assert!(cluster.members.iter().all(|member| format(member) == "8\n"));
     client.tenant_upgrade().expect("all members answer");
     client.tenant_limit(max_leases).expect("the new rules");

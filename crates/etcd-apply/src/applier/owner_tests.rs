@@ -4,6 +4,7 @@ use etcd_auth::Refusal as Denial;
 use etcd_proto::authpb::Permission;
 use etcd_proto::authpb::permission::Type;
 use etcd_proto::etcdserverpb::*;
+use etcd_storage::{Batch, Table};
 
 use super::auth_tests::{add_user, command};
 use crate::Refusal;
@@ -178,4 +179,38 @@ fn the_log_of_a_migrated_etcd_is_applied_as_etcd_has_applied_it() {
         harness.apply(InternalRaftRequest { header: header.clone(), ..command }).unwrap();
     }
     assert_eq!(harness.views.lessor.owner(2), None);
+}
+
+#[test]
+fn the_leases_of_a_deleted_user_lose_their_owner() {
+    let mut harness = upgraded_member();
+    assert_eq!([harness.grant_as("ann", 1), harness.grant_as("bob", 2)], [Ok(()), Ok(())]);
+    let delete = command!(auth_user_delete: AuthUserDeleteRequest { name: "ann".into() });
+    harness.apply_as("root", delete).expect("deleted");
+    for _ in 0..2 {
+        assert_eq!([1, 2].map(|id| harness.views.lessor.owner(id)), [None, Some("bob".into())]);
+        harness.reopen();
+    }
+}
+
+#[test]
+fn after_a_restore_by_release_0_2_0_a_member_stores_what_that_release_does() {
+    for dropped in [Table::Meta, Table::Cluster] {
+        let mut harness = upgraded_member();
+        harness.limit_leases("ann", 1);
+        harness.grant_as("ann", 1).expect("her first lease");
+        let mut batch = Batch::new();
+        batch.delete(dropped, crate::RULES_KEY);
+        harness.storage.commit(batch).expect("the storage works");
+        harness.reopen();
+        assert!(!harness.views.tenants().is_upgraded());
+        harness.grant_as("ann", 2).expect("no limit");
+        harness.limit(TenantLimitRequest::default());
+        let record = harness.storage.get(Table::Cluster, crate::LIMITS_KEY).expect("a read");
+        assert_eq!(&record.expect("a record")[..], b"\x08\x01");
+        let checkpoints = vec![LeaseCheckpoint { id: 1, remaining_ttl: 5 }];
+        harness.expect(command!(lease_checkpoint: LeaseCheckpointRequest { checkpoints }));
+        harness.reopen();
+        assert_eq!(harness.views.lessor.owner(1), None);
+    }
 }

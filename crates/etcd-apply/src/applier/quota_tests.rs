@@ -63,18 +63,31 @@ fn new_keys_with_a_lease_exceed_max_keys_by_a_twentieth_or_by_ten() {
 
 #[test]
 fn new_keys_with_a_lease_exceed_max_bytes_by_a_twentieth_and_updates_by_a_tenth() {
-    let mut harness = member(quota("a", 0, 1000));
-    assert!(harness.accepts([put("a", 1000, 0)]));
-    assert!(!harness.accepts([put("a", 1001, 0)]), "the rules of 0.2.0");
+    let mut harness = member(quota("a", 0, 10_000));
+    assert!(harness.accepts([put("a", 10_000, 0)]));
+    assert!(!harness.accepts([put("a", 10_001, 0)]), "the rules of 0.2.0");
     harness.upgrade_rules();
     assert!(!harness.accepts([put("a1", 2, 0)]));
-    assert!(!harness.accepts([put("a1", 51, LEASE)]));
-    assert!(!harness.accepts([put("a", 1001, 0), put("a1", 50, LEASE)]));
-    assert!(harness.accepts([put("a1", 50, LEASE)]));
-    assert!(!harness.accepts([put("a", 1051, 0)]));
-    assert!(harness.accepts([put("a", 1050, 0), put("outside", 9, 0)]));
+    assert!(!harness.accepts([put("a1", 501, LEASE)]));
+    assert!(!harness.accepts([put("a", 10_001, 0), put("a1", 500, LEASE)]));
+    assert!(harness.accepts([put("a1", 500, LEASE)]));
+    assert!(!harness.accepts([put("a", 10_501, 0)]));
+    assert!(harness.accepts([put("a", 10_500, 0), put("outside", 9, 0)]));
     harness.limit(quota("a", i64::MAX, i64::MAX));
-    assert!(harness.accepts([put("a", 2000, 0), put("a2", 9, LEASE)]));
+    assert!(harness.accepts([put("a", 20_000, 0), put("a2", 9, LEASE)]));
+}
+
+#[test]
+fn small_keys_with_a_lease_have_room_after_updates_have_used_up_theirs() {
+    for (max_bytes, locks) in [(100, 10), (102_400, 20)] {
+        let mut harness = member(quota("a", 0, max_bytes as i64));
+        harness.upgrade_rules();
+        assert!(harness.accepts([put("a", max_bytes, 0)]));
+        assert!(harness.accepts([put("a", max_bytes + max_bytes / 10, 0)]));
+        assert!(!harness.accepts([put("al", 257, LEASE)]));
+        assert!((0..locks).all(|number| harness.accepts([put(&format!("a{number}"), 256, LEASE)])));
+        assert!(!harness.accepts([put("al", 2, LEASE)]));
+    }
 }
 
 #[test]

@@ -7,13 +7,18 @@ use etcd_proto::etcdserverpb::{
     CommandAdditions, FileQuotas, LimitsChange, PrefixLimit, TenantLimits, TenantRules, UserLimit,
 };
 use etcd_storage::{Batch, Storage, Table};
-use prost::Message;
 use prost::encoding::decode_key;
+use prost::{DecodeError, Message};
 
 use crate::{Error, Refusal};
 
 /// The key of the limits in [`Table::Cluster`].
 pub const LIMITS_KEY: &[u8] = b"prefixQuotas";
+/// The key of the rules and the generation in each of [`RULES_TABLES`]. It sorts after [`LIMITS_KEY`].
+pub const RULES_KEY: &[u8] = b"tenantRules";
+/// The rules are in force only if both tables have their row. Release 0.2.0 drops the first row when it restores a
+/// snapshot, and the second when it restores an archive, so its clusters never have rules that they do not apply.
+const RULES_TABLES: [Table; 2] = [Table::Meta, Table::Cluster];
 /// The newest rules that this release can apply. `TenantLimits.rules` says what each number means.
 pub const NEWEST_RULES: u32 = 1;
 /// The lowest number of a field of [`CommandAdditions`].
@@ -97,20 +102,38 @@ fn after_change(stored: &TenantLimits, change: LimitsChange) -> Result<TenantLim
 }
 
 /// The stored limits. Until they are replicated, they have only the quotas of a file.
-pub(crate) fn load_limits(storage: &Storage) -> Result<TenantLimits, Error> {
+///
+/// # Errors
+/// The storage cannot be read, or a row is damaged.
+pub fn load_limits(storage: &Storage) -> Result<TenantLimits, Error> {
+    let damaged =
+        |error: DecodeError| Error::Damaged { table: "cluster", reason: error.to_string() };
     let record = storage.get(Table::Cluster, LIMITS_KEY)?.unwrap_or_default();
     // The first field of the two forms has different wire types.
     let limits = TenantLimits::decode(&record[..]);
     let limits = limits.or_else(|_| FileQuotas::decode(&record[..]).map(of_file));
-    limits.map_err(|error| Error::Damaged { table: "cluster", reason: error.to_string() })
+    let mut limits = limits.map_err(damaged)?;
+    let [first, second] = RULES_TABLES.map(|table| storage.get(table, RULES_KEY));
+    match first?.and(second?) {
+        Some(row) => limits.merge(&row[..]).map_err(damaged)?,
+        // Release 0.2.0 may have restored the record, and does not read this field.
+        None => limits.users.iter_mut().for_each(|user| user.max_leases = None),
+    }
+    Ok(limits)
 }
 
 /// Until the limits are replicated, the record has the form of a file's quotas.
 pub(crate) fn save(limits: &TenantLimits, batch: &mut Batch) {
-    let TenantLimits { rules, generation, .. } = *limits;
+    if is_upgraded(limits) {
+        let TenantLimits { rules, generation, .. } = *limits;
+        let row = TenantLimits { rules, generation, ..TenantLimits::default() }.encode_to_vec();
+        for table in RULES_TABLES {
+            batch.put(table, RULES_KEY, &row);
+        }
+    }
     let record = match limits.is_replicated {
-        true => limits.encode_to_vec(),
-        false => FileQuotas { quotas: limits.prefixes.clone(), rules, generation }.encode_to_vec(),
+        true => TenantLimits { rules: 0, generation: 0, ..limits.clone() }.encode_to_vec(),
+        false => FileQuotas { quotas: limits.prefixes.clone() }.encode_to_vec(),
     };
     match record.is_empty() {
         true => batch.delete(Table::Cluster, LIMITS_KEY),
@@ -119,8 +142,7 @@ pub(crate) fn save(limits: &TenantLimits, batch: &mut Batch) {
 }
 
 fn of_file(file: FileQuotas) -> TenantLimits {
-    let FileQuotas { quotas, rules, generation } = file;
-    TenantLimits { prefixes: quotas, rules, generation, ..TenantLimits::default() }
+    TenantLimits { prefixes: file.quotas, ..TenantLimits::default() }
 }
 
 /// The stored quotas with the rest of a file, whose own quotas count only once a leader has proposed them.
@@ -178,7 +200,7 @@ mod tests {
 
     #[test]
     fn only_the_first_change_takes_over_the_files_and_no_file_counts_after_it() {
-        let file = |quotas| LimitsCommand::FromFile(FileQuotas { quotas, ..FileQuotas::default() });
+        let file = |quotas| LimitsCommand::FromFile(FileQuotas { quotas });
         let stored = run(file(vec![limit("a", 5, 0)]), &TenantLimits::default()).unwrap();
         let files = vec![limit("a", 9, 70), limit("b", 0, 80)];
         let first = run(change(vec![limit("c", 1, 0)], files.clone()), &stored).unwrap();
@@ -223,7 +245,7 @@ mod tests {
 
     #[test]
     fn the_upgrade_leaves_the_files_in_force_and_outlasts_their_changes() {
-        let file = FileQuotas { quotas: vec![limit("a", 5, 0)], ..FileQuotas::default() };
+        let file = FileQuotas { quotas: vec![limit("a", 5, 0)] };
         let stored =
             run(LimitsCommand::FromFile(file), &upgraded(&TenantLimits::default())).unwrap();
         assert!(is_upgraded(&stored) && !stored.is_replicated);

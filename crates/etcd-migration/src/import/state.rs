@@ -32,7 +32,8 @@ const COPIED: [Table; 8] = [
     Table::Cluster,
 ];
 /// The keys of `meta` that are copied. The rest is raft metadata, which is stored elsewhere here.
-const COMPACTIONS: [&[u8]; 2] = [b"scheduledCompactRev", b"finishedCompactRev"];
+const COPIED_META: [&[u8]; 3] =
+    [b"scheduledCompactRev", b"finishedCompactRev", etcd_apply::RULES_KEY];
 
 /// Makes a state in an empty directory: the database's tables, with the members and the version
 /// that the cluster had at the applied position. Returns the bytes that count against the quota.
@@ -81,7 +82,7 @@ fn read(database: &Database, batches: &SyncSender<Result<Batch, Error>>) {
     for table in COPIED {
         for row in database.rows(table) {
             match row {
-                Ok((key, _)) if table == Table::Meta && !COMPACTIONS.contains(&&*key) => {}
+                Ok((key, _)) if table == Table::Meta && !COPIED_META.contains(&&*key) => {}
                 Ok((key, value)) => batch.put(table, &key, &value),
                 Err(error) => {
                     // If the receiver is gone, it has already failed with its own error.

@@ -6092,7 +6092,7 @@ pub struct UserRates {
     #[prost(uint64, tag = "2")]
     pub bytes_per_second: u64,
 }
-/// All limits, sorted by prefix and by name. The state stores them so.
+/// All limits, sorted by prefix and by name. The state stores them so, with `rules` and `generation` in a row of their own.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TenantLimits {
     /// False while they come from limits files. The stored form of a file's quotas has a message in this field.
@@ -6114,11 +6114,6 @@ pub struct TenantLimits {
 pub struct FileQuotas {
     #[prost(message, repeated, tag = "1")]
     pub quotas: ::prost::alloc::vec::Vec<PrefixLimit>,
-    /// Only the stored record has these two. They have the numbers and the meaning of those of TenantLimits.
-    #[prost(uint32, tag = "4")]
-    pub rules: u32,
-    #[prost(uint64, tag = "5")]
-    pub generation: u64,
 }
 /// The command of TenantLimit.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6149,7 +6144,11 @@ pub struct TenantLimitResponse {
 }
 /// Asks for the newest rules.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TenantUpgradeRequest {}
+pub struct TenantUpgradeRequest {
+    /// Changes nothing, but fails where the real call would.
+    #[prost(bool, tag = "1")]
+    pub dry_run: bool,
+}
 /// The newest rules are in force.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TenantUpgradeResponse {
@@ -6185,6 +6184,9 @@ pub struct TenantListResponse {
     /// The newest rules that this member can apply. TenantUpgrade is due while those of `limits` are lower.
     #[prost(uint32, tag = "7")]
     pub newest_rules: u32,
+    /// Set by a gRPC proxy with a namespace. The prefixes are those of the members, so they do not match the caller's keys.
+    #[prost(bool, tag = "8")]
+    pub is_behind_namespace: bool,
 }
 /// The rights of a user, and its use of this member.
 #[derive(Clone, PartialEq, ::prost::Message)]

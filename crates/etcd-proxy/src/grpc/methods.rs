@@ -14,6 +14,7 @@ pub(crate) const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 pub(crate) const CHANGES: &str = "/historypb.History/Changes";
 pub(crate) const ARCHIVED_RANGE: &str = "/historypb.History/ArchivedRange";
 pub(crate) const USAGE: &str = "/historypb.History/Usage";
+pub(crate) const TENANT_LIST: &str = "/etcdserverpb.Tenants/TenantList";
 pub(crate) const MEMBER_LIST: &str = "/etcdserverpb.Cluster/MemberList";
 pub(crate) const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 

@@ -7,8 +7,8 @@ use crate::config::GrpcProxyFlags;
 use bytes::Bytes;
 use etcd_grpc::proxy;
 use etcd_grpc::response_body::ResponseBody;
-use etcd_proto::etcdserverpb::LeaseTimeToLiveResponse;
 use etcd_proto::etcdserverpb::request_op::Request::{RequestDeleteRange, RequestPut};
+use etcd_proto::etcdserverpb::{LeaseTimeToLiveResponse, TenantListResponse};
 use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
 use etcd_proto::historypb::{
     ArchivedRangeRequest, ArchivedRangeResponse, ChangesRequest, ChangesResponse, UsageRequest,
@@ -192,6 +192,10 @@ impl Services {
                     decode(self.upstream.call(caller, path, &encode(&request)).await?)?;
                 self.kv.namespace.strip_usage(&mut page);
                 Ok(encode(&page))
+            }
+            (methods::TENANT_LIST, _) if !self.kv.namespace.is_empty() => {
+                let list = decode(self.upstream.call(caller, path, &request).await?)?;
+                Ok(encode(&TenantListResponse { is_behind_namespace: true, ..list }))
             }
             (methods::MEMBER_LIST, Some(list)) => Ok(encode(&list.response().await)),
             _ => {

@@ -91,7 +91,7 @@ async fn import(args: &ParsedArgs) -> Result {
     undo::explain_leased(&steps);
     findings.print_notes();
     findings.doubts.extend(pruning.doubts(&steps));
-    findings.doubts.extend(room::shortages(&reader, &steps, async { ROOM_ADVICE }).await);
+    findings.doubts.extend(room::shortages(&reader, &steps, async { ROOM_ADVICE }).await?);
     let doubt = findings.doubt();
     if args.is_true("dry-run") {
         doubt.iter().for_each(|doubt| print_error(&format!("This needs --force: {doubt}.\n")));

@@ -69,7 +69,8 @@ const DELETE: Command = Command {
     synopsis: "delete [options] <user name> [flags]",
     about: "Deletes a tenant's user, role and limits",
     description: "Deletes a tenant's user, its role, its limits and those of the prefixes that only it may write.\n\
-                  It keeps the keys unless --delete-keys is given. It can be repeated after a failure.",
+                  It keeps the role if another user has it, and the keys unless --delete-keys is given.\n\
+                  It can be repeated after a failure.",
     action: run!(delete),
     flags: &[
         Flag::new("delete-keys", Kind::Bool, "false", "also delete the keys that it may write"),

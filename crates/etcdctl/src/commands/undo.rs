@@ -181,7 +181,9 @@ async fn undo(args: &ParsedArgs) -> Result {
         report.show_plan(&steps)?;
     }
     findings.print_notes();
-    findings.doubts.extend(room::shortages(&reader, &steps, room::advice(&reader, &sources)).await);
+    findings
+        .doubts
+        .extend(room::shortages(&reader, &steps, room::advice(&reader, &sources)).await?);
     check(findings.doubt())?;
     if steps.is_empty() {
         check(slips::revision_as_key(args))?;
@@ -198,14 +200,15 @@ async fn undo(args: &ParsedArgs) -> Result {
     fail_if_left(&steps, |step| step.status.is_failure() || is_all_leased)
 }
 
-/// Fails for a doubt, unless `--force` is given.
+/// Fails for a doubt. With `--force` it only prints the doubt.
 pub(super) fn check(args: &ParsedArgs, doubt: Option<String>) -> Result {
-    match doubt.filter(|_| !args.is_true("force")) {
-        Some(doubt) => Err(Failure::error(format!(
-            "nothing was written: {doubt}. If it is meant, add --force"
-        ))),
-        None => Ok(()),
+    let Some(doubt) = doubt else { return Ok(()) };
+    if !args.is_true("force") {
+        let message = format!("nothing was written: {doubt}. If it is meant, add --force");
+        return Err(Failure::error(message));
     }
+    print_error(&format!("Warning: {doubt}. --force overrides that.\n"));
+    Ok(())
 }
 
 pub(super) fn explain_leased(steps: &[Step]) {

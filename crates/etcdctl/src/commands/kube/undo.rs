@@ -91,7 +91,9 @@ async fn undo_selection(args: &ParsedArgs, mut selection: Selection) -> Result {
         return report.result(&steps, None);
     }
     let sources = [revision];
-    findings.doubts.extend(room::shortages(&reader, &steps, room::advice(&reader, &sources)).await);
+    findings
+        .doubts
+        .extend(room::shortages(&reader, &steps, room::advice(&reader, &sources)).await?);
     if args.is_true("dry-run") {
         findings
             .doubt()

@@ -1,8 +1,9 @@
 //! Brings the cluster to what a file names, also while other commands do the same.
 //!
-//! The cluster refuses a change of the limits if they differ from those that its plan has read. etcd's commands on users
-//! and roles have no such guard. So the applier plans again after its changes, and is done only once that plan is
-//! empty. Whoever changes a role last has then seen it equal to its file, and no role ends as a mix of two files.
+//! The cluster refuses a change of the limits if they differ from those that its plan has read, once the new rules are on.
+//! etcd's commands on users and roles have no such guard. So the applier plans again after its changes, and is done only
+//! once that plan is empty. Whoever changes a role last has then seen it equal to its file, and no role ends as a mix of
+//! two files.
 
 use std::collections::BTreeSet;
 
@@ -25,6 +26,8 @@ use crate::output::lines;
 use crate::terminal::print;
 
 const UPGRADE: &str = "cluster: turn on the owners of leases and the reserve of quotas; no member can run 0.2.0 after that";
+const OLD_RULES: &str = "leases get no owners yet, and of two commands that change the limits of one user or prefix at \
+    the same time, one can lose its limits although both say `Applied`. Run one at a time, and apply again later";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
@@ -41,6 +44,8 @@ pub(crate) enum Mode {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Upgrade {
     Untried,
+    /// All members have said that they can apply them.
+    Possible,
     Refused,
     Done,
 }
@@ -76,6 +81,7 @@ impl<'c> Applier<'c> {
     /// Prints the changes, and returns whether there are any. It fails where the real run would refuse them.
     pub(super) async fn show(mut self) -> Result<bool> {
         let plan = Plan::new(self.client, &self.file).await?;
+        self.check_upgrade(&plan).await?;
         let has_changes = self.print_changes(&plan)?;
         self.check(&plan).await?;
         Ok(has_changes)
@@ -86,13 +92,14 @@ impl<'c> Applier<'c> {
         let mut attempts = Attempts::default();
         loop {
             let mut plan = Plan::new(self.client, &self.file).await?;
+            self.check_upgrade(&plan).await?;
             let has_news = self.print_changes(&plan)?;
             self.check(&plan).await?;
             if has_news && (plan.limits.prunes() || plan.rights.prunes()) {
                 confirm()?;
             }
-            if self.upgrades(&plan) {
-                self.upgrade().await?;
+            if self.upgrade == Upgrade::Possible {
+                self.request_upgrade(TenantUpgradeRequest { dry_run: false }).await?;
             }
             if plan.is_empty() {
                 return Ok(self.has_changed || self.upgrade == Upgrade::Done);
@@ -109,7 +116,7 @@ impl<'c> Applier<'c> {
 
     /// Returns whether the plan has a change that was not printed before.
     fn print_changes(&mut self, plan: &Plan) -> Result<bool> {
-        let upgrade = self.upgrades(plan).then(|| UPGRADE.to_owned());
+        let upgrade = (self.upgrade == Upgrade::Possible).then(|| UPGRADE.to_owned());
         let changes = upgrade.into_iter().chain(plan.lines());
         let news = Vec::from_iter(changes.filter(|line| self.shown.insert(line.clone())));
         print(lines(&news))?;
@@ -157,17 +164,22 @@ impl<'c> Applier<'c> {
         }
     }
 
-    fn upgrades(&self, plan: &Plan) -> bool {
+    /// Finds out whether the newest rules can be turned on, since only then that counts as a change.
+    async fn check_upgrade(&mut self, plan: &Plan) -> Result {
         let is_wanted = self.mode != Mode::Chart || !plan.is_empty();
-        is_wanted && plan.can_upgrade() && self.upgrade == Upgrade::Untried
+        if is_wanted && plan.can_upgrade() && self.upgrade == Upgrade::Untried {
+            self.request_upgrade(TenantUpgradeRequest { dry_run: true }).await?;
+        }
+        Ok(())
     }
 
     /// While a member is missing or not upgraded, the old rules stay, and the other changes go on.
-    async fn upgrade(&mut self) -> Result {
-        match self.client.timed().call(TenantUpgradeRequest {}).await {
+    async fn request_upgrade(&mut self, request: TenantUpgradeRequest) -> Result {
+        match self.client.timed().call(request).await {
+            Ok(_) if request.dry_run => self.upgrade = Upgrade::Possible,
             Ok(_) => self.upgrade = Upgrade::Done,
             Err(Error::Status(Code::FailedPrecondition | Code::Unimplemented, reason)) => {
-                self.warn(&format!("leases get no owners yet, so apply again later: {reason}"));
+                self.warn(&format!("{OLD_RULES}: {reason}"));
                 self.upgrade = Upgrade::Refused;
             }
             Err(error) => return Err(error.into()),

@@ -21,6 +21,10 @@ pub(super) struct Deletion<'c> {
     has_user: bool,
     /// `None` if the role does not exist.
     role: Option<String>,
+    /// The other users that have the role. It stays for them, and so do the limits of its prefixes.
+    holders: Vec<String>,
+    /// How many leases the user owns. They lose their owner with it.
+    leases: u64,
     /// The permissions of the role that allow writes.
     written: Vec<Permission>,
     /// The permissions of all other users.
@@ -46,11 +50,17 @@ impl<'c> Deletion<'c> {
         let list = list(client).await?;
         let mut others = access(&list);
         others.remove(user);
+        let holders = match &permissions {
+            Some(permissions) => holders(client, &role, permissions, &others).await?,
+            None => Vec::new(),
+        };
         let deletion = Deletion {
             client,
             user,
             has_user: held.is_some(),
             role: permissions.is_some().then_some(role),
+            holders,
+            leases: list.users.iter().find(|it| it.name == user).map_or(0, |it| it.leases),
             written: permissions.into_iter().flatten().filter(allows_writes).collect(),
             others,
             limits: list.limits.unwrap_or_default(),
@@ -85,8 +95,20 @@ impl<'c> Deletion<'c> {
         let kept = self.written.iter().filter(|_| self.keys.is_empty());
         let kept = kept.map(|it| format!("keys {}: keep", Range::of(it)));
         let limits = self.limit_plan();
-        let role = self.role.as_ref().map(|role| format!("role {}: delete", word(role)));
-        lines(user.into_iter().chain(deleted).chain(kept).chain(limits.lines()).chain(role))
+        let leases = (self.leases > 0).then(|| {
+            format!(
+                "leases of {}: keep {} without an owner until they expire",
+                word(self.user),
+                self.leases
+            )
+        });
+        let holders = Vec::from_iter(self.holders.iter().map(word)).join(", ");
+        let role = self.role.as_ref().map(|role| match holders.is_empty() {
+            true => format!("role {}: delete", word(role)),
+            false => format!("role {}: keep, since other users have it: {holders}", word(role)),
+        });
+        let keys = deleted.chain(kept);
+        lines(user.into_iter().chain(leases).chain(keys).chain(limits.lines()).chain(role))
     }
 
     /// The user goes first, so that it writes nothing without limits. The role goes last, since it tells a repeated
@@ -106,7 +128,7 @@ impl<'c> Deletion<'c> {
             self.others = access(&list);
             self.limits = list.limits.unwrap_or_default();
         }
-        if let Some(role) = self.role {
+        if let Some(role) = self.role.filter(|_| self.holders.is_empty()) {
             client.timed().call(pb::AuthRoleDeleteRequest { role }).await?;
         }
         Ok(())
@@ -122,6 +144,24 @@ impl<'c> Deletion<'c> {
             own.containing(&range).next().is_some() && shared_with(&range, &writers).is_none()
         })
     }
+}
+
+/// Those of `users` that have a role. Only those that have its permissions are asked for their roles.
+async fn holders(
+    client: &Client,
+    role: &str,
+    permissions: &[Permission],
+    users: &Access,
+) -> Result<Vec<String>> {
+    let mut holders = Vec::new();
+    for (user, held) in users {
+        if permissions.first().is_some_and(|it| held.contains(it))
+            && roles_of(client, user).await?.iter().flatten().any(|it| it == role)
+        {
+            holders.push(user.clone());
+        }
+    }
+    Ok(holders)
 }
 
 /// Names somebody else who may have written keys in a range.

@@ -6,7 +6,8 @@ use std::ops::RangeInclusive;
 use bytes::Bytes;
 use etcd_cli::Failure;
 use etcd_client_core::Client;
-use etcd_proto::etcdserverpb::LeaseTimeToLiveRequest;
+use etcd_client_core::method::KEEP_ALIVE;
+use etcd_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseTimeToLiveRequest};
 use etcd_proto::historypb::ChangesRequest;
 use etcd_proto::mvccpb::KeyValue;
 use etcd_proto::mvccpb::event::EventType;
@@ -125,23 +126,37 @@ async fn add_revisions(
     Ok(())
 }
 
-/// Marks the steps whose lease is gone, since such a key would stay for ever. Unless they are wanted, it
-/// also marks the others that have a lease.
+/// Marks the steps whose lease is gone, since such a key would stay for ever, or belongs to another user. Unless they
+/// are wanted, it also marks the others that have a lease.
 pub(crate) async fn check_leases(client: &Client, steps: &mut [Step], is_wanted: bool) -> Result {
     for step in steps.iter_mut().filter(|step| step.is_leased && !is_wanted) {
         step.status = Status::Leased;
     }
     let lease = |step: &Step| step.target.as_ref().map(|kv| kv.lease).filter(|id| *id != 0);
-    let mut gone = BTreeSet::new();
+    let mut unusable = BTreeMap::new();
     for id in steps.iter().filter_map(lease).collect::<BTreeSet<_>>() {
-        if client.timed().call(LeaseTimeToLiveRequest { id, keys: false }).await?.ttl < 0 {
-            gone.insert(id);
+        if client.timed().call(LeaseTimeToLiveRequest { id, keys: false }).await?.ttl >= 0 {
+            continue;
+        }
+        if !is_hidden(client, id).await {
+            unusable.insert(id, Status::LeaseGone);
+        } else if is_wanted {
+            unusable.insert(id, Status::ForeignLease);
         }
     }
-    for step in steps.iter_mut().filter(|step| lease(step).is_some_and(|id| gone.contains(&id))) {
-        step.status = Status::LeaseGone;
+    for step in steps {
+        if let Some(status) = lease(step).and_then(|id| unusable.get(&id)) {
+            step.status = *status;
+        }
     }
     Ok(())
+}
+
+/// Whether a lease that looks expired belongs to another user. A member denies its renewal, but not that of a lease that
+/// is gone.
+async fn is_hidden(client: &Client, id: i64) -> bool {
+    let renewal = client.timed().open(KEEP_ALIVE, &LeaseKeepAliveRequest { id }).await;
+    renewal.is_err_and(|error| error.is("permission denied"))
 }
 
 pub(crate) fn compacted(revision: i64) -> Failure {

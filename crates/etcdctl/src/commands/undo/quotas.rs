@@ -7,6 +7,10 @@ use etcd_proto::etcdserverpb::{PrefixUse, TenantListResponse};
 
 use super::step::{Status, Step};
 
+/// No reserve of a quota is larger than the quota divided by this, plus [`MAX_SMALL_RESERVE`].
+const RESERVE_DIVISOR: i64 = 6;
+const MAX_SMALL_RESERVE: i64 = 2560;
+
 /// What a step adds to the use of a quota.
 type Added = fn(&Step) -> i64;
 
@@ -20,7 +24,10 @@ pub(super) struct QuotaUse {
     net: i64,
     of_puts: i64,
     of_growing: i64,
+    /// What the puts add that may use a reserve, since they update a key or have a lease.
+    of_reserved: i64,
     creates_keys: bool,
+    creates_unleased_keys: bool,
 }
 
 impl QuotaUse {
@@ -50,6 +57,11 @@ impl QuotaUse {
                     net: steps.iter().map(|step| added(step)).sum(),
                     of_puts: puts().map(|step| added(step)).sum(),
                     of_growing: puts().map(|step| added(step).max(0)).sum(),
+                    of_reserved: puts()
+                        .filter(|step| !creates_unleased_key(step))
+                        .map(|step| added(step).max(0))
+                        .sum(),
+                    creates_unleased_keys: puts().any(|step| creates_unleased_key(step)),
                     creates_keys: puts().any(|step| step.added_keys() > 0),
                 });
             }
@@ -70,12 +82,23 @@ impl QuotaUse {
         })
     }
 
+    /// Whether a shortage is certain, since the reserve of the quota cannot make up for it.
+    pub(super) fn exceeds_reserve(&self) -> bool {
+        let excess = self.used + self.net - self.max;
+        let lacks_reserve = self.creates_unleased_keys && excess > self.of_reserved;
+        lacks_reserve || excess > self.max / RESERVE_DIVISOR + MAX_SMALL_RESERVE
+    }
+
     /// Whether the plan fits only if it makes room before it uses that.
     pub(super) fn needs_room_first(&self) -> bool {
         self.of_growing > 0
             && self.used + self.of_growing > self.max
             && self.used + self.net <= self.max
     }
+}
+
+fn creates_unleased_key(step: &Step) -> bool {
+    step.mod_revision == 0 && step.target.as_ref().is_some_and(|kv| kv.lease == 0)
 }
 
 /// Says why a prefix takes none of the plan's puts while the store has only `free_bytes` left: its history is too large.

@@ -1,12 +1,13 @@
 //! Checks that the quotas have room for a plan. An undo that exceeds the store's would stop all writes of the cluster, and
 //! one that exceeds a prefix's would stop halfway.
 
-use etcd_cli::size;
-use etcd_proto::etcdserverpb::{StatusRequest, TenantListResponse};
+use etcd_cli::{Failure, size};
+use etcd_proto::etcdserverpb::StatusRequest;
 
 use super::quotas::{QuotaUse, excess_history};
 use super::step::{Status, Step};
 use super::writes::TXN_KEYS;
+use crate::Result;
 use crate::pace::tenant_limits;
 use crate::past::reader::PastReader;
 
@@ -17,31 +18,47 @@ const CHECKED_PUT_BYTES: usize = 256;
 /// etcd's quota counts the pages of bbolt, which may be half empty: two values of 2.1 kB take two pages of 4 KiB.
 const BBOLT_GROWTH: u64 = 2;
 
-/// Says why the plan does not fit. `advice` says what to do if the store lacks space.
+/// Says why the plan may not fit, and fails if it certainly does not, so that not even `--force` begins it. `advice` says
+/// what to do if the store lacks space.
 pub(crate) async fn shortages(
     reader: &PastReader,
     steps: &[Step],
     advice: impl Future<Output = &'static str>,
-) -> Vec<String> {
+) -> Result<Vec<String>> {
     if !steps.iter().any(|step| step.status == Status::Planned && step.target.is_some()) {
         // All quotas let deletions pass.
-        return Vec::new();
+        return Ok(Vec::new());
     }
     let limits = tenant_limits(&reader.client).await;
-    let quotas = QuotaUse::of(&limits, steps);
-    let mut shortages = Vec::from_iter(quotas.iter().filter_map(QuotaUse::shortage));
-    if let Some(shortage) = store_shortage(reader, &limits, steps).await {
-        shortages.push(format!("{shortage}. {}", advice.await));
+    let mut certain = Vec::new();
+    let mut doubts = Vec::new();
+    for quota in QuotaUse::of(&limits, steps) {
+        let list = if quota.exceeds_reserve() { &mut certain } else { &mut doubts };
+        list.extend(quota.shortage());
     }
-    shortages
+    if let Some(free) = free_bytes(reader).await {
+        if let Some(excess) = excess_history(&limits, steps, free) {
+            certain.push(format!("{excess}. {}", advice.await));
+        } else if let Some(shortage) = store_shortage(reader, steps, free).await {
+            doubts.push(format!("{shortage}. {}", advice.await));
+        }
+    }
+    // Behind a namespace, the keys of the plan may only look like those of a limited prefix.
+    if certain.is_empty() || limits.is_behind_namespace {
+        return Ok([certain, doubts].concat());
+    }
+    Err(Failure::error(format!("nothing was written: {}", certain.join("; "))))
 }
 
-/// `None` if the plan fits the store, or if the member does not tell its quota.
-async fn store_shortage(
-    reader: &PastReader,
-    limits: &TenantListResponse,
-    steps: &[Step],
-) -> Option<String> {
+/// What the store's quota has left; `None` if the member does not tell its quota.
+async fn free_bytes(reader: &PastReader) -> Option<u64> {
+    let status = reader.client.timed().call(StatusRequest {}).await.ok()?;
+    let quota = u64::try_from(status.db_size_quota).ok().filter(|quota| *quota > 0)?;
+    Some(quota.saturating_sub(status.db_size_in_use.unsigned_abs()))
+}
+
+/// `None` if the plan fits into the `free` bytes of the store.
+async fn store_shortage(reader: &PastReader, steps: &[Step], free: u64) -> Option<String> {
     let planned = || steps.iter().filter(|step| step.status == Status::Planned);
     let puts = planned().filter(|step| step.target.is_some()).count();
     let row = |step: &Step| {
@@ -49,12 +66,6 @@ async fn store_shortage(
     };
     let stored = planned().map(row).sum::<usize>() as u64;
     let checked = (puts.min(TXN_KEYS) * CHECKED_PUT_BYTES) as u64;
-    let status = reader.client.timed().call(StatusRequest {}).await.ok()?;
-    let quota = u64::try_from(status.db_size_quota).ok().filter(|quota| *quota > 0)?;
-    let free = quota.saturating_sub(status.db_size_in_use.unsigned_abs());
-    if let Some(excess) = excess_history(limits, steps, free) {
-        return Some(excess);
-    }
     let (needed, extent, verb) = match reader.is_etcd().await {
         true => (stored * BBOLT_GROWTH + checked, "up to", "could"),
         false => (stored + checked, "about", "would"),

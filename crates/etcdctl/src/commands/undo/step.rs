@@ -32,6 +32,8 @@ pub(crate) enum Status {
     Unknown,
     Changed,
     LeaseGone,
+    /// Its lease has no keys and belongs to another user, so only that user and root may attach the key.
+    ForeignLease,
     /// It may be a lock, which two clients would hold or none could take.
     Leased,
     /// With its comparison the value exceeds the limit for requests.
@@ -135,6 +137,7 @@ impl Status {
             Status::Unknown => "perhaps written",
             Status::Changed => "changed meanwhile",
             Status::LeaseGone => "lease is gone",
+            Status::ForeignLease => "lease belongs to another user",
             Status::Leased => "has a lease",
             Status::TooLarge => "too large for a txn",
             Status::Damaged => "value is damaged",
