@@ -34,7 +34,7 @@ pub(crate) struct HistoryBooking {
 }
 
 impl BookedHistory {
-    /// Books the values of these keys, with their lengths.
+    /// Books the values of these keys, with their lengths. The check leaves out `exempt_bytes`.
     ///
     /// # Errors
     /// With all that is booked, the history of one of their prefixes would fill the store.
@@ -42,11 +42,16 @@ impl BookedHistory {
         &self,
         views: &Views,
         values: &[(Bytes, usize)],
+        exempt_bytes: u64,
     ) -> Result<HistoryBooking, Box<ExcessHistory>> {
         let mut booking = HistoryBooking { booked: self.clone(), bytes: Vec::new() };
         for (key, bytes) in values {
             let Some(counted) = views.tenants().usage_of(key) else { continue };
-            let copies = booking.add(&counted.prefix, *bytes as u64);
+            let booked = booking.add(&counted.prefix, *bytes as u64);
+            let copies = Copies {
+                prefix_bytes: booked.prefix_bytes.saturating_sub(exempt_bytes),
+                store_bytes: booked.store_bytes.saturating_sub(exempt_bytes),
+            };
             // A write may have been applied, and have ended its booking, since the first look.
             let Some(usage) = views.tenants().usage_of(key) else { continue };
             if let Some(excess) = ExcessHistory::after(views, key, usage, copies) {
@@ -75,7 +80,8 @@ impl BookedHistory {
         }
         let mut values = Vec::new();
         txn.visit(|txn| add_sent_values(txn, &mut values));
-        match self.book(&writer.admission.views, &values) {
+        // As for a small write, only the others count. So the store is nearly full when it refuses, and doctor says so.
+        match self.book(&writer.admission.views, &values, command_bytes as u64) {
             Ok(booking) => Ok(Some(Box::new(booking))),
             Err(excess) => Err(excess.refuse(writer, caller, command_bytes, deadline).await),
         }

@@ -78,7 +78,7 @@ impl KeptValues {
             let copies = COMMAND_COPIES * (command_bytes + bytes);
             memory = Some(budget.reserve(Pool::Proposals, &client, copies).await?);
         }
-        let history = match booked_history.book(&admission.views, &self.values) {
+        let history = match booked_history.book(&admission.views, &self.values, 0) {
             Ok(history) => history,
             Err(excess) => {
                 drop((rates, memory));
