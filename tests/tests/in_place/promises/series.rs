@@ -35,7 +35,7 @@ fn check(series: &[Recovery]) {
     if !server_is_ours() {
         return;
     }
-    eprintln!("{series:#?}");
+    eprintln!("{series:?}");
     let mut hosts = Hosts::start();
     let mut clients = Clients::new(hosts.member());
     // The other tests cover changes of users. After a linearizable read of each member, all copies have the same.
