@@ -42,7 +42,7 @@ intact 3
 clients_learn
 say "no pod knew the earlier revisions, so the time decides"
 used=$(revision)
-((used > 10 ** 13))
+((used > 10 ** 12 && used < 10 ** 14))
 save_snapshot
 
 say "a new installation without volumes founds a cluster, whose job keeps the last snapshot"
@@ -60,7 +60,8 @@ save_snapshot
 restore_snapshot set_aside.db
 keys=("${kept[@]}")
 settled 1
-(($(revision) > used + 10 ** 8))
+# The clock adds this in a second.
+(($(revision) > used + 10 ** 5))
 
 say "an empty cluster is founded on request"
 lose_all etcd-0

@@ -45,5 +45,7 @@ for before in : stop_members; do
   used=$(revision)
   $before
   restore_snapshot hourly.db
-  prints $((used / 10 ** 9 + 1)) eval 'echo $(($(revision) / 10 ** 9))'
+  # The clock adds 100,000 in a second, and stays within 14 digits.
+  restored=$(revision)
+  ((restored > used + 10 ** 5 && restored < 10 ** 14))
 done
