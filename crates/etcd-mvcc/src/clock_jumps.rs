@@ -64,6 +64,9 @@ pub struct ClockJumps {
     /// Invariant: their positions ascend.
     #[prost(message, repeated, tag = "1")]
     pub(crate) all: Vec<ClockJump>,
+    /// The time that the first clock showed while the store was still empty, if a member has seen that.
+    #[prost(int64, optional, tag = "2")]
+    pub start_micros: Option<i64>,
 }
 
 impl ClockJumps {
@@ -97,6 +100,7 @@ impl ClockJumps {
     /// Adds those of another record of the same history.
     pub fn merge(&mut self, other: &ClockJumps) {
         other.all.iter().for_each(|jump| self.add(*jump));
+        self.start_micros = self.start_micros.or(other.start_micros);
     }
 
     /// Adds the jump that two consecutive states show, unless one is known there. Data before format 8 record none.

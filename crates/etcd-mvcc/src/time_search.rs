@@ -20,6 +20,8 @@ pub struct TimeSearch {
     readings: Vec<Reading>,
     /// Whether forgotten jumps may lie between that reading and the latest clock.
     is_forgotten: bool,
+    /// The time at which the oldest period has begun with an empty store, if that is known.
+    start_micros: Option<i64>,
 }
 
 /// A moment of the history: a period, and a time on the clock of that period.
@@ -82,7 +84,9 @@ impl TimeSearch {
                 readings.extend([i64::MIN, i64::MAX].map(|time| Reading::within(period, time)));
             }
         }
-        TimeSearch { is_forgotten: jumps.is_full() && readings[0].after == FIRST, readings }
+        let is_forgotten = jumps.is_full() && readings[0].after == FIRST;
+        let start_micros = jumps.start_micros.filter(|_| !jumps.is_full());
+        TimeSearch { readings, is_forgotten, start_micros }
     }
 
     /// The moments that the time may mean. The first is by the latest clock.
@@ -105,13 +109,20 @@ impl TimeSearch {
         by_earlier.retain(|it| by_latest.map(position) != Some(position(*it)));
         by_earlier.sort_by_key(|it| position(*it));
         by_earlier.dedup_by_key(|it| position(*it));
-        let has_lost_state =
-            known == KnownStates::Recent && by_latest.is_some() && states.contains(&None);
+        let mut found = self.readings.iter().zip(states);
+        let has_lost_state = known == KnownStates::Recent
+            && by_latest.is_some()
+            && found.any(|(reading, state)| state.is_none() && !self.is_before_start(reading));
         if by_earlier.is_empty() && !has_lost_state {
             return Ok(by_latest);
         }
         let is_after_jumps = self.readings[0].until == LAST;
         Err(UnclearTime { by_latest, by_earlier, has_lost_state, is_after_jumps })
+    }
+
+    /// Whether the cluster did not exist yet at that moment, so that no compaction has removed its state.
+    fn is_before_start(&self, reading: &Reading) -> bool {
+        reading.after == FIRST && self.start_micros.is_some_and(|it| reading.time_micros < it)
     }
 }
 
@@ -230,6 +241,7 @@ mod tests {
                     }
                     history.jumps.infer(last, state);
                 }
+                history.jumps.start_micros.get_or_insert(time_micros);
                 history.states.push(state);
             }
             history
@@ -305,6 +317,16 @@ mod tests {
         let mut history = History::new(&[(20, 10), (40, 0)], true);
         history.states.drain(..22);
         assert_eq!([25, 40].map(|minute| history.find(minute)), [Err(vec![25]), Ok(Some(40))]);
+    }
+
+    #[test]
+    fn a_compaction_leaves_the_times_alone_that_lie_before_the_first_clocks_start() {
+        let mut history = History::new(&[(5, 1000), (40, 0)], true);
+        history.states.drain(..10);
+        assert_eq!(history.find(20), Ok(Some(20)));
+        // Release 0.2.0 has recorded no start, so that clock may have shown any earlier time.
+        history.jumps.start_micros = None;
+        assert_eq!(history.find(20), Err(vec![20]));
     }
 
     proptest! {

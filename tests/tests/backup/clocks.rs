@@ -143,6 +143,18 @@ fn a_time_that_occurred_twice_stays_doubtful_if_only_the_first_occurrence_is_com
 }
 
 #[test]
+fn a_clock_that_was_ahead_from_the_start_leaves_later_times_alone_after_a_compaction() {
+    let (setup, clock, etcdctl) = start(24 * 3600);
+    setup.upload(1);
+    clock.set_offset(0);
+    compact(&setup);
+    let revision = setup.upload(1);
+    let time = now();
+    setup.upload(1);
+    assert_means(&setup, &etcdctl, &time, revision);
+}
+
+#[test]
 fn a_time_that_occurred_twice_is_doubtful_if_the_archive_lacks_the_first_occurrence() {
     let mut setup = Setup::prepare(1);
     let clock = preload::install(&mut setup.cluster, None).remove(0);

@@ -7,6 +7,8 @@ use etcd_storage::{Batch, Storage, Table};
 
 use crate::Error;
 
+/// The revision of the empty store.
+const EMPTY_REVISION: i64 = 1;
 /// The keys of `latest_micros` and `open_index` in [`Table::Raft`].
 const TIME: &[u8] = b"time";
 const OPEN_INDEX: &[u8] = b"clockJumpIndex";
@@ -47,6 +49,10 @@ impl LogClock {
     ) -> i64 {
         if leader_micros <= 0 {
             return 0;
+        }
+        if self.latest_micros == 0 && revision <= EMPTY_REVISION {
+            self.jumps.start_micros = Some(leader_micros);
+            self.jumps.save(batch);
         }
         let index = entry.position.index.saturating_sub(1);
         let before = Point { index, revision, time_micros: self.latest_micros, ..Point::default() };
