@@ -18,6 +18,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
+use crate::authentication::AuthRecorder;
 use crate::backoff::Backoff;
 use crate::catalog::Catalog;
 use crate::format::keys::NO_KEY;
@@ -96,6 +97,7 @@ impl Backup {
     ) -> Backup {
         let status = Arc::new(Status::new(schedule.interval));
         let context = Context {
+            auth: AuthRecorder::default(),
             archive,
             source,
             schedule,

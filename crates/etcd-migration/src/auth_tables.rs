@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use etcd_apply::LIMITS_KEY;
 use etcd_proto::authpb::User;
-use etcd_recovery::AuthState;
+use etcd_recovery::{AuthState, UsersHash};
 use etcd_storage::{Batch, Table};
 use prost::Message as _;
 
@@ -17,11 +17,15 @@ const REVISION: &[u8] = b"authRevision";
 pub(crate) const ROOT: &str = "root";
 
 /// How far a state restricts access. `get` returns a row of its [`Table::Auth`].
-pub(crate) fn auth_state(get: impl Fn(&[u8]) -> Option<Bytes>) -> AuthState {
+pub(crate) fn auth_state(
+    get: impl Fn(&[u8]) -> Option<Bytes>,
+    users: Option<UsersHash>,
+) -> AuthState {
     let revision = get(REVISION).and_then(|row| row.first_chunk().copied());
     AuthState {
         is_enabled: get(ENABLED).is_some_and(|row| row[..] == [1]),
         revision: revision.map_or(0, u64::from_be_bytes),
+        users,
     }
 }
 
@@ -55,8 +59,10 @@ impl AuthTables {
 
     /// How far they restrict access.
     pub fn state(&self) -> AuthState {
-        let [auth, ..] = &self.rows;
-        auth_state(|key| auth.get(key).cloned())
+        let [auth, users, roles] = &self.rows;
+        let rows = users.values().chain(roles.values());
+        let hash = rows.fold(UsersHash::default(), |hash, row| hash.with(row));
+        auth_state(|key| auth.get(key).cloned(), Some(hash))
     }
 
     /// Turns authentication on, unless no user could manage it.

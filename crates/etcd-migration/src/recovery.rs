@@ -91,7 +91,7 @@ impl Recovery {
     }
 
     /// Prepares a copy of the data without the other members, [bumped](bump_state) as the plan says. It prepares nothing
-    /// if the member is alone already, and sets the task of `situation`. It blocks on the disk.
+    /// if the member is alone already and no bump is given. It sets the task of `situation`. It blocks on the disk.
     ///
     /// # Errors
     /// The member has no data, they are damaged, the disk has no room for the copy, or the plan is a refusal.
@@ -107,7 +107,11 @@ impl Recovery {
         let history = etcd_raft::history_id(&log)?;
         let has_all_writes = etcd_raft::was_in_each_quorum(&log, &storage, identity.member)?;
         let now = situation.now_micros;
-        etcd_raft::force_new_cluster_at(&log, &storage, identity.member, now).await?;
+        if situation.options.bump.is_some_and(|bump| bump > 0) {
+            etcd_raft::force_new_history(&log, &storage, identity.member, now).await?;
+        } else {
+            etcd_raft::force_new_cluster_at(&log, &storage, identity.member, now).await?;
+        }
         let survivor = match has_all_writes {
             _ if HardState::load(&log)?.term == term => Survivor::Alone,
             true => Survivor::InEachQuorum,

@@ -54,7 +54,9 @@ pub use types::status::Status;
 #[doc(hidden)]
 pub use {
     leader::clock::{LeaderClock, Stamp},
-    log::force_new_cluster::{force_new_cluster_at, purge_applied, was_in_each_quorum},
+    log::force_new_cluster::{
+        force_new_cluster_at, force_new_history, purge_applied, was_in_each_quorum,
+    },
     log::hard_state::HardState,
     log::import::LogImport,
     log::stats::LogStats,

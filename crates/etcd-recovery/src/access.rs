@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 
 use crate::{AuthState, DataCopy, Options, Refusal, Situation};
 
-/// Only a bump takes a cluster this far beyond the source. One that was bootstrapped by mistake writes less.
-const MIN_BUMP: i64 = 500_000_000;
+/// A cluster that was bootstrapped by mistake stays below this, and each default bump ends above it.
+const MAX_MISTAKEN_REVISION: i64 = 500_000_000;
 
 /// What a recovery does to the clients that another state keeps out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,11 +19,31 @@ pub enum Access {
 }
 
 impl Access {
-    /// Compares the `recovered` state with that `other` one.
+    /// Compares the `recovered` state with an `other` one of the same past.
     pub fn decide(recovered: AuthState, other: AuthState, options: &Options) -> Access {
         let is_as_strict = recovered.is_enabled && recovered.revision >= other.revision;
+        if is_as_strict { Access::Kept } else { Access::with_other_users(other, options) }
+    }
+
+    /// Compares two copies. A recovery goes on from the auth revision of its source, so a later past may have locked a
+    /// user out at any auth revision. A past with fewer revisions came before the source, or was bootstrapped to take it.
+    fn between(source: &DataCopy, other: &DataCopy, options: &Options) -> Access {
+        if source.may_share_past(other) || other.revision < source.revision {
+            return Access::decide(source.auth, other.auth, options);
+        }
+        let has_same_users = match (source.auth.users, other.auth.users) {
+            (Some(own), Some(others)) => own == others,
+            // Archives before format 8 have no auth revision either.
+            _ => [0, source.auth.revision].contains(&other.auth.revision),
+        };
+        let is_as_strict = source.auth.is_enabled && has_same_users;
+        if is_as_strict { Access::Kept } else { Access::with_other_users(other.auth, options) }
+    }
+
+    /// The result if the recovered users may let in more clients than those of `other`.
+    fn with_other_users(other: AuthState, options: &Options) -> Access {
         match options.wants_old_users {
-            _ if is_as_strict || !other.is_enabled => Access::Kept,
+            _ if !other.is_enabled => Access::Kept,
             true => Access::Opened,
             false => Access::Refused,
         }
@@ -36,7 +56,7 @@ pub(crate) fn check(source: &DataCopy, situation: &Situation) -> Result<Option<S
     let mut timelines = situation.timelines.clone();
     timelines.sort_by_key(|it| Reverse(it.written_micros));
     let latest = [&situation.earlier, &timelines].map(|copies| last_closed(source, copies));
-    let decide = |it: &DataCopy| Access::decide(source.auth, it.auth, &situation.options);
+    let decide = |it: &DataCopy| Access::between(source, it, &situation.options);
     let mut copies = latest.into_iter().flatten().chain(&situation.others);
     let Some(closed) = copies.find(|it| decide(it) != Access::Kept) else { return Ok(None) };
     let (reason, remedy) = match source.auth.is_enabled {
@@ -65,8 +85,8 @@ fn last_closed<'c>(source: &DataCopy, copies: &'c [DataCopy]) -> Option<&'c Data
     let at = copies.iter().position(|it| it.auth.is_enabled)?;
     let closed = &copies[at];
     let is_meant = |open: &DataCopy| {
-        let is_recovered = open.revision.saturating_sub(source.revision) > MIN_BUMP;
-        let is_source_chosen = open.may_share_past(source) && !closed.may_share_past(source);
+        let is_recovered = open.revision > closed.revision.max(MAX_MISTAKEN_REVISION);
+        let is_source_chosen = open.shares_past(source) && !closed.may_share_past(source);
         is_recovered || is_source_chosen || open.may_share_past(closed)
     };
     let is_opened = copies[..at].iter().any(|it| it.revision >= source.revision && is_meant(it));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use etcd_membership::{ClusterId, Member, MemberId, cluster_id};
 
-/// Far more than the commands of one entry, and far less than a bump adds.
+/// Far more than the commands of one entry, and less than a bump by the clock adds in a second.
 const MAX_REVISIONS_PER_ENTRY: u64 = 4096;
 /// The most members among which the initial ones are searched. Each further one doubles the work.
 const MAX_SEARCHED_MEMBERS: usize = 16;
@@ -42,8 +42,22 @@ pub struct DataCopy {
 pub struct AuthState {
     /// Whether authentication is on.
     pub is_enabled: bool,
-    /// Each change of a user or a role raises it.
+    /// Each change of a user or a role raises it. It is comparable only within one past.
     pub revision: u64,
+    /// Stands for the users and roles themselves, if they are known.
+    pub users: Option<UsersHash>,
+}
+
+/// A checksum of the rows of all users and then of all roles, each in the order of their names. Archives store it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct UsersHash(pub u32);
+
+impl UsersHash {
+    /// The checksum with one more row.
+    #[must_use]
+    pub fn with(self, row: &[u8]) -> UsersHash {
+        UsersHash(crc32c::crc32c_append(self.0, row))
+    }
 }
 
 impl DataCopy {
@@ -65,6 +79,13 @@ impl DataCopy {
             && agree(self.history, other.history)
             && agree(self.timeline.as_ref(), other.timeline.as_ref())
             && self.point().zip(other.point()).is_none_or(|(one, other)| fits(one, other))
+    }
+
+    /// Whether their ids prove that the two have one past. Member ids do not, since a bootstrap repeats them.
+    pub(crate) fn shares_past(&self, other: &DataCopy) -> bool {
+        let has_same_history = self.history.is_some() && self.history == other.history;
+        let has_same_timeline = self.timeline.is_some() && self.timeline == other.timeline;
+        (has_same_history || has_same_timeline) && self.may_share_past(other)
     }
 
     /// A timeline that no member has written has no history id, and counts the entries by itself.

@@ -18,7 +18,7 @@ mod plan;
 
 pub use access::Access;
 pub use clock::clock_revision;
-pub use data_copy::{AuthState, DataCopy, has_later_writes};
+pub use data_copy::{AuthState, DataCopy, UsersHash, has_later_writes};
 pub use host::{Host, urls_of};
 pub use new_cluster::NewCluster;
 pub use options::Options;

@@ -15,6 +15,10 @@ pub struct Situation {
     pub timelines: Vec<DataCopy>,
     /// Further states that clients have seen, such as that of a cluster which still runs.
     pub others: Vec<DataCopy>,
+    /// For each timeline of the source's archive whose revisions are unknown, a sentence that says why.
+    pub unreadable: Vec<String>,
+    /// Whether another member of the restored cluster runs already.
+    pub has_running_peer: bool,
     /// The Unix time of this host.
     pub now_micros: i64,
 }
@@ -36,7 +40,7 @@ pub enum Task {
 /// What the log of a forced member says of the writes that it may lack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Survivor {
-    /// It has no other members to remove.
+    /// It has no other members to remove, and no bump is given.
     Alone,
     /// No write was committed without it.
     InEachQuorum,

@@ -136,19 +136,32 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
         (None, Some(file)) => RestoreOutput::Snapshot(file),
         _ => return Err(Failure::bad_arguments("give either --data-dir or --to-snapshot")),
     };
-    let is_one_of_several = matches!(output, RestoreOutput::DataDir { .. })
-        && !cluster.name.is_empty()
-        && InitialCluster::parse(&cluster.initial_cluster)?.iter().len() > 1;
-    let task = if is_one_of_several { Task::RestoreOne } else { Task::RestoreAll };
-    let situation = situation::of(parsed, task)?;
-    if is_one_of_several && situation.options.bump.is_none() {
-        // The plan will be a refusal, which must not leave a directory behind.
-        output = RestoreOutput::Nothing;
+    let mut situation = situation::of(parsed, Task::RestoreAll)?;
+    let has_bump = situation.options.bump.is_some();
+    // A dry run chooses the bump for all hosts, or checks a given one as the restore would.
+    let is_for_member = matches!(output, RestoreOutput::DataDir { .. }) || is_dry && has_bump;
+    if is_for_member && !cluster.name.is_empty() {
+        let members = InitialCluster::parse(&cluster.initial_cluster)?;
+        if members.iter().len() > 1 {
+            situation.task = Task::RestoreOne;
+            situation.has_running_peer =
+                has_bump && situation::has_running_peer(&members, &cluster.name);
+            if !has_bump {
+                // The plan will be a refusal, which must not leave a directory behind.
+                output = RestoreOutput::Nothing;
+            }
+        }
     }
     let explain = |refusal| match &refusal {
-        Refusal::NeedsCommonBump(options) => {
-            Failure::error(format!("{refusal}\n{}", exact_command(parsed, options)))
-        }
+        Refusal::NeedsCommonBump(options) => Failure::error(format!(
+            "{refusal}\nEach run prints another one, so use one command on all hosts. If a host \
+                 is restored already, use the command that was printed there\n{}",
+            exact_command(parsed, options)
+        )),
+        Refusal::RevisionUsed(_) | Refusal::RestoreUsed(_) => Failure::error(format!(
+            "{refusal}\nFor a new restore, leave out --bump-revision. To keep the later writes, \
+             also leave out the flags that choose the state"
+        )),
         _ => Failure::error(refusal),
     };
     let done = run_restore(parsed, open(parsed)?, situation, cluster, output, explain)?;

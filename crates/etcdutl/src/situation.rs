@@ -1,8 +1,11 @@
 //! Gathers what a recovery is asked for, and what the chart's procedures tell their jobs.
 
-use std::env;
+use std::net::TcpStream;
+use std::time::Duration;
+use std::{env, thread};
 
 use etcd_cli::{Failure, ParsedArgs, shell_word};
+use etcd_membership::InitialCluster;
 use etcd_migration::DataPaths;
 use etcd_recovery::{AuthState, DataCopy, Options, Plan, Situation, Task};
 
@@ -12,6 +15,8 @@ use crate::progress::print_error;
 const RUNNING_CLUSTER: &str = "RESTORE_RUNNING_CLUSTER";
 /// The member's data directory, if the job restores beside it.
 const MEMBER_DIR: &str = "RESTORE_MEMBER_DIR";
+/// A peer that takes longer to accept a connection counts as down. All are asked at once.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The situation without the member's own copies.
 pub(crate) fn of(parsed: &ParsedArgs, task: Task) -> Result<Situation, Failure> {
@@ -49,8 +54,24 @@ fn running_cluster() -> Result<DataCopy, Failure> {
     let mut words = text.split_whitespace();
     let revision = words.next().map_or(Ok(0), str::parse).map_err(invalid)?;
     let auth = words.next().map(str::parse::<u64>).transpose().map_err(invalid)?;
-    let auth = AuthState { is_enabled: auth.is_some(), revision: auth.unwrap_or_default() };
+    let auth =
+        AuthState { is_enabled: auth.is_some(), revision: auth.unwrap_or_default(), users: None };
     Ok(DataCopy { name: "the running cluster".to_owned(), revision, auth, ..DataCopy::default() })
+}
+
+/// Whether a member of `cluster` other than `own` listens at its peer URL. That needs no certificate.
+pub(crate) fn has_running_peer(cluster: &InitialCluster, own: &str) -> bool {
+    let listens = |url: &String| {
+        let host = url.split_once("://").map_or(url.as_str(), |(_, host)| host);
+        let addresses = etcd_srv::resolve(host).unwrap_or_default();
+        addresses.iter().any(|it| TcpStream::connect_timeout(it, CONNECT_TIMEOUT).is_ok())
+    };
+    let others = cluster.iter().filter(|(name, _)| *name != own);
+    let urls = Vec::from_iter(others.flat_map(|(_, urls)| urls.clone().into_vec()));
+    thread::scope(|scope| {
+        let probes = Vec::from_iter(urls.iter().map(|url| scope.spawn(move || listens(url))));
+        probes.into_iter().any(|probe| probe.join().unwrap_or_default())
+    })
 }
 
 /// The data that the restored ones will replace, if this is a job of the chart.

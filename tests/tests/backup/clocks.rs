@@ -331,6 +331,7 @@ fn a_backup_from_outside_records_the_jumps_of_its_own_clock() {
 #[test]
 fn an_ended_timeline_does_not_pass_for_a_live_one_that_cannot_be_read() {
     let (mut setup, _clock, _) = start(-3600);
+    let timeline = setup.archive.wait_for(1);
     setup.member().kill();
     setup.archive.run(&["verify", "--timeline=live"]).expect("the last timeline");
     let later = setup.directory.join("00000000000000ab-1");
@@ -340,4 +341,8 @@ fn an_ended_timeline_does_not_pass_for_a_live_one_that_cannot_be_read() {
         let said = setup.archive.run(&[&["verify", "--timeline=live"], age].concat());
         assert_fails(said, &["00000000000000ab-1"]);
     }
+    // Its revisions may have more digits than the clock gives.
+    let restore = ["restore", "--dry-run", "--timeline", &timeline];
+    assert_fails(setup.archive.run(&restore), &["00000000000000ab-1", "--bump-revision="]);
+    setup.archive.run(&[&restore[..], &["--bump-revision=9"]].concat()).expect("a restore");
 }

@@ -5,6 +5,7 @@ use std::fs;
 use etcd_proto::etcdserverpb::RangeRequest;
 use etcd_tests::backup::{Archive, State};
 use etcd_tests::process::server_program;
+use etcd_tests::torture::preload;
 use etcd_tests::wait::eventually;
 use etcd_tests::{Etcdutl, Member, Release, Signal};
 use rand::distr::{Alphanumeric, SampleString as _};
@@ -62,6 +63,29 @@ fn a_destroyed_cluster_comes_back_with_a_bumped_revision_and_a_new_timeline() {
     let read = RangeRequest { key: "key".into(), serializable: true, ..Default::default() };
     assert_eq!(client.range(read).expect("a range").kvs[0].value, "name0");
     assert_ne!(setup.archive.wait_for(revision), timeline);
+}
+
+#[test]
+fn one_command_restores_a_late_host_but_no_host_after_another_loss() {
+    let mut setup = Setup::prepare(3);
+    // No upload then looks recent, as if the operator had waited.
+    let clocks = preload::install(&mut setup.cluster, None);
+    clocks.iter().for_each(|clock| clock.set_offset(-3600));
+    setup.cluster.start_all();
+    let revision = eventually("a put", || setup.client().put("key", "").ok());
+    let timeline = format!("--timeline={}", setup.archive.wait_for(revision));
+    let flags = [&timeline, &format!("--to-revision={revision}"), "--bump-revision=1000"];
+    setup.cluster.members.iter_mut().for_each(Member::kill);
+    setup.cluster.members.iter().for_each(Member::delete_data);
+    let [early @ .., late] = &mut setup.cluster.members[..] else { unreachable!() };
+    early.iter().for_each(|it| drop(setup.archive.restore(it, &flags).expect("a restore")));
+    early.iter_mut().for_each(Member::start);
+    setup.archive.wait_for(revision + 1000);
+    setup.archive.restore(late, &flags).expect("a late restore");
+
+    early.iter_mut().for_each(Member::kill);
+    late.delete_data();
+    assert_fails(setup.archive.restore(late, &flags), &["has served", "start them"]);
 }
 
 #[test]

@@ -254,3 +254,79 @@ fn the_first_mistake_after_a_force_can_be_undone_by_its_time() {
     etcdctl.succeed(&["undo", "k1", "--to", &time, "--yes"]);
     assert_eq!(etcdctl.succeed(&["get", "k1"]), "k1\n\n");
 }
+
+#[test]
+fn a_user_who_was_deleted_in_another_past_stays_out() {
+    if !server_is_ours() {
+        return;
+    }
+    let (mut cluster, archive) = closed_cluster(1);
+    let member = &mut cluster.members[0];
+    run(member, "role add later");
+    run(member, &format!("snapshot save {}/late.db", home(member).display()));
+    member.kill();
+    paste(member, &format!("{RESTORE} --old-users")).expect("a restore");
+    member.start_serving();
+    // Both pasts now have the same auth revision.
+    run(member, "user delete gone");
+    run(member, "put k2 2");
+    archive.wait_for(revision(member));
+    member.kill();
+    assert_reopens(member, "ETCD_BACKUP_URL= etcdutl member restore late.db");
+    member.delete_data();
+    assert_reopens(member, "etcdutl member restore late.db");
+}
+
+#[test]
+fn the_same_users_in_another_past_need_no_flag() {
+    if !server_is_ours() {
+        return;
+    }
+    let (mut cluster, archive) = closed_cluster(1);
+    let first = format!("etcdutl member restore --timeline={}", archive.wait_for(2));
+    let member = &mut cluster.members[0];
+    for line in [RESTORE, RESTORE, &first, RESTORE] {
+        member.kill();
+        paste(member, line).expect("a restore");
+        member.start_serving();
+        archive.wait_for(revision(member));
+    }
+}
+
+#[test]
+fn the_printed_command_of_a_backup_is_refused_after_another_loss() {
+    if !server_is_ours() {
+        return;
+    }
+    let (mut cluster, archive) = closed_cluster(1);
+    let timeline = format!("--timeline={}", archive.wait_for(2));
+    let flags = [&timeline, "--to-revision=2", "--bump-revision=1000"];
+    let member = &mut cluster.members[0];
+    member.kill();
+    member.delete_data();
+    archive.restore(member, &flags).expect("a restore");
+    member.start_serving();
+    archive.wait_for(revision(member));
+    member.kill();
+    member.delete_data();
+    let refusal = archive.restore(member, &flags).expect_err("a refusal");
+    assert!(refusal.contains("has served up to revision 1002"), "{refusal}");
+    archive.restore(member, &flags[..2]).expect("a new restore");
+}
+
+#[test]
+fn a_given_bump_applies_to_a_member_that_is_alone_already() {
+    if !server_is_ours() {
+        return;
+    }
+    let (mut cluster, archive) = closed_cluster(1);
+    let earlier = archive.wait_for(2);
+    let member = &mut cluster.members[0];
+    member.stop(Signal::TERM);
+    for _ in 0..2 {
+        paste(member, &format!("{FORCE} --bump-revision=1000")).expect("a forced cluster");
+    }
+    member.start_serving();
+    assert_eq!(revision(member), 2002);
+    assert_ne!(archive.wait_for(2002), earlier);
+}

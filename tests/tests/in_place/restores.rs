@@ -352,11 +352,11 @@ fn a_restore_keeps_which_etcd_the_data_came_from_and_guesses_none() {
         home(&cluster.members[0]).display(),
         cluster.initial_cluster()
     );
-    // Each host would read its own clock.
-    let refusal = paste(&cluster.members[0], &line).expect_err("a refusal");
     for member in &cluster.members {
+        // Each host would read its own clock, so each advises the bump of release 0.2.0.
+        let refusal = paste(member, &line).expect_err("a refusal");
         assert!(!member.data_dir.join("replaced-1").exists());
-        paste(member, command_after(&refusal, "On every host")).expect("a restore");
+        paste(member, command_after(&refusal, "finish that restore")).expect("a restore");
     }
     assert_serve(&mut cluster, "k1");
     cluster.members.iter_mut().for_each(|member| member.stop(Signal::TERM));

@@ -60,6 +60,9 @@ pub(crate) struct TimelineState {
     /// The revision of the users and roles, at the same moment.
     #[prost(uint64, tag = "22")]
     pub(crate) auth_revision: u64,
+    /// Their [`UsersHash`](etcd_recovery::UsersHash), while authentication is on.
+    #[prost(fixed32, optional, tag = "23")]
+    pub(crate) users_hash: Option<u32>,
     /// The digest of the uploader's running checksum at the end of this upload; zero if it had none.
     #[prost(fixed64, tag = "21")]
     pub(crate) checksum_digest: u64,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::moment::format_time;
 use etcd_membership::ClusterId;
 use etcd_proto::backuppb::Point;
-use etcd_recovery::{AuthState, DataCopy};
+use etcd_recovery::{AuthState, DataCopy, UsersHash};
 use futures_util::StreamExt as _;
 
 use crate::archive::Extent;
@@ -152,6 +152,7 @@ impl Timeline {
     pub fn copy_at(&self, moment: Moment) -> DataCopy {
         let history = self.id.owner ^ self.cluster_id;
         let is_enabled = self.state.has_authentication;
+        let users = self.state.users_hash.map(UsersHash);
         DataCopy {
             name: format!("timeline {} of the backup", self.id),
             revision: moment.revision,
@@ -159,7 +160,7 @@ impl Timeline {
             cluster: Some(ClusterId(self.cluster_id)),
             history: (history != TimelineId::HISTORY_OF_COPY).then_some(history),
             timeline: Some(self.id.to_string()),
-            auth: AuthState { is_enabled, revision: self.state.auth_revision },
+            auth: AuthState { is_enabled, revision: self.state.auth_revision, users },
             written_micros: Some(self.complete_micros),
             ..DataCopy::default()
         }

@@ -21,7 +21,7 @@ use crate::moment::{dated, instant_of, is_clock_set_back, known_time};
 use crate::source::Found;
 use crate::write::context::{Context, Head};
 use crate::write::{expiry, late_uploads, rehearsal, retention};
-use crate::{Error, Origin, authentication, now_micros};
+use crate::{Error, Origin, now_micros};
 
 /// A member that stops without a quorum must still have the time to upload its changes.
 const LAST_HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -198,7 +198,7 @@ fn next_upload(
     if read != ReadEnd::CaughtUp {
         state.complete_micros = 0;
     }
-    (state.has_authentication, state.auth_revision) = authentication::read(journal.storage())?;
+    context.auth.record(journal.storage(), &mut state)?;
     state.checksum_digest = journal.checksum_digest(cursor.point.index)?;
     builder.state = TimelineState { checksum: context.source.consensus.checksum(), ..state };
     let end = ChainEnd {
@@ -220,16 +220,15 @@ async fn begin_chain(context: &Arc<Context>, last: Name, attempts: usize) -> Res
     let name = Name::upload(last.timeline, Sequence { chain: last.sequence.chain + 1, number: 0 });
     let end = ChainEnd { link: rand::random(), point: Some(point), ..ChainEnd::default() };
     let mut builder = ObjectBuilder::default();
-    builder.state = context.status.timeline.lock().clone();
-    let journal = context.source.journal.clone();
+    let mut state = context.status.timeline.lock().clone();
+    let shared = Arc::clone(context);
     let reading = spawn_blocking(move || {
-        Ok::<_, Error>((
-            authentication::read(journal.storage())?,
-            journal.checksum_digest(point.index)?,
-        ))
+        let journal = &shared.source.journal;
+        shared.auth.record(journal.storage(), &mut state)?;
+        state.checksum_digest = journal.checksum_digest(point.index)?;
+        Ok::<_, Error>(state)
     });
-    let state = &mut builder.state;
-    ((state.has_authentication, state.auth_revision), state.checksum_digest) = reading.await??;
+    builder.state = reading.await??;
     builder.state.checksum = context.source.consensus.checksum();
     // Each start of a copy leaves a gap, which is no fault that anybody could mend.
     let is_start_of_copy = context.source.consensus.is_copy() && context.status.revision.get() == 0;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use etcd_proto::backuppb::{ChainEnd, Header, Point};
 use tokio::sync::Notify;
 
+use crate::authentication::AuthRecorder;
 use crate::backoff::Backoff;
 use crate::catalog::Catalog;
 use crate::format::builder::{ObjectBuilder, Sealed};
@@ -49,6 +50,7 @@ pub(crate) struct Context {
     pub(crate) is_stopping: AtomicBool,
     /// Whether the timeline that this cluster was restored from has been seen to grow.
     pub(crate) has_origin_grown: AtomicBool,
+    pub(crate) auth: AuthRecorder,
 }
 
 /// The last upload of a timeline.

@@ -98,9 +98,9 @@ pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Rest
              --accept-doubtful",
         ));
     }
-    let ends = ends_of_all(archive, options, &progress).await?;
-    warn_of_longer_timelines(&ends, replays[0].timeline(), &progress);
-    let restore = Restore { archive, options, ends, replays, progress };
+    let mut situation = options.situation.clone();
+    add_timelines(archive, replays[0].timeline(), &mut situation, &progress).await?;
+    let restore = Restore { archive, options, situation, replays, progress };
     let (state, paths) = match &options.output {
         RestoreOutput::Nothing => (restore.read(None).await?.0, Vec::new()),
         RestoreOutput::Snapshot(path) => (restore.to_snapshot(path).await?, vec![path.clone()]),
@@ -120,18 +120,37 @@ fn refusal(reason: impl Into<String>) -> BackupError {
     etcd_backup::Error::NotRestorable(reason.into()).into()
 }
 
-/// The ends of all timelines, unless the options keep the restore to one.
-async fn ends_of_all(
+/// Adds the ends of all timelines to the situation, and warns of those that have more than the `chosen` one.
+async fn add_timelines(
     archive: &Archive,
-    options: &RestoreOptions,
+    chosen: &Timeline,
+    situation: &mut Situation,
     progress: &Progress,
-) -> Result<Vec<TimelineEnd>, etcd_backup::Error> {
-    if options.timeline.is_some() && options.situation.options.bump.is_some() {
-        return Ok(Vec::new());
+) -> Result<(), etcd_backup::Error> {
+    let Options { timeline, bump, .. } = &situation.options;
+    let (ends, unreadable) = match (timeline, bump) {
+        (Some(_), Some(0)) => return Ok(()),
+        (Some(_), Some(_)) => TimelineEnd::all(archive).await.unwrap_or_else(|error| {
+            progress.print(&format!("the other timelines are not compared: {error}"));
+            Default::default()
+        }),
+        _ => TimelineEnd::all(archive).await?,
+    };
+    warn_of_longer_timelines(&ends, chosen, progress);
+    for end in &unreadable {
+        progress.print(&format!("{end}; it is not compared"));
+        // The revisions of a timeline are no longer than those of one that was restored from it.
+        let has_successor = ends.iter().filter_map(|it| it.origin).any(|it| it.timeline == end.id);
+        situation
+            .unreadable
+            .extend((end.id != chosen.id && !has_successor).then(|| end.to_string()));
     }
-    let (ends, unreadable) = TimelineEnd::all(archive).await?;
-    unreadable.iter().for_each(|end| progress.print(&format!("{end}; it is not compared")));
-    Ok(ends)
+    situation.others.extend(ends.iter().map(|end| DataCopy {
+        revision: end.moment.revision,
+        written_micros: Some(end.complete_micros),
+        ..DataCopy::default()
+    }));
+    Ok(())
 }
 
 /// Warns if another timeline of this cluster has later revisions. That happens after
@@ -182,8 +201,8 @@ struct State {
 struct Restore<'r> {
     archive: &'r Archive,
     options: &'r RestoreOptions,
-    /// Those of all timelines, if the bump depends on them.
-    ends: Vec<TimelineEnd>,
+    /// That of the options, with the ends of all timelines.
+    situation: Situation,
     /// The ways to the state, each from another base.
     replays: Vec<etcd_backup::Plan<'r>>,
     progress: Progress,
@@ -262,7 +281,7 @@ impl Restore<'_> {
                     let (users_index, users) = self.later_users(moment, users).await?;
                     let copy = self.replays[0].timeline().copy_at(moment);
                     let source = DataCopy { users_index, auth: users.state(), ..copy };
-                    let auth = AuthState { is_enabled: was_closed, revision: 0 };
+                    let auth = AuthState { is_enabled: was_closed, ..AuthState::default() };
                     let plan = self.plan(source, auth)?;
                     return Ok((State { moment, users, plan }, bootstrap));
                 }
@@ -311,13 +330,12 @@ impl Restore<'_> {
         Ok((users_index, users))
     }
 
-    /// Adds what the archive shows to the situation. `auth` says whether the restored or the latest state is closed:
+    /// Adds what the replay has shown to the situation. `auth` says whether the restored or the latest state is closed:
     /// the source is open all the same if the newest users cannot be read, or have no root.
     fn plan(&self, source: DataCopy, auth: AuthState) -> Result<Plan, BackupError> {
-        let mut situation = self.options.situation.clone();
-        let revision = self.ends.iter().map(|end| end.moment.revision).max().unwrap_or_default();
+        let mut situation = self.situation.clone();
         let name = source.name.clone();
-        situation.others.push(DataCopy { name, revision, auth, ..DataCopy::default() });
+        situation.others.push(DataCopy { name, auth, ..DataCopy::default() });
         Ok(etcd_recovery::plan(source, &situation)?)
     }
 

@@ -65,7 +65,7 @@ impl Inspection {
             let cluster = etcd.last_cluster()?;
             let own = cluster.members.get(etcd.identity().member);
             let alarms = etcd.database.alarms()?;
-            let auth = auth_state(|key| etcd.database.get(Table::Auth, key).ok()?);
+            let auth = auth_state(|key| etcd.database.get(Table::Auth, key).ok()?, None);
             Ok(Inspection {
                 cluster_version: cluster.version.clone(),
                 members: cluster.members.len(),

@@ -7,7 +7,7 @@ use std::path::Path;
 use etcd_apply::{Authors, HistoryRow};
 use etcd_membership::{ClusterId, Member, MemberId};
 use etcd_raft::{Applied, Identity};
-use etcd_recovery::DataCopy;
+use etcd_recovery::{DataCopy, UsersHash};
 use etcd_storage::{Batch, Log, LogOptions, Storage, Table};
 
 use crate::Error;
@@ -15,12 +15,15 @@ use crate::auth_tables::auth_state;
 use crate::database::Database;
 
 const MEMBER_TABLES: [Table; 2] = [Table::Members, Table::MembersRemoved];
+const USER_TABLES: [Table; 2] = [Table::AuthUsers, Table::AuthRoles];
 
 /// `revision` is the last one of the snapshot.
 pub(super) fn of_snapshot(database: &Database, revision: i64) -> DataCopy {
     let index = database.consistent_index().unwrap_or_default();
     let row = database.get(Table::Meta, HistoryRow::KEY).unwrap_or_default();
     let row = row.and_then(|value| HistoryRow::decode(&value, index));
+    let mut rows = USER_TABLES.into_iter().flat_map(|table| database.rows(table));
+    let users = rows.try_fold(UsersHash::default(), |hash, row| Some(hash.with(&row.ok()?.1)));
     let mut copy = DataCopy {
         name: format!("the snapshot {}", database.path().display()),
         revision,
@@ -29,7 +32,7 @@ pub(super) fn of_snapshot(database: &Database, revision: i64) -> DataCopy {
         users_index: index,
         cluster: row.map(|it| ClusterId(it.cluster)),
         history: row.map(|it| it.history).filter(|id| *id != 0),
-        auth: auth_state(|key| database.get(Table::Auth, key).ok()?),
+        auth: auth_state(|key| database.get(Table::Auth, key).ok()?, users),
         ..DataCopy::default()
     };
     for table in MEMBER_TABLES {
@@ -43,10 +46,17 @@ pub(super) fn of_snapshot(database: &Database, revision: i64) -> DataCopy {
 /// `revision` is the last one of the state. The ids are in its log.
 pub(crate) fn of_state(state: &Storage, revision: i64) -> Result<DataCopy, Error> {
     let author = Authors::new(state).get(revision).ok().flatten();
+    let mut users = UsersHash::default();
+    for table in USER_TABLES {
+        state.scan(table, &[]..&[], |_, row| {
+            users = users.with(row);
+            ControlFlow::Continue(())
+        })?;
+    }
     let mut copy = DataCopy {
         revision,
         index: Some(Applied::load(state)?.position.index),
-        auth: auth_state(|key| state.get(Table::Auth, key).ok()?),
+        auth: auth_state(|key| state.get(Table::Auth, key).ok()?, Some(users)),
         written_micros: author.map(|it| it.time_micros).filter(|time| *time != 0),
         ..DataCopy::default()
     };

@@ -185,6 +185,8 @@ fn recover(
     report.copy = provenance::of_state(&storage, report.copy.revision)?;
     // Damage can leave revisions without their entries.
     report.copy.index.take_if(|_| !report.findings.is_empty());
+    // It can also take users away that nobody has locked out.
+    report.copy.auth.users.take_if(|_| !report.findings.is_empty());
     if let Some(log) = DataFiles::find(paths)?.log {
         provenance::add_ids(&mut report.copy, &log, &scratch.join("marks"));
     }

@@ -41,6 +41,37 @@ pub async fn force_new_cluster_at(
     member: MemberId,
     now_micros: i64,
 ) -> Result<(), Error> {
+    force(log, storage, member, now_micros, IfAlone::Stay).await
+}
+
+/// As [`force_new_cluster_at`], but a member that is alone begins a new history too. A caller needs that before it
+/// changes the state outside of the log.
+///
+/// # Errors
+/// As [`force_new_cluster`].
+pub async fn force_new_history(
+    log: &Log,
+    storage: &Storage,
+    member: MemberId,
+    now_micros: i64,
+) -> Result<(), Error> {
+    force(log, storage, member, now_micros, IfAlone::BeginHistory).await
+}
+
+/// What a member does that has no others to remove.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum IfAlone {
+    Stay,
+    BeginHistory,
+}
+
+async fn force(
+    log: &Log,
+    storage: &Storage,
+    member: MemberId,
+    now_micros: i64,
+    if_alone: IfAlone,
+) -> Result<(), Error> {
     let Applied { position, membership: applied, .. } = Applied::load(storage)?;
     purge_if_diverged(log, position).await?;
     let Some(end) = LogEnd::read(log)? else { return Ok(()) };
@@ -56,7 +87,8 @@ pub async fn force_new_cluster_at(
     };
     let known = latest.members.get(&member).cloned().or(own).unwrap_or_default();
 
-    if latest.members.keys().eq([&member]) && known.votes() && status.may_campaign() {
+    let is_alone = latest.members.keys().eq([&member]) && known.votes() && status.may_campaign();
+    if is_alone && if_alone == IfAlone::Stay {
         return Ok(());
     }
     let voter = RaftMember { peer_urls: known.peer_urls, ..RaftMember::default() };

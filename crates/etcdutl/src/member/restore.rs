@@ -4,6 +4,7 @@
 //! make the same plan or refuse, so all hosts get the same data.
 
 use etcd_cli::{Failure, ParsedArgs};
+use etcd_membership::InitialCluster;
 use etcd_recovery::{NewCluster, Options, Task, urls_of};
 
 use super::earlier::{Earlier, confirm_own_url};
@@ -35,6 +36,10 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
     }
     if cluster.members.len() > 1 {
         source.share(&cluster)?;
+    }
+    if source.given.token.is_some() {
+        let members = InitialCluster::parse(&cluster.list)?;
+        situation.has_running_peer = situation::has_running_peer(&members, &cluster.name);
     }
 
     let url = &settings.config.backup.backup_url;

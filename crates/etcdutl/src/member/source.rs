@@ -131,15 +131,23 @@ impl<'a> RestoreSource<'a> {
 
     /// Adds the command that goes on from a refusal.
     pub(super) fn explain(&self, refusal: &Refusal) -> Failure {
-        match refusal {
-            Refusal::Options(_) => Failure::bad_arguments(refusal),
-            Refusal::NeedsNewRestore(_) | Refusal::RevisionUsed(_) => Failure::error(format!(
+        let new_restore = || {
+            format!(
                 "{refusal}\nFor a new restore, stop all members, and run this here. \
                  It prints the command for the other hosts:\n  {}",
                 self.settings.command_and_start(&self.words(&self.given.for_new_restore()))
-            )),
-            Refusal::NeedsCommonBump(options) => Failure::error(format!(
-                "{refusal}\nOn every host, this one too, {}",
+            )
+        };
+        match refusal {
+            Refusal::Options(_) => Failure::bad_arguments(refusal),
+            Refusal::NeedsNewRestore(_)
+            | Refusal::RevisionUsed(_)
+            | Refusal::RestoreUsed(_)
+            | Refusal::NeedsCommonBump(_) => Failure::error(new_restore()),
+            Refusal::TokenWithoutBump(options) => Failure::error(format!(
+                "{}\nOnly if release 0.2.0 has restored other hosts with this token, finish that \
+                 restore instead. On each remaining host, {}",
+                new_restore(),
                 self.command_for_others(options)
             )),
             Refusal::Unsafe(_) | Refusal::NeedsRestore(_) => Failure::error(refusal),

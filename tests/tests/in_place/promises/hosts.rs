@@ -125,7 +125,7 @@ impl Hosts {
     fn decide(&self, host: usize, line: &str, highest_seen: i64) -> String {
         let run = || match self.paste(host, line) {
             Ok(printed) => Some(printed),
-            Err(refusal) if refusal.contains("ahead of this host's clock") => None,
+            Err(refusal) if refusal.contains("this host's clock") => None,
             Err(printed) if printed.contains(ON_EVERY_HOST) => Some(printed),
             Err(refusal) => panic!("{refusal}"),
         };
