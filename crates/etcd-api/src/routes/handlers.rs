@@ -80,6 +80,17 @@ macro_rules! serve {
     };
 }
 
+/// Like `serve!`, for a rare method, whose handler takes a request of tonic.
+macro_rules! serve_rare {
+    ($handlers:ident, $request:ident, $service:ident.$method:ident) => {
+        Box::pin(async move {
+            let (caller, message, _memory) = $handlers.read_rare($request).await?;
+            let response = $handlers.$service.$method(caller.join(message)).await;
+            Ok(response.into_http(&$handlers.headers))
+        })
+    };
+}
+
 pub(crate) struct Handlers {
     pub(crate) max_message_bytes: usize,
     pub(crate) slow_request: Duration,
@@ -187,12 +198,7 @@ impl Handlers {
     fn call_other(self: Arc<Self>, method: &MethodMetrics, request: Request<Body>) -> Handled {
         use GrpcService::{Auth, Cluster, Election, Health, History, Kv, Lease, Lock, Maintenance};
         macro_rules! to {
-            ($service:ident.$method:ident) => {
-                Box::pin(async move {
-                    let (caller, message, _memory) = self.read_rare(request).await?;
-                    Ok(self.$service.$method(caller.join(message)).await.into_http(&self.headers))
-                })
-            };
+            ($($handler:tt)+) => { serve_rare!(self, request, $($handler)+) };
         }
         match (method.service, method.name) {
             (Kv, "RangeStream") => Box::pin(async move {
