@@ -9,7 +9,8 @@ use anyhow::{Result, ensure};
 use etcd_proto::etcdserverpb::kv_client::KvClient;
 use etcd_proto::etcdserverpb::tenants_client::TenantsClient;
 use etcd_proto::etcdserverpb::{
-    PrefixLimit, PutRequest, RangeRequest, TenantLimitRequest, UserLimit, UserRates,
+    PrefixLimit, PutRequest, RangeRequest, TenantLimitRequest, TenantUpgradeRequest, UserLimit,
+    UserRates,
 };
 use futures_util::future::join_all;
 use hdrhistogram::Histogram;
@@ -64,9 +65,15 @@ pub(crate) async fn run(program: &Program, config: &RunConfig) -> Result<Measure
         }
         if program.is_this_server()? {
             let root = TonicConnection::open(addresses[0]).await?;
-            TenantsClient::with_origin(root.clone(), root.origin())
-                .tenant_limit(limits(others))
-                .await?;
+            let mut tenants = TenantsClient::with_origin(root.clone(), root.origin());
+            tenants.tenant_limit(limits(others)).await?;
+            // As `tenant apply` does. 0.2.0 has only its own rules.
+            let upgraded = tenants.tenant_upgrade(TenantUpgradeRequest::default()).await;
+            if let Some(refusal) =
+                upgraded.err().filter(|it| it.code() != tonic::Code::Unimplemented)
+            {
+                return Err(refusal.into());
+            }
         }
         login::enable(addresses[0]).await?;
         // The noisy clients get threads of their own, so that they do not delay the quiet ones in this process.
