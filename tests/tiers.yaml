@@ -11,6 +11,7 @@
     - "backup::careful_buckets::"
     - "backup::clocks::"
     - "backup::maintenance::a_wrong_clock_expires_nothing"
+    - "backup::restores::one_command_restores_a_late_host"
     - "backup::targets::an_idle_cluster_is_told_from_a_backup_that_has_ended"
     - "disk::local_damage::a_delete_under_a_prefix_quota_reads_no_value"
     - "disk::local_damage::a_lost_value_fails_only_its_requests"
