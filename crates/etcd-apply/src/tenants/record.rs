@@ -14,7 +14,7 @@ use crate::{Error, Refusal};
 
 /// The key of the limits in [`Table::Cluster`].
 pub const LIMITS_KEY: &[u8] = b"prefixQuotas";
-/// The key of the rules and the generation in each of [`RULES_TABLES`]. It sorts after [`LIMITS_KEY`].
+/// The key of the rules and the generation in each of `RULES_TABLES`. It sorts after [`LIMITS_KEY`].
 pub const RULES_KEY: &[u8] = b"tenantRules";
 /// The rules are in force only if both tables have their row. Release 0.2.0 drops the first row when it restores a
 /// snapshot, and the second when it restores an archive, so its clusters never have rules that they do not apply.
