@@ -29,7 +29,7 @@ pub(crate) struct Account {
 struct Counts {
     keys: AtomicI64,
     bytes: AtomicI64,
-    /// The superseded records of the keys that have no longer limited prefix. Otherwise one tenant would stop all
+    /// The superseded records of the keys that no inner limited prefix covers. Otherwise one tenant would stop all
     /// others below a common prefix. It is counted anew in the background, so no command may depend on it.
     history: AtomicI64,
 }

@@ -139,7 +139,7 @@ async fn add_timelines(
     warn_of_longer_timelines(&ends, chosen, progress);
     for end in &unreadable {
         progress.print(&format!("{end}; it is not compared"));
-        // The revisions of a timeline are no longer than those of one that was restored from it.
+        // A timeline that was restored from another one has revisions with at least as many digits.
         let has_successor = ends.iter().filter_map(|it| it.origin).any(|it| it.timeline == end.id);
         situation
             .unreadable
