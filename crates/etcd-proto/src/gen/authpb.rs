@@ -20,6 +20,9 @@ pub struct User {
     pub roles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "4")]
     pub options: ::core::option::Option<UserAddOptions>,
+    /// Not etcd's, which skips it. The prefix that members add to all keys of this user, which then has no role.
+    #[prost(string, tag = "10100")]
+    pub keyspace: ::prost::alloc::string::String,
 }
 /// The right to read or write one key or one range of keys.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

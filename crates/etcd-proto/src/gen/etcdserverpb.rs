@@ -6102,7 +6102,8 @@ pub struct TenantLimits {
     pub prefixes: ::prost::alloc::vec::Vec<PrefixLimit>,
     #[prost(message, repeated, tag = "3")]
     pub users: ::prost::alloc::vec::Vec<UserLimit>,
-    /// 0: the rules of release 0.2.0. 1: leases have owners, quotas have a reserve, and `generation` guards changes.
+    /// 0: the rules of release 0.2.0. 1: leases have owners, quotas have a reserve, `generation` guards changes, and
+    /// users can have keyspaces.
     #[prost(uint32, tag = "4")]
     pub rules: u32,
     /// Counts the changes of the limits since rules 1 are in force.
@@ -6155,6 +6156,79 @@ pub struct TenantUpgradeResponse {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<ResponseHeader>,
 }
+/// A prefix that members add to all keys in the requests of its users, and remove from the responses. It is stored so.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Keyspace {
+    /// From 1 to 128 bytes, without NUL. Keyspaces do not nest.
+    #[prost(string, tag = "1")]
+    pub prefix: ::prost::alloc::string::String,
+    /// False during a restore, when its users can reach neither keys nor leases.
+    #[prost(bool, tag = "2")]
+    pub is_open: bool,
+    /// The compact revision that its users see, or -1 if they have none of their own.
+    #[prost(int64, tag = "3")]
+    pub floor: i64,
+    /// Counts how often it was closed.
+    #[prost(uint64, tag = "4")]
+    pub epoch: u64,
+}
+/// One change of a keyspace. It is also the command of TenantKeyspace.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TenantKeyspaceRequest {
+    #[prost(string, tag = "1")]
+    pub prefix: ::prost::alloc::string::String,
+    #[prost(oneof = "tenant_keyspace_request::Action", tags = "2, 3, 4, 5, 6, 7")]
+    pub action: ::core::option::Option<tenant_keyspace_request::Action>,
+}
+/// Nested message and enum types in `TenantKeyspaceRequest`.
+pub mod tenant_keyspace_request {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Action {
+        /// Gives the keyspace to a user without roles, and creates it open if it is missing. An empty `prefix` takes the
+        /// user's keyspace away.
+        #[prost(message, tag = "2")]
+        Assign(super::KeyspaceUser),
+        /// Closes it and raises its epoch. It is created closed if it is missing.
+        #[prost(bool, tag = "3")]
+        Close(bool),
+        /// Opens it if it still has this epoch, with the current revision as its floor. Its leases without keys are revoked.
+        #[prost(uint64, tag = "4")]
+        OpenEpoch(u64),
+        /// Removes it if no user has it. Its keys stay.
+        #[prost(bool, tag = "5")]
+        Remove(bool),
+        /// Grants leases for a closed keyspace.
+        #[prost(message, tag = "6")]
+        Grant(super::KeyspaceLeases),
+        /// Raises the revision of the whole cluster to this one, and compacts its history. It ignores `prefix`.
+        #[prost(int64, tag = "7")]
+        BumpRevision(i64),
+    }
+}
+/// The user that gets or loses a keyspace.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyspaceUser {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The user's keyspace as the caller has read it. The call fails with ABORTED if it has changed to a third one.
+    #[prost(string, tag = "2")]
+    pub previous_prefix: ::prost::alloc::string::String,
+}
+/// At most 1,000 leases, each with its id.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct KeyspaceLeases {
+    #[prost(message, repeated, tag = "1")]
+    pub leases: ::prost::alloc::vec::Vec<LeaseGrantRequest>,
+}
+/// The change is committed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TenantKeyspaceResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// As it is after the change, if it exists.
+    #[prost(message, optional, tag = "2")]
+    pub keyspace: ::core::option::Option<Keyspace>,
+}
 /// Asks for the tenants.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TenantListRequest {
@@ -6187,6 +6261,12 @@ pub struct TenantListResponse {
     /// Set by a gRPC proxy with a namespace. The prefixes are those of the members, so they do not match the caller's keys.
     #[prost(bool, tag = "8")]
     pub is_behind_namespace: bool,
+    /// By prefix. Only root gets them, also with `limits_only`.
+    #[prost(message, repeated, tag = "9")]
+    pub keyspaces: ::prost::alloc::vec::Vec<Keyspace>,
+    /// The history that this member's periodic auto compaction keeps. Zero if it has none.
+    #[prost(int64, tag = "10")]
+    pub retention_seconds: i64,
 }
 /// The rights of a user, and its use of this member.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6215,6 +6295,9 @@ pub struct TenantUser {
     /// What its leases take of the store's quota.
     #[prost(uint64, tag = "9")]
     pub lease_bytes: u64,
+    /// The prefix of its keyspace, or empty. Only root sees it.
+    #[prost(string, tag = "10")]
+    pub keyspace: ::prost::alloc::string::String,
 }
 /// What a prefix holds.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6244,7 +6327,7 @@ pub mod tenants_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Reads and sets the limits of a cluster.
+    /// Reads and sets the limits and the keyspaces of a cluster.
     #[derive(Debug, Clone)]
     pub struct TenantsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -6390,6 +6473,31 @@ pub mod tenants_client {
                 .insert(GrpcMethod::new("etcdserverpb.Tenants", "TenantUpgrade"));
             self.inner.unary(req, path, codec).await
         }
+        /// Changes a keyspace. It needs rules 1 and authentication.
+        pub async fn tenant_keyspace(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TenantKeyspaceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TenantKeyspaceResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::FittingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/etcdserverpb.Tenants/TenantKeyspace",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("etcdserverpb.Tenants", "TenantKeyspace"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -6431,8 +6539,16 @@ pub mod tenants_server {
             tonic::Response<super::TenantUpgradeResponse>,
             tonic::Status,
         >;
+        /// Changes a keyspace. It needs rules 1 and authentication.
+        async fn tenant_keyspace(
+            &self,
+            request: tonic::Request<super::TenantKeyspaceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TenantKeyspaceResponse>,
+            tonic::Status,
+        >;
     }
-    /// Reads and sets the limits of a cluster.
+    /// Reads and sets the limits and the keyspaces of a cluster.
     #[derive(Debug)]
     pub struct TenantsServer<T> {
         inner: Arc<T>,
@@ -6629,6 +6745,51 @@ pub mod tenants_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = TenantUpgradeSvc(inner);
+                        let codec = crate::codec::FittingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/etcdserverpb.Tenants/TenantKeyspace" => {
+                    #[allow(non_camel_case_types)]
+                    struct TenantKeyspaceSvc<T: Tenants>(pub Arc<T>);
+                    impl<
+                        T: Tenants,
+                    > tonic::server::UnaryService<super::TenantKeyspaceRequest>
+                    for TenantKeyspaceSvc<T> {
+                        type Response = super::TenantKeyspaceResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TenantKeyspaceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tenants>::tenant_keyspace(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TenantKeyspaceSvc(inner);
                         let codec = crate::codec::FittingCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -7056,6 +7217,9 @@ pub struct RequestHeader {
     /// The auth revision at which the user was checked: apply refuses an older one.
     #[prost(uint64, tag = "3")]
     pub auth_revision: u64,
+    /// Not etcd's. The keyspace for which the request was translated: apply refuses it unless the user has this one.
+    #[prost(string, tag = "10100")]
+    pub keyspace: ::prost::alloc::string::String,
 }
 /// One command. Exactly one of the request fields is set; they are no oneof on the wire.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7141,13 +7305,15 @@ pub struct InternalRaftRequest {
 /// The fields that this server adds to InternalRaftRequest. They share its bytes, and etcd skips them.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CommandAdditions {
-    /// Each of these three is a whole command.
+    /// Each of these four is a whole command.
     #[prost(message, optional, tag = "10100")]
     pub file_quotas: ::core::option::Option<FileQuotas>,
     #[prost(message, optional, tag = "10102")]
     pub limits_change: ::core::option::Option<LimitsChange>,
     #[prost(message, optional, tag = "10103")]
     pub tenant_rules: ::core::option::Option<TenantRules>,
+    #[prost(message, optional, tag = "10104")]
+    pub keyspace_change: ::core::option::Option<TenantKeyspaceRequest>,
     /// It is the last field of a command, so that it can be cut off without decoding the rest.
     #[prost(message, optional, tag = "10101")]
     pub author: ::core::option::Option<super::historypb::Author>,
