@@ -6,6 +6,7 @@
 //! - [`Cluster`] runs members on loopback, or each in its own network namespace ([`Network`]).
 //! - [`growth`] grows a cluster from one member; [`data_directory`] copies, restores and damages data.
 //! - [`Client`] is a blocking gRPC client; [`Etcdctl`] and [`Etcdutl`] run etcd's own tools.
+//! - [`keyspaces`] gives users keyspaces.
 //! - [`random`] provides random numbers from a fixed or given seed; [`tier`] says which programs a test may use.
 //! - [`preloaded`] compiles the libraries that tests preload.
 //! - [`revision_files`] lists the files of a member's store.
@@ -50,6 +51,7 @@ pub mod member;
 pub mod cluster;
 pub mod growth;
 pub mod fixture;
+pub mod keyspaces;
 mod clients;
 mod programs;
 pub mod drivers;

@@ -33,6 +33,7 @@ mod hostile;
 mod hosts;
 mod in_place;
 mod interrupted;
+mod keyspaces;
 mod leader_loss;
 mod lease_survival;
 mod leases;

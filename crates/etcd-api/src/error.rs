@@ -39,6 +39,15 @@ macro_rules! table {
             /// The limits have changed since the caller has read them.
             #[error("{}", etcd_apply::Refusal::LimitsChanged)]
             LimitsChanged,
+            /// The caller's keyspace is being restored.
+            #[error("etcdserver: the keyspace is closed for a restore")]
+            KeyspaceClosed,
+            /// The caller has got or lost a keyspace since its request was translated.
+            #[error("etcdserver: the keyspace of this user has changed")]
+            KeyspaceChanged,
+            /// A change would break a rule of keyspaces. The text says which.
+            #[error("etcdserver: {0}")]
+            KeyspaceRule(&'static str),
             /// A change has neither a password nor a hash.
             #[error("etcdserver: the new password is empty")]
             EmptyPassword,
@@ -65,8 +74,10 @@ macro_rules! table {
                     Error::LimitsChanged => Code::Aborted,
                     // The only code on which etcd's clients retry a read.
                     Error::Budget(_) | Error::RateLimited(_) => Code::Unavailable,
+                    // Clients resume their watches after it, but give them up after PermissionDenied.
+                    Error::KeyspaceClosed | Error::KeyspaceChanged => Code::Unavailable,
                     Error::EmptyPassword => Code::InvalidArgument,
-                    Error::UserWithoutPassword(_) => Code::FailedPrecondition,
+                    Error::UserWithoutPassword(_) | Error::KeyspaceRule(_) => Code::FailedPrecondition,
                     Error::Other(_) => Code::Unknown,
                 }
             }

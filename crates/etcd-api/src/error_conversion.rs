@@ -50,6 +50,9 @@ impl From<etcd_auth::Refusal> for Error {
             R::InvalidToken => Error::InvalidAuthToken,
             R::InvalidManagement => Error::InvalidAuthMgmt,
             R::OldRevision => Error::AuthOldRevision,
+            R::KeyspaceClosed => Error::KeyspaceClosed,
+            R::KeyspaceChanged => Error::KeyspaceChanged,
+            R::KeyspaceRule(rule) => Error::KeyspaceRule(rule),
             R::NoPasswordUser | R::VerifyOnly | R::PasswordTooLong => Error::other(refusal),
         }
     }

@@ -1,6 +1,7 @@
 //! The service Tenants: the limits of users and key prefixes.
 
 pub(crate) mod limits_files;
+mod keyspaces;
 mod listing;
 
 use std::sync::Arc;

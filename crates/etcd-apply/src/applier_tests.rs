@@ -58,7 +58,8 @@ fn only_commands_on_a_few_keys_are_brief_with_any_caller() {
     let is_brief =
         |command: InternalRaftRequest| harness.applier.is_brief(&etcd_nesting::encode(&command));
     let with_caller = |command: InternalRaftRequest| {
-        let header = RequestHeader { username: "alice".to_owned(), auth_revision: 3, id: 0 };
+        let header =
+            RequestHeader { username: "alice".to_owned(), auth_revision: 3, ..Default::default() };
         InternalRaftRequest { header: Some(header), ..command }
     };
     assert!(is_brief(command(put_request("a", "1"))));

@@ -165,10 +165,7 @@ impl AuthCommand {
     fn change(&self, store: &mut Store, batch: &mut Batch) -> Result<(), etcd_auth::Refusal> {
         match self {
             AuthCommand::Enable => store.enable(batch),
-            AuthCommand::Disable => {
-                store.disable(batch);
-                Ok(())
-            }
+            AuthCommand::Disable => store.disable(batch),
             AuthCommand::UserAdd(request) => store.add_user(request, batch),
             AuthCommand::UserDelete(request) => store.delete_user(&request.name, batch),
             AuthCommand::UserChangePassword(request) => store.change_password(request, batch),
@@ -217,6 +214,10 @@ fn authenticate(
             None
         }
     };
-    let identity = Identity { user: request.name.clone(), revision: store.revision() };
+    let identity = Identity {
+        user: request.name.clone(),
+        revision: store.revision(),
+        keyspace: String::new(),
+    };
     Ok(AuthResponse::Authenticated { token, identity })
 }

@@ -61,7 +61,11 @@ impl Command {
         }
         let mut parts = decode_parts(bytes).map_err(|_| Refusal::Malformed)?;
         let header = parts.header.take().unwrap_or_default();
-        let caller = Identity { user: header.username, revision: header.auth_revision };
+        let caller = Identity {
+            user: header.username,
+            revision: header.auth_revision,
+            keyspace: header.keyspace,
+        };
         // Only etcd gives its requests an id.
         let origin = Origin { caller, is_etcd: header.id != 0 };
         Ok((origin, Command::of(parts).ok_or(Refusal::Malformed)?))

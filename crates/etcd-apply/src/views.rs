@@ -16,7 +16,7 @@ use etcd_storage::Storage;
 use etcd_watch::Hub;
 use parking_lot::RwLock;
 
-use crate::kv::plan::{Plan, Step};
+use crate::kv::plan::{Bounds, Plan, Step};
 use crate::kv::range;
 use crate::kv::result_pages::{Delivery, PagedProposals, PagedResults};
 use crate::{Buckets, Cluster, Error, List, Metrics, Quota, Refusal, Tenants};
@@ -236,20 +236,21 @@ impl Views {
         Ok(List::new(self.mvcc.range_pages(&range::query(request))?))
     }
 
-    /// Executes a read-only transaction at one revision of this member's state. May block on storage.
+    /// Executes a read-only transaction at one revision of this member's state. Revisions below `floor`, which is -1
+    /// for a caller without a keyspace, count as compacted. May block on storage.
     ///
     /// # Errors
     /// As [`Views::range`]; `Refused` with `Unsupported` if the transaction writes.
-    pub fn read_txn(&self, request: &TxnRequest) -> Result<TxnResponse, Error> {
-        self.read_plan(request, read)
+    pub fn read_txn(&self, request: &TxnRequest, floor: i64) -> Result<TxnResponse, Error> {
+        self.read_plan(request, floor, read)
     }
 
     /// Like [`Views::read_txn`], but leaves the key-values on disk.
     ///
     /// # Errors
     /// As [`Views::read_txn`].
-    pub fn frozen_txn(&self, request: &TxnRequest) -> Result<FrozenTxn, Error> {
-        self.read_plan(request, |reader, plan| {
+    pub fn frozen_txn(&self, request: &TxnRequest, floor: i64) -> Result<FrozenTxn, Error> {
+        self.read_plan(request, floor, |reader, plan| {
             let ranges = plan.steps.iter().map(|step| Ok(reader.frozen_range(&query_of(step)?)?));
             let ranges = ranges.collect::<Result<_, Error>>()?;
             Ok(FrozenTxn { revision: reader.revision(), succeeded: plan.succeeded, ranges })
@@ -259,6 +260,7 @@ impl Views {
     fn read_plan<T>(
         &self,
         request: &TxnRequest,
+        floor: i64,
         read: impl Fn(&Reader<'_>, &Plan<'_>) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let mut left = READ_ATTEMPTS;
@@ -266,7 +268,11 @@ impl Views {
             left -= 1;
             let reader = self.mvcc.reader();
             let response = Plan::of(&reader, request).and_then(|plan| {
-                plan.check(&reader, &|id| self.lessor.contains(id))?;
+                plan.check(
+                    &reader,
+                    &|id| self.lessor.contains(id),
+                    Bounds { floor, ..Bounds::NONE },
+                )?;
                 Ok((read(&reader, &plan)?, plan.reads() + plan.steps.len() as u64))
             });
             match response {

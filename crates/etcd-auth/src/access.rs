@@ -47,6 +47,21 @@ impl Access {
         Access { read: Keys::of(read), write: Keys::of(write) }
     }
 
+    /// The access of a user with a keyspace: all keys with its prefix.
+    pub(crate) fn of_keyspace(prefix: &str) -> Access {
+        let keys = Keys::of(vec![Interval::with_prefix(prefix)]);
+        Access { read: keys.clone(), write: keys }
+    }
+
+    /// Whether a range starts and ends in the same interval. Unlike [`Access::allows`], it accepts every reversed range
+    /// there, as a server without authentication does.
+    pub(crate) fn has_both_ends(&self, right: Right, key: &[u8], range_end: &[u8]) -> bool {
+        self.around(right, key).is_some_and(|interval| {
+            let is_its_end = interval.to.as_deref() == Some(range_end);
+            range_end.is_empty() || is_its_end || interval.contains(range_end)
+        })
+    }
+
     /// Whether the user may access all keys of a range.
     pub(crate) fn allows(&self, right: Right, key: &[u8], range_end: &[u8]) -> bool {
         match right {

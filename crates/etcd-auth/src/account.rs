@@ -1,4 +1,4 @@
-//! A user in memory: its stored row, and its access, which is derived from its roles.
+//! A user in memory: its stored row, and its access, which is derived from its keyspace or its roles.
 
 use std::sync::{Arc, OnceLock};
 
@@ -28,9 +28,14 @@ impl Account {
         Account::new(self.row.clone())
     }
 
-    /// Whether the user has all permissions.
+    /// Whether the user has all permissions. Roles do not count beside a keyspace.
     pub(crate) fn is_admin(&self) -> bool {
-        self.has_role(ROOT)
+        self.keyspace().is_none() && self.has_role(ROOT)
+    }
+
+    /// The prefix of the user's keyspace.
+    pub(crate) fn keyspace(&self) -> Option<&str> {
+        Some(self.row.keyspace.as_str()).filter(|prefix| !prefix.is_empty())
     }
 
     pub(crate) fn has_role(&self, role: &str) -> bool {
@@ -41,9 +46,12 @@ impl Account {
         !self.row.options.is_some_and(|options| options.no_password)
     }
 
-    /// The access that the user's roles grant. It is derived by the first call.
+    /// The access that the user's keyspace grants, or else its roles. It is derived by the first call.
     pub(crate) fn access(&self, roles: &NameMap<Arc<RoleRow>>) -> &Access {
         self.access.get_or_init(|| {
+            if let Some(prefix) = self.keyspace() {
+                return Access::of_keyspace(prefix);
+            }
             let held = self.row.roles.iter().filter_map(|name| roles.get(name));
             Access::of(held.map(|role| &**role))
         })

@@ -20,6 +20,8 @@ struct Shared {
     is_enabled: AtomicBool,
     /// Whether authentication is enabled in `newest`.
     is_enabled_in_newest: AtomicBool,
+    /// Whether it is, and `newest` has keyspaces.
+    has_keyspaces: AtomicBool,
     store: ArcSwap<Store>,
     /// Invariant: not older than `store`, nor than the keys that readers see.
     newest: ArcSwap<Store>,
@@ -36,6 +38,7 @@ impl Auth {
         let shared = Shared {
             is_enabled: AtomicBool::new(store.is_enabled()),
             is_enabled_in_newest: AtomicBool::new(store.is_enabled()),
+            has_keyspaces: AtomicBool::new(store.is_enabled() && store.has_keyspaces()),
             store: ArcSwap::new(Arc::clone(&store)),
             newest: ArcSwap::new(store),
             revocations: AtomicU64::new(0),
@@ -52,6 +55,8 @@ impl Auth {
         if !Arc::ptr_eq(&self.shared.newest.load(), store) {
             let earlier = self.shared.newest.swap(Arc::clone(store));
             self.shared.is_enabled_in_newest.store(store.is_enabled(), Ordering::Relaxed);
+            let has_keyspaces = store.is_enabled() && store.has_keyspaces();
+            self.shared.has_keyspaces.store(has_keyspaces, Ordering::Relaxed);
             if !store.keeps_rights_of(&earlier) {
                 self.shared.revocations.fetch_add(1, Ordering::Release);
             }
@@ -91,6 +96,12 @@ impl Auth {
     /// Whether authentication is enabled in the [newest](Auth::newest) store. To be checked after a read.
     pub fn is_enabled_in_newest(&self) -> bool {
         self.shared.is_enabled_in_newest.load(Ordering::Relaxed)
+    }
+
+    /// Whether a request may need a translation: authentication is enabled in the [newest](Auth::newest) store, and it has
+    /// keyspaces. Each request checks this, so it must be cheap.
+    pub fn has_keyspaces(&self) -> bool {
+        self.shared.has_keyspaces.load(Ordering::Relaxed)
     }
 
     /// The published store, by which requests are permitted.

@@ -33,7 +33,7 @@ impl Store {
     ///
     /// # Errors
     /// `UserEmpty` if the caller is not authenticated, `OldRevision` if users or roles have changed since it
-    /// did, `PermissionDenied`, also if the user was deleted.
+    /// did, `PermissionDenied`, also if the user was deleted, and those of [`Store::check_keyspace`].
     pub fn check_keys(
         &self,
         caller: &Identity,
@@ -50,13 +50,13 @@ impl Store {
         if caller.revision < self.revision {
             return Err(Refusal::OldRevision);
         }
-        let Some(account) = self.users.get(&caller.user) else {
-            return Err(Refusal::PermissionDenied);
+        self.check_keyspace(caller)?;
+        let account = self.users.get(&caller.user).ok_or(Refusal::PermissionDenied)?;
+        let is_allowed = match account.keyspace() {
+            Some(_) => account.access(&self.roles).has_both_ends(right, key, range_end),
+            None => account.is_admin() || account.access(&self.roles).allows(right, key, range_end),
         };
-        if account.is_admin() || account.access(&self.roles).allows(right, key, range_end) {
-            return Ok(());
-        }
-        Err(Refusal::PermissionDenied)
+        if is_allowed { Ok(()) } else { Err(Refusal::PermissionDenied) }
     }
 
     /// Like [`Store::check_keys`] for each key of a set. `first_from` returns its first key that is not less than the
@@ -112,10 +112,17 @@ impl Store {
         if is_held { Ok(()) } else { result }
     }
 
+    /// The identity that a user has now, with its keyspace. It is for accounting only: a request must be permitted with
+    /// the keyspace for which it was translated.
+    pub fn identity_of(&self, user: &str) -> Identity {
+        let keyspace = self.keyspace_of(user).unwrap_or_default().to_owned();
+        Identity { user: user.to_owned(), revision: self.revision, keyspace }
+    }
+
     /// The identity for commands of the member itself, which has all permissions.
     pub fn root(&self) -> Identity {
         match self.is_enabled {
-            true => Identity { user: crate::ROOT.to_owned(), revision: self.revision },
+            true => self.identity_of(crate::ROOT),
             false => Identity::anonymous(),
         }
     }

@@ -28,6 +28,12 @@ impl Interval {
         (!is_empty).then(|| Interval { from: key.clone(), to })
     }
 
+    /// The keys with a prefix, which as UTF-8 has no byte 0xff.
+    pub(crate) fn with_prefix(prefix: &str) -> Interval {
+        let to = prefix.as_bytes().split_last().map(|(last, rest)| [rest, &[last + 1]].concat());
+        Interval { from: prefix.to_owned().into(), to: to.map(Bytes::from) }
+    }
+
     /// Whether it is less than another one, by start and then by end.
     pub(crate) fn is_before(&self, other: &Interval) -> bool {
         match self.from.cmp(&other.from) {

@@ -139,7 +139,8 @@ impl Jwt {
             return None;
         }
         let user = claims.get("username")?.as_str()?.to_owned();
-        Some(Identity { user, revision: revision(claims.get("revision")?)? })
+        let revision = revision(claims.get("revision")?)?;
+        Some(Identity { user, revision, keyspace: String::new() })
     }
 }
 

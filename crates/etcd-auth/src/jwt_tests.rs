@@ -36,7 +36,7 @@ fn options(method: &str, public_key: Option<PathBuf>, private_key: Option<PathBu
 }
 
 fn ann() -> Identity {
-    Identity { user: "ann".to_owned(), revision: 7 }
+    Identity { user: "ann".to_owned(), revision: 7, keyspace: String::new() }
 }
 
 /// Generates a private and a public key in PEM. RSA keys come from aws-lc, as rcgen cannot generate

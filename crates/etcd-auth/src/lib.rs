@@ -1,8 +1,8 @@
 //! Users, roles and permissions, and the tokens with which clients authenticate.
 //!
-//! - [`Store`] is the replicated part: users, roles and permissions, whether authentication is enabled,
-//!   and the revision, which is incremented by each change. A command has the same effect on every
-//!   member.
+//! - [`Store`] is the replicated part: users, roles, permissions and keyspaces, whether authentication is
+//!   enabled, and the revision, which is incremented by each change. A command has the same effect on
+//!   every member.
 //! - [`Auth`] gives everybody but the applier the last committed store, and this member's
 //!   [`SimpleTokens`].
 //! - [`Identity`] is an authenticated caller: the user, and the store's revision at the login.
@@ -29,6 +29,7 @@ mod rows;
 mod store;
 mod users;
 mod roles;
+mod keyspaces;
 mod checks;
 mod simple_tokens;
 mod auth;
@@ -43,7 +44,9 @@ pub use auth::Auth;
 pub use error::Error;
 pub use identity::Identity;
 pub use jwt::{Jwt, JwtOptions};
+pub use keyspaces::{MAX_KEYSPACE_BYTES, MAX_KEYSPACES, lease_owner};
 pub use refusal::Refusal;
+pub use rows::KEYSPACE_ROWS;
 pub use simple_tokens::SimpleTokens;
 pub use store::Store;
 pub use token::Token;

@@ -1,4 +1,4 @@
-//! Users or roles by name.
+//! Users, roles or keyspaces by name.
 
 use std::sync::Arc;
 
@@ -26,6 +26,10 @@ impl<T: Clone> NameMap<T> {
         self.chunks.iter().map(|chunk| chunk.len()).sum()
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.chunks.is_empty()
+    }
+
     pub(crate) fn get(&self, name: &str) -> Option<&T> {
         let chunk = self.chunks.get(self.chunk_of(name))?;
         Some(&chunk[position(chunk, name).ok()?].1)
@@ -41,6 +45,15 @@ impl<T: Clone> NameMap<T> {
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = &String> {
         self.iter().map(|(name, _)| name)
+    }
+
+    /// The names that are greater than `name`, in order.
+    pub(crate) fn keys_after(&self, name: &str) -> impl Iterator<Item = &String> {
+        let chunks = self.chunks[self.chunk_of(name)..].iter();
+        chunks.flat_map(move |chunk| {
+            let first = chunk.partition_point(|(held, _)| held.as_str() <= name);
+            chunk[first..].iter().map(|(held, _)| held)
+        })
     }
 
     pub(crate) fn values(&self) -> impl Iterator<Item = &T> {
@@ -105,6 +118,7 @@ mod tests {
                 assert_eq!(map.remove(&name), model.remove(&name));
             }
             assert!(map.keys().eq(model.keys()) && map.values().eq(model.values()));
+            assert!(map.keys_after("500").eq(model.keys().filter(|held| held.as_str() > "500")));
         }
         assert_eq!(map.len(), 0);
     }

@@ -65,4 +65,13 @@ pub enum Refusal {
     /// The password is longer than bcrypt supports.
     #[error("bcrypt: password length exceeds 72 bytes")]
     PasswordTooLong,
+    /// The user's keyspace is closed, or has no row.
+    #[error("auth: the keyspace is closed for a restore")]
+    KeyspaceClosed,
+    /// The request was translated for another keyspace than the user has now. One of the two may be none.
+    #[error("auth: the keyspace of this user has changed")]
+    KeyspaceChanged,
+    /// The change would break a rule of keyspaces. The text says which.
+    #[error("auth: {0}")]
+    KeyspaceRule(&'static str),
 }

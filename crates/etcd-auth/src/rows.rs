@@ -1,6 +1,8 @@
-//! The stored rows. They are byte for byte those of etcd's buckets `auth`, `authUsers` and `authRoles`.
+//! The stored rows. Without keyspaces, they are byte for byte those of etcd's buckets `auth`, `authUsers` and
+//! `authRoles`.
 
 use etcd_proto::authpb::User;
+use etcd_proto::etcdserverpb::Keyspace;
 use etcd_storage::{Batch, Storage, Table};
 use prost::Message;
 
@@ -9,6 +11,11 @@ use crate::role_row::RoleRow;
 
 const ENABLED: &[u8] = b"authEnabled";
 const REVISION: &[u8] = b"authRevision";
+/// In [`Table::Cluster`], the key of a keyspace's row is this and its prefix. That table is restored with the keys, and
+/// not with the users.
+pub const KEYSPACE_ROWS: &[u8] = b"keyspace/";
+/// The first key after those that start with [`KEYSPACE_ROWS`].
+pub(crate) const KEYSPACE_ROWS_END: &[u8] = b"keyspace0";
 
 pub(crate) fn load_enabled(storage: &Storage) -> Result<bool, Error> {
     match storage.get(Table::Auth, ENABLED)?.as_deref() {
@@ -49,6 +56,18 @@ pub(crate) fn put_role(batch: &mut Batch, name: &str, role: &RoleRow) {
 
 pub(crate) fn delete_role(batch: &mut Batch, name: &str) {
     batch.delete(Table::AuthRoles, name.as_bytes());
+}
+
+pub(crate) fn put_keyspace(batch: &mut Batch, keyspace: &Keyspace) {
+    batch.put(Table::Cluster, &keyspace_key(&keyspace.prefix), &keyspace.encode_to_vec());
+}
+
+pub(crate) fn delete_keyspace(batch: &mut Batch, prefix: &str) {
+    batch.delete(Table::Cluster, &keyspace_key(prefix));
+}
+
+fn keyspace_key(prefix: &str) -> Vec<u8> {
+    [KEYSPACE_ROWS, prefix.as_bytes()].concat()
 }
 
 /// Decodes the value of a row. The error does not contain the value, which may be secret.

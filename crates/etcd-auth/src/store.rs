@@ -1,10 +1,12 @@
-//! The replicated store of users and roles.
+//! The replicated store of users, roles and keyspaces.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use etcd_proto::authpb::{Role, User};
+use etcd_proto::etcdserverpb::Keyspace;
 use etcd_storage::{Batch, Storage, Table};
+use prost::Message;
 
 use crate::account::{Account, ROOT};
 use crate::name_map::NameMap;
@@ -13,8 +15,12 @@ use crate::{Error, Refusal, rows};
 
 /// The revision of a new store.
 const FIRST_REVISION: u64 = 1;
+const ALL_ROWS: Range<&[u8]> = &[]..&[];
+/// Without authentication, the clients of a keyspace would find none of their keys.
+const HAS_KEYSPACES: Refusal =
+    Refusal::KeyspaceRule("authentication cannot be disabled while a keyspace exists");
 
-/// Users and roles. It is cheap to clone, and clones are independent.
+/// Users, roles and keyspaces. It is cheap to clone, and clones are independent.
 ///
 /// A change is added to a batch and applied in memory at once, or refused without any effect. The result
 /// depends only on the store and the request, so it is the same on every member.
@@ -26,6 +32,10 @@ pub struct Store {
     pub(crate) users: NameMap<Arc<Account>>,
     /// The roles by name. The role `root` need not exist here.
     pub(crate) roles: NameMap<Arc<RoleRow>>,
+    /// The rows of keyspaces by prefix. Invariant: no prefix starts with another.
+    pub(crate) keyspaces: NameMap<Arc<Keyspace>>,
+    /// Invariant: how many of `users` have each keyspace, whose row may be missing. No count is zero.
+    pub(crate) keyspace_users: NameMap<usize>,
     /// Shared with the earlier stores since the last change that could take a right away. It decides no outcome.
     era: Arc<()>,
 }
@@ -54,14 +64,17 @@ impl Store {
             revision: rows::load_revision(storage)?.unwrap_or(0),
             ..Store::default()
         };
-        let users = load(storage, Table::AuthUsers, "authUsers", rows::decode::<User>)?;
-        for user in users {
+        for user in load::<User>(storage, Table::AuthUsers, "authUsers", ALL_ROWS)? {
             let name = rows::name(&user.name, "authUsers")?;
-            store.users.insert(name, Account::new(user));
+            store.insert_account(name, user);
         }
-        for role in load(storage, Table::AuthRoles, "authRoles", rows::decode::<Role>)? {
+        for role in load::<Role>(storage, Table::AuthRoles, "authRoles", ALL_ROWS)? {
             let name = rows::name(&role.name, "authRoles")?;
             store.roles.insert(name, Arc::new(RoleRow::new(role)));
+        }
+        let keyspace_rows = rows::KEYSPACE_ROWS..rows::KEYSPACE_ROWS_END;
+        for keyspace in load::<Keyspace>(storage, Table::Cluster, "cluster", keyspace_rows)? {
+            store.keyspaces.insert(keyspace.prefix.clone(), Arc::new(keyspace));
         }
         if store.revision == 0 {
             let mut batch = Batch::new();
@@ -82,7 +95,7 @@ impl Store {
         self.is_enabled && self.users.values().any(|user| user.has_password())
     }
 
-    /// The revision. Every change increments it, except for enabling authentication.
+    /// The revision. Every change increments it, except for enabling authentication and setting a floor.
     pub fn revision(&self) -> u64 {
         self.revision
     }
@@ -106,13 +119,20 @@ impl Store {
     }
 
     /// Disables authentication. Has no effect if it is disabled already.
-    pub fn disable(&mut self, batch: &mut Batch) {
+    ///
+    /// # Errors
+    /// `KeyspaceRule` while a keyspace exists, also one without users.
+    pub fn disable(&mut self, batch: &mut Batch) -> Result<(), Refusal> {
         if !self.is_enabled {
-            return;
+            return Ok(());
+        }
+        if self.has_keyspaces() {
+            return Err(HAS_KEYSPACES);
         }
         self.is_enabled = false;
         rows::put_enabled(batch, self.is_enabled);
         self.increment_revision(batch);
+        Ok(())
     }
 
     /// Notes a change after which somebody may lack a right that it had, or the password that it has logged in with.
@@ -131,14 +151,14 @@ impl Store {
     }
 }
 
-fn load<T>(
+fn load<T: Message + Default>(
     storage: &Storage,
     table: Table,
     name: &'static str,
-    decode: impl Fn(&[u8], &'static str) -> Result<T, Error>,
+    range: Range<&[u8]>,
 ) -> Result<Vec<T>, Error> {
     let mut loaded = Ok(Vec::new());
-    storage.scan(table, &[]..&[], |_, value| match (&mut loaded, decode(value, name)) {
+    storage.scan(table, range, |_, value| match (&mut loaded, rows::decode(value, name)) {
         (Ok(rows), Ok(row)) => {
             rows.push(row);
             ControlFlow::Continue(())

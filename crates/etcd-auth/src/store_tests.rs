@@ -1,5 +1,8 @@
 //! Tests of changes of users and roles, of their stored rows, and of permission checks.
 
+#[path = "keyspace_tests.rs"]
+mod keyspaces;
+
 use etcd_proto::authpb::permission::Type;
 use etcd_proto::authpb::{Permission, UserAddOptions};
 use etcd_proto::etcdserverpb::{
@@ -98,7 +101,7 @@ impl Harness {
     }
 
     fn identity(&self, user: &str) -> Identity {
-        Identity { user: user.to_owned(), revision: self.store.revision() }
+        self.store.identity_of(user)
     }
 }
 
@@ -143,12 +146,7 @@ fn rows_are_byte_for_byte_those_of_etcd() {
     let row = b"\n\x01r\x12\x03\x12\x01a\x12\x08\x08\x02\x12\x01m\x1a\x01n";
     assert_eq!(harness.row(Table::AuthRoles, "r"), row);
     assert_eq!(harness.row(Table::Auth, "authEnabled"), [1]);
-    harness
-        .change(|store, batch| {
-            store.disable(batch);
-            Ok(())
-        })
-        .expect("never refused");
+    harness.change(Store::disable).expect("disabled");
     assert_eq!(harness.row(Table::Auth, "authEnabled"), [0]);
 }
 
@@ -195,12 +193,7 @@ fn every_change_but_enabling_increments_the_revision() {
     harness.change(|store, batch| store.delete_user("ann", batch)).expect("deleted");
     assert_eq!(harness.store.revision(), 9);
     for _ in 0..2 {
-        harness
-            .change(|store, batch| {
-                store.disable(batch);
-                Ok(())
-            })
-            .expect("never refused");
+        harness.change(Store::disable).expect("disabled");
         assert_eq!(harness.store.revision(), 10);
     }
 }
@@ -320,12 +313,7 @@ fn missing_identities_old_revisions_and_deleted_users_are_refused_in_this_order(
     assert_eq!(check(&harness, &harness.identity("gone")), Err(Refusal::PermissionDenied));
     assert_eq!(check(&harness, &harness.identity("")), Err(Refusal::PermissionDenied));
     assert_eq!(check(&harness, &harness.identity("root")), Ok(()));
-    harness
-        .change(|store, batch| {
-            store.disable(batch);
-            Ok(())
-        })
-        .expect("never refused");
+    harness.change(Store::disable).expect("disabled");
     assert_eq!(check(&harness, &anonymous), Ok(()));
 }
 
@@ -333,7 +321,7 @@ fn missing_identities_old_revisions_and_deleted_users_are_refused_in_this_order(
 fn administrators_are_accepted_with_an_old_revision() {
     let harness = Harness::enabled();
     let check =
-        |user: &str| harness.store.check_admin(&Identity { user: user.into(), revision: 1 });
+        |user: &str| harness.store.check_admin(&Identity { revision: 1, ..harness.identity(user) });
     assert_eq!(check("root"), Ok(()));
     assert_eq!(check("ann"), Err(Refusal::PermissionDenied));
     assert_eq!(check("gone"), Err(Refusal::UserNotFound));
@@ -476,7 +464,7 @@ fn streams_check_their_rights_again_only_after_a_change_that_can_take_one_away()
     assert!(is_revocation(|it| it.change(|store, batch| store.delete_user("bob", batch))));
     assert!(is_revocation(|it| it.change(|store, batch| store.delete_role("r", batch))));
     assert!(is_revocation(|it| it.change(|store, batch| {
-        store.disable(batch);
+        store.disable(batch)?;
         store.enable(batch)
     })));
     let from_snapshot = |it: &mut Harness| {

@@ -37,13 +37,13 @@ impl Store {
             false => decode_hash(&request.hashed_password)?,
         };
         let name = request.name.clone().into();
-        let user = User { name, password, roles: Vec::new(), options: Some(options) };
+        let user = User { name, password, options: Some(options), ..User::default() };
         self.put_user(user, batch);
         self.increment_revision(batch);
         Ok(())
     }
 
-    /// Deletes a user.
+    /// Deletes a user. Its keyspace stays.
     ///
     /// # Errors
     /// `InvalidManagement` for `root` while authentication is enabled, `UserNotFound`.
@@ -51,7 +51,8 @@ impl Store {
         if self.is_enabled && name == ROOT {
             return Err(Refusal::InvalidManagement);
         }
-        self.users.remove(name).ok_or(Refusal::UserNotFound)?;
+        let account = self.users.remove(name).ok_or(Refusal::UserNotFound)?;
+        self.uncount_keyspace_user(&account);
         rows::delete_user(batch, name);
         self.note_revocation();
         self.increment_revision(batch);
@@ -86,7 +87,8 @@ impl Store {
     /// Grants a role to a user. Has no effect if the user has it already.
     ///
     /// # Errors
-    /// `UserNotFound`; `RoleNotFound`, except for the role `root`, which need not exist.
+    /// `UserNotFound`; `RoleNotFound`, except for the role `root`, which need not exist; `KeyspaceRule` for a user
+    /// with a keyspace.
     pub fn grant_role(
         &mut self,
         request: &AuthUserGrantRoleRequest,
@@ -95,6 +97,9 @@ impl Store {
         let account = self.account(&request.user)?;
         if request.role != ROOT && !self.roles.contains_key(&request.role) {
             return Err(Refusal::RoleNotFound);
+        }
+        if account.keyspace().is_some() {
+            return Err(Refusal::KeyspaceRule("a user with a keyspace cannot have a role"));
         }
         let mut user = account.row.clone();
         match user.roles.binary_search(&request.role) {
@@ -179,7 +184,28 @@ impl Store {
     pub(crate) fn put_user(&mut self, user: User, batch: &mut Batch) {
         rows::put_user(batch, &user);
         let name = String::from_utf8(user.name.to_vec()).expect("names are UTF-8");
-        self.users.insert(name, Account::new(user));
+        self.insert_account(name, user);
+    }
+
+    /// Adds or replaces a user in memory.
+    pub(crate) fn insert_account(&mut self, name: String, user: User) {
+        if let Some(replaced) = self.users.get(&name).cloned() {
+            self.uncount_keyspace_user(&replaced);
+        }
+        let account = Account::new(user);
+        if let Some(prefix) = account.keyspace() {
+            let others = self.keyspace_users.get(prefix).copied().unwrap_or(0);
+            self.keyspace_users.insert(prefix.to_owned(), others + 1);
+        }
+        self.users.insert(name, account);
+    }
+
+    fn uncount_keyspace_user(&mut self, account: &Account) {
+        if let Some(prefix) = account.keyspace()
+            && let Some(count @ 2..) = self.keyspace_users.remove(prefix)
+        {
+            self.keyspace_users.insert(prefix.to_owned(), count - 1);
+        }
     }
 }
 

@@ -142,6 +142,7 @@ unary! {
     Repeatable "Tenants/TenantList" TenantListRequest -> TenantListResponse;
     Repeatable "Tenants/TenantLimit" TenantLimitRequest -> TenantLimitResponse;
     Repeatable "Tenants/TenantUpgrade" TenantUpgradeRequest -> TenantUpgradeResponse;
+    Repeatable "Tenants/TenantKeyspace" TenantKeyspaceRequest -> TenantKeyspaceResponse;
     AtMostOnce "Auth/AuthEnable" AuthEnableRequest -> AuthEnableResponse;
     AtMostOnce "Auth/AuthDisable" AuthDisableRequest -> AuthDisableResponse;
     Repeatable "Auth/AuthStatus" AuthStatusRequest -> AuthStatusResponse;

@@ -180,7 +180,7 @@ pub(crate) const ALL: &[Methods] = &[
     from_first_call(
         GrpcService::Tenants,
         RpcType::Unary,
-        &["TenantLimit", "TenantList", "TenantUpgrade"],
+        &["TenantKeyspace", "TenantLimit", "TenantList", "TenantUpgrade"],
     ),
     from_first_call(GrpcService::Clients, RpcType::Unary, &["ClientList"]),
     from_first_call(GrpcService::Lock, RpcType::Unary, &["Lock", "Unlock"]),

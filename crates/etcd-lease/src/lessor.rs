@@ -173,6 +173,11 @@ impl Lessor {
         self.shared.state.lock().owners.count(user)
     }
 
+    /// The ids of the leases that have this owner, sorted.
+    pub fn ids_owned_by(&self, owner: &str) -> Vec<i64> {
+        self.shared.state.lock().owners.leases_of(owner)
+    }
+
     /// The remaining seconds of a lease at its last checkpoint; zero if there was none.
     pub fn remaining_at_checkpoint(&self, id: i64) -> i64 {
         let state = self.shared.state.lock();

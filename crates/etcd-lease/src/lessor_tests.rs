@@ -568,3 +568,16 @@ fn a_stored_ttl_below_the_minimum_lasts_for_the_minimum() {
     harness.wait(1.0);
     assert_eq!(harness.due(), [1]);
 }
+
+#[test]
+fn the_ids_of_an_owner_are_sorted_and_outlast_a_restart() {
+    let mut harness = Harness::new();
+    for (id, owner) in [(9, Some("\0/a/")), (-2, Some("\0/a/")), (3, Some("ann")), (4, None)] {
+        harness.change(|writer, batch| writer.grant_to(owner, id, 10, batch)).expect("a lease");
+    }
+    harness.reopen(&[]);
+    assert_eq!(harness.lessor.ids_owned_by("\0/a/"), [-2, 9]);
+    harness.revoke(9);
+    assert_eq!(harness.lessor.ids_owned_by("\0/a/"), [-2]);
+    assert!(harness.lessor.ids_owned_by("bob").is_empty());
+}

@@ -84,6 +84,19 @@ impl Writer {
         Ok(())
     }
 
+    /// Raises the current revision to `revision`, and compacts up to it. That is stored as a restore's bump is, so the
+    /// revision outlasts a restart although no record has it. Has no effect unless `revision` is above the current one.
+    ///
+    /// # Errors
+    /// As [`compact`](Writer::compact).
+    pub fn bump(&mut self, revision: i64, batch: &mut Batch) -> Result<(), Error> {
+        if revision <= self.revision {
+            return Ok(());
+        }
+        self.revision = revision;
+        self.compact(revision, batch)
+    }
+
     /// Makes all changes visible to readers. Their batches must be committed.
     pub fn publish(&mut self) {
         self.store.publish(self.revision, self.compacted);

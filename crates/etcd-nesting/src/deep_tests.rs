@@ -101,7 +101,12 @@ fn a_response_is_written_as_prost_writes_it() {
 
 #[test]
 fn a_command_with_a_nested_txn_is_written_as_prost_writes_it() {
-    let header = Some(RequestHeader { id: 7, username: "u".to_owned(), auth_revision: 2 });
+    let header = Some(RequestHeader {
+        id: 7,
+        username: "u".to_owned(),
+        auth_revision: 2,
+        ..Default::default()
+    });
     let txn = Some(txn(3).into_inner());
     let command = InternalRaftRequest { header, id: 5, txn, ..InternalRaftRequest::default() };
     let read = InternalRaftRequest::decode(encode(&command)).expect("a command");

@@ -23,7 +23,7 @@ macro_rules! print_only {
 }
 
 print_only! {
-    User: name, roles, options;
+    User: name, roles, options, keyspace;
     AuthenticateRequest: name;
     AuthenticateResponse: header;
     AuthUserAddRequest: name, options;

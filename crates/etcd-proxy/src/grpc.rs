@@ -9,7 +9,6 @@ mod caller;
 mod metrics;
 mod upstream;
 mod key_range;
-mod namespace;
 mod kv;
 mod shared_map;
 mod renewals;

@@ -111,7 +111,7 @@ impl Cluster {
         let reply = self.propose(Some(command));
         // A read-only transaction must give the same result on the read path as through the log.
         if let (Some(txn), Some(reply)) = (read_only, reply) {
-            match (self.serving.views.read_txn(&txn), reply) {
+            match (self.serving.views.read_txn(&txn, -1), reply) {
                 (Ok(read), Ok(CommandResponse::Txn(applied))) => {
                     assert!(read == *applied, "{txn:?}")
                 }

@@ -111,6 +111,7 @@ impl<'c> Calls<'c> {
                 "TenantList" tenant_list(pb::TenantListRequest::default()),
                 "TenantLimit" tenant_limit(pb::TenantLimitRequest::default()),
                 "TenantUpgrade" tenant_upgrade(pb::TenantUpgradeRequest::default()),
+                "TenantKeyspace" tenant_keyspace(pb::TenantKeyspaceRequest::default()),
             ));
             results.extend(
                 calls!(self, ClientsClient: "ClientList" client_list(ClientListRequest::default())),

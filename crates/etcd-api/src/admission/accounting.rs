@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use etcd_apply::Views;
-use etcd_auth::{Identity, Right, TokenKind};
+use etcd_auth::{Right, TokenKind};
 use etcd_budget::{Budget, Client, Cost, Counted, OverRate, Pool, Reservation};
 use etcd_grpc::response_body::Held;
 use etcd_proto::etcdserverpb::LeaseTimeToLiveRequest;
@@ -93,7 +93,7 @@ impl Admission {
     pub(crate) fn rate_error(&self, client: &Client, key: &[u8], over: OverRate) -> Error {
         let OverRate { prefix, limit: (name, value), retry_after } = over;
         let store = self.views.auth.store();
-        let user = Identity { user: client.user.clone(), revision: store.revision() };
+        let user = store.identity_of(&client.user);
         let may = |right| store.check_keys(&user, right, key, b"").is_ok();
         let cause = match prefix {
             Some(_) if !may(Right::Read) && !may(Right::Write) => {

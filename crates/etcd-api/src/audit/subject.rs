@@ -4,6 +4,7 @@ use bytes::Bytes;
 use etcd_audit::{Class, Record};
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::request_op::Request;
+use etcd_proto::etcdserverpb::tenant_keyspace_request::Action;
 use etcd_proto::{etcdserverpb as pb, healthpb, historypb, v3electionpb, v3lockpb};
 
 /// A request that can be audited. The routes compile only if every request is one.
@@ -78,6 +79,7 @@ subjects! { |it, record|
         it.prefixes.iter().for_each(|limit| record.add_range("limit", &limit.prefix, &Bytes::new()));
         text(record, "names", &Vec::from_iter(it.users.iter().map(|user| &*user.name)).join(","));
     };
+    pb::TenantKeyspaceRequest => keyspace_change(it, record);
     v3lockpb::LockRequest, v3electionpb::CampaignRequest => queue(record, "put", &it.name);
     v3electionpb::LeaderRequest => queue(record, "read", &it.name);
     v3lockpb::UnlockRequest => record.add_range("delete", &it.key, &Bytes::new());
@@ -130,6 +132,26 @@ fn txn(txn: &pb::TxnRequest, record: &mut Record) {
             }
         }
     }
+}
+
+fn keyspace_change(request: &pb::TenantKeyspaceRequest, record: &mut Record) {
+    let action = match &request.action {
+        Some(Action::Assign(user)) => {
+            text(record, "name", &user.name);
+            "assign"
+        }
+        Some(Action::Close(_)) => "close",
+        Some(Action::OpenEpoch(_)) => "open",
+        Some(Action::Remove(_)) => "remove",
+        Some(Action::Grant(_)) => "grant",
+        Some(Action::BumpRevision(revision)) => {
+            record.revision = *revision;
+            "bump"
+        }
+        None => "",
+    };
+    text(record, "action", action);
+    text(record, "keyspace", &request.prefix);
 }
 
 /// Adds the keys of a lock or an election.

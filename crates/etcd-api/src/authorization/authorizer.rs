@@ -61,7 +61,7 @@ impl Authorizer {
         {
             let revision = self.views.auth.store().revision();
             caller.audit(|call| call.note_user(name));
-            return Ok(Identity { user: name.to_owned(), revision });
+            return Ok(Identity { user: name.to_owned(), revision, keyspace: String::new() });
         }
         Ok(Identity::anonymous())
     }
@@ -80,7 +80,7 @@ impl Authorizer {
         // is outdated and is rejected.
         let revision = self.views.auth.store().revision();
         let user = self.views.auth.tokens().user(token).ok_or(Error::InvalidAuthToken)?;
-        Ok(Identity { user: user.as_ref().to_owned(), revision })
+        Ok(Identity { user: user.as_ref().to_owned(), revision, keyspace: String::new() })
     }
 
     /// Checks whether a caller may do something, and returns its identity. Before the result of a
@@ -141,7 +141,7 @@ impl Authorizer {
         if store.is_enabled() && caller.token().is_some_and(is_revoked) {
             return Err(Error::InvalidAuthToken);
         }
-        Ok(Identity { user: earlier.user.clone(), revision: store.revision() })
+        Ok(Identity { revision: store.revision(), ..earlier.clone() })
     }
 
     /// Like [`Authorizer::permit`], for reading a range.

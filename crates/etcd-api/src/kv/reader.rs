@@ -163,7 +163,7 @@ impl RangeReader {
     ) -> Result<(FrozenTxn, Reservation), Error> {
         let ranges: Vec<_> = ranges(request).cloned().collect();
         let (bytes, request) = (self.selections_bytes(caller, ranges).await?, request.clone());
-        self.read_admitted(caller, bytes, move |views, _| views.frozen_txn(&request)).await
+        self.read_admitted(caller, bytes, move |views, _| views.frozen_txn(&request, -1)).await
     }
 
     /// The memory to find the keys of the ranges of a txn. They are selected one after the other, and each keeps the list
@@ -218,7 +218,7 @@ impl RangeReader {
         let keys = estimate_txn_keys(&self.views, request);
         let is_short = keys <= self.inline_keys()
             || keys <= INLINE_KEYS && are_short(&self.views, ranges(request));
-        Ok(is_short.then(|| self.views.read_txn(request)).transpose()?)
+        Ok(is_short.then(|| self.views.read_txn(request, -1)).transpose()?)
     }
 
     /// How many keys may be read before their size is known. Even with values of the maximum size,

@@ -27,7 +27,7 @@ pub(super) struct ResponseBound<'v> {
 impl<'v> ResponseBound<'v> {
     pub(super) fn new(views: &'v Views, user: &str) -> ResponseBound<'v> {
         // No change of the auth store makes this identity old. It grants nothing.
-        let user = Identity { user: user.to_owned(), revision: u64::MAX };
+        let user = Identity { revision: u64::MAX, ..views.auth.store().identity_of(user) };
         ResponseBound { views, user, keys_left: MAX_KEYS }
     }
 

@@ -83,8 +83,7 @@ impl ClientWrites {
             matches!(command.kind(), Kind::Put | Kind::DeleteRange | Kind::Txn | Kind::LeaseRevoke);
         let author = (changes_keys && self.records_authors).then(|| caller.author(&identity.user));
         if !identity.is_anonymous() {
-            let Identity { user: username, revision: auth_revision } = identity;
-            command.append_header(&RequestHeader { username, auth_revision, id: 0 });
+            command.append_header(&identity.into());
         }
         if let Some(author) = author {
             command.append_author(&author);
@@ -102,8 +101,7 @@ impl ClientWrites {
         self.proposer.check_backlog(commands[1].kind())?;
         let identity = self.authorizer.identify(caller, *deadline).await?;
         if !identity.is_anonymous() {
-            let header =
-                RequestHeader { username: identity.user, auth_revision: identity.revision, id: 0 };
+            let header = RequestHeader::from(identity);
             commands.iter_mut().for_each(|command| command.append_header(&header));
         }
         if commands.iter().any(|command| self.proposer.is_too_large(command)) {

@@ -135,7 +135,7 @@ mod tests {
     use etcd_proto::etcdserverpb::{AuthRoleListRequest, RequestOp};
 
     fn header(name_len: usize) -> RequestHeader {
-        RequestHeader { username: "u".repeat(name_len), auth_revision: 300, id: 0 }
+        RequestHeader { username: "u".repeat(name_len), auth_revision: 300, ..Default::default() }
     }
 
     #[test]

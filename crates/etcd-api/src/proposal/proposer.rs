@@ -5,10 +5,9 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use etcd_apply::{CommandResponse, Kind, Outcome, Reply, Views};
-use etcd_auth::ROOT;
 use etcd_grpc::deadline::{Deadline, SetBy};
 use etcd_membership::MemberId;
-use etcd_proto::etcdserverpb::{InternalRaftRequest, RequestHeader};
+use etcd_proto::etcdserverpb::InternalRaftRequest;
 use etcd_raft::{ProposeError, RaftInternals};
 use etcd_spans::Request;
 use tokio::time::Instant;
@@ -57,8 +56,7 @@ impl Proposer {
         self.check_backlog(command.kind())?;
         let store = self.views.auth.store();
         if store.is_enabled() {
-            let (username, auth_revision) = (ROOT.to_owned(), store.revision());
-            command.append_header(&RequestHeader { username, auth_revision, id: 0 });
+            command.append_header(&store.root().into());
         }
         Ok(self.propose_encoded(command, &deadline, None).await?.0?)
     }

@@ -69,7 +69,9 @@ with_header! { etcdserverpb:
     AuthUserGrantRoleResponse AuthUserListResponse AuthUserRevokeRoleResponse
 }
 with_header! { historypb: ChangesResponse RevisionAtResponse ArchivedRangeResponse UsageResponse }
-with_header! { etcdserverpb: TenantLimitResponse TenantListResponse TenantUpgradeResponse }
+with_header! { etcdserverpb:
+    TenantKeyspaceResponse TenantLimitResponse TenantListResponse TenantUpgradeResponse
+}
 with_header! { clientspb: ClientListResponse }
 with_header! { v3lockpb: LockResponse UnlockResponse }
 with_header! { v3electionpb: CampaignResponse LeaderResponse ProclaimResponse ResignResponse }

@@ -242,6 +242,7 @@ impl Handlers {
             (Auth, "UserGrantRole") => to!(auth.user_grant_role),
             (Auth, "UserList") => to!(auth.user_list),
             (Auth, "UserRevokeRole") => to!(auth.user_revoke_role),
+            (GrpcService::Tenants, "TenantKeyspace") => to!(tenants.tenant_keyspace),
             (GrpcService::Tenants, "TenantLimit") => to!(tenants.tenant_limit),
             (GrpcService::Tenants, "TenantList") => to!(tenants.tenant_list),
             (GrpcService::Tenants, "TenantUpgrade") => to!(tenants.tenant_upgrade),

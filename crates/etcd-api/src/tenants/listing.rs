@@ -51,6 +51,7 @@ fn user(views: &Views, store: &Store, name: String) -> TenantUser {
         no_password: store.lacks_password(&name),
         permissions: roles.iter().flat_map(|role| store.permissions_of(role)).flatten().collect(),
         watchers: views.budget().watchers().of(&name),
+        keyspace: store.keyspace_of(&name).unwrap_or_default().to_owned(),
         name,
     }
 }

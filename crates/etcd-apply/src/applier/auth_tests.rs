@@ -75,12 +75,11 @@ fn is_absent(key: &'static str) -> Compare {
 
 impl Harness {
     pub(super) fn identity(&self, user: &str) -> Identity {
-        Identity { user: user.to_owned(), revision: self.views.auth.store().revision() }
+        self.views.auth.store().identity_of(user)
     }
 
     fn apply_by(&mut self, caller: &Identity, mut command: InternalRaftRequest) -> Reply {
-        let (username, auth_revision) = (caller.user.clone(), caller.revision);
-        command.header = Some(RequestHeader { username, auth_revision, id: 0 });
+        command.header = Some(caller.clone().into());
         self.apply(command)
     }
 
@@ -234,8 +233,8 @@ fn by_root(
     changes: u64,
     mut command: InternalRaftRequest,
 ) -> InternalRaftRequest {
-    let Identity { user: username, revision } = harness.identity("root");
-    command.header = Some(RequestHeader { username, auth_revision: revision + changes, id: 0 });
+    let root = RequestHeader::from(harness.identity("root"));
+    command.header = Some(RequestHeader { auth_revision: root.auth_revision + changes, ..root });
     command
 }
 

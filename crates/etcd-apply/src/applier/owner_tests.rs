@@ -171,7 +171,8 @@ fn the_log_of_a_migrated_etcd_is_applied_as_etcd_has_applied_it() {
     harness.limit(TenantLimitRequest { prefixes, ..Default::default() });
     harness.grant_as("ann", 1).unwrap();
     let auth_revision = harness.views.auth.store().revision();
-    let header = Some(RequestHeader { username: "bob".into(), auth_revision, id: 77 });
+    let header =
+        Some(RequestHeader { username: "bob".into(), auth_revision, id: 77, ..Default::default() });
     for command in [
         command!(lease_grant: LeaseGrantRequest { id: 2, ttl: 60 }),
         command!(put: PutRequest { lease: 1, ..put_request("bob's", "") }),

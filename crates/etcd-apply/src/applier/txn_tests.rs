@@ -34,7 +34,7 @@ fn refused(harness: &mut Harness, txn: TxnRequest) -> Refusal {
 #[track_caller]
 fn holds(harness: &mut Harness, compare: Compare) -> bool {
     let txn = TxnRequest { compare: vec![compare], ..TxnRequest::default() };
-    let read = harness.views.read_txn(&txn).expect("a read").succeeded;
+    let read = harness.views.read_txn(&txn, -1).expect("a read").succeeded;
     assert_eq!(response(harness.txn(txn)).succeeded, read);
     read
 }
@@ -176,7 +176,7 @@ fn a_range_in_a_txn_must_not_have_a_negative_revision() {
     let mut harness = Harness::new();
     harness.put("a", "1");
     let read = |harness: &Harness, revision| {
-        let result = harness.views.read_txn(&success(vec![range("a", revision)]));
+        let result = harness.views.read_txn(&success(vec![range("a", revision)]), -1);
         result.map(drop).map_err(|error| match error {
             crate::Error::Refused(refusal) => refusal,
             other => panic!("{other}"),
@@ -292,6 +292,6 @@ fn unknown_targets_and_results_are_compared_as_in_etcd() {
 #[test]
 fn a_read_only_txn_with_a_write_is_refused() {
     let harness = Harness::new();
-    let error = harness.views.read_txn(&success(vec![put("a", "1")])).expect_err("a write");
+    let error = harness.views.read_txn(&success(vec![put("a", "1")]), -1).expect_err("a write");
     assert!(matches!(error, crate::Error::Refused(Refusal::Unsupported(_))), "{error}");
 }

@@ -24,6 +24,20 @@ pub(crate) struct Plan<'r> {
 /// Returns whether a lease with this id exists.
 pub(crate) type HasLease<'l> = &'l dyn Fn(i64) -> bool;
 
+/// What the caller's keyspace changes in the checks of a plan.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Bounds<'b> {
+    /// The keyspace's compact revision; -1 if there is none.
+    pub(crate) floor: i64,
+    /// The `range_end` into which an open end was translated.
+    pub(crate) open_end: &'b [u8],
+}
+
+impl Bounds<'_> {
+    /// Those of a caller without a keyspace.
+    pub(crate) const NONE: Bounds<'static> = Bounds { floor: -1, open_end: b"\0" };
+}
+
 /// One operation of a plan.
 pub(crate) enum Step<'r> {
     Range(&'r RangeRequest),
@@ -68,8 +82,13 @@ impl<'r> Plan<'r> {
 
     /// Checks that every operation can be executed. Must be called before the first change, as a
     /// transaction that is refused changes nothing.
-    pub(crate) fn check(&self, reader: &Reader<'_>, has_lease: HasLease<'_>) -> Result<(), Error> {
-        Check { reader, has_lease, deleted_from: None }.plan(self)
+    pub(crate) fn check(
+        &self,
+        reader: &Reader<'_>,
+        has_lease: HasLease<'_>,
+        bounds: Bounds<'_>,
+    ) -> Result<(), Error> {
+        Check { reader, has_lease, bounds, deleted_from: None }.plan(self)
     }
 }
 
@@ -89,6 +108,7 @@ impl<'r> Step<'r> {
 struct Check<'c> {
     reader: &'c Reader<'c>,
     has_lease: HasLease<'c>,
+    bounds: Bounds<'c>,
     /// An earlier operation deletes all keys from this one on.
     deleted_from: Option<&'c Bytes>,
 }
@@ -96,7 +116,9 @@ struct Check<'c> {
 impl<'c> Check<'c> {
     fn plan(&mut self, plan: &'c Plan<'_>) -> Result<(), Error> {
         plan.steps.iter().try_for_each(|step| match step {
-            Step::Range(range) => Ok(check_revision(self.reader, range.revision)?),
+            Step::Range(range) => {
+                Ok(check_revision(self.reader, self.bounds.floor, range.revision)?)
+            }
             Step::Put(put) => self.put(put),
             Step::DeleteRange(delete) => {
                 self.delete_range(delete);
@@ -123,7 +145,7 @@ impl<'c> Check<'c> {
     /// its key, the value no longer exists: etcd panics, and this server refuses the transaction.
     fn delete_range(&mut self, delete: &'c DeleteRangeRequest) {
         let is_lower = self.deleted_from.is_none_or(|from| delete.key < *from);
-        if delete.range_end[..] == [0] && is_lower {
+        if delete.range_end == self.bounds.open_end && is_lower {
             self.deleted_from = Some(&delete.key);
         }
     }
@@ -136,11 +158,11 @@ pub(crate) fn check_lease(put: &PutRequest, has_lease: HasLease<'_>) -> Result<(
 
 /// Checks the revision of a range in a transaction. As in etcd 3.7.5, a negative one counts as
 /// compacted there, except for -1 as long as there was no compaction.
-fn check_revision(reader: &Reader<'_>, revision: i64) -> Result<(), Refusal> {
+fn check_revision(reader: &Reader<'_>, floor: i64, revision: i64) -> Result<(), Refusal> {
     match revision {
         0 => Ok(()),
         _ if revision > reader.revision() => Err(Refusal::FutureRevision),
-        _ if revision < reader.compact_revision() => Err(Refusal::Compacted),
+        _ if revision < reader.compact_revision().max(floor) => Err(Refusal::Compacted),
         _ => Ok(()),
     }
 }

@@ -48,7 +48,11 @@ impl PartlyCheckedTxn {
         let parts = decode_parts(request.clone()).ok()?;
         let header = parts.header?;
         let txn = parts.txn?;
-        let caller = Identity { user: header.username, revision: header.auth_revision };
+        let caller = Identity {
+            user: header.username,
+            revision: header.auth_revision,
+            keyspace: header.keyspace,
+        };
         let may_be_denied = caller.revision > FIRST_AUTH_REVISION && caller.user != ROOT;
         let has_unchecked_part =
             txn.success.iter().chain(&txn.failure).any(|it| checked_part(it).as_ref() != Some(it));

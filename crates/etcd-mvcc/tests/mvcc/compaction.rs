@@ -206,3 +206,24 @@ fn the_compactor_runs_on_a_thread_and_stops_during_a_pause() {
     store.run_compactions();
     assert_eq!(stored_revisions(&store), (40..=51).collect::<Vec<_>>());
 }
+
+#[test]
+fn a_bump_raises_the_revision_keeps_the_keys_and_outlasts_a_restart() {
+    const BUMPED: i64 = 1_000_000_000_000;
+    let mut store = TestStore::new();
+    store.put("k", "1");
+    store.put("k", "2");
+    // Only the second is above the current revision.
+    for (revision, compacted) in [(3, -1), (BUMPED, BUMPED), (BUMPED, BUMPED), (4, BUMPED)] {
+        let mut batch = Batch::new();
+        store.writer.bump(revision, &mut batch).unwrap();
+        store.commit(batch);
+        assert_eq!(store.mvcc.compact_revision(), compacted);
+    }
+    assert_eq!(store.show("k", "", BUMPED), "k=2 of 1");
+    assert!(matches!(store.range(&RangeQuery { revision: 3, ..all() }), Err(Error::Compacted)));
+    let mut store = store.restarted();
+    assert_eq!(store.put("l", "1"), BUMPED + 1);
+    store.run_compactions();
+    assert_eq!(stored_revisions(&store), [3, BUMPED + 1]);
+}

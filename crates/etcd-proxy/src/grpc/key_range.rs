@@ -55,11 +55,3 @@ pub(crate) fn contains(start: &[u8], end: &[u8], key: &[u8]) -> bool {
         _ => key >= start && key < end,
     }
 }
-
-/// The `range_end` of all keys with a prefix, which as UTF-8 has no byte 0xff.
-pub(crate) fn prefix_end(prefix: &str) -> Bytes {
-    match prefix.as_bytes().split_last() {
-        Some((last, rest)) => [rest, &[last + 1]].concat().into(),
-        None => UNBOUNDED,
-    }
-}

@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use crate::config::GrpcProxyFlags;
 use bytes::Bytes;
+use etcd_namespace::{Keyed as _, Namespace};
 use etcd_nesting::{Malformed, count_operations, decode_txn};
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::response_op::Response;
@@ -29,7 +30,6 @@ use crate::grpc::kv::cache::Cache;
 use crate::grpc::kv::key_owner::KeyOwner;
 use crate::grpc::methods;
 use crate::grpc::metrics::Metrics;
-use crate::grpc::namespace::Namespace;
 use crate::grpc::upstream::Upstream;
 
 /// The deepest txn whose response the proxy can rewrite: prost decodes 100 nested messages, and each
@@ -205,14 +205,14 @@ impl Kv {
         mut request: Request,
     ) -> Result<Bytes, Status> {
         let invalidation = self.invalidation(KeyRange::written_by(&request));
-        self.namespace.prefix_request(&mut request);
+        request.add_prefix(&self.namespace);
         let mut response = match (&self.owner, &invalidation.1[..]) {
             (Some(owner), written @ [_, ..]) => {
                 leasing::write(&self.upstream, caller, &owner.records, written, request).await?
             }
             _ => self.execute(caller, &request).await?,
         };
-        self.namespace.strip_response(&mut response);
+        response.strip_prefix(&self.namespace);
         let response = match &response {
             Response::ResponseRange(range) => encode(range),
             Response::ResponsePut(put) => encode(put),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::GrpcProxyFlags;
+use etcd_namespace::prefix_end;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, Member,
@@ -17,7 +18,6 @@ use tonic::Status;
 
 use crate::grpc::caller::Caller;
 use crate::grpc::codec::{decode, encode};
-use crate::grpc::key_range::prefix_end;
 use crate::grpc::kv::Kv;
 use crate::grpc::methods;
 use crate::grpc::renewals::Renewals;

@@ -7,6 +7,7 @@ use crate::config::GrpcProxyFlags;
 use bytes::Bytes;
 use etcd_grpc::proxy;
 use etcd_grpc::response_body::ResponseBody;
+use etcd_namespace::Keyed;
 use etcd_proto::etcdserverpb::request_op::Request::{RequestDeleteRange, RequestPut};
 use etcd_proto::etcdserverpb::{LeaseTimeToLiveResponse, TenantListResponse};
 use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
@@ -16,6 +17,7 @@ use etcd_proto::historypb::{
 };
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http::{Request, Response};
+use prost::Message;
 use tokio::time::timeout;
 use tonic::body::Body;
 use tonic::codec::CompressionEncoding;
@@ -162,36 +164,20 @@ impl Services {
             (methods::LEASE_TIME_TO_LIVE, _) => {
                 let mut lease: LeaseTimeToLiveResponse =
                     decode(self.upstream.read(caller, path, &request).await?)?;
-                lease.keys.retain_mut(|key| self.kv.namespace.strip(key));
+                lease.strip_prefix(&self.kv.namespace);
                 Ok(encode(&lease))
             }
             (methods::CHANGES, _) => {
-                let mut request: ChangesRequest = decode(request)?;
-                self.kv.namespace.prefix_range(&mut request.key, &mut request.range_end);
-                let mut page: ChangesResponse =
-                    decode(self.upstream.call(caller, path, &encode(&request)).await?)?;
-                let events = page.changes.iter_mut().flat_map(|change| &mut change.events);
-                self.kv
-                    .namespace
-                    .strip_all(events.flat_map(|it| it.kv.iter_mut().chain(&mut it.prev_kv)));
-                Ok(encode(&page))
+                self.translated::<ChangesRequest, ChangesResponse>(caller, path, request).await
             }
             (methods::ARCHIVED_RANGE, _) => {
-                let mut request: ArchivedRangeRequest = decode(request)?;
-                self.kv.namespace.prefix_range(&mut request.key, &mut request.range_end);
-                let mut page: ArchivedRangeResponse =
-                    decode(self.upstream.call(caller, path, &encode(&request)).await?)?;
-                self.kv.namespace.strip_all(&mut page.kvs);
-                page.deleted_keys.retain_mut(|key| self.kv.namespace.strip(key));
-                Ok(encode(&page))
+                self.translated::<ArchivedRangeRequest, ArchivedRangeResponse>(
+                    caller, path, request,
+                )
+                .await
             }
             (methods::USAGE, _) => {
-                let mut request: UsageRequest = decode(request)?;
-                self.kv.namespace.prefix_usage(&mut request);
-                let mut page: UsageResponse =
-                    decode(self.upstream.call(caller, path, &encode(&request)).await?)?;
-                self.kv.namespace.strip_usage(&mut page);
-                Ok(encode(&page))
+                self.translated::<UsageRequest, UsageResponse>(caller, path, request).await
             }
             (methods::TENANT_LIST, _) if !self.kv.namespace.is_empty() => {
                 let list = decode(self.upstream.call(caller, path, &request).await?)?;
@@ -204,5 +190,23 @@ impl Services {
                 self.upstream.call(caller, path, &request).await
             }
         }
+    }
+
+    /// Forwards a call with its keys in the namespace.
+    async fn translated<In, Out>(
+        &self,
+        caller: &Caller,
+        path: &str,
+        request: Bytes,
+    ) -> Result<Bytes, Status>
+    where
+        In: Keyed + Message + Default,
+        Out: Keyed + Message + Default,
+    {
+        let mut request: In = decode(request)?;
+        request.add_prefix(&self.kv.namespace);
+        let mut response: Out = decode(self.upstream.call(caller, path, &encode(&request)).await?)?;
+        response.strip_prefix(&self.kv.namespace);
+        Ok(encode(&response))
     }
 }

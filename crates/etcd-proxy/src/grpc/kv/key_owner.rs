@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use etcd_namespace::Namespace;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::KeyValue;
 use futures_util::TryStreamExt as _;
@@ -23,7 +24,6 @@ use crate::grpc::key_range::{KeyRange, UNBOUNDED};
 use crate::grpc::kv::leasing::{REVOKE, created_at, wrap};
 use crate::grpc::kv::owned_keys::OwnedKeys;
 use crate::grpc::methods;
-use crate::grpc::namespace::Namespace;
 use crate::grpc::upstream::{Upstream, ended_early, is_unavailable};
 
 /// As in etcd.

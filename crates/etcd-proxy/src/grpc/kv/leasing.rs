@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use etcd_namespace::Namespace;
 use etcd_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::response_op::Response;
@@ -19,7 +20,6 @@ use crate::grpc::caller::Caller;
 use crate::grpc::codec::{decode, encode};
 use crate::grpc::key_range::KeyRange;
 use crate::grpc::methods;
-use crate::grpc::namespace::Namespace;
 use crate::grpc::upstream::{Upstream, ended_early};
 
 pub(crate) const REVOKE: &str = "REVOKE";

@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_namespace::Namespace;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use futures_util::{StreamExt as _, stream};
@@ -19,7 +20,6 @@ use tonic::{Code, Status};
 
 use crate::grpc::caller::Caller;
 use crate::grpc::metrics::Metrics;
-use crate::grpc::namespace::Namespace;
 use crate::grpc::upstream::connector::DIAL_TIMEOUT;
 use crate::grpc::upstream::{Upstream, ended_early};
 use crate::grpc::watch::event_log::{AllBytes, EventLog, Phase, Start};

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
+use etcd_namespace::Namespace;
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 use tokio::time::{Instant, sleep, timeout};
@@ -12,7 +13,6 @@ use tonic::{Code, Status};
 use crate::grpc::caller::Caller;
 use crate::grpc::key_range::{UNBOUNDED, contains};
 use crate::grpc::metrics::Metrics;
-use crate::grpc::namespace::Namespace;
 use crate::grpc::shared_map::{Shared, SharedMap};
 use crate::grpc::upstream::{Upstream, is_unavailable};
 use crate::grpc::watch::encoded_events::Response;

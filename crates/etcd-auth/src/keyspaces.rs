@@ -1,0 +1,228 @@
+//! Commands and queries on keyspaces.
+//!
+//! A user's row names its keyspace, and the keyspace's own row has its state. A restore can take the two from different
+//! times, so a keyspace without a row counts as closed: its user must never find an empty store.
+
+use std::sync::Arc;
+
+use etcd_proto::authpb::User;
+use etcd_proto::etcdserverpb::Keyspace;
+use etcd_storage::Batch;
+
+use crate::name_map::NameMap;
+use crate::{Identity, ROOT, Refusal, Store, rows};
+
+/// The length of the longest prefix of a keyspace.
+pub const MAX_KEYSPACE_BYTES: usize = 128;
+/// How many keyspaces a cluster can have.
+pub const MAX_KEYSPACES: usize = 100_000;
+/// Like the compact revision of a store that was never compacted.
+const NO_FLOOR: i64 = -1;
+
+const AUTHENTICATION_IS_OFF: Refusal = Refusal::KeyspaceRule("keyspaces need authentication");
+const USER_IS_ROOT: Refusal = Refusal::KeyspaceRule("the user root cannot have a keyspace");
+const USER_HAS_ROLE: Refusal = Refusal::KeyspaceRule("a user with a role cannot have a keyspace");
+const INVALID_PREFIX: Refusal =
+    Refusal::KeyspaceRule("the prefix of a keyspace must have 1 to 128 bytes, and no NUL");
+const NESTED: Refusal =
+    Refusal::KeyspaceRule("a keyspace cannot be inside or around another keyspace");
+const TOO_MANY: Refusal = Refusal::KeyspaceRule("a cluster can have at most 100,000 keyspaces");
+const MISSING: Refusal = Refusal::KeyspaceRule("the keyspace does not exist");
+const OTHER_EPOCH: Refusal =
+    Refusal::KeyspaceRule("another restore of the keyspace has begun meanwhile");
+const IN_USE: Refusal = Refusal::KeyspaceRule("a user still has the keyspace");
+
+/// The owner of a keyspace's leases. It starts with NUL, which tells it from the name of a user.
+pub fn lease_owner(prefix: &str) -> String {
+    format!("\0{prefix}")
+}
+
+impl Store {
+    /// Whether a keyspace has a row, or a user has a keyspace.
+    pub fn has_keyspaces(&self) -> bool {
+        !self.keyspaces.is_empty() || !self.keyspace_users.is_empty()
+    }
+
+    /// The prefix of a user's keyspace, whose row may be missing.
+    pub fn keyspace_of(&self, user: &str) -> Option<&str> {
+        self.users.get(user)?.keyspace()
+    }
+
+    /// The row of a keyspace.
+    pub fn keyspace(&self, prefix: &str) -> Option<&Keyspace> {
+        self.keyspaces.get(prefix).map(Arc::as_ref)
+    }
+
+    /// The rows of all keyspaces, by prefix.
+    pub fn keyspaces(&self) -> impl Iterator<Item = &Keyspace> {
+        self.keyspaces.values().map(Arc::as_ref)
+    }
+
+    /// The compact revision of a caller's keyspace; -1 if it has none.
+    pub fn floor(&self, caller: &Identity) -> i64 {
+        self.keyspace(&caller.keyspace).map_or(NO_FLOOR, |keyspace| keyspace.floor)
+    }
+
+    /// Checks that a request was translated for the keyspace that its user has now, and that this is open. An
+    /// untranslated request passes if its user has no keyspace, or authentication is disabled.
+    ///
+    /// # Errors
+    /// `PermissionDenied` if the user of a translated request was deleted, `KeyspaceChanged`, `KeyspaceClosed`.
+    pub fn check_keyspace(&self, caller: &Identity) -> Result<(), Refusal> {
+        if caller.keyspace.is_empty() {
+            let is_possible = self.is_enabled && !self.keyspace_users.is_empty();
+            let has_keyspace = is_possible && self.keyspace_of(&caller.user).is_some();
+            return if has_keyspace { Err(Refusal::KeyspaceChanged) } else { Ok(()) };
+        }
+        let account = self.users.get(&caller.user).ok_or(Refusal::PermissionDenied)?;
+        if account.row.keyspace != caller.keyspace {
+            return Err(Refusal::KeyspaceChanged);
+        }
+        match self.keyspace(&caller.keyspace) {
+            Some(keyspace) if keyspace.is_open => Ok(()),
+            _ => Err(Refusal::KeyspaceClosed),
+        }
+    }
+
+    /// Gives a user a keyspace, or takes it away if `prefix` is empty. A missing row is created open, with `floor`. An
+    /// existing one stays as it is.
+    ///
+    /// # Errors
+    /// `UserNotFound`; `KeyspaceRule` without authentication, for `root`, for a user with a role, and for a new keyspace
+    /// that is invalid, nested or one too many.
+    pub fn assign_keyspace(
+        &mut self,
+        user: &str,
+        prefix: &str,
+        floor: i64,
+        batch: &mut Batch,
+    ) -> Result<(), Refusal> {
+        self.check_keyspaces_are_possible()?;
+        let row = &self.account(user)?.row;
+        let is_assignment = !prefix.is_empty();
+        if is_assignment && user == ROOT {
+            return Err(USER_IS_ROOT);
+        }
+        if is_assignment && !row.roles.is_empty() {
+            return Err(USER_HAS_ROLE);
+        }
+        let is_new = is_assignment && !self.keyspaces.contains_key(prefix);
+        if !is_new && row.keyspace == prefix {
+            return Ok(());
+        }
+        let changed = User { keyspace: prefix.to_owned(), ..row.clone() };
+        if is_new {
+            self.check_new_keyspace(prefix, &row.keyspace)?;
+            let keyspace = Keyspace { prefix: prefix.to_owned(), is_open: true, floor, epoch: 0 };
+            self.put_keyspace(keyspace, batch);
+        }
+        self.put_user(changed, batch);
+        self.note_keyspace_change(batch);
+        Ok(())
+    }
+
+    /// Closes a keyspace and raises its epoch, also if it is closed already. A missing row is created.
+    ///
+    /// # Errors
+    /// `KeyspaceRule` without authentication, and for a new keyspace that is invalid, nested or one too many.
+    pub fn close_keyspace(&mut self, prefix: &str, batch: &mut Batch) -> Result<(), Refusal> {
+        self.check_keyspaces_are_possible()?;
+        let before = match self.keyspace(prefix) {
+            Some(keyspace) => keyspace.clone(),
+            None => {
+                self.check_new_keyspace(prefix, "")?;
+                Keyspace { prefix: prefix.to_owned(), floor: NO_FLOOR, ..Keyspace::default() }
+            }
+        };
+        self.put_keyspace(Keyspace { is_open: false, epoch: before.epoch + 1, ..before }, batch);
+        self.note_keyspace_change(batch);
+        Ok(())
+    }
+
+    /// Opens a keyspace that was closed at `epoch`, and sets its floor. Has no effect if it is open at that epoch.
+    ///
+    /// # Errors
+    /// `KeyspaceRule` without authentication, and if the row is missing or has another epoch.
+    pub fn open_keyspace(
+        &mut self,
+        prefix: &str,
+        epoch: u64,
+        floor: i64,
+        batch: &mut Batch,
+    ) -> Result<(), Refusal> {
+        self.check_keyspaces_are_possible()?;
+        let keyspace = self.keyspace(prefix).ok_or(MISSING)?;
+        if keyspace.epoch != epoch {
+            return Err(OTHER_EPOCH);
+        }
+        if !keyspace.is_open {
+            self.put_keyspace(Keyspace { is_open: true, floor, ..keyspace.clone() }, batch);
+            self.note_keyspace_change(batch);
+        }
+        Ok(())
+    }
+
+    /// Removes the row of a keyspace. Has no effect if it is missing.
+    ///
+    /// # Errors
+    /// `KeyspaceRule` without authentication, and while a user has the keyspace.
+    pub fn remove_keyspace(&mut self, prefix: &str, batch: &mut Batch) -> Result<(), Refusal> {
+        self.check_keyspaces_are_possible()?;
+        if self.keyspace_users.contains_key(prefix) {
+            return Err(IN_USE);
+        }
+        if self.keyspaces.remove(prefix).is_some() {
+            rows::delete_keyspace(batch, prefix);
+            self.note_keyspace_change(batch);
+        }
+        Ok(())
+    }
+
+    /// Sets the floor of a keyspace that has a row. Tenants compact often, so this leaves the revision, and with it all
+    /// tokens and streams, as they are.
+    pub fn set_floor(&mut self, prefix: &str, floor: i64, batch: &mut Batch) {
+        if let Some(keyspace) = self.keyspace(prefix) {
+            self.put_keyspace(Keyspace { floor, ..keyspace.clone() }, batch);
+        }
+    }
+
+    fn check_keyspaces_are_possible(&self) -> Result<(), Refusal> {
+        if self.is_enabled { Ok(()) } else { Err(AUTHENTICATION_IS_OFF) }
+    }
+
+    /// Checks that a row may be created, while one user gives up the keyspace `given_up`, which may be empty.
+    fn check_new_keyspace(&self, prefix: &str, given_up: &str) -> Result<(), Refusal> {
+        if !(1..=MAX_KEYSPACE_BYTES).contains(&prefix.len()) || prefix.contains('\0') {
+            return Err(INVALID_PREFIX);
+        }
+        let keeps_a_user = |other| other != given_up || self.keyspace_users.get(other) != Some(&1);
+        if nesting_with(&self.keyspaces, prefix).next().is_some()
+            || nesting_with(&self.keyspace_users, prefix).any(keeps_a_user)
+        {
+            return Err(NESTED);
+        }
+        if self.keyspaces.len() < MAX_KEYSPACES { Ok(()) } else { Err(TOO_MANY) }
+    }
+
+    fn put_keyspace(&mut self, keyspace: Keyspace, batch: &mut Batch) {
+        rows::put_keyspace(batch, &keyspace);
+        self.keyspaces.insert(keyspace.prefix.clone(), Arc::new(keyspace));
+    }
+
+    /// Makes streams and reads that are under way check their callers again.
+    fn note_keyspace_change(&mut self, batch: &mut Batch) {
+        self.note_revocation();
+        self.increment_revision(batch);
+    }
+}
+
+/// The prefixes of a map that are around `prefix` or inside it, without `prefix` itself.
+fn nesting_with<'p, T: Clone>(
+    prefixes: &'p NameMap<T>,
+    prefix: &'p str,
+) -> impl Iterator<Item = &'p str> {
+    let shorter = prefix.char_indices().map(move |(length, _)| &prefix[..length]);
+    let around = shorter.filter(move |other| prefixes.contains_key(other));
+    let inside = prefixes.keys_after(prefix).take_while(move |other| other.starts_with(prefix));
+    around.chain(inside.map(String::as_str))
+}

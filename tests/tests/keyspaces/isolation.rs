@@ -1,0 +1,1 @@
+//! No request reaches a neighbour's key or lease.

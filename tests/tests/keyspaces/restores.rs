@@ -1,0 +1,1 @@
+//! One tenant is restored or migrated while the others go on.

@@ -1,0 +1,1 @@
+//! A tenant's snapshot has only its own keys and leases, and etcd restores it.

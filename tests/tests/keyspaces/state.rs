@@ -1,0 +1,1 @@
+//! Keyspaces and their floors outlast restarts, snapshots and restores.
