@@ -6,6 +6,7 @@ pub(crate) mod kv_requests;
 pub(crate) mod admin_client;
 pub(crate) mod metrics;
 pub(crate) mod login;
+pub(crate) mod mutual_tls;
 pub(crate) mod kubernetes_client;
 mod frames;
 pub(crate) mod request_headers;

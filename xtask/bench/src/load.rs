@@ -14,6 +14,7 @@ pub(crate) mod light;
 pub(crate) mod cluster_traffic;
 pub(crate) mod history;
 pub(crate) mod crowd;
+pub(crate) mod idle_planes;
 
 use std::future::Future;
 use std::net::SocketAddr;

@@ -13,6 +13,7 @@ mod sampler;
 pub(crate) mod large_cluster;
 mod shapes;
 mod tenants;
+mod keyspaces;
 pub(crate) mod interfaces;
 pub(crate) mod etcd_benchmark;
 
@@ -78,6 +79,8 @@ pub(crate) enum Scenario {
     Shapes,
     /// Three members: a quiet tenant, alone and beside a noisy one. Opt-in.
     Tenants,
+    /// Three members: idle control planes, lists and events, with prefixes and in keyspaces. Opt-in.
+    Keyspaces,
     /// One call through each interface, from one client and from many, at two sizes. Opt-in.
     Interfaces,
 }
@@ -107,6 +110,7 @@ impl Scenario {
             Scenario::Shapes => shapes::run(program, config).await?.into(),
             Scenario::Interfaces => interfaces::run(program, config).await?,
             Scenario::Tenants => tenants::run(program, config).await?.into(),
+            Scenario::Keyspaces => keyspaces::run(program, config, progress).await?.into(),
         })
     }
 
@@ -126,6 +130,7 @@ impl Scenario {
                 | Scenario::Life
                 | Scenario::Shapes
                 | Scenario::Tenants
+                | Scenario::Keyspaces
                 | Scenario::Interfaces
         )
     }
@@ -146,6 +151,7 @@ impl Scenario {
             Scenario::Life => life::LOADS.to_vec(),
             Scenario::Shapes => shapes::loads(),
             Scenario::Tenants => tenants::loads(),
+            Scenario::Keyspaces => keyspaces::loads(),
             Scenario::Interfaces => interfaces::loads(),
             Scenario::EtcdsTool => etcd_benchmark::LOADS.to_vec(),
             Scenario::Idle
@@ -186,7 +192,9 @@ impl Scenario {
             Scenario::Size => fill(config.pods.count) * (8 + 3 * loads),
             Scenario::Life => fill(config.pods.count) * (70 + 15 * loads),
             Scenario::Interfaces => config.load_duration() / 5 * loads,
-            Scenario::Tenants => (SETUP_TIME + config.load_duration()) * loads,
+            Scenario::Tenants | Scenario::Keyspaces => {
+                (SETUP_TIME + config.load_duration()) * loads
+            }
             Scenario::Shapes => (fill(config.keys / 2) + config.load_duration()) * loads,
         };
         SETUP_TIME + work

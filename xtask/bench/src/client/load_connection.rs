@@ -14,12 +14,12 @@ use anyhow::{Context as _, Result, ensure};
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tonic::Status;
 
 use crate::client::grpc_messages::UnaryResponse;
 use crate::client::request_headers::Method;
 use crate::client::streams::{Awaited, End, Streams};
+use crate::client::tonic_connection::dial;
 
 /// The size of the read buffer.
 const READ_BYTES: usize = 64 << 10;
@@ -63,8 +63,14 @@ impl State {
 impl LoadConnection {
     /// Connects and waits for the server's SETTINGS. Spawns the driver on the caller's runtime.
     pub(crate) async fn open(address: SocketAddr) -> Result<LoadConnection> {
-        let socket = TcpStream::connect(address).await?;
-        socket.set_nodelay(true)?;
+        LoadConnection::over(dial(address).await?, address).await
+    }
+
+    /// Like [`LoadConnection::open`], over a stream that is connected to `address`, such as one with TLS.
+    pub(crate) async fn over(
+        socket: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        address: SocketAddr,
+    ) -> Result<LoadConnection> {
         let streams = Streams::new(address.to_string());
         let state = Mutex::new(State { streams, task: None, woken: false });
         let shared = Arc::new(Shared { state });
@@ -84,6 +90,12 @@ impl LoadConnection {
         .await?;
         tokio::spawn(async move { driver.run().await });
         Ok(LoadConnection { shared })
+    }
+
+    /// Sends this token of a login with each later request.
+    pub(crate) fn with_token(self, token: String) -> LoadConnection {
+        self.shared.state.lock().streams.requests.token = Some(token);
+        self
     }
 
     /// Opens `count` connections, round-robin over the addresses.
@@ -169,8 +181,8 @@ impl Drop for Call {
 }
 
 /// The task that reads from and writes to the socket.
-struct Driver {
-    socket: TcpStream,
+struct Driver<S> {
+    socket: S,
     shared: Weak<Shared>,
     buffer: Box<[u8]>,
     /// The length of the incomplete frame at the start of `buffer`.
@@ -179,7 +191,7 @@ struct Driver {
     written: usize,
 }
 
-impl Driver {
+impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
     async fn run(mut self) {
         let outcome = poll_fn(|context| self.poll(context)).await;
         if let (Err(error), Some(shared)) = (outcome, self.shared.upgrade()) {
@@ -242,7 +254,11 @@ impl Driver {
             if self.out.is_empty() {
                 std::mem::swap(&mut self.out, &mut shared.state.lock().streams.out);
                 if self.out.is_empty() {
-                    return Ok(());
+                    // TLS keeps the records that the socket has not taken.
+                    return match Pin::new(&mut self.socket).poll_flush(context) {
+                        Poll::Pending => Ok(()),
+                        Poll::Ready(outcome) => outcome.context("writing"),
+                    };
                 }
             }
             match Pin::new(&mut self.socket).poll_write(context, &self.out[self.written..]) {

@@ -28,14 +28,21 @@ pub(crate) async fn require(address: SocketAddr) -> Result<()> {
 
 /// Adds a user and a role of one name, with access to a range of keys.
 pub(crate) async fn add(address: SocketAddr, user: &str, [key, end]: [String; 2]) -> Result<()> {
-    let (mut auth, name) = (auth(&TonicConnection::open(address).await?), || user.to_owned());
-    let password = PASSWORD.to_owned();
-    auth.user_add(AuthUserAddRequest { name: name(), password, ..Default::default() }).await?;
+    add_without_role(address, user).await?;
+    let mut auth = auth(&TonicConnection::open(address).await?);
+    let name = || user.to_owned();
     auth.role_add(AuthRoleAddRequest { name: name() }).await?;
     let perm_type = permission::Type::Readwrite as i32;
     let perm = Some(Permission { perm_type, key: key.into(), range_end: end.into() });
     auth.role_grant_permission(AuthRoleGrantPermissionRequest { name: name(), perm }).await?;
     auth.user_grant_role(AuthUserGrantRoleRequest { user: name(), role: name() }).await?;
+    Ok(())
+}
+
+pub(crate) async fn add_without_role(address: SocketAddr, user: &str) -> Result<()> {
+    let password = PASSWORD.to_owned();
+    let request = AuthUserAddRequest { name: user.to_owned(), password, ..Default::default() };
+    auth(&TonicConnection::open(address).await?).user_add(request).await?;
     Ok(())
 }
 
@@ -57,9 +64,14 @@ pub(crate) async fn connect(address: SocketAddr) -> Result<TonicConnection> {
 
 pub(crate) async fn connect_as(address: SocketAddr, user: &str) -> Result<TonicConnection> {
     let connection = TonicConnection::open(address).await?;
-    let request = AuthenticateRequest { name: user.to_owned(), password: PASSWORD.to_owned() };
-    let token = auth(&connection).authenticate(request).await?.into_inner().token;
+    let token = token(&connection, user).await?;
     Ok(connection.with_token(token.parse()?))
+}
+
+/// Logs the user in.
+pub(crate) async fn token(connection: &TonicConnection, user: &str) -> Result<String> {
+    let request = AuthenticateRequest { name: user.to_owned(), password: PASSWORD.to_owned() };
+    Ok(auth(connection).authenticate(request).await?.into_inner().token)
 }
 
 fn auth(connection: &TonicConnection) -> AuthClient<TonicConnection> {

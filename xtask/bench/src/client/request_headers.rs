@@ -59,6 +59,8 @@ enum Name {
 #[derive(Debug)]
 pub(crate) struct RequestHeaders {
     authority: String,
+    /// The token of a login.
+    pub(super) token: Option<String>,
     /// The values in the dynamic table, oldest first. The few fields fit, so nothing is evicted
     /// until the server changes the table size.
     added: Vec<String>,
@@ -72,6 +74,7 @@ impl RequestHeaders {
     pub(crate) fn new(authority: String) -> RequestHeaders {
         RequestHeaders {
             authority,
+            token: None,
             added: Vec::new(),
             table_bytes: 0,
             limit_bytes: TABLE_BYTES,
@@ -106,6 +109,10 @@ impl RequestHeaders {
         self.field(out, Name::New("te"), "trailers");
         self.field(out, Name::Static(CONTENT_TYPE), "application/grpc");
         self.field(out, Name::Static(USER_AGENT), "xtask-bench grpc-go/1");
+        if let Some(token) = self.token.take() {
+            self.field(out, Name::New("token"), &token);
+            self.token = Some(token);
+        }
     }
 
     /// Encodes one field. No two fields have the same value, so the value identifies the entry.

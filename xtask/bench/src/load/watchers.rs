@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
@@ -28,6 +29,8 @@ use crate::load::watch_cache::WatchCache;
 pub(crate) const TIMESTAMP_BYTES: usize = 8;
 /// The least time between two progress requests of a stream, as in kube-apiserver.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+/// The most streams that [`Watchers::open_over`] opens at a time.
+const OPENED_AT_ONCE: usize = 32;
 
 /// The instant from which the timestamps in values count.
 #[derive(Debug, Clone, Copy)]
@@ -76,7 +79,7 @@ pub(crate) struct Watchers {
     streams: JoinSet<Result<()>>,
     stats: Arc<Mutex<EventStats>>,
     /// Declared last so that it is dropped last: the streams run on these threads.
-    _load_threads: LoadThreads,
+    load_threads: LoadThreads,
 }
 
 impl Watchers {
@@ -88,18 +91,45 @@ impl Watchers {
         epoch: Epoch,
         phase: Phase,
     ) -> Result<Watchers> {
-        let load_threads = LoadThreads::start(plans.len())?;
-        let runtimes: Vec<_> = load_threads.runtimes().cloned().collect();
+        let mut watchers = Watchers::start(plans.len())?;
+        let runtimes: Vec<_> = watchers.load_threads.runtimes().cloned().collect();
+        let assignments = addresses.iter().cycle().zip(runtimes.iter().cycle());
+        for (plan, (&address, runtime)) in plans.into_iter().zip(assignments) {
+            let plan: StreamPlan = plan.into();
+            let open =
+                async move { Stream::open(LoadConnection::open(address).await?, plan).await };
+            let stream = runtime.spawn(open).await??;
+            let receive = stream.receive(watchers.stats.clone(), epoch, phase.clone());
+            watchers.streams.spawn_on(receive, runtime);
+        }
+        Ok(watchers)
+    }
+
+    /// Like [`Watchers::open`], over connections that are open already.
+    pub(crate) async fn open_over(
+        plans: Vec<(LoadConnection, StreamPlan)>,
+        epoch: Epoch,
+        phase: Phase,
+    ) -> Result<Watchers> {
+        let mut watchers = Watchers::start(plans.len())?;
+        let opening = stream::iter(plans).map(|(connection, plan)| Stream::open(connection, plan));
+        let streams: Vec<_> = opening.buffer_unordered(OPENED_AT_ONCE).try_collect().await?;
+        let runtimes: Vec<_> = watchers.load_threads.runtimes().cloned().collect();
+        for (stream, runtime) in streams.into_iter().zip(runtimes.iter().cycle()) {
+            let receive = stream.receive(watchers.stats.clone(), epoch, phase.clone());
+            watchers.streams.spawn_on(receive, runtime);
+        }
+        Ok(watchers)
+    }
+
+    fn start(max_threads: usize) -> Result<Watchers> {
         let stats =
             EventStats { events: 0, progress_requests: 0, microseconds: Histogram::new(3)? };
-        let stats = Arc::new(Mutex::new(stats));
-        let mut streams = JoinSet::new();
-        let assignments = addresses.iter().cycle().zip(runtimes.iter().cycle());
-        for (plan, (address, runtime)) in plans.into_iter().zip(assignments) {
-            let stream = runtime.spawn(Stream::open(*address, plan.into())).await??;
-            streams.spawn_on(stream.receive(stats.clone(), epoch, phase.clone()), runtime);
-        }
-        Ok(Watchers { streams, stats, _load_threads: load_threads })
+        Ok(Watchers {
+            streams: JoinSet::new(),
+            stats: Arc::new(Mutex::new(stats)),
+            load_threads: LoadThreads::start(max_threads)?,
+        })
     }
 
     /// Closes all streams and returns their statistics. Fails if a stream ended early.
@@ -120,8 +150,8 @@ struct Stream {
 }
 
 impl Stream {
-    async fn open(address: SocketAddr, plan: StreamPlan) -> Result<Stream> {
-        let call = LoadConnection::open(address).await?.call(Method::Watch).await?;
+    async fn open(connection: LoadConnection, plan: StreamPlan) -> Result<Stream> {
+        let call = connection.call(Method::Watch).await?;
         let watchers = plan.watchers.len();
         for create in plan.watchers {
             let request_union = Some(RequestUnion::CreateRequest(create));

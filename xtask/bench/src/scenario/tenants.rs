@@ -3,6 +3,7 @@
 
 mod noise;
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -64,16 +65,7 @@ pub(crate) async fn run(program: &Program, config: &RunConfig) -> Result<Measure
             noise::fill(&AdminClient::new(addresses[0])?).await?;
         }
         if program.is_this_server()? {
-            let root = TonicConnection::open(addresses[0]).await?;
-            let mut tenants = TenantsClient::with_origin(root.clone(), root.origin());
-            tenants.tenant_limit(limits(others)).await?;
-            // As `tenant apply` does. 0.2.0 has only its own rules.
-            let upgraded = tenants.tenant_upgrade(TenantUpgradeRequest::default()).await;
-            if let Some(refusal) =
-                upgraded.err().filter(|it| it.code() != tonic::Code::Unimplemented)
-            {
-                return Err(refusal.into());
-            }
+            set_limits(addresses[0], limits(others)).await?;
         }
         login::enable(addresses[0]).await?;
         // The noisy clients get threads of their own, so that they do not delay the quiet ones in this process.
@@ -93,6 +85,18 @@ pub(crate) async fn run(program: &Program, config: &RunConfig) -> Result<Measure
         measured.push((name, figures));
     }
     Ok(measured)
+}
+
+/// Sets limits as `tenant apply` does, while authentication is off.
+pub(super) async fn set_limits(address: SocketAddr, limits: TenantLimitRequest) -> Result<()> {
+    let root = TonicConnection::open(address).await?;
+    let mut tenants = TenantsClient::with_origin(root.clone(), root.origin());
+    tenants.tenant_limit(limits).await?;
+    match tenants.tenant_upgrade(TenantUpgradeRequest::default()).await {
+        // 0.2.0 has only its own rules.
+        Err(refusal) if refusal.code() != tonic::Code::Unimplemented => Err(refusal.into()),
+        _ => Ok(()),
+    }
 }
 
 fn limits(others: usize) -> TenantLimitRequest {

@@ -16,10 +16,10 @@ use crate::program::Program;
 use crate::run_config::RunConfig;
 
 /// Each stream has its own connection.
-const STREAMS: usize = 100;
-const WATCHERS_PER_STREAM: usize = 10;
+pub(super) const STREAMS: usize = 100;
+pub(super) const WATCHERS_PER_STREAM: usize = 10;
 /// Enough writers that the servers, and not the disk syncs, limit the event rate.
-const WRITERS: usize = 16;
+pub(super) const WRITERS: usize = 16;
 const KEY: &[u8] = b"watched";
 
 /// Runs the scenario once.
@@ -33,8 +33,20 @@ pub(crate) async fn run(
     let (epoch, phase) = (Epoch::now(), Phase::new());
     let plans = vec![vec![watcher(KEY, b""); WATCHERS_PER_STREAM]; STREAMS];
     let watchers = Watchers::open(&cluster.addresses(), plans, epoch, phase.clone()).await?;
+    let puts = TimestampedPuts { epoch, key: Bytes::from_static(KEY) };
+    Ok(vec![("watch", measure(&cluster, config, watchers, phase, puts).await?)])
+}
+
+/// Runs the puts whose events the watchers get. The costs are those of 1,000 events.
+pub(super) async fn measure(
+    cluster: &Cluster,
+    config: &RunConfig,
+    watchers: Watchers,
+    phase: Phase,
+    puts: impl Workload,
+) -> Result<Figures> {
     let load_config = LoadConfig { connections: WRITERS, ..config.load_config(WRITERS) };
-    let puts = measure_with_phase(&cluster, load_config, phase, TimestampedPuts { epoch }).await?;
+    let puts = measure_with_phase(cluster, load_config, phase, puts).await?;
     let stats = watchers.close()?;
     let events = stats.events as f64 / load_config.duration.as_secs_f64();
     let rate = puts.get("requests/s").context("the measurement has no rate")?;
@@ -49,22 +61,20 @@ pub(crate) async fn run(
     }
     figures.set("requests/s", rate);
     figures.set("resident MiB", puts.get("resident MiB").context("the measurement has no RSS")?);
-    Ok(vec![("watch", figures)])
+    Ok(figures)
 }
 
 /// Puts whose value is the time at which they were sent.
 #[derive(Clone)]
-struct TimestampedPuts {
-    epoch: Epoch,
+pub(super) struct TimestampedPuts {
+    pub(super) epoch: Epoch,
+    pub(super) key: Bytes,
 }
 
 impl Workload for TimestampedPuts {
     async fn send(&self, context: RequestContext<'_>) -> Result<u64, Status> {
         let value = Bytes::copy_from_slice(&self.epoch.timestamp());
-        context
-            .connection
-            .unary(Method::Put, &kv_requests::put(Bytes::from_static(KEY), value))
-            .await?;
+        context.connection.unary(Method::Put, &kv_requests::put(self.key.clone(), value)).await?;
         Ok(1)
     }
 }

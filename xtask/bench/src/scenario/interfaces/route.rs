@@ -9,13 +9,9 @@ use etcd_test_certificates::Authority;
 use tempfile::TempDir;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::Resumption;
-use tokio_rustls::rustls::crypto::aws_lc_rs::default_provider;
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
-use crate::client::login;
 use crate::client::tonic_connection::{TonicConnection, dial};
+use crate::client::{login, mutual_tls};
 use crate::cluster::{Cluster, Proxy, Setup};
 use crate::program::Program;
 use crate::run_config::RunConfig;
@@ -113,20 +109,8 @@ fn set_up_tls(directory: &Path, route: Route, setup: &mut Setup) -> Result<TlsCo
     };
     let (member, user) = (issue("member")?, issue(login::NAME)?);
     setup.also_tls = true;
-    setup.flags.extend([
-        format!("--cert-file={}", member.certificate.display()),
-        format!("--key-file={}", member.key.display()),
-        format!("--trusted-ca-file={}", authority.file().display()),
-        "--client-cert-auth".to_owned(),
-    ]);
-    let mut roots = RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_file(authority.file())?)?;
-    let chain = vec![CertificateDer::from_pem_file(&user.certificate)?];
-    let mut tls = ClientConfig::builder_with_provider(Arc::new(default_provider()))
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
-        .with_client_auth_cert(chain, PrivateKeyDer::from_pem_file(&user.key)?)?;
-    tls.alpn_protocols = vec![b"h2".to_vec()];
+    setup.flags.extend(mutual_tls::member_flags(&authority, &member));
+    let mut tls = mutual_tls::client_config(&authority, &user)?;
     if route != Route::ResumedTls {
         tls.resumption = Resumption::disabled();
     }
