@@ -7,6 +7,7 @@ pub(crate) mod stopping;
 pub(crate) mod request_metrics;
 pub(crate) mod metrics;
 pub(crate) mod usage;
+pub(crate) mod scope;
 pub(crate) mod caller;
 pub(crate) mod response_header;
 pub(crate) mod require_leader;

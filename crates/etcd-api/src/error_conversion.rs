@@ -87,6 +87,12 @@ impl From<etcd_mvcc::Error> for Error {
     }
 }
 
+impl From<etcd_namespace::ForeignKey> for Error {
+    fn from(error: etcd_namespace::ForeignKey) -> Error {
+        internal(&error)
+    }
+}
+
 /// Logs an error that is no fault of the client.
 fn internal(error: &dyn std::error::Error) -> Error {
     tracing::error!(%error, "a read failed");

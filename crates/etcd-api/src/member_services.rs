@@ -64,6 +64,7 @@ impl MemberServices {
         let handlers = Handlers {
             max_message_bytes: member.limits.max_message_bytes(),
             slow_request: member.limits.slow_request,
+            authorizer: member.authorizer.clone(),
             admission: member.admission.clone(),
             headers: member.headers.clone(),
             history: history::service(member, &reads, options.archive, options.root_only_archive),

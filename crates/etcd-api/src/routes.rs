@@ -4,6 +4,7 @@ mod interceptor;
 mod trace_guard;
 mod audit_guard;
 mod encoder;
+mod keyspace;
 pub(crate) mod handlers;
 pub(crate) mod clients;
 pub(crate) mod peers;

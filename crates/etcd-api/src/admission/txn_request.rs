@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use etcd_budget::{Pool, Reservation};
 use etcd_grpc::decoder;
+use etcd_namespace::Keyed;
 use etcd_nesting::{Deep, count_operations};
 use etcd_proto::etcdserverpb::TxnRequest;
 use tonic::Status;
@@ -38,6 +39,9 @@ impl ReceivedTxn {
 
 /// Its handler describes it once it is decoded.
 impl Subject for ReceivedTxn {}
+
+/// Its handler translates it once it is decoded and checked.
+impl Keyed for ReceivedTxn {}
 
 impl LargeTxn {
     /// Waits for memory, and decodes the txn. One that would never fit is refused, so that no member has to apply it.

@@ -15,9 +15,17 @@ use crate::{Authentication, Error};
 /// A write at a follower can lose dozens of times against a series of changes at the leader. Its deadline limits it too.
 pub(crate) const MAX_ATTEMPTS: usize = 1000;
 
+/// The floor of a caller without a keyspace, like the compact revision of a store that was never compacted.
+const NO_FLOOR: i64 = -1;
+
 /// Whether a request was refused, without any effect, because users or roles have changed since its caller was identified.
 pub(crate) fn is_old_revision(refusal: &Refusal) -> bool {
     matches!(refusal, Refusal::Auth(etcd_auth::Refusal::OldRevision))
+}
+
+/// Whether a read or a watcher names a revision that the floor of its keyspace has compacted.
+pub(crate) fn is_below_floor(revision: i64, floor: i64) -> bool {
+    (1..floor).contains(&revision)
 }
 
 /// Identifies callers, and checks their permissions.
@@ -42,25 +50,44 @@ impl Authorizer {
         if !self.views.auth.is_enabled() {
             return Ok(Identity::anonymous());
         }
+        let token = caller.token();
+        let mut identity = self.authenticate(caller, deadline).await.inspect_err(|error| {
+            auth_log::refused_token(caller, token.unwrap_or_default(), error);
+        })?;
+        if token.is_some() {
+            caller.count_for(&identity.user);
+        }
+        if !identity.is_anonymous() {
+            caller.audit(|call| call.note_user(&identity.user));
+        }
+        // Not the user's keyspace now: the checks must find out if the request was translated for another one.
+        if let Some(scope) = caller.scope() {
+            identity.keyspace.clone_from(&scope.prefix);
+        }
+        Ok(identity)
+    }
+
+    /// The user of a caller's token or certificate, without a keyspace. Nothing is logged or counted.
+    pub(crate) async fn authenticate(
+        &self,
+        caller: &Caller,
+        deadline: Deadline,
+    ) -> Result<Identity, Error> {
         if let Some(token) = caller.token() {
-            let identity = match self.authentication.tokens() {
+            return match self.authentication.tokens() {
                 TokenKind::None => Err(Error::InvalidAuthToken),
                 // Boxed, because this future would enlarge that of every call, and most calls have
                 // no simple token.
                 TokenKind::Simple => Box::pin(self.identify_simple(token, deadline)).await,
-                TokenKind::Jwt(jwt) => jwt.verify(token).map_err(Error::from),
+                TokenKind::Jwt(jwt) => {
+                    caller.verified_jwt().map_or_else(|| Ok(jwt.verify(token)?), Ok)
+                }
             };
-            let identity = identity.inspect(|it| {
-                caller.count_for(&it.user);
-                caller.audit(|call| call.note_user(&it.user));
-            });
-            return identity.inspect_err(|error| auth_log::refused_token(caller, token, error));
         }
         if self.authentication.by_certificate()
             && let Some(name) = caller.certificate_name()
         {
             let revision = self.views.auth.store().revision();
-            caller.audit(|call| call.note_user(name));
             return Ok(Identity { user: name.to_owned(), revision, keyspace: String::new() });
         }
         Ok(Identity::anonymous())
@@ -164,13 +191,39 @@ impl Authorizer {
         self.permit(caller, deadline, Views::check_admin).await.map(drop)
     }
 
-    /// Checks that a caller is authenticated, as any user.
+    /// Checks that a caller is authenticated, as any user. The identity has the user's keyspace, which may be closed.
     pub(crate) async fn permit_any_user(
         &self,
         caller: &Caller,
         deadline: Deadline,
     ) -> Result<Identity, Error> {
-        self.permit(caller, deadline, Views::check_authenticated).await
+        let identity = self.permit(caller, deadline, Views::check_authenticated).await?;
+        match self.check_keyspace(&identity) {
+            Ok(()) | Err(Refusal::Auth(etcd_auth::Refusal::KeyspaceClosed)) => Ok(identity),
+            Err(refusal) => Err(refusal.into()),
+        }
+    }
+
+    /// Checks that a call was translated for the keyspace of its user, and that this is open. A check of keys includes it.
+    pub(crate) fn check_keyspace(&self, identity: &Identity) -> Result<(), Refusal> {
+        if identity.keyspace.is_empty() && !self.views.auth.has_keyspaces() {
+            return Ok(());
+        }
+        Ok(self.views.auth.store().check_keyspace(identity)?)
+    }
+
+    /// The compact revision of a permitted caller's keyspace.
+    pub(crate) fn floor(&self, identity: &Identity) -> i64 {
+        if identity.keyspace.is_empty() {
+            NO_FLOOR
+        } else {
+            self.views.auth.store().floor(identity)
+        }
+    }
+
+    /// Checks that a permitted caller's keyspace has not compacted a revision.
+    pub(crate) fn check_floor(&self, identity: &Identity, revision: i64) -> Result<(), Error> {
+        if is_below_floor(revision, self.floor(identity)) { Err(Error::Compacted) } else { Ok(()) }
     }
 
     /// Whether a caller may see the names and addresses of other users, and the keys and prefixes on debug and
@@ -205,6 +258,8 @@ impl Authorizer {
         }
         let store = self.views.auth.newest();
         let user = self.identify_again(caller, identity, &store)?;
+        // A whole restore may have passed, and the read may have seen a part of it.
+        caller.check_keyspace(&store, &user)?;
         let check = |(key, end): (&Bytes, &Bytes)| store.check_keys(&user, Right::Read, key, end);
         Ok(ranges.into_iter().try_for_each(check)?)
     }

@@ -4,8 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::http;
+use etcd_auth::{Identity, Refusal, Store};
 use etcd_grpc::deadline::Deadline;
 use etcd_grpc::header_lookup::find_header;
+use etcd_namespace::Keyed;
 use etcd_proto::historypb::Author;
 use etcd_spans::{Attribute, Request as TracedRequest, Step};
 use etcd_transport::{Connection, CountedWatcher, Remote, TlsInfo};
@@ -14,6 +16,7 @@ use tonic::{Extensions, Request};
 
 use crate::Limits;
 use crate::audit::audited_call::AuditedCall;
+use crate::call::scope::Scope;
 use crate::call::usage::{self, TokenCall};
 
 /// The metadata with the token of gRPC clients.
@@ -37,13 +40,25 @@ pub(crate) fn has_token(headers: &http::HeaderMap) -> bool {
 pub(crate) struct Caller {
     metadata: MetadataMap,
     extensions: Extensions,
+    /// Invariant: it is that in `extensions`, which pass it through a request of tonic.
+    scope: Option<Arc<Scope>>,
+    /// Whether the member makes this request itself for the caller, so that nothing is translated.
+    has_real_keys: bool,
 }
 
+/// The identity in the caller's JWT.
+#[derive(Clone)]
+struct VerifiedJwt(Identity);
+
 impl Caller {
+    fn new(metadata: MetadataMap, extensions: Extensions) -> Caller {
+        Caller { scope: extensions.get().cloned(), metadata, extensions, has_real_keys: false }
+    }
+
     /// Separates a request into its caller and its message.
     pub(crate) fn split<T>(request: Request<T>) -> (Caller, T) {
         let (metadata, extensions, message) = request.into_parts();
-        (Caller { metadata, extensions }, message)
+        (Caller::new(metadata, extensions), message)
     }
 
     /// The caller of a request that another member forwards. Only the token identifies it: the
@@ -53,13 +68,13 @@ impl Caller {
         if let Some(token) = token {
             metadata.insert(AUTHORIZATION, token);
         }
-        Caller { metadata, extensions: Extensions::new() }
+        Caller::new(metadata, Extensions::new())
     }
 
     /// Takes the headers and extensions of a request whose body has been read.
     pub(crate) fn of<B>(request: &mut http::Request<B>) -> Caller {
         let metadata = MetadataMap::from_headers(std::mem::take(request.headers_mut()));
-        Caller { metadata, extensions: std::mem::take(request.extensions_mut()) }
+        Caller::new(metadata, std::mem::take(request.extensions_mut()))
     }
 
     /// The reverse of [`Caller::of`].
@@ -82,7 +97,51 @@ impl Caller {
         } else if let Some(tls) = request.extensions().get::<Arc<TlsInfo>>() {
             extensions.insert(Arc::clone(tls));
         }
-        Caller { metadata: MetadataMap::from_headers(headers), extensions }
+        Caller::new(MetadataMap::from_headers(headers), extensions)
+    }
+
+    /// Translates the call for a keyspace.
+    pub(crate) fn enter(&mut self, scope: Scope) {
+        let scope = Arc::new(scope);
+        self.extensions.insert(Arc::clone(&scope));
+        self.scope = Some(scope);
+    }
+
+    /// The same caller, for requests that this member makes from one that is translated already.
+    pub(crate) fn with_real_keys(self) -> Caller {
+        Caller { has_real_keys: true, ..self }
+    }
+
+    /// The keyspace for which the call is translated.
+    pub(crate) fn scope(&self) -> Option<&Arc<Scope>> {
+        self.scope.as_ref()
+    }
+
+    /// The keyspace whose prefix is added to this request, and cut from its response.
+    pub(crate) fn cut(&self) -> Option<&Arc<Scope>> {
+        self.scope().filter(|_| !self.has_real_keys)
+    }
+
+    /// Gives a request its real keys.
+    pub(crate) fn translate(&self, request: &mut impl Keyed) {
+        if let Some(scope) = self.cut() {
+            scope.translate(request);
+        }
+    }
+
+    /// Checks that the user still has the keyspace of this call, or still none, and that it has been open throughout.
+    pub(crate) fn check_keyspace(&self, store: &Store, identity: &Identity) -> Result<(), Refusal> {
+        store.check_keyspace(identity)?;
+        self.scope().map_or(Ok(()), |scope| scope.check_epoch(store))
+    }
+
+    /// Saves this call a second verification of its token.
+    pub(crate) fn note_verified_jwt(&mut self, identity: Identity) {
+        self.extensions.insert(VerifiedJwt(identity));
+    }
+
+    pub(crate) fn verified_jwt(&self) -> Option<Identity> {
+        self.extensions.get().map(|VerifiedJwt(identity)| identity.clone())
     }
 
     pub(crate) fn metadata(&self) -> &MetadataMap {

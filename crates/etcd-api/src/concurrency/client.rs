@@ -96,7 +96,7 @@ impl Client {
     }
 
     pub(crate) fn caller(&self) -> Caller {
-        Caller::split(self.request(())).0
+        Caller::split(self.request(())).0.with_real_keys()
     }
 
     /// The lease of the caller's session: the given one, which is not checked, or for zero a new

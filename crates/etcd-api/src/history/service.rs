@@ -37,6 +37,7 @@ const RANGE_PAGE_BYTES: usize = 8 << 20;
 /// The memory of a page: as it is read, decoded, and encoded.
 const PAGE_MEMORY_BYTES: usize = 3 * PAGE_BYTES;
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(240);
+const BELOW_FLOOR: &str = "compacted, and only root may read the earlier history of a keyspace";
 const UNREADABLE: &str = "the archive cannot be read; the member's log says why";
 
 /// Serves `historypb.History`.
@@ -71,6 +72,9 @@ impl HistoryService {
         self.authorizer.confirm_read(&caller, &identity, [(&request.key, &request.range_end)])?;
         if !self.authorizer.may_see_names(&caller, &identity) {
             page.changes.iter_mut().for_each(|change| hide_other_author(change, &identity.user));
+        }
+        if let Some((scope, gap)) = caller.cut().zip(page.gap.as_mut()) {
+            gap.reason = scope.hide_prefix(&gap.reason);
         }
         if page.next_revision > request.last_revision {
             (page.next_revision, page.next_sub_revision) = (0, 0);
@@ -125,12 +129,18 @@ impl HistoryService {
         if request.revision > self.views.mvcc.revision() {
             return Err(Error::FutureRevision.into());
         }
+        self.authorizer.check_floor(&identity, request.revision)?;
         let archive = self.archive_for(&identity).map_err(|_| Error::Compacted)?;
         let read = archive.range(request.clone(), RANGE_PAGE_BYTES);
         let size =
             |page: &Option<ArchivedRangeResponse>| page.as_ref().map_or(0, Message::encoded_len);
         let (page, memory) = self.read_archive(&caller, read, size).await?;
         let page = page.ok_or_else(|| Error::other(UNREADABLE))?.ok_or(Error::Compacted)?;
+        // One page of several also has older values and deleted keys, which may be an earlier tenant's.
+        let is_partial = request.cursor.is_some() || page.next.is_some();
+        if is_partial && self.authorizer.floor(&identity) > EMPTY_REVISION {
+            return Err(Error::Compacted.into());
+        }
         let mut page =
             self.edit(page, |views, page| withhold_plain(views, page.kvs.iter_mut())).await?;
         self.authorizer.confirm_read(&caller, &identity, [(&request.key, &request.range_end)])?;
@@ -142,13 +152,15 @@ impl HistoryService {
         &self,
         request: Request<UsageRequest>,
     ) -> Result<Response<UsageResponse>, Status> {
-        let (caller, request) = Caller::split(request);
+        let (caller, mut request) = Caller::split(request);
         let key = request.key.clone();
         let range_end = request.range_end.clone();
         let identity = match request.serializable {
             true => self.permit_serializable(&caller, &key, &range_end).await?,
             false => self.permit(&caller, &key, &range_end).await?,
         };
+        self.authorizer.check_floor(&identity, request.revision)?;
+        request.since_revision = request.since_revision.max(self.authorizer.floor(&identity));
         let read = move |views: &Views, _: &mut _| usage::page(&views.mvcc, &request, PAGE_BYTES);
         let (mut page, mut memory) =
             self.reader.read_admitted(&caller, PAGE_MEMORY_BYTES, read).await?;
@@ -219,6 +231,13 @@ impl HistoryService {
         let first_revision = request.first_revision;
         if first_revision > request.last_revision {
             return Ok(Default::default());
+        }
+        let floor = self.authorizer.floor(identity);
+        if first_revision <= floor {
+            let last_revision = floor.min(request.last_revision);
+            let gap = Some(Gap { first_revision, last_revision, reason: BELOW_FLOOR.to_owned() });
+            let next_revision = last_revision + 1;
+            return Ok((ChangesResponse { gap, next_revision, ..Default::default() }, None));
         }
         if first_revision > self.views.mvcc.compact_revision() {
             let request = request.clone();

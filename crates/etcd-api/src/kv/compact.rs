@@ -33,12 +33,18 @@ impl CompactHandler {
         let deadline = caller.deadline(&self.limits);
         let CompactionRequest { revision, physical } = request;
         let _step = caller.step("compact", || span_attributes::compact(&request));
-        self.authorizer.permit_admin(&caller, deadline).await?;
+        match caller.scope() {
+            // The applier checks the keyspace, and only raises its floor.
+            Some(_) => drop(self.authorizer.permit_any_user(&caller, deadline).await?),
+            None => self.authorizer.permit_admin(&caller, deadline).await?,
+        }
         let compaction = Some(CompactionRequest { revision, physical });
         let command = EncodedCommand::of(&InternalRaftRequest { compaction, ..Default::default() });
         let answer =
             self.writer.propose_for(&caller, command, &deadline).await.map(|(answer, _)| answer);
         match answer {
+            // A floor removes nothing.
+            _ if caller.scope().is_some() => {}
             Ok(_) if physical => self.compacted(revision).await?,
             // The revision is compacted already. Its physical removal may still be in progress.
             Err(Error::Compacted) if physical => {

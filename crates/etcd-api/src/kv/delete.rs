@@ -78,7 +78,8 @@ impl DeleteHandler {
             }
             Some((results, memory)) => {
                 let header = self.headers.with_leader(reply.header.take().unwrap_or_default());
-                let lay_out = |results| response_layout::of_delete(&header, &reply, results);
+                let lay_out =
+                    |results| response_layout::of_delete(&header, &reply, results, caller.cut());
                 let response =
                     Box::pin(self.write_paging.paged_response(results, memory, lay_out)).await?;
                 (response.len, ReadResponse::Long(response))

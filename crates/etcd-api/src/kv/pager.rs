@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::mem::take;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
@@ -13,6 +14,7 @@ use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::Error;
+use crate::call::scope::Scope;
 
 /// How much is read from storage at a time, unless one key-value is longer. No frame is longer.
 const PAGE_BYTES: usize = 64 << 10;
@@ -29,14 +31,20 @@ const RANGE_BYTES: usize = 512;
 /// A part of a message.
 pub(crate) enum Piece {
     Encoded(Vec<u8>),
-    KeyValues(Box<FrozenRange>),
+    /// Their keys lose the prefix of the keyspace.
+    KeyValues(Box<FrozenRange>, Option<Arc<Scope>>),
 }
 
 impl Piece {
+    pub(crate) fn key_values(range: FrozenRange, cut: Option<&Arc<Scope>>) -> Piece {
+        Piece::KeyValues(Box::new(range), cut.cloned())
+    }
+
     pub(crate) fn len(&self) -> usize {
         match self {
             Piece::Encoded(bytes) => bytes.len(),
-            Piece::KeyValues(range) => range.bytes,
+            Piece::KeyValues(range, None) => range.bytes,
+            Piece::KeyValues(range, Some(scope)) => scope.len_after_cut(range.bytes, range.keys),
         }
     }
 
@@ -48,7 +56,7 @@ impl Piece {
     fn range(&self) -> Option<&FrozenRange> {
         match self {
             Piece::Encoded(_) => None,
-            Piece::KeyValues(range) => Some(range),
+            Piece::KeyValues(range, _) => Some(range),
         }
     }
 }
@@ -218,8 +226,13 @@ impl Pages {
             }
             match piece {
                 Piece::Encoded(encoded) => page.extend_from_slice(encoded),
-                Piece::KeyValues(range) => {
+                Piece::KeyValues(range, cut) => {
+                    let start = page.len();
                     range.fill(&mut page, bytes)?;
+                    if let Some(scope) = cut {
+                        let len = scope.namespace.cut_fields(&mut page[start..])?;
+                        page.truncate(start + len);
+                    }
                     if !range.is_done() {
                         break;
                     }

@@ -87,6 +87,7 @@ impl RangeHandler {
         check_readable(&self.raft, caller)?;
         let (key, end) = (&request.key, &request.range_end);
         let identity = self.authorizer.permit_read(caller, deadline, key, end).await?;
+        self.authorizer.check_floor(&identity, request.revision)?;
         let started = if waits { Instant::now() } else { deadline.started };
         let (mut response, summary, ended) =
             self.reader.read_range(caller, request, started).await?;

@@ -1,13 +1,17 @@
 //! Encodes the response to a range from key-values that are stored in their encoded form.
 
+use std::mem::take;
+use std::sync::Arc;
+
 use bytes::{BufMut, Bytes, BytesMut};
-use etcd_mvcc::{KeyValues, RangeResult, field_bytes, put_field_header};
+use etcd_mvcc::{Fields, KeyValues, RangeResult, field_bytes, put_field_header};
 use etcd_proto::etcdserverpb::RangeResponse;
 use etcd_proto::mvccpb::KeyValue;
 use prost::{DecodeError, Message as _};
 
 use crate::Error;
 use crate::call::response_header::Header;
+use crate::call::scope::Scope;
 
 /// The maximum number of bytes of a frame, unless a single key-value is longer.
 const FRAME_BYTES: usize = 64 << 10;
@@ -106,6 +110,33 @@ impl EncodedRangeResponse {
     }
 }
 
+/// Removes the prefix of a keyspace from key-values in memory, without decoding them.
+pub(crate) fn cut_prefix(kvs: &mut KeyValues, cut: Option<&Arc<Scope>>) -> Result<(), Error> {
+    let Some(scope) = cut else { return Ok(()) };
+    match kvs {
+        KeyValues::Records(records) => {
+            let keys = records.len();
+            // Each record is freed once it is copied.
+            let chunks = take(records).into_iter().map(|record| {
+                let mut field = BytesMut::with_capacity(field_bytes(record.len()));
+                put_field_header(scope.len_after_cut(record.len(), 1), &mut field);
+                scope.namespace.put_cut_record(&record, &mut field).map(|()| field.freeze())
+            });
+            *kvs = KeyValues::Fields(Fields { chunks: chunks.collect::<Result<_, _>>()?, keys });
+        }
+        KeyValues::Fields(fields) => {
+            for chunk in &mut fields.chunks {
+                // It is copied only if it shares its buffer.
+                let mut cut = BytesMut::from(take(chunk));
+                let len = scope.namespace.cut_fields(&mut cut)?;
+                cut.truncate(len);
+                *chunk = cut.freeze();
+            }
+        }
+    }
+    Ok(())
+}
+
 /// See [`EncodedRangeResponse::into_frames`].
 #[derive(Debug)]
 pub(crate) struct Frames {
@@ -128,7 +159,7 @@ impl Iterator for Frames {
         if let Some(frame) = self.next.take() {
             return Some(frame);
         }
-        let mut frame = std::mem::take(&mut self.current);
+        let mut frame = take(&mut self.current);
         while let Some(chunk) = self.chunks.as_slice().first() {
             let is_uncopied = chunk.len() >= UNCOPIED_BYTES;
             let len = self.prefix_bytes + if is_uncopied { 0 } else { chunk.len() };
@@ -151,14 +182,13 @@ impl Iterator for Frames {
                 }
             }
         }
-        frame.put_slice(&std::mem::take(&mut self.tail));
+        frame.put_slice(&take(&mut self.tail));
         (!frame.is_empty()).then(|| frame.freeze())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use etcd_mvcc::Fields;
     use etcd_proto::etcdserverpb::ResponseHeader;
 
     use super::*;

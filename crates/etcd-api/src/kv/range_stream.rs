@@ -22,9 +22,10 @@ use crate::call::caller::Caller;
 use crate::call::different_data::check_readable;
 use crate::call::read_index::make_linearizable;
 use crate::call::response_header::ResponseHeaders;
+use crate::call::scope::Scope;
 use crate::call::span_attributes;
 use crate::call::span_attributes::READ_INDEX;
-use crate::kv::range_encoder::EncodedRangeResponse;
+use crate::kv::range_encoder::{EncodedRangeResponse, cut_prefix};
 use crate::kv::reader::{CLIENT_PAGE_BYTES, FIRST_BYTES, RangeReader};
 use crate::kv::request_checks::check_range;
 use crate::kv::response_bound::ResponseBound;
@@ -76,6 +77,7 @@ impl RangeStreamHandler {
         check_readable(&self.raft, &caller)?;
         let (key, end) = (&request.key, &request.range_end);
         let identity = self.authorizer.permit_read(&caller, deadline, key, end).await?;
+        self.authorizer.check_floor(&identity, request.revision)?;
         Ok(start(Arc::clone(self), request, caller, identity, step))
     }
 }
@@ -200,7 +202,7 @@ impl Call {
     /// for each. Returns the message that it has read last, and whether that ends the stream.
     fn read(&mut self, mut slot: MessageSlot) -> Result<(Contents, bool, MessageSlot), Error> {
         loop {
-            match self.parts.next(&self.handler, &mut slot.1)? {
+            match self.parts.next(&self.handler, self.caller.cut(), &mut slot.1)? {
                 (Contents::Whole(response), false) => {
                     let Some(next) = self.spare_slot(&slot.1) else {
                         return Ok((Contents::Whole(response), false, slot));
@@ -288,6 +290,7 @@ impl Parts {
     fn next(
         &mut self,
         handler: &RangeStreamHandler,
+        cut: Option<&Arc<Scope>>,
         memory: &mut Reservation,
     ) -> Result<(Contents, bool), Error> {
         let started = Instant::now();
@@ -313,6 +316,7 @@ impl Parts {
             Some(frozen) => (frozen.keys, frozen.bytes),
             None => (whole.keys, whole.chunks.iter().map(|chunk| chunk.len()).sum()),
         };
+        let bytes = cut.map_or(bytes, |scope| scope.len_after_cut(bytes, keys));
         // The list may be shorter than its count.
         left = if keys == 0 { 0 } else { left - keys };
         let revision = list.revision();
@@ -330,13 +334,12 @@ impl Parts {
             _ => (None, false, 0),
         };
         let contents = match frozen {
-            Some(kvs) => Contents::range(header, RangeResult { kvs, count, more, revision }),
-            None => Contents::Whole(EncodedRangeResponse {
-                header,
-                kvs: KeyValues::Fields(whole),
-                more,
-                count,
-            }),
+            Some(kvs) => Contents::range(header, RangeResult { kvs, count, more, revision }, cut),
+            None => {
+                let mut kvs = KeyValues::Fields(whole);
+                cut_prefix(&mut kvs, cut)?;
+                Contents::Whole(EncodedRangeResponse { header, kvs, more, count })
+            }
         };
         self.took += started.elapsed();
         self.keys += keys;

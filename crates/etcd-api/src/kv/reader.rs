@@ -20,7 +20,7 @@ use crate::kv::estimates::{
     estimate_range_keys, estimate_txn_keys, exact_keys, is_key_order, is_plain, max_keys,
     record_bytes,
 };
-use crate::kv::range_encoder::EncodedRangeResponse;
+use crate::kv::range_encoder::{EncodedRangeResponse, cut_prefix};
 use crate::kv::response_stream::{Contents, LongResponse, ReadResponse};
 use crate::{Error, Limits};
 
@@ -100,7 +100,8 @@ impl RangeReader {
             Method::Paged => None,
         };
         if let Some(short) = short {
-            let (result, ended) = timed(&self.views, started, short)?;
+            let (mut result, ended) = timed(&self.views, started, short)?;
+            cut_prefix(&mut result.kvs, caller.cut())?;
             let response = EncodedRangeResponse::new(
                 self.headers.with_leader(self.headers.header(result.revision)),
                 result,
@@ -131,12 +132,20 @@ impl RangeReader {
     ) -> Result<(Box<LongResponse>, RangeSummary, Instant), Error> {
         let bytes = selection_bytes(request, max_keys(&self.views, request));
         let request = request.clone();
+        let cut = caller.cut().cloned();
         let read = self.read_admitted(caller, bytes, move |views, memory| {
             let (started, method) =
                 (Instant::now(), choose(&request, Place::Thread(views, memory)));
-            Ok((started, timed(views, started, read_on_thread(views, &request, &method))?))
+            let (mut read, ended) =
+                timed(views, started, read_on_thread(views, &request, &method))?;
+            let outcome = match &mut read {
+                Read::Whole(result) => cut_prefix(&mut result.kvs, cut.as_ref()),
+                Read::Frozen(_) => Ok(()),
+            };
+            Ok(outcome.map(|()| (started, read, ended)))
         });
-        let ((started, (read, ended)), memory) = read.await?;
+        let (read, memory) = read.await?;
+        let (started, read, ended) = read?;
         let header = |revision| self.headers.with_leader(self.headers.header(revision));
         let (keys, count, contents) = match read {
             Read::Whole(result) => (
@@ -147,7 +156,7 @@ impl RangeReader {
             Read::Frozen(result) => (
                 result.kvs.keys,
                 result.count,
-                Contents::range(Some(header(result.revision)), *result),
+                Contents::range(Some(header(result.revision)), *result, caller.cut()),
             ),
         };
         let response = LongResponse::new(contents, memory).await;
@@ -160,10 +169,11 @@ impl RangeReader {
         &self,
         caller: &Caller,
         request: &TxnRequest,
+        floor: i64,
     ) -> Result<(FrozenTxn, Reservation), Error> {
         let ranges: Vec<_> = ranges(request).cloned().collect();
         let (bytes, request) = (self.selections_bytes(caller, ranges).await?, request.clone());
-        self.read_admitted(caller, bytes, move |views, _| views.frozen_txn(&request, -1)).await
+        self.read_admitted(caller, bytes, move |views, _| views.frozen_txn(&request, floor)).await
     }
 
     /// The memory to find the keys of the ranges of a txn. They are selected one after the other, and each keeps the list
@@ -214,11 +224,15 @@ impl RangeReader {
     }
 
     /// Executes a read-only txn on this member's state; `None` if it is not short.
-    pub(crate) fn short_txn(&self, request: &TxnRequest) -> Result<Option<TxnResponse>, Error> {
+    pub(crate) fn short_txn(
+        &self,
+        request: &TxnRequest,
+        floor: i64,
+    ) -> Result<Option<TxnResponse>, Error> {
         let keys = estimate_txn_keys(&self.views, request);
         let is_short = keys <= self.inline_keys()
             || keys <= INLINE_KEYS && are_short(&self.views, ranges(request));
-        Ok(is_short.then(|| self.views.read_txn(request, -1)).transpose()?)
+        Ok(is_short.then(|| self.views.read_txn(request, floor)).transpose()?)
     }
 
     /// How many keys may be read before their size is known. Even with values of the maximum size,

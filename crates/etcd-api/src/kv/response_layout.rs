@@ -1,6 +1,7 @@
 //! Lays out the response to a txn or a delete whose key-values are still on disk.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use etcd_apply::FrozenTxn;
 use etcd_mvcc::{FrozenRange, RangeResult};
@@ -12,6 +13,7 @@ use prost::Message as _;
 
 use crate::Error;
 use crate::call::response_header::Header;
+use crate::call::scope::Scope;
 use crate::kv::pager::Piece;
 use crate::kv::response_stream::{Contents, field_start, range_pieces};
 
@@ -31,20 +33,25 @@ pub(crate) fn of_delete(
     header: &Header,
     reply: &DeleteRangeResponse,
     mut results: Vec<OperationResult>,
+    cut: Option<&Arc<Scope>>,
 ) -> Result<Contents, Error> {
     let previous = results.pop().flatten().ok_or_else(Error::unexpected_reply)?.kvs.into_deleted();
     let mut head = Vec::new();
     header.put_field(&mut head);
     reply.encode_raw(&mut head);
-    Ok(Contents::Paged([Piece::Encoded(head), Piece::KeyValues(Box::new(previous))].into()))
+    Ok(Contents::Paged([Piece::Encoded(head), Piece::key_values(previous, cut)].into()))
 }
 
 /// The response to a read-only txn.
-pub(crate) fn of_read(header: Header, txn: FrozenTxn) -> Result<Contents, Error> {
+pub(crate) fn of_read(
+    header: Header,
+    txn: FrozenTxn,
+    cut: Option<&Arc<Scope>>,
+) -> Result<Contents, Error> {
     let range = ResponseOp { response: Some(Response::ResponseRange(RangeResponse::default())) };
     let responses = vec![range; txn.ranges.len()];
     let reply = TxnResponse { header: None, succeeded: txn.succeeded, responses };
-    of_txn(header, &reply, txn.ranges.into_iter().map(Box::new).map(Some).collect())
+    of_txn(header, &reply, txn.ranges.into_iter().map(Box::new).map(Some).collect(), cut)
 }
 
 /// Joins a reply without key-values and the results of its operations. Recurses into nested txns.
@@ -52,20 +59,22 @@ pub(crate) fn of_txn(
     header: Header,
     reply: &TxnResponse,
     results: Vec<OperationResult>,
+    cut: Option<&Arc<Scope>>,
 ) -> Result<Contents, Error> {
-    let mut layout = Layout { pieces: VecDeque::new(), len: 0, results: results.into_iter() };
+    let mut layout = Layout { pieces: VecDeque::new(), len: 0, results: results.into_iter(), cut };
     layout.txn(&header, reply)?;
     Ok(Contents::Paged(layout.pieces))
 }
 
-struct Layout {
+struct Layout<'c> {
     pieces: VecDeque<Piece>,
     /// The length of all pieces.
     len: usize,
     results: std::vec::IntoIter<OperationResult>,
+    cut: Option<&'c Arc<Scope>>,
 }
 
-impl Layout {
+impl Layout<'_> {
     fn push(&mut self, piece: Piece) {
         self.len += piece.len();
         self.pieces.push_back(piece);
@@ -101,7 +110,9 @@ impl Layout {
                 let result = next()?.ok_or_else(Error::unexpected_reply)?;
                 let header =
                     ResponseHeader { revision: result.revision, ..ResponseHeader::default() };
-                range_pieces(Some(header.into()), *result).into_iter().for_each(|it| self.push(it));
+                for piece in range_pieces(Some(header.into()), *result, self.cut) {
+                    self.push(piece);
+                }
                 return Ok(RESPONSE_RANGE);
             }
             // `prev_kv` has the same number as `kvs` of a range.
@@ -115,7 +126,7 @@ impl Layout {
         };
         self.push(Piece::Encoded(head));
         if let Some(previous) = previous {
-            self.push(Piece::KeyValues(Box::new(previous)));
+            self.push(Piece::key_values(previous, self.cut));
         }
         Ok(field)
     }

@@ -1,6 +1,7 @@
 //! A response message that is encoded as fast as its client reads, and the memory that it holds.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use etcd_budget::Reservation;
@@ -18,6 +19,7 @@ use crate::Error;
 use crate::admission::accounting::Admission;
 use crate::call::caller::Caller;
 use crate::call::response_header::Header;
+use crate::call::scope::Scope;
 use crate::kv::pager::{Pages, Piece};
 use crate::kv::range_encoder::EncodedRangeResponse;
 
@@ -67,20 +69,24 @@ pub(crate) enum Contents {
 
 impl Contents {
     /// A `RangeResponse`.
-    pub(crate) fn range(header: Option<Header>, result: RangeResult<FrozenRange>) -> Contents {
-        Contents::Paged(range_pieces(header, result).into())
+    pub(crate) fn range(
+        header: Option<Header>,
+        result: RangeResult<FrozenRange>,
+        cut: Option<&Arc<Scope>>,
+    ) -> Contents {
+        Contents::Paged(range_pieces(header, result, cut).into())
     }
 }
 
-pub(crate) fn range_pieces(header: Option<Header>, result: RangeResult<FrozenRange>) -> [Piece; 3] {
+pub(crate) fn range_pieces(
+    header: Option<Header>,
+    result: RangeResult<FrozenRange>,
+    cut: Option<&Arc<Scope>>,
+) -> [Piece; 3] {
     let mut head = Vec::new();
     header.inspect(|header| header.put_field(&mut head));
     let tail = RangeResponse { more: result.more, count: result.count, ..RangeResponse::default() };
-    [
-        Piece::Encoded(head),
-        Piece::KeyValues(Box::new(result.kvs)),
-        Piece::Encoded(tail.encode_to_vec()),
-    ]
+    [Piece::Encoded(head), Piece::key_values(result.kvs, cut), Piece::Encoded(tail.encode_to_vec())]
 }
 
 /// The key and the length of a field with a message.

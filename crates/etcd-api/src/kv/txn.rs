@@ -24,6 +24,7 @@ use crate::call::read_index::make_linearizable;
 use crate::call::request_metrics::RequestType;
 use crate::call::request_stats::{RequestStats, RequestSummary, ResponseSize};
 use crate::call::response_header::ResponseHeaders;
+use crate::call::scope::Scope;
 use crate::call::span_attributes;
 use crate::call::span_attributes::READ_INDEX;
 use crate::call::txn_kinds::{is_guarded_delete, is_read_only, is_serializable, read_ranges};
@@ -101,13 +102,19 @@ impl TxnHandler {
         caller: &Caller,
         received: ReceivedTxn,
     ) -> Result<TxnResult, Status> {
-        let (request, memory) = match received {
+        let (mut request, memory) = match received {
             ReceivedTxn::Small(request) => (request, None),
             ReceivedTxn::Large(large) => {
                 let (request, memory) = Box::pin(large.decode(&self.admission, caller)).await?;
                 (request, Some(memory))
             }
         };
+        // The checks see the caller's keys, since etcd lets a txn put a key that it deletes with an open end.
+        let checked = request.visit(|request| {
+            check_txn(request, self.limits.max_txn_ops)?;
+            check_overlaps(request)
+        });
+        caller.translate(&mut *request);
         caller.audit(|call| call.note_txn(&request));
         let summary = request.visit(RequestSummary::txn);
         let (key, operation_bytes) = summary.txn_cost();
@@ -127,10 +134,7 @@ impl TxnHandler {
         }
         // As in etcd, the quota is checked before the request.
         self.quota.check_quota(request.visit(txn_cost), caller, deadline).await?;
-        request.visit(|request| {
-            check_txn(request, self.limits.max_txn_ops)?;
-            check_overlaps(request)
-        })?;
+        checked?;
         let _step = caller.step("txn", || request.visit(span_attributes::txn));
         let (ExecutedTxn { mut result, succeeded, bytes }, ended) = match is_read_only(&request) {
             true => self.read_txn(caller, request, deadline).await?,
@@ -205,7 +209,8 @@ impl TxnHandler {
             // The write is applied, so it counts even if its client leaves now.
             let (budget, client, key) =
                 (self.admission.budget().clone(), self.admission.client(caller), key.clone());
-            let paged = Box::pin(Arc::clone(self).paged_write_txn(response, results, memory));
+            let cut = caller.cut().cloned();
+            let paged = Box::pin(Arc::clone(self).paged_write_txn(response, results, memory, cut));
             let paged = Box::pin(finish(paged, move |_| budget.charge_rates(&client, &key, bytes)));
             return Ok((paged.await?, ended));
         }
@@ -221,10 +226,12 @@ impl TxnHandler {
         reply: Deep<TxnResponse>,
         results: PagedResults,
         memory: Reservation,
+        cut: Option<Arc<Scope>>,
     ) -> Result<ExecutedTxn, Error> {
         let header = self.headers.with_leader(reply.header.unwrap_or_default());
-        let lay_out =
-            |results| reply.visit(|reply| response_layout::of_txn(header, reply, results));
+        let lay_out = |results| {
+            reply.visit(|reply| response_layout::of_txn(header, reply, results, cut.as_ref()))
+        };
         let response = self.write_paging.paged_response(results, memory, lay_out).await?;
         let (bytes, succeeded) = (response.len, reply.succeeded);
         Ok(ExecutedTxn { result: ReadResponse::Long(response), succeeded, bytes })
@@ -260,9 +267,10 @@ impl TxnHandler {
         let names_keys = !(request.compare.is_empty()
             && request.success.is_empty()
             && request.failure.is_empty());
-        let (response, keys) = match self.read_short(caller, &request)? {
+        let floor = self.authorizer.floor(&identity);
+        let (response, keys) = match self.read_short(caller, &request, floor)? {
             Some(short) => short,
-            None => Box::pin(self.read_long(caller, &request)).await?,
+            None => Box::pin(self.read_long(caller, &request, floor)).await?,
         };
         let ended = Instant::now();
         self.views.metrics().record_if_slow(ended - deadline.started);
@@ -283,8 +291,9 @@ impl TxnHandler {
         &self,
         caller: &Caller,
         request: &TxnRequest,
+        floor: i64,
     ) -> Result<Option<(ExecutedTxn, Vec<usize>)>, Error> {
-        let Some(mut response) = self.reader.short_txn(request)? else { return Ok(None) };
+        let Some(mut response) = self.reader.short_txn(request, floor)? else { return Ok(None) };
         response.header = self.headers.complete_header(response.header);
         let (succeeded, bytes) = (response.succeeded, response.encoded_len());
         let memory = match (bytes > SMALL_BYTES).then(|| self.admission.try_reserve(caller, bytes))
@@ -305,12 +314,14 @@ impl TxnHandler {
         &self,
         caller: &Caller,
         request: &TxnRequest,
+        floor: i64,
     ) -> Result<(ExecutedTxn, Vec<usize>), Error> {
-        let (txn, memory) = self.reader.long_txn(caller, request).await?;
+        let (txn, memory) = self.reader.long_txn(caller, request, floor).await?;
         let (succeeded, keys) =
             (txn.succeeded, txn.ranges.iter().map(|range| range.kvs.keys).collect());
         let header = self.headers.with_leader(self.headers.header(txn.revision));
-        let response = LongResponse::new(response_layout::of_read(header, txn)?, memory).await;
+        let contents = response_layout::of_read(header, txn, caller.cut())?;
+        let response = LongResponse::new(contents, memory).await;
         Ok((
             ExecutedTxn { bytes: response.len, result: ReadResponse::Long(response), succeeded },
             keys,

@@ -22,6 +22,7 @@ use crate::call::request_metrics::ClientStream;
 use crate::call::require_leader::Cancellation;
 use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
+use crate::lease::owners;
 use crate::lease::renewal::Renewer;
 use crate::lease::renewal_queue::OrderedRenewals;
 use crate::{Error, Limits, Metrics};
@@ -187,9 +188,9 @@ async fn renew(
     // The revision is read before the renewal. Clients rely on the keys of the lease having existed at the
     // revision of the response.
     let header = Some(keep_alives.headers.header(keep_alives.views.mvcc.revision()));
-    if keep_alives.views.auth.is_enabled() {
-        // Boxed, so that renewals without authentication allocate less.
-        Box::pin(permit(keep_alives, caller, id)).await?;
+    // Boxed, so that renewals without authentication allocate less.
+    if keep_alives.views.auth.is_enabled() && !Box::pin(may_exist(keep_alives, caller, id)).await? {
+        return Ok(LeaseKeepAliveResponse { header, id, ttl: 0 });
     }
     let ttl = match is_lone {
         true => keep_alives.renewer.renew_lone_lease(id).await?,
@@ -198,19 +199,26 @@ async fn renew(
     Ok(LeaseKeepAliveResponse { header, id, ttl })
 }
 
-async fn permit(keep_alives: &KeepAliveHandler, caller: &Caller, id: i64) -> Result<(), Error> {
+/// Checks that the caller may renew a lease. Returns false if its keyspace has no such lease.
+async fn may_exist(
+    keep_alives: &KeepAliveHandler,
+    caller: &Caller,
+    id: i64,
+) -> Result<bool, Error> {
     let KeepAliveHandler { views, authorizer, limits, .. } = keep_alives;
     let deadline = caller.deadline(limits);
     let check = |views: &Views, who: &Identity| {
         views.check_authenticated(who)?;
-        views.check_renewal(who, id)
+        authorizer.check_keyspace(who)?;
+        if who.keyspace.is_empty() { views.check_renewal(who, id) } else { Ok(()) }
     };
-    match authorizer.permit(caller, deadline, check).await {
+    let identity = match authorizer.permit(caller, deadline, check).await {
         // The caller may have seen a key of another user's lease that this member has not applied yet.
         Err(Error::PermissionDenied) if views.lessor.owner(id).is_some() => {
             make_linearizable(&authorizer.raft, deadline).await?;
-            authorizer.permit(caller, deadline, check).await.map(drop)
+            authorizer.permit(caller, deadline, check).await?
         }
-        permitted => permitted.map(drop),
-    }
+        permitted => permitted?,
+    };
+    Ok(!owners::is_outside_keyspace(authorizer, &identity, id, deadline).await?)
 }

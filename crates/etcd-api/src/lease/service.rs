@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use etcd_apply::{CommandResponse, LEASE_COST, Reply, Views};
+use etcd_auth::{Identity, lease_owner};
+use etcd_budget::Reservation;
 use etcd_grpc::deadline::Deadline;
 use etcd_proto::etcdserverpb::{
     InternalRaftRequest, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest,
@@ -141,17 +143,9 @@ impl LeaseService {
         let deadline = self.deadline(&request);
         let (caller, request) = Caller::split(request);
         let identity = self.authorizer.permit_any_user(&caller, deadline).await?;
+        self.authorizer.check_keyspace(&identity).map_err(Error::from)?;
         let id = request.id;
-        let memory = self.admission.reserve_lease_keys(&caller, &request).await?;
-        let known = self.ttl_reader.time_to_live_from_leader(request, deadline.at).await?;
-        let is_hidden = owners::is_hidden(&self.authorizer, &identity, id, deadline).await?;
-        let known = known.filter(|_| !is_hidden);
-        // The leader's keys are the newest, so the caller needs the right to read those.
-        let keys = known.as_ref().map_or(&[][..], |response| &response.keys[..]);
-        if !keys.is_empty() {
-            let check = |user: &_| self.views.check_lease_keys(user, keys);
-            self.authorizer.check_as(&caller, &identity, check)?;
-        }
+        let (known, memory) = self.visible_lease(&caller, &identity, request, deadline).await?;
         let mut response = known.unwrap_or_else(|| LeaseTimeToLiveResponse {
             id,
             ttl: NO_TTL,
@@ -161,6 +155,36 @@ impl LeaseService {
         Ok(holding(response, memory))
     }
 
+    /// The time to live of a lease, unless the caller may not know of it, and the memory of its keys.
+    async fn visible_lease(
+        &self,
+        caller: &Caller,
+        identity: &Identity,
+        request: LeaseTimeToLiveRequest,
+        deadline: Deadline,
+    ) -> Result<(Option<LeaseTimeToLiveResponse>, Option<Reservation>), Error> {
+        let id = request.id;
+        if owners::is_outside_keyspace(&self.authorizer, identity, id, deadline).await? {
+            return Ok((None, None));
+        }
+        let memory = self.admission.reserve_lease_keys(caller, &request).await?;
+        let known = self.ttl_reader.time_to_live_from_leader(request, deadline.at).await?;
+        if caller.scope().is_some() {
+            // The translation drops the keys of others, which root may have attached.
+            caller.check_keyspace(&self.views.auth.newest(), identity)?;
+            return Ok((known, memory));
+        }
+        let is_hidden = owners::is_hidden(&self.authorizer, identity, id, deadline).await?;
+        let known = known.filter(|_| !is_hidden);
+        // The leader's keys are the newest, so the caller needs the right to read those.
+        let keys = known.as_ref().map_or(&[][..], |response| &response.keys[..]);
+        if !keys.is_empty() {
+            let check = |user: &_| self.views.check_lease_keys(user, keys);
+            self.authorizer.check_as(caller, identity, check)?;
+        }
+        Ok((known, memory))
+    }
+
     pub(crate) async fn lease_leases(
         &self,
         request: Request<LeaseLeasesRequest>,
@@ -168,11 +192,13 @@ impl LeaseService {
         let deadline = self.deadline(&request);
         let (caller, _) = Caller::split(request);
         let identity = self.authorizer.permit_any_user(&caller, deadline).await?;
+        self.authorizer.check_keyspace(&identity).map_err(Error::from)?;
         let views = self.views.clone();
-        let memory = self
-            .admission
-            .reserve_whole(&caller, views.lessor.count() * LISTED_LEASE_BYTES)
-            .await?;
+        let count = match caller.scope() {
+            Some(scope) => views.lessor.count_owned_by(&lease_owner(&scope.prefix)) as usize,
+            None => views.lessor.count(),
+        };
+        let memory = self.admission.reserve_whole(&caller, count * LISTED_LEASE_BYTES).await?;
         let authorizer = self.authorizer.clone();
         // There may be a million leases.
         let ids = tokio::task::spawn_blocking(move || {

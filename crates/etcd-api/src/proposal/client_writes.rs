@@ -85,6 +85,9 @@ impl ClientWrites {
         if !identity.is_anonymous() {
             command.append_header(&identity.into());
         }
+        if let Some(scope) = caller.scope() {
+            command.keyspace_len = scope.uncounted_bytes();
+        }
         if let Some(author) = author {
             command.append_author(&author);
         }

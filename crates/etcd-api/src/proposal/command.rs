@@ -27,6 +27,8 @@ pub(crate) struct EncodedCommand<B = BytesMut> {
     header_len: Option<usize>,
     /// The length of the field with the author, which etcd does not have.
     author_len: usize,
+    /// The bytes that it has only because its caller has a keyspace.
+    pub(crate) keyspace_len: usize,
     /// Receives the key-values of a txn or a delete, if they are too large for its reply.
     pub(crate) paged: Option<PagedResults>,
 }
@@ -41,7 +43,7 @@ impl EncodedCommand {
     /// Takes a command that is encoded already, and has no header.
     pub(crate) fn of_bytes(fields: Bytes) -> EncodedCommand {
         let fields = fields.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..]));
-        EncodedCommand { fields, header_len: None, author_len: 0, paged: None }
+        EncodedCommand { fields, header_len: None, author_len: 0, keyspace_len: 0, paged: None }
     }
 
     pub(crate) fn put(request: &PutRequest) -> EncodedCommand {
@@ -63,7 +65,7 @@ impl EncodedCommand {
         encode_key(number, WireType::LengthDelimited, &mut fields);
         encode_varint(len as u64, &mut fields);
         request.encode_raw(&mut fields);
-        EncodedCommand { fields, header_len: None, author_len: 0, paged: None }
+        EncodedCommand { fields, header_len: None, author_len: 0, keyspace_len: 0, paged: None }
     }
 
     /// Appends the header with the user.
@@ -86,8 +88,8 @@ impl EncodedCommand {
     }
 
     pub(crate) fn freeze(self) -> EncodedCommand<Bytes> {
-        let EncodedCommand { fields, header_len, author_len, paged } = self;
-        EncodedCommand { fields: fields.freeze(), header_len, author_len, paged }
+        let EncodedCommand { fields, header_len, author_len, keyspace_len, paged } = self;
+        EncodedCommand { fields: fields.freeze(), header_len, author_len, keyspace_len, paged }
     }
 }
 
@@ -115,7 +117,8 @@ impl<B: AsRef<[u8]> + Into<Bytes>> EncodedCommand<B> {
             None => header_field_len(id.encoded_len()),
             Some(ours) => header_field_len(ours + id.encoded_len()) - header_field_len(ours),
         };
-        self.fields.as_ref().len() - self.author_len + additional
+        (self.fields.as_ref().len() - self.author_len + additional)
+            .saturating_sub(self.keyspace_len)
     }
 
     pub(crate) fn into_bytes(self) -> Bytes {

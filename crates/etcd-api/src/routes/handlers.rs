@@ -13,6 +13,7 @@ use etcd_grpc::methods::{DELETE_RANGE, GrpcService, PUT, RANGE, RpcType, TXN};
 use etcd_grpc::request_counter::count_request_bytes;
 use etcd_grpc::status_compat::unknown_method;
 use etcd_grpc::unary_fast_path::{read_request, respond_in_frames};
+use etcd_namespace::Keyed;
 use etcd_transport::Connection;
 use futures_util::future::BoxFuture;
 use prost::Message;
@@ -25,6 +26,7 @@ use crate::admission::unary_request::RequestMemory;
 use crate::admission::{request_stream, unary_request};
 use crate::audit::subject::Subject;
 use crate::auth::service::AuthService;
+use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::request_stats::log_slow;
 use crate::call::response_header::ResponseHeaders;
@@ -43,6 +45,7 @@ use crate::lease::service::LeaseService;
 use crate::maintenance::health_service::HealthService;
 use crate::maintenance::service::MaintenanceService;
 use crate::routes::encoder::IntoHttp as _;
+use crate::routes::keyspace;
 use crate::tenants::TenantService;
 use crate::watch::stream::WatchService;
 
@@ -73,9 +76,10 @@ macro_rules! read {
 macro_rules! serve {
     ($handlers:ident, $request:ident, $decode:path, |$caller:ident, $message:ident| $handler:expr) => {
         Box::pin(async move {
-            let ($caller, $message, _memory) = read!($handlers, $request, $decode);
+            let ($caller, mut $message, _memory) = read!($handlers, $request, $decode);
+            $caller.translate(&mut $message);
             $caller.audit(|call| call.note_request(&$message));
-            Ok($handler.await.into_http(&$handlers.headers))
+            Ok($handler.await.into_http(&$handlers.headers, $caller.cut()))
         })
     };
 }
@@ -85,8 +89,9 @@ macro_rules! serve_rare {
     ($handlers:ident, $request:ident, $service:ident.$method:ident) => {
         Box::pin(async move {
             let (caller, message, _memory) = $handlers.read_rare($request).await?;
+            let cut = caller.cut().cloned();
             let response = $handlers.$service.$method(caller.join(message)).await;
-            Ok(response.into_http(&$handlers.headers))
+            Ok(response.into_http(&$handlers.headers, cut.as_ref()))
         })
     };
 }
@@ -94,6 +99,7 @@ macro_rules! serve_rare {
 pub(crate) struct Handlers {
     pub(crate) max_message_bytes: usize,
     pub(crate) slow_request: Duration,
+    pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) admission: Arc<Admission>,
     pub(crate) headers: Arc<ResponseHeaders>,
     pub(crate) puts: Arc<PutHandler>,
@@ -116,12 +122,36 @@ pub(crate) struct Handlers {
 }
 
 impl Handlers {
-    /// Starts a call. The four methods that nearly all calls use log their own statistics.
+    /// Starts a call.
     pub(crate) fn call<B>(
         self: Arc<Self>,
         method: &Arc<MethodMetrics>,
-        request: Request<B>,
+        mut request: Request<B>,
     ) -> Handled
+    where
+        B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
+        B::Error: Into<axum::BoxError> + Send + Unpin,
+    {
+        if !self.authorizer.auth().has_keyspaces() {
+            return self.dispatch(method, request);
+        }
+        let method = Arc::clone(method);
+        Box::pin(async move {
+            let mut caller = Caller::of(&mut request);
+            let deadline = caller.deadline(&self.admission.limits);
+            keyspace::enter(&self.authorizer, &mut caller, &method, deadline).await;
+            let scope = caller.scope().cloned();
+            caller.put_back(&mut request);
+            let response = self.dispatch(&method, request).await?;
+            Ok(match scope {
+                Some(scope) => keyspace::hide_prefix(scope, response),
+                None => response,
+            })
+        })
+    }
+
+    /// Passes a call to its handler. The four methods that nearly all calls use log their own statistics.
+    fn dispatch<B>(self: Arc<Self>, method: &Arc<MethodMetrics>, request: Request<B>) -> Handled
     where
         B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
         B::Error: Into<axum::BoxError> + Send + Unpin,
@@ -171,7 +201,7 @@ impl Handlers {
                 .lease
                 .lease_keep_alive(decoder::stream(request, limit).await?)
                 .await
-                .into_http(&self.headers),
+                .into_http(&self.headers, None),
         })
     }
 
@@ -184,13 +214,15 @@ impl Handlers {
         Box::pin(async move { Ok(read!(self, request, decode)) })
     }
 
-    async fn read_rare<M: Message + Default + Subject + 'static>(
+    /// A new method compiles only once its request says which keys it has.
+    async fn read_rare<M: Message + Default + Keyed + Subject + 'static>(
         &self,
         request: Request<Body>,
     ) -> Read<M> {
         let decode = |bytes| Ok(AnyRequest(Box::new(decoder::message::<M>(bytes)?)));
         let (caller, message, memory) = self.read_any(request, decode).await?;
-        let message: M = *message.0.downcast().expect("it was decoded as this type");
+        let mut message: M = *message.0.downcast().expect("it was decoded as this type");
+        caller.translate(&mut message);
         caller.audit(|call| call.note_request(&message));
         Ok((caller, message, memory))
     }
@@ -204,7 +236,7 @@ impl Handlers {
             (Kv, "RangeStream") => Box::pin(async move {
                 let (caller, range, _memory) = self.read_rare(request).await?;
                 let stream = self.range_streams.execute_range_stream(caller, range).await;
-                Ok(stream.into_http(&self.headers))
+                Ok(stream.into_http(&self.headers, None))
             }),
             (Kv, "Compact") => to!(compactions.compact),
             (Cluster, "MemberAdd") => to!(cluster.member_add),

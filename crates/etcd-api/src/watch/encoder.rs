@@ -1,9 +1,12 @@
 //! Encodes watch responses from changes that are stored in their encoded form.
 
+use std::sync::Arc;
+
 use bytes::{BufMut, Bytes, BytesMut};
 use etcd_grpc::response_body::Held;
 use etcd_grpc::unary_fast_path::check_len;
 use etcd_mvcc::{Kind, field_bytes};
+use etcd_namespace::ForeignKey;
 use etcd_proto::etcdserverpb::WatchResponse;
 use etcd_proto::grpc_framing::{PREFIX_BYTES, put_prefix};
 use etcd_proto::mvccpb::event::EventType;
@@ -14,7 +17,9 @@ use prost::encoding::{
 };
 use tonic::Status;
 
+use crate::Error;
 use crate::call::response_header::Header;
+use crate::call::scope::Scope;
 
 /// A frame ends after the event that takes it to this length. A longer record is not copied, unless its event has a `prev_kv`.
 pub(crate) const FRAME_BYTES: usize = 32 << 10;
@@ -72,6 +77,7 @@ impl EncodedWatchResponse {
     /// The message is too long to be sent.
     pub(crate) fn encode_start(
         &self,
+        encoder: &EventEncoder,
         headers: &mut HeaderCache,
         target: &mut BytesMut,
     ) -> Result<(), Status> {
@@ -79,7 +85,7 @@ impl EncodedWatchResponse {
             EncodedWatchResponse::Message(header, fields) => (header, fields.encoded_len()),
             EncodedWatchResponse::Changed(header, changed, prev_kvs) => {
                 let lens = events(changed, prev_kvs.as_deref(), 0)
-                    .map(|(change, previous)| field_len(change, previous_len(previous)));
+                    .map(|(change, previous)| encoder.field_len(change, previous.map(Bytes::len)));
                 (header, id_len(changed.id) + lens.sum::<usize>())
             }
             EncodedWatchResponse::Part(_) => return Ok(()),
@@ -108,23 +114,29 @@ impl EncodedWatchResponse {
 
     /// Appends the events from `next` on until the frame is full. Returns a long record that was
     /// not copied, and must follow the frame.
-    pub(crate) fn encode_events(&self, next: &mut usize, target: &mut BytesMut) -> Option<Bytes> {
-        let EncodedWatchResponse::Changed(_, changed, prev_kvs) = self else { return None };
+    pub(crate) fn encode_events(
+        &self,
+        encoder: &EventEncoder,
+        next: &mut usize,
+        target: &mut BytesMut,
+    ) -> Result<Option<Bytes>, Error> {
+        let EncodedWatchResponse::Changed(_, changed, prev_kvs) = self else { return Ok(None) };
         let mut events = events(changed, prev_kvs.as_deref(), *next);
-        while target.len() < FRAME_BYTES {
-            let (change, previous) = events.next()?;
+        while target.len() < FRAME_BYTES
+            && let Some((change, previous)) = events.next()
+        {
             *next += 1;
-            put_field_start(change, previous_len(previous), target);
+            let rest = encoder.put_field_start(change, previous.map(Bytes::len), target)?;
             if change.record.len() > FRAME_BYTES && previous.is_none() {
-                return Some(change.record.clone());
+                return Ok(Some(change.record.slice(rest..)));
             }
-            target.put_slice(&change.record);
+            target.put_slice(&change.record[rest..]);
             if let Some(previous) = previous {
-                put_previous_start(previous, target);
-                target.put_slice(previous);
+                let rest = encoder.put_previous_start(previous, target)?;
+                target.put_slice(&previous[rest..]);
             }
         }
-        None
+        Ok(None)
     }
 }
 
@@ -168,42 +180,78 @@ fn event_type(change: &Change) -> EventType {
     }
 }
 
-/// The length of a change's event.
-fn event_len(change: &Change) -> usize {
-    let event_type = match event_type(change) {
-        EventType::Put => 0,
-        other => int32::encoded_len(EVENT_TYPE, &(other as i32)),
-    };
-    event_type + prost::encoding::bytes::encoded_len(EVENT_KV, &change.record)
+/// Encodes the events of one stream. The records that all watchers share lose the prefix of its keyspace as they are
+/// copied. A `previous` argument is the stored length of the event's previous record.
+#[derive(Clone)]
+pub(crate) struct EventEncoder {
+    cut: Option<Arc<Scope>>,
+    /// What each record loses.
+    prefix_len: usize,
 }
 
-/// The length of the event with its field's key and length, if `more` bytes follow its record.
-pub(crate) fn field_len(change: &Change, more: usize) -> usize {
-    let len = event_len(change) + more;
-    key_len(EVENTS) + encoded_len_varint(len as u64) + len
-}
-
-/// Appends an event up to its record, which `more` bytes follow.
-pub(crate) fn put_field_start(change: &Change, more: usize, target: &mut impl BufMut) {
-    encode_key(EVENTS, WireType::LengthDelimited, target);
-    encode_varint((event_len(change) + more) as u64, target);
-    let event_type = event_type(change);
-    if event_type != EventType::Put {
-        int32::encode(EVENT_TYPE, &(event_type as i32), target);
+impl EventEncoder {
+    pub(crate) fn new(cut: Option<&Arc<Scope>>) -> EventEncoder {
+        EventEncoder { cut: cut.cloned(), prefix_len: cut.map_or(0, |scope| scope.prefix.len()) }
     }
-    encode_key(EVENT_KV, WireType::LengthDelimited, target);
-    encode_varint(change.record.len() as u64, target);
-}
 
-/// The length of the field with a previous record; zero for none.
-pub(crate) fn previous_len(previous: Option<&Bytes>) -> usize {
-    previous.map_or(0, |record| field_bytes(record.len()))
-}
+    /// The length of an event with its field's key and length.
+    pub(crate) fn field_len(&self, change: &Change, previous: Option<usize>) -> usize {
+        let len = self.event_len(change, previous);
+        key_len(EVENTS) + encoded_len_varint(len as u64) + len
+    }
 
-/// Appends the field with a previous record, up to that record.
-pub(crate) fn put_previous_start(record: &Bytes, target: &mut impl BufMut) {
-    encode_key(EVENT_PREV_KV, WireType::LengthDelimited, target);
-    encode_varint(record.len() as u64, target);
+    /// Appends the start of an event. Returns where the part of its record begins that must follow.
+    pub(crate) fn put_field_start(
+        &self,
+        change: &Change,
+        previous: Option<usize>,
+        target: &mut impl BufMut,
+    ) -> Result<usize, Error> {
+        encode_key(EVENTS, WireType::LengthDelimited, target);
+        encode_varint(self.event_len(change, previous) as u64, target);
+        let event_type = event_type(change);
+        if event_type != EventType::Put {
+            int32::encode(EVENT_TYPE, &(event_type as i32), target);
+        }
+        self.put_record_start(EVENT_KV, &change.record, target)
+    }
+
+    /// Like [`EventEncoder::put_field_start`], for the field with a previous record.
+    pub(crate) fn put_previous_start(
+        &self,
+        record: &[u8],
+        target: &mut impl BufMut,
+    ) -> Result<usize, Error> {
+        self.put_record_start(EVENT_PREV_KV, record, target)
+    }
+
+    #[inline]
+    fn put_record_start(
+        &self,
+        field: u32,
+        record: &[u8],
+        target: &mut impl BufMut,
+    ) -> Result<usize, Error> {
+        encode_key(field, WireType::LengthDelimited, target);
+        encode_varint(self.sent_len(record.len()) as u64, target);
+        let Some(scope) = &self.cut else { return Ok(0) };
+        let (head, rest) = scope.namespace.split_record(record).ok_or(ForeignKey)?;
+        target.put_slice(&head);
+        Ok(rest)
+    }
+
+    fn event_len(&self, change: &Change, previous: Option<usize>) -> usize {
+        let event_type = match event_type(change) {
+            EventType::Put => 0,
+            other => int32::encoded_len(EVENT_TYPE, &(other as i32)),
+        };
+        let field = |stored_len| field_bytes(self.sent_len(stored_len));
+        event_type + field(change.record.len()) + previous.map_or(0, field)
+    }
+
+    fn sent_len(&self, stored_len: usize) -> usize {
+        stored_len.saturating_sub(self.prefix_len)
+    }
 }
 
 #[cfg(test)]
@@ -238,6 +286,7 @@ mod tests {
         let delete = DeleteRangeRequest { key: "a".into(), ..DeleteRangeRequest::default() };
         harness.kv().delete_range(delete).await.expect("a delete");
         let mut headers = HeaderCache::default();
+        let encoder = EventEncoder::new(None);
         let cases = [(0, 5), (1, 5), (i64::MAX, 6), (-1, 0)];
         for ((id, revision), has_previous) in
             cases.into_iter().flat_map(|it| [(it, false), (it, true)])
@@ -264,8 +313,8 @@ mod tests {
                 (EncodedWatchResponse::message(header.into(), fields.clone()), fields),
             ] {
                 let (mut encoded, mut next) = (BytesMut::new(), 0);
-                response.encode_start(&mut headers, &mut encoded).expect("it is short");
-                assert_eq!(response.encode_events(&mut next, &mut encoded), None);
+                response.encode_start(&encoder, &mut headers, &mut encoded).expect("it is short");
+                assert_eq!(response.encode_events(&encoder, &mut next, &mut encoded), Ok(None));
                 assert_eq!(encoded, with_prefix(&expected.encode_to_vec()));
                 assert_eq!([next, response.events()], [expected.events.len(); 2]);
             }

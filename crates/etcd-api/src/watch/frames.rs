@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::stream::{BoxStream, Stream};
 use tonic::Status;
 
-use crate::watch::encoder::{EncodedWatchResponse, FRAME_BYTES, HeaderCache};
+use crate::watch::encoder::{EncodedWatchResponse, EventEncoder, FRAME_BYTES, HeaderCache};
 
 /// A stream keeps a buffer up to this size for its next frame.
 const KEPT_BYTES: usize = 4 << 10;
@@ -21,17 +21,19 @@ pub(crate) struct WatchFrames {
     /// The response that is being encoded, and the index of its next event.
     current: Option<(EncodedWatchResponse, usize)>,
     headers: HeaderCache,
+    encoder: EventEncoder,
     buffer: BytesMut,
     /// A long record or the final status, which follows the buffer.
     after_buffer: Option<Result<Bytes, Status>>,
 }
 
 impl WatchFrames {
-    pub(crate) fn new(responses: Responses) -> WatchFrames {
+    pub(crate) fn new(responses: Responses, encoder: EventEncoder) -> WatchFrames {
         WatchFrames {
             responses,
             current: None,
             headers: HeaderCache::default(),
+            encoder,
             buffer: BytesMut::new(),
             after_buffer: None,
         }
@@ -42,7 +44,8 @@ impl WatchFrames {
             if let Some((response, next)) = &mut self.current
                 && *next < response.events()
             {
-                self.after_buffer = response.encode_events(next, &mut self.buffer).map(Ok);
+                self.after_buffer =
+                    response.encode_events(&self.encoder, next, &mut self.buffer)?.map(Ok);
                 continue;
             }
             self.current = None;
@@ -51,7 +54,7 @@ impl WatchFrames {
                 self.after_buffer = Some(Ok(part));
                 break;
             }
-            response.encode_start(&mut self.headers, &mut self.buffer)?;
+            response.encode_start(&self.encoder, &mut self.headers, &mut self.buffer)?;
             self.current = Some((response, 0));
         }
         Ok(())

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use etcd_budget::{Budget, Client, Counted, Pool, Reservation};
 use etcd_grpc::unary_fast_path::check_len;
-use etcd_mvcc::{FrozenVersions, Mvcc, field_bytes};
+use etcd_mvcc::{FrozenVersions, Mvcc};
 use etcd_proto::etcdserverpb::WatchResponse;
 use etcd_proto::grpc_framing::put_prefix;
 use etcd_watch::{Change, Changed, RESPONSE_BYTES};
@@ -16,9 +16,7 @@ use tonic::Status;
 
 use crate::Error;
 use crate::call::response_header::Header;
-use crate::watch::encoder::{
-    FRAME_BYTES, field_len, previous_len, put_field_start, put_previous_start,
-};
+use crate::watch::encoder::{EventEncoder, FRAME_BYTES};
 
 /// A page ends after the event that takes it to this length.
 const PAGE_BYTES: usize = 64 << 10;
@@ -36,14 +34,23 @@ pub(crate) struct Wanted {
     pub(crate) header: Header,
     /// The store, if events have previous values.
     pub(crate) previous: Option<Mvcc>,
+    /// No previous value is read below this revision.
+    pub(crate) floor: i64,
     /// Fragments have less than this length.
     pub(crate) max_bytes: Option<usize>,
+    pub(crate) encoder: EventEncoder,
+}
+
+/// The revision at which a change has its previous value, unless that is below the floor of the watcher's keyspace.
+pub(crate) fn previous_revision(change: &Change, floor: i64) -> Option<i64> {
+    change.previous_revision().filter(|revision| *revision >= floor)
 }
 
 /// The unsent part of the responses with some changes, or of their fragments.
 pub(crate) struct PagedEvents {
     changed: Changed,
     previous: Option<FrozenVersions>,
+    encoder: EventEncoder,
     /// The index of the first event of each message, and what precedes that.
     heads: VecDeque<(usize, BytesMut)>,
     /// The index of the next event to encode, and the length from there on.
@@ -77,7 +84,7 @@ impl ReservedEvents {
             let has_share =
                 budget.used(Pool::Lists) <= budget.capacity(Pool::Lists) / WHOLE_DIVISOR;
             if events.unread <= WHOLE_BYTES && has_share && memory.try_spare(page + events.unread) {
-                events.read_page(WHOLE_BYTES).map_err(Error::from)?;
+                events.read_page(WHOLE_BYTES)?;
                 memory.resize(page);
             }
             Ok::<_, Status>((events, memory))
@@ -86,7 +93,7 @@ impl ReservedEvents {
         if events.unread == 0 {
             return Ok(Box::new(ReservedEvents { events, memory: Arc::new(memory) }));
         }
-        let longest = (0..events.changed.count()).map(|at| events.previous_len(at)).max();
+        let longest = (0..events.changed.count()).filter_map(|at| events.previous_len(at)).max();
         let list = events.previous.as_ref().map_or(0, FrozenVersions::memory_bytes);
         // One page is read while the transport has the one before.
         let pages = 2 * (PAGE_BYTES + longest.unwrap_or(0)) + send_buffer;
@@ -117,10 +124,13 @@ impl ReservedEvents {
 
 impl PagedEvents {
     fn measure(changed: Changed, wanted: &Wanted) -> Result<PagedEvents, Status> {
-        let versions = changed.iter().map(|it| Some((&it.kv.key[..], it.previous_revision()?)));
+        let versions =
+            changed.iter().map(|it| Some((&it.kv.key[..], previous_revision(it, wanted.floor)?)));
         let previous = wanted.previous.as_ref().map(|mvcc| mvcc.reader().frozen_versions(versions));
         let (heads, parts) = Default::default();
-        let mut events = PagedEvents { changed, previous, heads, next: 0, unread: 0, parts };
+        let encoder = wanted.encoder.clone();
+        let mut events =
+            PagedEvents { changed, previous, encoder, heads, next: 0, unread: 0, parts };
         let lens = Vec::from_iter(events.lens(0));
         events.unread = lens.iter().sum();
         for (response, revision) in responses(&events.changed, &lens) {
@@ -140,15 +150,15 @@ impl PagedEvents {
     /// The lengths of the events from `first` on.
     fn lens(&self, first: usize) -> impl Iterator<Item = usize> {
         let changes = self.changed.iter().skip(first).zip(first..);
-        changes.map(|(change, index)| field_len(change, self.previous_len(index)))
+        changes.map(|(change, index)| self.encoder.field_len(change, self.previous_len(index)))
     }
 
-    /// The length of the field with the previous key-value.
-    fn previous_len(&self, index: usize) -> usize {
-        self.previous.as_ref().and_then(|previous| previous.len_at(index)).map_or(0, field_bytes)
+    /// The stored length of the previous key-value.
+    fn previous_len(&self, index: usize) -> Option<usize> {
+        self.previous.as_ref()?.len_at(index)
     }
 
-    fn read_page(&mut self, page_bytes: usize) -> Result<(), etcd_mvcc::Error> {
+    fn read_page(&mut self, page_bytes: usize) -> Result<(), Error> {
         let (first, mut end, mut bytes) = (self.next, self.next, 0);
         for len in self.lens(first) {
             (end, bytes) = (end + 1, bytes + len);
@@ -163,7 +173,13 @@ impl PagedEvents {
             if let Some((_, head)) = self.heads.pop_front_if(|(at, _)| *at == index) {
                 page.put_slice(&head);
             }
-            put_event(change, previous.next().flatten(), &mut page, &mut self.parts);
+            put_event(
+                &self.encoder,
+                change,
+                previous.next().flatten(),
+                &mut page,
+                &mut self.parts,
+            )?;
         }
         self.parts.extend((!page.is_empty()).then(|| page.freeze()));
         (self.next, self.unread) = (end, self.unread - bytes);
@@ -232,19 +248,22 @@ fn head(header: Header, fields: &WatchResponse, len: usize) -> Result<BytesMut, 
 
 /// Appends an event to `page`. A long record is not copied: it follows the page in `parts`.
 fn put_event(
+    encoder: &EventEncoder,
     change: &Change,
     previous: Option<Bytes>,
     page: &mut BytesMut,
     parts: &mut VecDeque<Bytes>,
-) {
-    let mut put = |record: &Bytes, page: &mut BytesMut| match record.len() > FRAME_BYTES {
-        true => parts.extend([page.split().freeze(), record.clone()]),
-        false => page.put_slice(record),
-    };
-    put_field_start(change, previous_len(previous.as_ref()), page);
-    put(&change.record, page);
+) -> Result<(), Error> {
+    let mut put =
+        |record: &Bytes, rest: usize, page: &mut BytesMut| match record.len() > FRAME_BYTES {
+            true => parts.extend([page.split().freeze(), record.slice(rest..)]),
+            false => page.put_slice(&record[rest..]),
+        };
+    let rest = encoder.put_field_start(change, previous.as_ref().map(Bytes::len), page)?;
+    put(&change.record, rest, page);
     if let Some(previous) = previous {
-        put_previous_start(&previous, page);
-        put(&previous, page);
+        let rest = encoder.put_previous_start(&previous, page)?;
+        put(&previous, rest, page);
     }
+    Ok(())
 }

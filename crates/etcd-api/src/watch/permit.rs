@@ -5,16 +5,38 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_apply::Views;
-use etcd_auth::{Identity, Right, Store};
+use etcd_auth::{Identity, Refusal, Right, Store};
 use etcd_grpc::deadline::Deadline;
 use etcd_mvcc::KeyRange;
 use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use tonic::Status;
 
 use crate::audit::audited_call::Written;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::{Error, Limits};
+
+/// Why a watcher is not created, or cannot continue.
+pub(crate) enum Rejection {
+    /// The reason with which the watcher is canceled.
+    Watcher(String),
+    /// The status that ends the whole call. Clients give up a canceled watcher, but resume after this.
+    Call(Status),
+}
+
+/// The reason has Go's format of a status. Most errors are reported as `PermissionDenied`, as in etcd.
+impl From<Error> for Rejection {
+    fn from(error: Error) -> Rejection {
+        let (code, error) = match error {
+            Error::KeyspaceClosed | Error::KeyspaceChanged => return Rejection::Call(error.into()),
+            Error::InvalidAuthToken => ("Unauthenticated", error),
+            Error::AuthOldRevision | Error::UserEmpty => ("InvalidArgument", error),
+            _ => ("PermissionDenied", Error::PermissionDenied),
+        };
+        Rejection::Watcher(format!("rpc error: code = {code} desc = {error}"))
+    }
+}
 
 /// The rights of a watch stream's client.
 pub(crate) struct WatchPermit {
@@ -86,31 +108,33 @@ impl WatchPermit {
         OptionFuture::from(self.unlogged.take()).await;
     }
 
+    /// The floor of the client's keyspace, once a watcher is authorized.
+    pub(crate) fn floor(&self, authorizer: &Authorizer) -> i64 {
+        authorizer.floor(&self.identity)
+    }
+
     /// Authenticates the client, and checks whether it may watch a range. No response may be sent before the check is
     /// [logged](WatchPermit::logged).
-    ///
-    /// # Errors
-    /// The text of the status in Go's format. Most errors are reported as `PermissionDenied`, as in
-    /// etcd.
     pub(crate) async fn authorize(
         &mut self,
         authorizer: &Authorizer,
         caller: &Caller,
         key: &[u8],
         range_end: &[u8],
-    ) -> Result<(), String> {
+    ) -> Result<(), Rejection> {
         let deadline = Deadline::of(caller.metadata(), self.request_timeout);
         let mut password_hash = None;
         let check = |views: &Views, identity: &Identity| {
             // It is read first, so that the check refuses an identity that is older than this hash.
             password_hash = views.auth.store().password_hash(&identity.user).cloned();
-            views.check_range(identity, key, range_end)
+            views.check_range(identity, key, range_end)?;
+            Ok(caller.scope().map_or(Ok(()), |scope| scope.check_epoch(&views.auth.store()))?)
         };
         let permitted = authorizer.permit(caller, deadline, check).await;
         let mut written = None;
         caller.audit(|call| written = call.log_watcher(key, range_end, permitted.as_ref().err()));
         self.unlogged = written.or(self.unlogged.take());
-        self.identity = permitted.map_err(reason)?;
+        self.identity = permitted?;
         self.password_hash = password_hash.filter(|_| caller.token().is_some());
         Ok(())
     }
@@ -119,26 +143,33 @@ impl WatchPermit {
     /// authenticated again, since its token may have expired, or may be older than the change.
     ///
     /// # Errors
-    /// The text with which a new watcher is rejected.
+    /// As for a new watcher.
     pub(crate) async fn reauthorize(
         &mut self,
         authorizer: &Authorizer,
         caller: &Caller,
         range: &KeyRange,
-    ) -> Result<(), String> {
+    ) -> Result<(), Rejection> {
         let (key, range_end) = match range {
             KeyRange::One(key) => (&key[..], &b""[..]),
             KeyRange::From(key) => (&key[..], &b"\0"[..]),
             KeyRange::Span(key, range_end) => (&key[..], &range_end[..]),
         };
-        if self.covers(&authorizer.auth().newest(), key, range_end) {
+        let store = authorizer.auth().newest();
+        // This comes first, since a change of the keyspace also makes a JWT old.
+        if let Err(refusal @ (Refusal::KeyspaceClosed | Refusal::KeyspaceChanged)) =
+            caller.check_keyspace(&store, &self.identity)
+        {
+            return Err(Error::from(refusal).into());
+        }
+        if self.covers(&store, key, range_end) {
             return Ok(());
         }
         self.authorize(authorizer, caller, key, range_end).await?;
         // `authorize` checks the current store, and a newer one may have come since.
         match self.covers(&authorizer.auth().newest(), key, range_end) {
             true => Ok(()),
-            false => Err(reason(Error::PermissionDenied)),
+            false => Err(Error::PermissionDenied.into()),
         }
     }
 
@@ -146,13 +177,4 @@ impl WatchPermit {
         let now = Identity { revision: store.revision(), ..self.identity.clone() };
         !store.is_enabled() || store.check_keys(&now, Right::Read, key, range_end).is_ok()
     }
-}
-
-fn reason(error: Error) -> String {
-    let (code, error) = match error {
-        Error::InvalidAuthToken => ("Unauthenticated", error),
-        Error::AuthOldRevision | Error::UserEmpty => ("InvalidArgument", error),
-        _ => ("PermissionDenied", Error::PermissionDenied),
-    };
-    format!("rpc error: code = {code} desc = {error}")
 }

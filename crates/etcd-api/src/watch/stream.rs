@@ -34,7 +34,7 @@ use crate::call::different_data::check_readable;
 use crate::call::request_metrics::ClientStream;
 use crate::call::require_leader::Cancellation;
 use crate::call::response_header::ResponseHeaders;
-use crate::watch::encoder::EncodedWatchResponse;
+use crate::watch::encoder::{EncodedWatchResponse, EventEncoder};
 use crate::watch::frames::WatchFrames;
 use crate::watch::paged_events::ReservedEvents;
 use crate::watch::permit::WatchPermit;
@@ -76,8 +76,9 @@ impl WatchService {
         request: tonic::Request<Streaming<WatchRequest>>,
     ) -> WatchFrames {
         let (caller, requests) = Caller::split(request);
+        let encoder = EventEncoder::new(caller.cut());
         if let Err(error) = check_readable(&self.raft, &caller) {
-            return WatchFrames::new(Box::pin(stream::iter([Err(error.into())])));
+            return WatchFrames::new(Box::pin(stream::iter([Err(error.into())])), encoder);
         }
         let cancellation =
             Cancellation::new(&self.stopping, &self.raft, caller.metadata().as_ref());
@@ -86,7 +87,7 @@ impl WatchService {
         let next = async |mut watch: Box<WatchCall>| {
             Ok::<_, Status>(Some((stream::iter(watch.next().await?).map(Ok), watch)))
         };
-        WatchFrames::new(Box::pin(stream::try_unfold(watch, next).try_flatten()))
+        WatchFrames::new(Box::pin(stream::try_unfold(watch, next).try_flatten()), encoder)
     }
 }
 
@@ -139,6 +140,8 @@ struct WatchOptions {
     progress: Progress,
     /// Its part of the memory of the call's watchers.
     bytes: usize,
+    /// The floor of its keyspace when it was created. It gets no previous value from below that.
+    floor: i64,
     /// Set once the watcher exists.
     _counted: Option<CountedWatcher>,
 }
@@ -422,13 +425,9 @@ impl WatchCall {
             }
             Notification::Compacted { id, .. } | Notification::Progress { id: Some(id), .. }
                 if !self.watchers.contains_key(&id) => {}
-            Notification::Compacted { id, compact_revision } => self.send(WatchResponse {
-                watch_id: id,
-                canceled: true,
-                compact_revision,
-                // The revision is left out here, and only here (behaviour of etcd 3.7.5).
-                ..self.response(0)
-            }),
+            Notification::Compacted { id, compact_revision } => {
+                self.send_compacted(id, compact_revision)
+            }
             // It would also advance a watcher that was removed without a response.
             Notification::Progress { .. } if self.end.is_some() => return Ok(()),
             Notification::Progress { id, revision } => {

@@ -12,8 +12,8 @@ use tonic::Status;
 use super::{Progress, WatchCall, WatchOptions};
 use crate::admission::accounting::SMALL_BYTES;
 use crate::call::response_header::Header;
-use crate::watch::encoder::{EncodedWatchResponse, PrevKvs};
-use crate::watch::paged_events::{ReservedEvents, Wanted};
+use crate::watch::encoder::{EncodedWatchResponse, EventEncoder, PrevKvs};
+use crate::watch::paged_events::{ReservedEvents, Wanted, previous_revision};
 
 /// The maximum number of previous values that are read on the task of the stream. More are paged.
 const INLINE_PREVIOUS: usize = 64;
@@ -53,19 +53,20 @@ impl WatchCall {
             options.progress = Progress::Elided;
         }
         let header = Header { fields: self.service.headers.header(revision), leader };
-        let WatchOptions { previous, fragments: fragmented, .. } = *options;
+        let WatchOptions { previous, fragments: fragmented, floor, .. } = *options;
         // Such a response has nothing to read or to split, and the hub has counted its memory.
         if !previous && (!fragmented || changed.count() == 1) {
             self.responses.push(EncodedWatchResponse::Changed(header, changed, None));
             return Ok(());
         }
         let mvcc = previous.then_some(&self.service.views.mvcc);
-        if let Some(prev_kvs) = self.inline_prev_kvs(&changed, mvcc) {
+        if let Some(prev_kvs) = self.inline_prev_kvs(&changed, mvcc, floor) {
             self.responses.push(EncodedWatchResponse::Changed(header, changed, Some(prev_kvs)));
             return Ok(());
         }
         let max_bytes = fragmented.then(|| self.service.limits.max_message_bytes());
-        let wanted = Wanted { header, previous: mvcc.cloned(), max_bytes };
+        let encoder = EventEncoder::new(self.caller.cut());
+        let wanted = Wanted { header, previous: mvcc.cloned(), floor, max_bytes, encoder };
         let budget = self.service.admission.budget();
         self.paged =
             Some(Box::pin(ReservedEvents::new(changed, wanted, budget, &self.client)).await?);
@@ -73,11 +74,17 @@ impl WatchCall {
     }
 
     /// Reads the previous records of a few short events at once. Unless they are small, they need memory to spare.
-    fn inline_prev_kvs(&self, changed: &Changed, mvcc: Option<&Mvcc>) -> Option<Box<PrevKvs>> {
+    fn inline_prev_kvs(
+        &self,
+        changed: &Changed,
+        mvcc: Option<&Mvcc>,
+        floor: i64,
+    ) -> Option<Box<PrevKvs>> {
         let count = Some(changed.count()).filter(|count| *count <= INLINE_PREVIOUS)?;
         let (mut previous, mut bytes) = (Vec::with_capacity(count), 0);
         for change in changed.iter() {
-            let record = mvcc.and_then(|mvcc| change.previous_record(mvcc));
+            let source = previous_revision(change, floor).and(mvcc);
+            let record = source.and_then(|mvcc| change.previous_record(mvcc));
             bytes += EVENT_BYTES + change.record.len() + record.as_ref().map_or(0, Bytes::len);
             if bytes > INLINE_BYTES {
                 return None;
