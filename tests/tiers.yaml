@@ -175,6 +175,8 @@
     - "moving::slips::"
     - "moving::under_load::"
     - "operations::single_member::urls_may_end_in_a_comment_and_give_etcds_member_id"
+    - "keyspaces::state::etcd_denies_a_tenant"
+    - "keyspaces::state::no_rollback_to_etcd"
     - "overload::honest_loads::"
     - "parity::"
     - "proxies::flags::the_help_has_exactly_etcds_flags"

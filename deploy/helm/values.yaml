@@ -25,7 +25,7 @@ replicaCount: 3
 readReplicas: 0
 
 # How much history is kept: a duration, or with the mode revision a number of revisions. Set the
-# retention to "0" for a Kubernetes API server, which compacts by itself.
+# retention to "0" for a Kubernetes API server, which compacts by itself. Keyspaces need 10m or more.
 autoCompactionMode: periodic
 autoCompactionRetention: 1h
 quotaBackendBytes: 2147483648
@@ -91,6 +91,9 @@ auth:
 # The clients, each with the prefixes that it may use. This needs tls and auth. Each gets a user and a
 # role and, with cert-manager, a certificate in the secret NAME-app-APPLICATION-tls. For example:
 #   shop: {readWrite: [/shop/], read: [/config/]}
+# One with a keyspace sees only the keys below that prefix, without it, as if it had its own etcd:
+#   cp-17: {keyspace: /clusters/17/}
+# The job fails rather than change or remove a keyspace. Use `etcdctl tenant` for that first.
 # To remove one with --reuse-values, set it to false: Helm keeps an entry that is set to null.
 applications: {}
 

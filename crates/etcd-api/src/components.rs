@@ -1,6 +1,7 @@
 //! What the handlers of all services are built from.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use etcd_apply::{Reply, Views};
 use etcd_membership::MemberId;
@@ -21,6 +22,8 @@ pub(crate) struct Components {
     pub(crate) views: Views,
     pub(crate) member_id: MemberId,
     pub(crate) limits: Limits,
+    /// The history that periodic auto compaction keeps; zero without that.
+    pub(crate) retention: Duration,
     pub(crate) metrics: Metrics,
     pub(crate) stopping: Stopping,
     pub(crate) authentication: Authentication,

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::Request;
 use etcd_apply::{Reply, Views};
@@ -196,7 +197,12 @@ fn components(
         records_authors: options.authentication.records_authors,
     });
     let ApiOptions { limits, metrics, stopping, authentication, .. } = options;
+    let retention = match options.retention {
+        Some(Retention::Time(period)) => period,
+        Some(Retention::Revisions(_)) | None => Duration::ZERO,
+    };
     Components {
+        retention,
         raft,
         views,
         member_id,

@@ -8,7 +8,7 @@ use etcd_spans::Spans;
 
 use crate::{
     Archive, Authentication, Defragmenting, Health, Leases, Limits, Metrics, Ports,
-    Reconfiguration, Stopping,
+    Reconfiguration, Retention, Stopping,
 };
 
 /// The options of [`MemberServices`](crate::MemberServices).
@@ -46,6 +46,8 @@ pub struct ApiOptions {
     /// Whether a TLS listener demands certificates of clients. While authentication is off, only a caller with a
     /// certificate then sees the names and addresses of others.
     pub clients_need_certificates: bool,
+    /// What automatic compaction keeps, if the member runs it. The first keyspace needs a period of ten minutes or more.
+    pub retention: Option<Retention>,
     /// The file in which automatic compaction keeps its samples. Without one, the retention begins anew at each start.
     pub compaction_samples: Option<PathBuf>,
 }
@@ -75,6 +77,7 @@ impl ApiOptions {
             archive: None,
             root_only_archive: true,
             clients_need_certificates: false,
+            retention: None,
             compaction_samples: None,
         }
     }

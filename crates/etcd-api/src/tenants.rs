@@ -1,4 +1,4 @@
-//! The service Tenants: the limits of users and key prefixes.
+//! The service Tenants: the limits of users and key prefixes, and keyspaces.
 
 pub(crate) mod limits_files;
 mod keyspaces;
@@ -6,7 +6,8 @@ mod listing;
 
 use std::sync::Arc;
 
-use etcd_apply::{LimitsCommand, NEWEST_RULES};
+use bytes::Bytes;
+use etcd_apply::{CommandResponse, LimitsCommand, NEWEST_RULES};
 use etcd_grpc::deadline::Deadline;
 use etcd_proto::etcdserverpb::{
     LimitsChange, TenantLimitRequest, TenantLimitResponse, TenantListRequest, TenantListResponse,
@@ -47,6 +48,7 @@ impl TenantService {
         let (client, state) = (admission.client(&caller), views.clone());
         let list = move || listing::list(&state, only.as_deref(), limits_only);
         let mut list = admission.budget().read_large(&client, list).await.ok_or(Error::Stopped)?;
+        list.retention_seconds = i64::try_from(self.0.retention.as_secs()).unwrap_or(i64::MAX);
         list.header = Some(headers.header(views.mvcc.revision()));
         let bytes = prost::Message::encoded_len(&list);
         admission.record_response(&caller, "TenantList", b"", bytes, bytes);
@@ -75,7 +77,7 @@ impl TenantService {
         };
         let (prefixes, users) = (request.prefixes.len(), request.users.len());
         let command = LimitsCommand::Change(LimitsChange { request: Some(request), files });
-        self.propose(&command, &caller, deadline).await?;
+        self.propose(command.encode(), &caller, deadline).await?;
         let client = self.0.admission.client(&caller);
         tracing::info!(%client, prefixes, users, "changed the limits of tenants");
         Ok(Response::new(TenantLimitResponse {
@@ -98,7 +100,7 @@ impl TenantService {
         }
         if is_due && !dry_run {
             let command = LimitsCommand::Upgrade(TenantRules { rules: NEWEST_RULES });
-            self.propose(&command, &caller, deadline).await?;
+            self.propose(command.encode(), &caller, deadline).await?;
             let client = admission.client(&caller);
             tracing::info!(%client, rules = NEWEST_RULES, "upgraded the rules of tenants");
         }
@@ -108,14 +110,14 @@ impl TenantService {
 
     async fn propose(
         &self,
-        command: &LimitsCommand,
+        command: Bytes,
         caller: &Caller,
         deadline: Deadline,
-    ) -> Result<(), Error> {
+    ) -> Result<CommandResponse, Error> {
         let proposer = &self.0.proposer;
-        let command = EncodedCommand::of_bytes(command.encode());
+        let command = EncodedCommand::of_bytes(command);
         proposer.check_backlog(command.kind())?;
         let (reply, _) = proposer.propose_encoded(command, &deadline, caller.traced()).await?;
-        reply.map(drop).map_err(Error::from)
+        reply.map_err(Error::from)
     }
 }

@@ -1,10 +1,11 @@
 //! Permission checks of requests that need no log entry.
 
 use bytes::Bytes;
-use etcd_auth::{Identity, Right, Store};
+use etcd_auth::{Identity, Right, Store, lease_owner};
 use etcd_proto::etcdserverpb::TxnRequest;
 
 use crate::command::permission_checks::PermissionChecks;
+use crate::tenants::lease_limit::owner_for;
 use crate::{LEASE_COST, Refusal, Views};
 
 /// All checks pass while authentication is disabled. They use the committed users and roles.
@@ -49,13 +50,14 @@ impl Views {
         Ok(self.checks(&store, caller).read_all(keys)?)
     }
 
-    /// Whether a lease has no keys and belongs to another user, so that the caller may neither see nor use it.
+    /// Whether a lease has no keys and belongs to another user, or is not of the caller's keyspace, so that the caller may
+    /// neither see nor use it.
     pub fn hides_lease(&self, caller: &Identity, lease: i64) -> bool {
         self.checks(&self.auth.store(), caller).is_hidden(lease)
     }
 
     /// The leases that a caller may list: its own, and those that are not hidden and all of whose keys it may read.
-    /// It takes long if there are many.
+    /// A caller with a keyspace gets those of the keyspace. It takes long if there are many.
     ///
     /// # Errors
     /// Fails like [`Views::check_range`]. As in etcd, one key of a lease that the caller may not read denies the whole
@@ -64,6 +66,10 @@ impl Views {
         let store = self.auth.store();
         if store.check_admin(caller).is_ok() {
             return Ok(self.lessor.ids());
+        }
+        store.check_keyspace(caller)?;
+        if !caller.keyspace.is_empty() {
+            return Ok(self.lessor.ids_owned_by(&lease_owner(&caller.keyspace)));
         }
         let checks = self.checks(&store, caller);
         let is_tenant = self.tenants().max_leases(&store, &caller.user).is_some();
@@ -82,9 +88,15 @@ impl Views {
         Ok(listed)
     }
 
-    /// What the leases that a user owns take of the store's quota, in bytes. Each row has the user's name.
+    /// How many leases a user owns, or its keyspace.
+    pub fn lease_count(&self, user: &str) -> u64 {
+        self.lessor.count_owned_by(&owner_for(&self.auth.store(), user))
+    }
+
+    /// What those leases take of the store's quota, in bytes. Each row has the name of the owner.
     pub fn lease_bytes(&self, user: &str) -> u64 {
-        self.lessor.count_owned_by(user) * (LEASE_COST + user.len() as u64)
+        let owner = owner_for(&self.auth.store(), user);
+        self.lessor.count_owned_by(&owner) * (LEASE_COST + owner.len() as u64)
     }
 
     /// Checks that a caller is an administrator.

@@ -1,6 +1,7 @@
 //! The state machine, which executes committed commands in batches.
 
 mod slow_log;
+mod keyspaces;
 mod state_machine;
 #[cfg(test)]
 mod lease_tests;
@@ -8,6 +9,8 @@ mod lease_tests;
 mod auth_tests;
 #[cfg(test)]
 mod owner_tests;
+#[cfg(test)]
+mod keyspace_tests;
 #[cfg(test)]
 mod quota_tests;
 #[cfg(test)]
@@ -52,11 +55,11 @@ use crate::authors::writer::AuthorWriter;
 use crate::command::Command;
 use crate::command::alarm_checks::check_alarms;
 use crate::command::permission_checks::PermissionChecks;
+use crate::kv::caller_keyspace::CallerKeyspace;
 use crate::kv::execute::{self, ResponseUse};
 use crate::kv::leased_txn::{LeasedTxn, QuotaCheck};
 use crate::kv::range;
 use crate::kv::result_pages::{Delivery, PagedResults, Selections};
-use crate::tenants::lease_limit::max_leases;
 use crate::tenants::tracker::QuotaTracker;
 use crate::{
     Cluster, CommandResponse, Error, Kind, Outcome, Refusal, Reply, Views, leases, outcome,
@@ -82,6 +85,8 @@ pub struct Applier {
     proposal_id: u64,
     /// Whether the proposal that is executed comes from the log of a migrated etcd.
     is_from_etcd: bool,
+    /// The keyspace for which the proposal that is executed was translated.
+    keyspace: Option<CallerKeyspace>,
     /// The Unix time of the entry that is executed; zero if it has none.
     time_micros: i64,
     /// The encoded `historypb.Author` of the batch's latest proposal; empty if it has none. It shares the
@@ -118,7 +123,7 @@ impl Applier {
         let applied = Applied::load(&storage)?.position;
         let (lessor, leases) =
             leases::with_keys(&mvcc, |it| Lessor::open(&storage, it, Clock::machine()))?;
-        let auth = Arc::new(Store::open(&storage)?);
+        let auth = keyspaces::load_auth(&storage)?;
         let published_auth = Auth::new(Arc::clone(&auth));
         let views = Views::new(
             mvcc,
@@ -145,6 +150,7 @@ impl Applier {
             position,
             proposal_id: 0,
             is_from_etcd: false,
+            keyspace: None,
             time_micros: 0,
             author: Bytes::new(),
             authors: AuthorWriter::default(),
@@ -314,6 +320,7 @@ impl Applier {
         let has_owners = self.has_owners();
         PermissionChecks { store: &self.auth, lessor: &self.views.lessor, caller, has_owners }
             .command(&command)?;
+        self.keyspace = CallerKeyspace::of(caller, &self.auth, &self.views.lessor);
         let has_room = self.views.quota.has_room(command.cost());
         let answer = self.execute_checked(caller, command, response_use, batch)?;
         if !has_room {
@@ -341,15 +348,7 @@ impl Applier {
             ),
             Command::DeleteRange(request) => self.delete(&request, response_use, batch)?,
             Command::Txn(request) => self.txn(&request, response_use, batch)?,
-            Command::Compaction(request) => {
-                self.writer.compact(request.revision, batch)?;
-                self.authors.compact(request.revision, &self.storage, batch)?;
-                tracing::info!(revision = request.revision, "compact tree index");
-                // etcd reads the revision for its response with a range, which its metrics count.
-                self.views.mvcc.metrics().ranges.increment();
-                let header = range::header(self.writer.revision());
-                CommandResponse::Compaction(CompactionResponse { header })
-            }
+            Command::Compaction(request) => self.compact(caller, request.revision, batch)?,
             Command::LeaseGrant(request) => self.grant(caller, &request, batch)?,
             Command::LeaseRevoke(request) => {
                 self.extend_author(&Author { revoked_lease: request.id, ..Author::default() });
@@ -389,7 +388,13 @@ impl Applier {
             }
             Command::Limits(command) => {
                 self.quotas = self.quotas.execute(*command, &self.writer.reader(), batch)?;
+                if self.quotas.is_upgraded() {
+                    self.auth_mut().resume_keyspaces();
+                }
                 CommandResponse::Done
+            }
+            Command::Keyspace(request) => {
+                CommandResponse::Keyspace(Box::new(self.change_keyspace(request, batch)?))
             }
             Command::Unsupported(field) => return Err(Refusal::Unsupported(field).into()),
         })
@@ -425,20 +430,39 @@ impl Applier {
         Ok(CommandResponse::Auth(answer, self.writer.revision()))
     }
 
+    fn compact(
+        &mut self,
+        caller: &Identity,
+        revision: i64,
+        batch: &mut Batch,
+    ) -> Result<CommandResponse, Error> {
+        if self.keyspace.is_some() {
+            self.raise_floor(caller, revision, batch)?;
+        } else {
+            self.writer.compact(revision, batch)?;
+            self.authors.compact(revision, &self.storage, batch)?;
+            tracing::info!(revision, "compact tree index");
+        }
+        // etcd reads the revision for its response with a range, which its metrics count.
+        self.views.mvcc.metrics().ranges.increment();
+        let header = range::header(self.writer.revision());
+        Ok(CommandResponse::Compaction(CompactionResponse { header }))
+    }
+
     fn grant(
         &mut self,
         caller: &Identity,
         request: &LeaseGrantRequest,
         batch: &mut Batch,
     ) -> Result<CommandResponse, Error> {
-        let user = caller.user.as_str();
-        let limit = self.has_owners().then(|| max_leases(&self.quotas.stored, &self.auth, user));
-        let owner = match limit.flatten() {
-            Some(max) => Some(leases::check_limit(&self.views.lessor, user, max).map(|()| user)?),
-            None => None,
+        let owner = match self.has_owners() {
+            true => {
+                leases::next_owner(&self.views.lessor, &self.quotas.stored, &self.auth, caller)?
+            }
+            false => None,
         };
         let revision = self.writer.revision();
-        leases::grant(&mut self.leases, owner, request, revision, batch)
+        leases::grant(&mut self.leases, owner.as_deref(), request, revision, batch)
             .map(CommandResponse::LeaseGrant)
     }
 
@@ -505,6 +529,9 @@ impl Applier {
 
     /// Revokes a lease, and deletes its keys in one revision. Without keys there is no new revision.
     fn revoke(&mut self, id: i64, batch: &mut Batch) -> Result<LeaseRevokeResponse, Error> {
+        if self.keyspace.as_ref().is_some_and(|keyspace| !keyspace.has_lease(id)) {
+            return Err(Refusal::LeaseNotFound.into());
+        }
         let keys = self.leases.revoke(id, batch)?;
         self.write(batch, |txn| txn.delete_keys(keys))?;
         Ok(LeaseRevokeResponse { header: range::header(self.writer.revision()) })
@@ -525,7 +552,8 @@ impl Applier {
             true => QuotaCheck::Skipped,
             false => QuotaCheck::Applied { time_micros: self.time_micros },
         };
-        let mut txn = LeasedTxn::new(keys, &mut self.leases, &self.quotas, check);
+        let mut txn =
+            LeasedTxn::new(keys, &mut self.leases, &self.quotas, check, self.keyspace.as_ref());
         let mut result = change(&mut txn);
         if let (Ok(_), Some(error)) = (&result, txn.lost_result()) {
             tracing::error!(%error, "a write was applied, but its response is lost");

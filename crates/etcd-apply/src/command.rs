@@ -9,18 +9,24 @@ pub(crate) mod permission_checks;
 use bytes::Bytes;
 use etcd_auth::Identity;
 use etcd_nesting::{CommandParts, Deep, decode_parts};
+use etcd_proto::etcdserverpb::tenant_keyspace_request::Action;
 use etcd_proto::etcdserverpb::{
-    AlarmRequest, CompactionRequest, DeleteRangeRequest, InternalRaftRequest,
+    AlarmRequest, CommandAdditions, CompactionRequest, DeleteRangeRequest, InternalRaftRequest,
     LeaseCheckpointRequest, LeaseExpireRequest, LeaseGrantRequest, LeaseRevokeRequest, PutRequest,
-    TxnRequest,
+    TenantKeyspaceRequest, TxnRequest,
 };
 use etcd_proto::membershippb::{
     ClusterMemberAttrSetRequest, ClusterVersionSetRequest, DowngradeInfoSetRequest,
 };
+use prost::Message as _;
+use prost::encoding::decode_key;
 
 use crate::auth::AuthCommand;
 use crate::command::cost::{LEASE_COST, put_cost, txn_cost};
 use crate::{Kind, LimitsCommand, Refusal};
+
+/// The lowest number of a field of [`CommandAdditions`].
+const FIRST_ADDITION: u32 = 10_100;
 
 /// The request that a replicated `InternalRaftRequest` holds.
 #[derive(Debug)]
@@ -39,6 +45,7 @@ pub(crate) enum Command {
     SetVersion(ClusterVersionSetRequest),
     SetDowngrade(DowngradeInfoSetRequest),
     Limits(Box<LimitsCommand>),
+    Keyspace(TenantKeyspaceRequest),
     /// A request that this server does not support, by the name of its field.
     Unsupported(&'static str),
 }
@@ -55,9 +62,9 @@ impl Command {
     /// Decodes a command and its origin. All members decode the same bytes, so they all
     /// refuse the same commands.
     pub(crate) fn decode(bytes: Bytes) -> Result<(Origin, Command), Refusal> {
-        if let Some(limits) = LimitsCommand::decode(&bytes) {
+        if let Some(command) = Command::of_additions(&bytes) {
             let origin = Origin { caller: Identity::anonymous(), is_etcd: false };
-            return Ok((origin, Command::Limits(Box::new(limits))));
+            return Ok((origin, command));
         }
         let mut parts = decode_parts(bytes).map_err(|_| Refusal::Malformed)?;
         let header = parts.header.take().unwrap_or_default();
@@ -86,7 +93,7 @@ impl Command {
             Command::PublishMember(_) => Kind::ClusterMemberAttrSet,
             Command::SetVersion(_) => Kind::ClusterVersionSet,
             Command::SetDowngrade(_) => Kind::DowngradeInfoSet,
-            Command::Limits(_) | Command::Unsupported(_) => Kind::Unknown,
+            Command::Limits(_) | Command::Keyspace(_) | Command::Unsupported(_) => Kind::Unknown,
         }
     }
 
@@ -96,8 +103,24 @@ impl Command {
             Command::Put(request) => put_cost(request),
             Command::Txn(request) => txn_cost(request),
             Command::LeaseGrant(_) => LEASE_COST,
+            Command::Keyspace(TenantKeyspaceRequest {
+                action: Some(Action::Grant(grant)), ..
+            }) => LEASE_COST * grant.leases.len() as u64,
             _ => 0,
         }
+    }
+
+    /// Whether it has another meaning for a caller with a keyspace.
+    pub(crate) fn is_translated(&self) -> bool {
+        matches!(
+            self,
+            Command::Put(_)
+                | Command::DeleteRange(_)
+                | Command::Txn(_)
+                | Command::Compaction(_)
+                | Command::LeaseGrant(_)
+                | Command::LeaseRevoke(_)
+        )
     }
 
     /// The nesting depth of a transaction; zero for other commands.
@@ -106,6 +129,17 @@ impl Command {
             Command::Txn(txn) => txn.levels(),
             _ => 0,
         }
+    }
+
+    /// Decodes a command that etcd lacks.
+    fn of_additions(command: &[u8]) -> Option<Command> {
+        // Each command passes here, and its first field tells.
+        if decode_key(&mut &*command).ok()?.0 < FIRST_ADDITION {
+            return None;
+        }
+        let mut additions = CommandAdditions::decode(command).ok()?;
+        let keyspace = additions.keyspace_change.take().map(Command::Keyspace);
+        keyspace.or_else(|| Some(Command::Limits(Box::new(LimitsCommand::of(additions)?))))
     }
 
     /// Takes the request that is set.

@@ -1,14 +1,16 @@
 //! Executes commands on leases.
 
 use bytes::Bytes;
+use etcd_auth::{Identity, Store};
 use etcd_lease::{LeaseWriter, Lessor};
 use etcd_mvcc::Mvcc;
 use etcd_proto::etcdserverpb::{
-    LeaseCheckpointRequest, LeaseExpireRequest, LeaseGrantRequest, LeaseGrantResponse,
+    LeaseCheckpointRequest, LeaseExpireRequest, LeaseGrantRequest, LeaseGrantResponse, TenantLimits,
 };
 use etcd_storage::Batch;
 
 use crate::kv::range;
+use crate::tenants::lease_limit::{max_leases, owner_for};
 use crate::{Error, Refusal};
 
 /// Grants a lease. The member that proposed the command has chosen the id and applied its minimum
@@ -25,12 +27,19 @@ pub(crate) fn grant(
     Ok(LeaseGrantResponse { header, id: request.id, ttl: request.ttl, error: String::new() })
 }
 
-/// Checks that a tenant may own one more lease. A `max` of zero is no limit.
-pub(crate) fn check_limit(lessor: &Lessor, tenant: &str, max: u64) -> Result<(), Refusal> {
-    if max == 0 || lessor.count_owned_by(tenant) < max {
-        return Ok(());
+/// The owner of the next lease that a caller grants; `None` if it is no tenant. Fails if that may own no more.
+pub(crate) fn next_owner(
+    lessor: &Lessor,
+    limits: &TenantLimits,
+    store: &Store,
+    Identity { user, .. }: &Identity,
+) -> Result<Option<String>, Refusal> {
+    let Some(max) = max_leases(limits, store, user) else { return Ok(None) };
+    let owner = owner_for(store, user);
+    if max == 0 || lessor.count_owned_by(&owner) < max {
+        return Ok(Some(owner));
     }
-    Err(Refusal::TooManyLeases(format!("user {tenant:?} has max-leases {max}").into()))
+    Err(Refusal::TooManyLeases(format!("user {user:?} has max-leases {max}").into()))
 }
 
 /// Checks that the leader on whose clock the lease has expired was still the leader when the entry was

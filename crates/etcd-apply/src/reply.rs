@@ -3,7 +3,7 @@
 use etcd_nesting::Deep;
 use etcd_proto::etcdserverpb::{
     AlarmResponse, CompactionResponse, DeleteRangeResponse, LeaseGrantResponse,
-    LeaseRevokeResponse, PutResponse, TxnResponse,
+    LeaseRevokeResponse, PutResponse, TenantKeyspaceResponse, TxnResponse,
 };
 
 use crate::{AuthResponse, Refusal};
@@ -31,6 +31,8 @@ pub enum CommandResponse {
     Alarm(AlarmResponse),
     /// The result of a command on users, roles or tokens, and the revision of the keys.
     Auth(AuthResponse, i64),
+    /// The response to a change of a keyspace.
+    Keyspace(Box<TenantKeyspaceResponse>),
     /// The command has no response, or no caller on this member waits for it.
     Done,
 }

@@ -3,6 +3,7 @@
 //! A user's row names its keyspace, and the keyspace's own row has its state. A restore can take the two from different
 //! times, so a keyspace without a row counts as closed: its user must never find an empty store.
 
+use std::mem;
 use std::sync::Arc;
 
 use etcd_proto::authpb::User;
@@ -183,6 +184,32 @@ impl Store {
     pub fn set_floor(&mut self, prefix: &str, floor: i64, batch: &mut Batch) {
         if let Some(keyspace) = self.keyspace(prefix) {
             self.put_keyspace(Keyspace { floor, ..keyspace.clone() }, batch);
+        }
+    }
+
+    /// Makes the store decide and write as a server without keyspaces does, so that one may run in the same cluster.
+    /// A user whose row is written meanwhile loses its keyspace, as it does there. Nothing is stored.
+    pub fn suspend_keyspaces(&mut self) {
+        self.suspended_keyspaces = mem::take(&mut self.keyspaces);
+        for (name, account) in self.users.clone().iter() {
+            if let Some(prefix) = account.keyspace() {
+                self.suspended_users.insert(name.clone(), prefix.to_owned());
+                let user = User { keyspace: String::new(), ..account.row.clone() };
+                self.insert_account(name.clone(), user);
+            }
+        }
+    }
+
+    /// Ends [`Store::suspend_keyspaces`]. Has no effect if none are suspended.
+    pub fn resume_keyspaces(&mut self) {
+        if !self.suspended_keyspaces.is_empty() {
+            self.keyspaces = mem::take(&mut self.suspended_keyspaces);
+        }
+        for (name, prefix) in mem::take(&mut self.suspended_users).iter() {
+            let row = &self.users.get(name).expect("a deleted user is not suspended").row;
+            let user = User { keyspace: prefix.clone(), ..row.clone() };
+            self.insert_account(name.clone(), user);
+            self.note_revocation();
         }
     }
 

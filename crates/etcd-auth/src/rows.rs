@@ -15,7 +15,7 @@ const REVISION: &[u8] = b"authRevision";
 /// not with the users.
 pub const KEYSPACE_ROWS: &[u8] = b"keyspace/";
 /// The first key after those that start with [`KEYSPACE_ROWS`].
-pub(crate) const KEYSPACE_ROWS_END: &[u8] = b"keyspace0";
+pub const KEYSPACE_ROWS_END: &[u8] = b"keyspace0";
 
 pub(crate) fn load_enabled(storage: &Storage) -> Result<bool, Error> {
     match storage.get(Table::Auth, ENABLED)?.as_deref() {

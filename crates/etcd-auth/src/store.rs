@@ -36,6 +36,10 @@ pub struct Store {
     pub(crate) keyspaces: NameMap<Arc<Keyspace>>,
     /// Invariant: how many of `users` have each keyspace, whose row may be missing. No count is zero.
     pub(crate) keyspace_users: NameMap<usize>,
+    /// The stored keyspaces of users while they are [suspended](Store::suspend_keyspaces), by user.
+    pub(crate) suspended_users: NameMap<String>,
+    /// The stored rows of keyspaces while they are suspended.
+    pub(crate) suspended_keyspaces: NameMap<Arc<Keyspace>>,
     /// Shared with the earlier stores since the last change that could take a right away. It decides no outcome.
     era: Arc<()>,
 }

@@ -53,6 +53,7 @@ impl Store {
         }
         let account = self.users.remove(name).ok_or(Refusal::UserNotFound)?;
         self.uncount_keyspace_user(&account);
+        self.suspended_users.remove(name);
         rows::delete_user(batch, name);
         self.note_revocation();
         self.increment_revision(batch);
@@ -184,6 +185,7 @@ impl Store {
     pub(crate) fn put_user(&mut self, user: User, batch: &mut Batch) {
         rows::put_user(batch, &user);
         let name = String::from_utf8(user.name.to_vec()).expect("names are UTF-8");
+        self.suspended_users.remove(&name);
         self.insert_account(name, user);
     }
 

@@ -43,6 +43,8 @@ pub struct UserLimits {
     pub read: Option<Vec<String>>,
     /// The prefixes that it may read and write.
     pub read_write: Option<Vec<String>>,
+    /// The prefix that members add to all its keys. It excludes `read` and `read_write`.
+    pub keyspace: Option<String>,
     /// The file with its password.
     pub password_file: Option<PathBuf>,
 }
@@ -65,7 +67,12 @@ pub struct PrefixLimits {
 impl UserLimits {
     /// Whether it names a prefix or a password.
     pub fn has_rights(&self) -> bool {
-        self.read.is_some() || self.read_write.is_some() || self.password_file.is_some()
+        self.has_lists() || self.keyspace.is_some() || self.password_file.is_some()
+    }
+
+    /// Whether it has `read` or `read-write`.
+    pub fn has_lists(&self) -> bool {
+        self.read.is_some() || self.read_write.is_some()
     }
 
     /// Whether it names a rate, or is empty.
@@ -81,7 +88,7 @@ impl TryFrom<LimitsEntry> for PrefixLimits {
         let user = entry.user();
         match user.has_rights() || user.max_watchers.is_some() || user.max_leases.is_some() {
             true => Err(
-                "only a user can have read, read-write, password-file, max-watchers or max-leases",
+                "only a user can have read, read-write, keyspace, password-file, max-watchers or max-leases",
             ),
             false => Ok(entry.prefix()),
         }
@@ -95,6 +102,9 @@ impl TryFrom<LimitsEntry> for UserLimits {
         let (user, PrefixLimits { max_keys, max_bytes, .. }) = (entry.user(), entry.prefix());
         if max_keys.max(max_bytes) > Some(0) {
             return Err("only a prefix can have max-keys or max-bytes");
+        }
+        if user.keyspace.is_some() && user.has_lists() {
+            return Err("a user with a keyspace can have neither read nor read-write");
         }
         if user != UserLimits::default() {
             return Ok(user);
@@ -112,6 +122,7 @@ impl LimitsEntry {
             max_leases: self.get(|entry| &entry.max_leases),
             read: self.get(|entry| &entry.read),
             read_write: self.get(|entry| &entry.read_write),
+            keyspace: self.get(|entry| &entry.keyspace),
             password_file: self.get(|entry| &entry.password_file),
         }
     }
@@ -220,6 +231,10 @@ prefixes:
             ("users: {ann: {max-keys: 1}}", "only a prefix"),
             ("prefixes: {/a/: {read: [/a/]}}", "only a user"),
             ("prefixes: {/a/: {max-leases: 1}}", "only a user"),
+            ("prefixes: {/a/: {keyspace: /a/}}", "only a user"),
+            ("users: {ann: {keyspace: /a/, read: []}}", "neither read nor"),
+            ("users: {ann: {keyspace: ''}}", "has no prefix"),
+            ("users: {ann: {keyspace: ~}}", "has no prefix"),
             ("users: {ann: {read: /a/}}", "expected a list"),
             ("users: {ann: {read: [/a/, ~]}}", "has no prefix"),
             ("users: {ann: {read-write: [\"\", null]}}", "has no prefix"),

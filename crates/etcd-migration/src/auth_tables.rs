@@ -1,15 +1,22 @@
 //! The users, roles and limits of a state, and whether it demands authentication.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use bytes::Bytes;
-use etcd_apply::LIMITS_KEY;
+use etcd_apply::{LIMITS_KEY, RULES_KEY};
+use etcd_auth::{KEYSPACE_ROWS, Store};
 use etcd_proto::authpb::User;
 use etcd_recovery::{AuthState, UsersHash};
-use etcd_storage::{Batch, Table};
+use etcd_storage::{Batch, Storage, Table};
 use prost::Message as _;
 
+use crate::Error;
+
 const TABLES: [Table; 3] = [Table::Auth, Table::AuthUsers, Table::AuthRoles];
+/// The limits of tenants, and their rules, without which the users' keyspaces would not count.
+const TENANT_ROWS: [(Table, &[u8]); 3] =
+    [(Table::Cluster, LIMITS_KEY), (Table::Cluster, RULES_KEY), (Table::Meta, RULES_KEY)];
 /// The rows of [`Table::Auth`].
 const ENABLED: &[u8] = b"authEnabled";
 const REVISION: &[u8] = b"authRevision";
@@ -29,12 +36,15 @@ pub(crate) fn auth_state(
     }
 }
 
-/// All rows of the tables of authentication, and the limits of tenants. A member holds as much in memory.
+/// All rows of the tables of authentication, and the limits and rules of tenants. A member holds as much in memory.
+///
+/// The rows of keyspaces are not among them. They stay with the keys, so a keyspace is closed in a state from before it.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct AuthTables {
     /// In the order of [`TABLES`].
     rows: [BTreeMap<Bytes, Bytes>; 3],
-    limits: Option<Bytes>,
+    /// In the order of [`TENANT_ROWS`].
+    tenant_rows: [Option<Bytes>; 3],
 }
 
 impl std::fmt::Debug for AuthTables {
@@ -47,8 +57,8 @@ impl std::fmt::Debug for AuthTables {
 impl AuthTables {
     /// Puts a row of the [`Table`] with this number, or deletes it with `None`. Ignores all other rows.
     pub fn set(&mut self, table: u32, key: &[u8], value: Option<&[u8]>) {
-        if table == Table::Cluster as u32 && key == LIMITS_KEY {
-            self.limits = value.map(Bytes::copy_from_slice);
+        if let Some(at) = TENANT_ROWS.iter().position(|it| (it.0 as u32, it.1) == (table, key)) {
+            self.tenant_rows[at] = value.map(Bytes::copy_from_slice);
         }
         let Some(at) = TABLES.iter().position(|it| *it as u32 == table) else { return };
         match value.map(Bytes::copy_from_slice) {
@@ -75,14 +85,49 @@ impl AuthTables {
     }
 
     /// Replaces the tables and the limits of a state.
-    pub fn save(&self, batch: &mut Batch) {
-        match &self.limits {
-            Some(limits) => batch.put(Table::Cluster, LIMITS_KEY, limits),
-            None => batch.delete(Table::Cluster, LIMITS_KEY),
+    ///
+    /// # Errors
+    /// The state cannot be read or written.
+    pub fn save(&self, storage: &Storage) -> Result<(), Error> {
+        let mut batch = Batch::new();
+        self.drop_keyspaces_of_others(&load_store(storage)?, &mut batch);
+        for ((table, key), row) in TENANT_ROWS.into_iter().zip(&self.tenant_rows) {
+            match row {
+                Some(row) => batch.put(table, key, row),
+                None => batch.delete(table, key),
+            }
         }
         for (table, rows) in TABLES.into_iter().zip(&self.rows) {
             batch.delete_range(table, &[]..&[]);
             rows.iter().for_each(|(key, value)| batch.put(table, key, value));
         }
+        Ok(storage.commit(batch)?)
     }
+
+    /// Drops the rows of the open keyspaces whose users have all got them after the `restored` state. The keys in those
+    /// are an earlier tenant's, so they count as closed.
+    fn drop_keyspaces_of_others(&self, restored: &Store, batch: &mut Batch) {
+        let [_, users, _] = &self.rows;
+        let mut used = BTreeSet::new();
+        let mut kept = BTreeSet::new();
+        for user in users.values().filter_map(|row| User::decode(&row[..]).ok()) {
+            kept.extend(
+                restored
+                    .keyspace_of(&String::from_utf8_lossy(&user.name))
+                    .filter(|prefix| *prefix == user.keyspace),
+            );
+            used.insert(user.keyspace);
+        }
+        for keyspace in restored.keyspaces() {
+            let prefix = keyspace.prefix.as_str();
+            if keyspace.is_open && used.contains(prefix) && !kept.contains(prefix) {
+                batch.delete(Table::Cluster, &[KEYSPACE_ROWS, prefix.as_bytes()].concat());
+            }
+        }
+    }
+}
+
+/// The users, roles and keyspaces of a state.
+pub(crate) fn load_store(storage: &Storage) -> Result<Store, Error> {
+    Store::open(storage).map_err(|error| Error::data(Path::new("the state"), error.to_string()))
 }

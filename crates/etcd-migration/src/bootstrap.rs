@@ -251,8 +251,9 @@ fn initial_batch(position: Position, members: &Members, leases: &[Lease]) -> Bat
     for table in [Table::Alarm, Table::Lease] {
         batch.delete_range(table, &[]..&[]);
     }
-    // Of the other cluster's own records, only the limits and the rules of tenants stay.
-    let mut start = Vec::new();
+    // Of the other cluster's own records, only the keyspaces, the limits and the rules of tenants stay.
+    batch.delete_range(Table::Cluster, &[]..etcd_auth::KEYSPACE_ROWS);
+    let mut start = etcd_auth::KEYSPACE_ROWS_END.to_vec();
     for kept in [etcd_apply::LIMITS_KEY, etcd_apply::RULES_KEY] {
         batch.delete_range(Table::Cluster, &start[..]..kept);
         start = [kept, b"\0"].concat();

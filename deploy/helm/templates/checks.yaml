@@ -9,6 +9,16 @@
 {{- fail (printf "autoCompactionMode is revision, so set autoCompactionRetention to a number of revisions: %s would never compact" .Values.autoCompactionRetention) -}}
 {{- end -}}
 {{- end -}}
+{{- /* An integer is a number of hours. `dateModify` parses the duration. */ -}}
+{{- $retention := .Values.autoCompactionRetention -}}
+{{- $retention = ternary $retention (toString (int64 $retention)) (kindIs "string" $retention) -}}
+{{- $retention = ternary (print $retention "h") $retention (regexMatch "^[0-9]+$" $retention) -}}
+{{- $seconds := toDate "2006-01-02T15:04:05Z07:00" "1970-01-01T00:00:00Z" | dateModify $retention | unixEpoch | int64 -}}
+{{- range $application, $entry := include "etcd.applications" . | fromJson -}}
+{{- if and $entry.keyspace (or (ne $.Values.autoCompactionMode "periodic") (lt $seconds 600)) -}}
+{{- fail (printf "the compactions of the keyspace of %s free no space, so it needs autoCompactionMode periodic, and an autoCompactionRetention of 10m or more" $application) -}}
+{{- end -}}
+{{- end -}}
 {{- /*
 Helm can see the running StatefulSet, so it refuses these changes before it applies anything. Where the chart is only
 rendered, the API server refuses another volume, and an update to other peer URLs stalls.

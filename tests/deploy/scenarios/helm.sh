@@ -15,6 +15,14 @@ refuses "applications need" helm template etcd deploy/helm --set insecure=true -
 refuses "limits need" helm template etcd deploy/helm --set insecure=true --set limits.users.shop.max-watchers=1
 refuses max-key helm template etcd deploy/helm --set insecure=true --set limits.prefixes./shop/.max-key=1
 refuses "called root" helm template etcd deploy/helm --set insecure=true --set 'applications.root.read={/}'
+hosting=(--set 'tls.enabled=true,tls.certManager.enabled=true,auth.enabled=true,auth.rootPassword=secret,applications.cp.keyspace=/cp/')
+for retention in 0 599s; do
+  refuses "10m or more" helm template etcd deploy/helm "${hosting[@]}" --set autoCompactionRetention=$retention
+done
+for retention in 1 10m; do
+  helm template etcd deploy/helm "${hosting[@]}" --set autoCompactionRetention=$retention > /dev/null
+done
+refuses applications helm template etcd deploy/helm "${hosting[@]}" --set 'applications.cp.read={/}'
 
 say "an open cluster and a backup without a key need a choice"
 password=auth.enabled=true,auth.rootPassword=secret

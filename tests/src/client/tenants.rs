@@ -32,6 +32,18 @@ impl Client {
         self.call(self.tenants().tenant_upgrade(pb::TenantUpgradeRequest::default())).map(drop)
     }
 
+    /// Changes a keyspace.
+    ///
+    /// # Errors
+    ///
+    /// [`Failure`].
+    pub fn tenant_keyspace(
+        &self,
+        request: pb::TenantKeyspaceRequest,
+    ) -> Result<pb::TenantKeyspaceResponse, Failure> {
+        self.call(self.tenants().tenant_keyspace(request))
+    }
+
     fn tenants(&self) -> TenantsClient<TokenChannel> {
         TenantsClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX)
     }

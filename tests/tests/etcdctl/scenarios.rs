@@ -146,6 +146,21 @@ fn auth_setup_gives_an_application_exactly_its_prefixes() {
     check("auth_setup", &ClusterConfig::loopback(1).client_tls().flag("--bcrypt-cost=4"));
 }
 
+/// One member that can host keyspaces.
+fn host_of_keyspaces() -> ClusterConfig {
+    etcd_tests::keyspaces::FLAGS.into_iter().fold(ClusterConfig::loopback(1), ClusterConfig::flag)
+}
+
+#[test]
+fn tenant_apply_gives_keyspaces_and_takes_them_only_with_force() {
+    check("keyspaces", &host_of_keyspaces());
+}
+
+#[test]
+fn auth_setup_gives_keyspaces_and_never_takes_one() {
+    check("auth_setup_keyspaces", &host_of_keyspaces().client_tls());
+}
+
 #[test]
 fn import_writes_only_what_it_has_shown_of_an_export() {
     check("export", &ClusterConfig::loopback(1).flag("--max-txn-ops=3").flag("--bcrypt-cost=4"));

@@ -11,17 +11,13 @@ use etcd_proto::etcdserverpb::{TenantListResponse, TenantUser, UserRates};
 pub(super) fn list(views: &Views, only: Option<&str>, limits_only: bool) -> TenantListResponse {
     let (store, mut limits) = (views.auth.store(), views.tenants().limits());
     let own = only.map(|name| user(views, &store, name.to_owned()));
-    let is_shown = |prefix: &[u8]| {
-        own.as_ref().is_none_or(|own| {
-            own.permissions.iter().any(|it| {
-                it.key.starts_with(prefix)
-                    || KeyRange::new(it.key.clone(), it.range_end.clone()).contains(prefix)
-            })
-        })
-    };
+    let is_shown = |prefix: &[u8]| own.as_ref().is_none_or(|own| may_see(own, prefix));
     limits.users.retain(|it| only.is_none_or(|name| it.name == name));
     limits.prefixes.retain(|it| is_shown(&it.prefix));
     let mut list = TenantListResponse::default();
+    if only.is_none() {
+        list.keyspaces = store.keyspaces().cloned().collect();
+    }
     if !limits_only {
         views.tenants().recount_history();
         let prefixes = views.tenants().usage().into_iter().map(|(_, used)| used);
@@ -30,13 +26,26 @@ pub(super) fn list(views: &Views, only: Option<&str>, limits_only: bool) -> Tena
         let rate = views.budget().default_rate();
         list.default_rates =
             Some(UserRates { requests_per_second: rate.requests, bytes_per_second: rate.bytes });
-        list.users = own.map(|own| vec![own]).unwrap_or_else(|| {
-            let limited = limits.users.iter().map(|it| it.name.clone());
-            let names = BTreeSet::from_iter(limited.chain(store.user_names()));
-            names.into_iter().map(|name| user(views, &store, name)).collect()
-        });
+        list.users = own
+            .map(|own| vec![TenantUser { keyspace: String::new(), ..own }])
+            .unwrap_or_else(|| {
+                let limited = limits.users.iter().map(|it| it.name.clone());
+                let names = BTreeSet::from_iter(limited.chain(store.user_names()));
+                names.into_iter().map(|name| user(views, &store, name)).collect()
+            });
     }
     TenantListResponse { limits: Some(limits), newest_rules: NEWEST_RULES, ..list }
+}
+
+/// A user with a keyspace sees only the prefixes inside that.
+fn may_see(user: &TenantUser, prefix: &[u8]) -> bool {
+    if !user.keyspace.is_empty() {
+        return prefix.starts_with(user.keyspace.as_bytes());
+    }
+    user.permissions.iter().any(|it| {
+        it.key.starts_with(prefix)
+            || KeyRange::new(it.key.clone(), it.range_end.clone()).contains(prefix)
+    })
 }
 
 fn user(views: &Views, store: &Store, name: String) -> TenantUser {
@@ -44,7 +53,7 @@ fn user(views: &Views, store: &Store, name: String) -> TenantUser {
     let max_leases = views.tenants().max_leases(store, &name);
     TenantUser {
         is_tenant: max_leases.is_some(),
-        leases: views.lessor.count_owned_by(&name),
+        leases: views.lease_count(&name),
         max_leases: max_leases.filter(|_| views.tenants().is_upgraded()).unwrap_or(0),
         lease_bytes: views.lease_bytes(&name),
         is_root: roles.iter().any(|role| role == ROOT),

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use etcd_auth::Store;
 use etcd_budget::Budget;
 use etcd_membership::Members;
 use etcd_metrics::Stopwatch;
@@ -12,7 +11,7 @@ use etcd_raft::{
 };
 use etcd_storage::Storage;
 
-use super::{Applier, slow_log};
+use super::{Applier, keyspaces, slow_log};
 use crate::authors::log_clock::LogClock;
 use crate::authors::writer::AuthorWriter;
 use crate::command::Command;
@@ -98,7 +97,7 @@ impl StateMachine for Applier {
     fn reload(&mut self) -> Result<(), StateMachineError> {
         // Users and roles must be loaded first, as readers see the keys as soon as they are loaded.
         let had_auth = self.auth.is_enabled();
-        self.auth = Arc::new(Store::open(&self.storage).map_err(Error::from)?);
+        self.auth = keyspaces::load_auth(&self.storage)?;
         self.views.auth.announce(&self.auth);
         if !had_auth && !self.auth.is_enabled() {
             // No permission depends on the old keys of leases, so they make room for the second index.

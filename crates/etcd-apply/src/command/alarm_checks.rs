@@ -30,6 +30,7 @@ fn depends_on_data(command: &Command) -> bool {
             | Command::LeaseGrant(_)
             | Command::LeaseRevoke(_)
             | Command::LeaseExpire(_)
+            | Command::Keyspace(_)
             | Command::Unsupported("range")
     )
 }

@@ -1,8 +1,8 @@
 //! Checks that the caller of a request may access the keys in it, by the rules of etcd 3.7.5 and those of
-//! the owners of leases.
+//! the owners of leases and of keyspaces.
 
 use bytes::Bytes;
-use etcd_auth::{Identity, Refusal, Right, Store};
+use etcd_auth::{Identity, Refusal, Right, Store, lease_owner};
 use etcd_lease::Lessor;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
@@ -19,9 +19,13 @@ pub(crate) struct PermissionChecks<'c> {
 }
 
 impl PermissionChecks<'_> {
-    /// Checks a command before it is executed. Commands that the API layer checks, such as compactions,
-    /// always pass.
+    /// Checks a command before it is executed. Of those that the API layer checks, such as compactions, only the keyspace
+    /// is checked.
     pub(crate) fn command(&self, command: &Command) -> Result<(), Refusal> {
+        // A command that was translated must not run once its keyspace and authentication are gone.
+        if command.is_translated() && (self.has_owners || self.has_keyspace()) {
+            self.store.check_keyspace(self.caller)?;
+        }
         if !self.store.is_enabled() {
             return Ok(());
         }
@@ -29,6 +33,8 @@ impl PermissionChecks<'_> {
             Command::Put(put) => self.put(put),
             Command::DeleteRange(delete) => self.delete_range(delete),
             Command::Txn(txn) => self.txn(txn),
+            // The execution does not find the lease.
+            Command::LeaseRevoke(revoke) if self.has_keyspace() && !self.owns(revoke.id) => Ok(()),
             Command::LeaseRevoke(revoke) => self.revoke(revoke.id),
             Command::Auth(command) => command.check(self.store, self.caller),
             _ => Ok(()),
@@ -60,10 +66,10 @@ impl PermissionChecks<'_> {
     }
 
     /// A put with a lease needs permission to renew the lease. Otherwise the caller could
-    /// attach its key to a lease that others revoke.
+    /// attach its key to a lease that others revoke. A caller with a keyspace finds only its own leases.
     fn put(&self, put: &PutRequest) -> Result<(), Refusal> {
         self.write(&put.key, b"")?;
-        if put.lease != 0 {
+        if put.lease != 0 && !self.has_keyspace() {
             self.renew(put.lease)?;
         }
         if put.prev_kv { self.range(&put.key, b"") } else { Ok(()) }
@@ -96,8 +102,12 @@ impl PermissionChecks<'_> {
         }
     }
 
-    /// Whether a lease has no keys and belongs to another user, while the caller is no administrator.
+    /// Whether a lease has no keys and belongs to another user, while the caller is no administrator. A caller with a
+    /// keyspace sees no lease of another owner.
     pub(crate) fn is_hidden(&self, lease: i64) -> bool {
+        if self.has_keyspace() {
+            return self.lessor.contains(lease) && !self.owns(lease);
+        }
         self.has_owners
             && self.lessor.owner(lease).is_some_and(|owner| *owner != *self.caller.user)
             && self.lessor.first_key_from(lease, b"").is_none()
@@ -105,7 +115,15 @@ impl PermissionChecks<'_> {
     }
 
     pub(crate) fn owns(&self, lease: i64) -> bool {
-        self.has_owners && self.lessor.owner(lease).is_some_and(|owner| *owner == *self.caller.user)
+        let is_caller = |owner: &str| match self.has_keyspace() {
+            true => owner == lease_owner(&self.caller.keyspace),
+            false => owner == self.caller.user,
+        };
+        self.has_owners && self.lessor.owner(lease).is_some_and(|owner| is_caller(&owner))
+    }
+
+    fn has_keyspace(&self) -> bool {
+        !self.caller.keyspace.is_empty()
     }
 
     /// Looks at the first key from the start of each of the caller's permissions, however many keys the lease has.

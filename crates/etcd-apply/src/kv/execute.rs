@@ -9,7 +9,7 @@ use etcd_proto::etcdserverpb::{
 
 use crate::Error;
 use crate::kv::leased_txn::LeasedTxn;
-use crate::kv::plan::{Bounds, Plan, Step, check_lease};
+use crate::kv::plan::{Plan, Step, check_lease};
 use crate::kv::range;
 use crate::kv::result_pages::Selections;
 
@@ -102,7 +102,7 @@ pub(crate) fn txn(
     let plan = {
         let reader = txn.reader();
         let plan = Plan::of(&reader, request)?;
-        plan.check(&reader, &|id| txn.has_lease(id), Bounds::NONE)?;
+        plan.check(&reader, &|id| txn.has_lease(id), txn.bounds())?;
         if !txn.quotas.accounts.is_empty() {
             let mut puts = Vec::new();
             plan.collect_puts(&mut puts);

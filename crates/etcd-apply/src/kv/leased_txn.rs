@@ -8,6 +8,8 @@ use etcd_mvcc::{
 use etcd_proto::etcdserverpb::PutRequest;
 
 use crate::Error;
+use crate::kv::caller_keyspace::CallerKeyspace;
+use crate::kv::plan::Bounds;
 use crate::tenants::tracker::QuotaTracker;
 
 /// Changes keys, and updates which keys each lease has and how much of each quota is used.
@@ -17,6 +19,7 @@ pub(crate) struct LeasedTxn<'a> {
     leases: &'a mut etcd_lease::LeaseWriter,
     pub(crate) quotas: &'a QuotaTracker,
     check: QuotaCheck,
+    keyspace: Option<&'a CallerKeyspace>,
 }
 
 /// Whether the quotas of prefixes may refuse a command.
@@ -34,8 +37,9 @@ impl<'a> LeasedTxn<'a> {
         leases: &'a mut etcd_lease::LeaseWriter,
         quotas: &'a QuotaTracker,
         check: QuotaCheck,
+        keyspace: Option<&'a CallerKeyspace>,
     ) -> LeasedTxn<'a> {
-        LeasedTxn { keys, leases, quotas, check }
+        LeasedTxn { keys, leases, quotas, check, keyspace }
     }
 
     /// See [`QuotaTracker::check`].
@@ -54,9 +58,14 @@ impl<'a> LeasedTxn<'a> {
         self.keys.lost_result()
     }
 
-    /// Whether a lease exists.
+    /// Whether a lease exists for the caller.
     pub(crate) fn has_lease(&self, id: i64) -> bool {
-        self.leases.contains(id)
+        self.keyspace.map_or_else(|| self.leases.contains(id), |it| it.has_lease(id))
+    }
+
+    /// What the caller's keyspace changes in the checks of a plan.
+    pub(crate) fn bounds(&self) -> Bounds<'a> {
+        self.keyspace.map_or(Bounds::NONE, CallerKeyspace::bounds)
     }
 
     /// See [`WriteTxn::revision`].

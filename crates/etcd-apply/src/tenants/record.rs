@@ -7,7 +7,6 @@ use etcd_proto::etcdserverpb::{
     CommandAdditions, FileQuotas, LimitsChange, PrefixLimit, TenantLimits, TenantRules, UserLimit,
 };
 use etcd_storage::{Batch, Storage, Table};
-use prost::encoding::decode_key;
 use prost::{DecodeError, Message};
 
 use crate::{Error, Refusal};
@@ -21,8 +20,6 @@ pub const RULES_KEY: &[u8] = b"tenantRules";
 const RULES_TABLES: [Table; 2] = [Table::Meta, Table::Cluster];
 /// The newest rules that this release can apply. `TenantLimits.rules` says what each number means.
 pub const NEWEST_RULES: u32 = 1;
-/// The lowest number of a field of [`CommandAdditions`].
-const FIRST_ADDITION: u32 = 10_100;
 /// Every member holds the limits in memory, and each change writes all of them.
 const MAX_BYTES: usize = 1 << 20;
 
@@ -49,12 +46,7 @@ impl LimitsCommand {
         command.encode_to_vec().into()
     }
 
-    pub(crate) fn decode(command: &[u8]) -> Option<LimitsCommand> {
-        // Each command passes here, and its first field tells.
-        if decode_key(&mut &*command).ok()?.0 < FIRST_ADDITION {
-            return None;
-        }
-        let additions = CommandAdditions::decode(command).ok()?;
+    pub(crate) fn of(additions: CommandAdditions) -> Option<LimitsCommand> {
         let from_file = additions.file_quotas.map(LimitsCommand::FromFile);
         let change = additions.limits_change.map(LimitsCommand::Change);
         from_file.or(change).or(additions.tenant_rules.map(LimitsCommand::Upgrade))
@@ -195,7 +187,8 @@ mod tests {
     }
 
     fn run(command: LimitsCommand, stored: &TenantLimits) -> Result<TenantLimits, Refusal> {
-        LimitsCommand::decode(&command.encode()).expect("a command").execute(stored)
+        let additions = CommandAdditions::decode(command.encode()).expect("a message");
+        LimitsCommand::of(additions).expect("a command").execute(stored)
     }
 
     #[test]

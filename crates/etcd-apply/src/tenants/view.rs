@@ -20,8 +20,10 @@ use crate::tenants::tracker::QuotaTracker;
 const REPLICATED_LIMITS: ReplicatedFeature =
     ReplicatedFeature { name: "the limits of `etcdctl tenant apply`", protocol: 2 };
 /// A member with the earlier rules would accept and refuse other commands than the others.
-const RULES_1: ReplicatedFeature =
-    ReplicatedFeature { name: "the owners of leases and the reserve of quotas", protocol: 3 };
+const RULES_1: ReplicatedFeature = ReplicatedFeature {
+    name: "the owners of leases, the reserve of quotas and keyspaces",
+    protocol: 3,
+};
 
 /// Joins the stored limits with the member's flags and its limits file, and hands the result to the budget.
 #[derive(Debug)]

@@ -183,6 +183,8 @@ impl Changes<'_> {
     fn is_beyond_target(&self, record: &Record) -> bool {
         record.index > self.plan.span.end.index
             || self.has_revision()
+            // A bump skips revisions.
+            || matches!(self.plan.target, Target::Revision(wanted) if record.revision > wanted)
             || matches!(self.plan.target, Target::Index(wanted) if record.index > wanted)
             || matches!(self.plan.target, Target::Time(wanted) if record.time_micros > wanted)
     }

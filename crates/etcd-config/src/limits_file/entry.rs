@@ -28,6 +28,8 @@ pub(crate) struct LimitsEntry {
     pub(crate) read: Option<Vec<String>>,
     #[serde(deserialize_with = "prefixes")]
     pub(crate) read_write: Option<Vec<String>>,
+    #[serde(deserialize_with = "keyspace")]
+    pub(crate) keyspace: Option<String>,
     #[serde(deserialize_with = "path")]
     pub(crate) password_file: Option<PathBuf>,
     #[serde(rename = "<<")]
@@ -47,6 +49,11 @@ fn prefixes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<Str
     items
         .map(Some)
         .ok_or_else(|| D::Error::custom(r#"an item has no prefix (write "" for all keys)"#))
+}
+
+fn keyspace<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    let prefix = Option::<String>::deserialize(deserializer)?.filter(|it| !it.is_empty());
+    prefix.map(Some).ok_or_else(|| D::Error::custom("the keyspace has no prefix"))
 }
 
 /// A key without a value must not count as left out, since an empty entry exempts its user.

@@ -347,9 +347,7 @@ impl Restore<'_> {
         if found != moment.revision {
             return Err(Error::Outdated(format!("the state at {moment} has revision {found}")));
         }
-        let mut batch = Batch::new();
-        state.users.save(&mut batch);
-        storage.commit(batch)?;
+        state.users.save(storage)?;
         if state.plan.bump > 0 {
             bump_state(storage, state.plan.revision())?;
         }

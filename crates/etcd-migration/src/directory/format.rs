@@ -38,6 +38,11 @@ pub fn note_format(paths: &DataPaths, views: &Views) {
     views.tenants().when_upgraded(move || raise(&member, FORMAT));
 }
 
+/// Whether a member has had the rules 1 of tenants in force.
+pub(crate) fn has_rules(member: &Path) -> bool {
+    noted(member) > Some(FORMAT_WITHOUT_RULES)
+}
+
 fn raise(member: &Path, format: u32) {
     if noted(member) < Some(format)
         && let Err(error) = files::write(&member.join(FILE), &format!("{format}\n"))

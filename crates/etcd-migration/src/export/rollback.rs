@@ -31,6 +31,8 @@ const KEPT: &str = ".rollback-";
 /// those of a member that has kept the later writes. The term is not taken from this server's log,
 /// which may be damaged or behind that member's.
 const SKIPPED_TERMS: u64 = 1_000_000;
+const HAS_KEYSPACES: &str = "it has keyspaces, which etcd lacks, so their clients would not find their keys. Let each \
+    tenant leave with its own `etcdctl snapshot save`, and run `etcdctl tenant delete` for it first";
 
 /// The options of [`rollback()`].
 #[derive(Debug, Clone, Default)]
@@ -66,7 +68,7 @@ pub struct RollbackPlan {
 /// is etcd's already. The members of a cluster may have stopped at different positions.
 ///
 /// # Errors
-/// The data are in use or damaged, the log ends with entries that etcd cannot take, or the disk has
+/// The data are in use, damaged or have keyspaces, the log ends with entries that etcd cannot take, or the disk has
 /// no room for two more copies of the data. With `to_original`, also if it was rolled back without that.
 pub fn rollback(
     paths: &DataPaths,
@@ -136,6 +138,9 @@ fn prepare(
 ) -> Result<RollbackPlan, Error> {
     let version = options.version.or_else(|| EtcdVersion::origin(paths));
     let converted = match version {
+        _ if options.to_original && is_known_to_have_keyspaces(paths, lock, directory) => {
+            return Err(Error::data(&paths.data_dir, HAS_KEYSPACES));
+        }
         _ if options.to_original => ensure_originals(paths).map(|()| None)?,
         Some(version) => {
             Some(convert(paths, WorkingCopy::of(paths, lock, directory)?, version, directory)?)
@@ -161,6 +166,17 @@ fn prepare(
     files::copy_owner(&paths.member(), directory)?;
     files::sync_all(directory)?;
     Ok(plan)
+}
+
+/// The way back to etcd's original files must stay open if this server's data are damaged.
+fn is_known_to_have_keyspaces(paths: &DataPaths, lock: &MemberLock, scratch: &Path) -> bool {
+    // The last changes may be only in the log, so this needs a copy. A member without the rules of tenants is spared that.
+    let has_keyspaces = |mut copy: WorkingCopy| {
+        let _ = copy.apply_all();
+        copy.views.auth.store().has_keyspaces()
+    };
+    format::has_rules(&paths.member())
+        && WorkingCopy::of(paths, lock, scratch).is_ok_and(has_keyspaces)
 }
 
 fn ensure_originals(paths: &DataPaths) -> Result<(), Error> {
@@ -209,6 +225,9 @@ fn convert(
     }
     if cluster.members.is_empty() || etcd_raft::is_recovering(&copy.log)? {
         return Err(refusal::without_data(paths, copy.identity.member));
+    }
+    if copy.views.auth.store().has_keyspaces() {
+        return Err(Error::data(&paths.data_dir, HAS_KEYSPACES));
     }
     let last = rest.last().map_or(copy.views.applied(), |entry| entry.position);
     let revision = copy.views.mvcc.revision();

@@ -223,6 +223,7 @@ async fn start_raft(
     (options.spans, options.audit, options.archive) =
         (spans.clone(), audit.clone(), backup.history());
     options.compaction_samples = Some(paths.member().join("compaction"));
+    options.retention = settings::retention(&config.clustering)?;
     options.ports = ports;
     let stopping = options.stopping.clone();
     let services = MemberServices::new(identity, raft.clone(), views.clone(), options);

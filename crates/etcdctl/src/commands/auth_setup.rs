@@ -4,13 +4,16 @@
 use std::collections::BTreeMap;
 
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs};
+use etcd_client_core::Client;
 use etcd_client_core::users::{ROOT, enable};
 use etcd_config::LimitsFile;
+use serde_json::Value;
 
 use super::Command;
 use super::tenant::apply::{Applier, Mode};
 use super::tenant::file::{CHART_ROLE_PREFIX, TenantFile};
-use super::tenant::rights::{Rights, permissions};
+use super::tenant::ranges::permissions;
+use super::tenant::rights::Rights;
 use crate::Result;
 use crate::arguments::exactly;
 use crate::settings::connect;
@@ -19,7 +22,7 @@ use crate::terminal::print;
 pub(super) const SETUP: Command = Command {
     name: "setup",
     synopsis: "setup [flags]",
-    about: "Gives each application a user and a role, and enables authentication",
+    about: "Gives each application a user with a role or a keyspace, and enables authentication",
     is_hidden: true,
     action: run!(setup),
     flags: &[
@@ -27,7 +30,7 @@ pub(super) const SETUP: Command = Command {
             "applications",
             Kind::Text,
             "",
-            r#"the prefixes of all applications, as {"NAME": {"read": [...], "readWrite": [...]}}"#,
+            r#"the prefixes of all applications, as {"NAME": {"read": [...], "readWrite": [...]}} or {"NAME": {"keyspace": "..."}}"#,
         ),
         Flag::new(
             "enable",
@@ -46,48 +49,72 @@ async fn setup(args: &ParsedArgs) -> Result {
     let applications = applications.transpose()?;
     let limits = args.is_set("limits").then(|| parse_limits(&args.text("limits"))).transpose()?;
     let (client, _) = connect(args).await?;
-    let mut applied = Ok(());
-    if applications.is_some() || limits.is_some() {
-        let file = TenantFile {
-            limits: limits.unwrap_or_default(),
-            prunes_limits: false,
-            pruned_roles: applications.is_some().then_some(CHART_ROLE_PREFIX),
-            rights: applications.unwrap_or_default(),
-        };
-        applied = Applier::new(&client, file, Mode::Chart).run(&|| Ok(())).await.map(drop);
+    let file = (applications.is_some() || limits.is_some()).then(|| TenantFile {
+        limits: limits.unwrap_or_default(),
+        prunes_limits: false,
+        pruned_roles: applications.is_some().then_some(CHART_ROLE_PREFIX),
+        rights: applications.unwrap_or_default(),
+    });
+    if !args.is_true("enable") {
+        return apply(&client, file).await;
     }
+    // Keyspaces need authentication, while the other applications need their roles before it is on.
+    let has_keyspace = |it: &Rights| it.keyspace.is_some();
+    let later = file.clone().filter(|file| file.rights.iter().any(has_keyspace));
+    let mut first = file;
+    if let Some(first) = first.as_mut().filter(|_| later.is_some()) {
+        first.rights.retain(|it| !has_keyspace(it));
+        first.limits = LimitsFile::default();
+        first.pruned_roles = None;
+    }
+    let applied = apply(&client, first).await;
     // Authentication does not wait for a missing member, which the first limits need.
-    if args.is_true("enable") {
-        enable(&client).await?;
-        print("Authentication Enabled\n")?;
-    }
-    applied
+    enable(&client).await?;
+    print("Authentication Enabled\n")?;
+    applied?;
+    apply(&client, later).await
+}
+
+async fn apply(client: &Client, file: Option<TenantFile>) -> Result {
+    let Some(file) = file else { return Ok(()) };
+    Applier::new(client, file, Mode::Chart).run(&|| Ok(())).await.map(drop)
 }
 
 fn parse(json: &str) -> Result<Vec<Rights>> {
     let invalid = |reason: String| Failure::bad_arguments(format!("--applications: {reason}"));
-    let given: BTreeMap<String, BTreeMap<String, Vec<String>>> =
+    let given: BTreeMap<String, BTreeMap<String, Value>> =
         serde_json::from_str(json).map_err(|error| invalid(error.to_string()))?;
-    let mut applications = Vec::new();
-    for (user, mut lists) in given {
-        if user.is_empty() || user == ROOT {
-            return Err(invalid(format!("no application can be called {user:?}")));
-        }
-        let [read, read_write] =
-            ["read", "readWrite"].map(|it| lists.remove(it).unwrap_or_default());
-        if let Some(unknown) = lists.keys().next() {
-            return Err(invalid(format!("{unknown:?} is neither read nor readWrite")));
-        }
-        applications.push(Rights {
-            missing_list: None,
-            role: Some(format!("{CHART_ROLE_PREFIX}{user}")),
-            user,
-            permissions: permissions(&read, &read_write),
-            password: None,
-            replaces_password: false,
-        });
+    given.into_iter().map(|(user, entry)| application(user, entry).map_err(invalid)).collect()
+}
+
+fn application(user: String, mut entry: BTreeMap<String, Value>) -> Result<Rights, String> {
+    if user.is_empty() || user == ROOT {
+        return Err(format!("no application can be called {user:?}"));
     }
-    Ok(applications)
+    let keyspace = match entry.remove("keyspace") {
+        None => None,
+        Some(Value::String(prefix)) if !prefix.is_empty() && entry.is_empty() => Some(prefix),
+        Some(_) => {
+            return Err(format!("the keyspace of {user:?} must be a prefix, and its only entry"));
+        }
+    };
+    let mut list = |name| {
+        let list = entry.remove(name).map(serde_json::from_value::<Vec<String>>);
+        list.unwrap_or(Ok(Vec::new())).map_err(|error| error.to_string())
+    };
+    let permissions = permissions(&list("read")?, &list("readWrite")?);
+    if let Some(unknown) = entry.keys().next() {
+        return Err(format!("{unknown:?} is neither read nor readWrite nor keyspace"));
+    }
+    Ok(Rights {
+        missing_list: None,
+        role: Some(format!("{CHART_ROLE_PREFIX}{user}")),
+        user,
+        keyspace,
+        permissions,
+        password: None,
+        replaces_password: false,
+    })
 }
 
 fn parse_limits(text: &str) -> Result<LimitsFile> {

@@ -11,6 +11,7 @@ mod different_data;
 mod upkeep;
 mod contents;
 mod tenants;
+mod keyspaces;
 mod clients;
 mod audit;
 mod backup;
@@ -74,6 +75,7 @@ async fn doctor(args: &ParsedArgs) -> Result {
         findings.extend(upkeep::check(&survey, args.uint("max-history")));
         contents::explain(&survey, &mut findings).await;
         findings.extend(tenants::check(&survey, &findings));
+        findings.extend(keyspaces::check(&survey).await);
         findings.extend(clients::check(&survey));
         findings.extend(audit::check(&survey));
         findings.extend(backup::check(&survey, args.duration("max-backup-lag")));

@@ -1,6 +1,7 @@
 //! The commands below `tenant`.
 
-mod ranges;
+pub(super) mod ranges;
+pub(super) mod keyspaces;
 pub(super) mod rights;
 pub(super) mod limits;
 pub(super) mod file;
@@ -40,10 +41,12 @@ const APPLY: Command = Command {
     about: "Sets the permissions and limits that a file names",
     description: "Sets the permissions and limits that a file names, and prints each change. It can be repeated.\n\
                   It changes nothing if it has doubts, such as new write access to the keys of another tenant.\n\
+                  A user with a keyspace sees only the keys below that prefix, without it, as if it had its own etcd.\n\
                   It never enables authentication.",
     examples: "  cat > tenants.yaml <<END
   users:
     shop: {read-write: [/shop/], read: [/shared/], password-file: shop.password, requests-per-second: 500}
+    cp-17: {keyspace: /clusters/17/}
   prefixes:
     /shop/: {max-keys: 100000, max-bytes: 500MiB}
   END
@@ -57,7 +60,7 @@ const APPLY: Command = Command {
             "prune",
             Kind::Bool,
             "false",
-            "remove all limits, and the roles of this command, that the file lacks",
+            "remove all limits, and the roles and keyspaces of this command, that the file lacks",
         ),
         Flag::new("yes", Kind::Bool, "false", "do not ask before pruning"),
     ],
@@ -70,6 +73,7 @@ const DELETE: Command = Command {
     about: "Deletes a tenant's user, role and limits",
     description: "Deletes a tenant's user, its role, its limits and those of the prefixes that only it may write.\n\
                   It keeps the role if another user has it, and the keys unless --delete-keys is given.\n\
+                  A keyspace goes with its last user. To delete one that has no user, give its prefix as the name.\n\
                   It can be repeated after a failure.",
     action: run!(delete),
     flags: &[

@@ -12,6 +12,7 @@ use prost::Message as _;
 
 use super::DamageReport;
 use super::table_rules::ROOT;
+use crate::auth_tables::load_store;
 use crate::import::password;
 use crate::{Error, files};
 
@@ -22,6 +23,8 @@ const PASSWORD_BYTES: usize = 18;
 const LOST: &str = "the damage hides whether authentication was on, so nothing was saved: give \
     --auth=on or --auth=off. It was on only if somebody has run `etcdctl auth enable`, which Kubernetes does not";
 const OPENED: &str = "AUTHENTICATION IS OFF in this snapshot, but was on: anybody can read and write after a restore";
+const HAS_KEYSPACES: &str = "the data have keyspaces, whose users would find an empty store without \
+    authentication, so nothing was saved: give --auth=on";
 
 /// Whether a salvaged snapshot has authentication on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,6 +59,9 @@ pub(super) fn decide(
 ) -> Result<Option<String>, Error> {
     let found = report.copy.auth;
     set(storage, wanted)?;
+    if !is_on(storage)? && load_store(storage)?.has_keyspaces() {
+        return Err(Error::data(data_dir, HAS_KEYSPACES));
+    }
     let salvaged = AuthState { is_enabled: is_on(storage)?, ..found };
     let before =
         AuthState { is_enabled: found.is_enabled || report.is_authentication_lost, ..found };

@@ -68,7 +68,7 @@ fn leases_fill_store(user: &TenantUser, tenants: &TenantListResponse) -> Option<
 }
 
 /// Keeps the first findings of one kind, and says how many more there are.
-fn bounded(mut findings: Vec<Finding>) -> Vec<Finding> {
+pub(super) fn bounded(mut findings: Vec<Finding>) -> Vec<Finding> {
     if findings.len() > MAX_FINDINGS {
         let rest = findings.split_off(MAX_FINDINGS - 1);
         let message = format!("the same holds for {} more", rest.len());

@@ -16,9 +16,10 @@ use tonic::Code;
 use super::attempts::Attempts;
 use super::doubts::{Measurements, review};
 use super::file::TenantFile;
+use super::keyspaces::{self, Assignment};
 use super::limits::explain;
 use super::measure::measure;
-use super::plan::Plan;
+use super::plan::{Plan, refusal};
 use super::ranges::Access;
 use super::rights::Outcome;
 use crate::Result;
@@ -28,6 +29,8 @@ use crate::terminal::print;
 const UPGRADE: &str = "cluster: turn on the owners of leases and the reserve of quotas; no member can run 0.2.0 after that";
 const OLD_RULES: &str = "leases get no owners yet, and of two commands that change the limits of one user or prefix at \
     the same time, one can lose its limits although both say `Applied`. Run one at a time, and apply again later";
+const CHART_NEVER_FORCES: &str = "the chart's job does not force these doubts. Correct the values, or first make the \
+    change with `etcdctl tenant apply --force` or `etcdctl tenant delete`";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
@@ -35,8 +38,8 @@ pub(crate) enum Mode {
     Checked,
     /// Doubts are only warnings.
     Forced,
-    /// As `Forced`, since the chart's job cannot ask. It turns on new rules only together with another change, so that
-    /// an upgrade of the chart can be rolled back.
+    /// As `Forced`, since the chart's job cannot ask, except for the doubts about a user's keyspace. It turns on new
+    /// rules only together with another change, so that an upgrade of the chart can be rolled back.
     Chart,
 }
 
@@ -99,7 +102,11 @@ impl<'c> Applier<'c> {
                 confirm()?;
             }
             if self.upgrade == Upgrade::Possible {
-                self.request_upgrade(TenantUpgradeRequest { dry_run: false }).await?;
+                self.request_upgrade(&plan, TenantUpgradeRequest { dry_run: false }).await?;
+                if plan.changes_keyspaces() {
+                    // The new rules bring back the keyspaces of a state that release 0.2.0 has restored.
+                    continue;
+                }
             }
             if plan.is_empty() {
                 return Ok(self.has_changed || self.upgrade == Upgrade::Done);
@@ -137,8 +144,15 @@ impl<'c> Applier<'c> {
                 self.report([format!("cannot measure the prefixes: {}", failure.message)].into())?;
             }
         }
-        let review = review(&change, &self.measured);
-        review.warnings.into_iter().for_each(|warning| self.warn(&warning));
+        let mut review = review(&change, &self.measured);
+        review.warnings.iter().for_each(|warning| self.warn(warning));
+        let about_keyspaces =
+            Vec::from_iter(plan.rights.assignments().filter_map(Assignment::doubt));
+        if self.mode == Mode::Chart && !about_keyspaces.is_empty() {
+            print_doubts(&about_keyspaces);
+            return Err(refusal(CHART_NEVER_FORCES));
+        }
+        review.doubts.extend(about_keyspaces);
         self.report(review.doubts)
     }
 
@@ -147,7 +161,7 @@ impl<'c> Applier<'c> {
             doubts.iter().for_each(|doubt| self.warn(doubt));
             return Ok(());
         }
-        print_error(&lines(doubts.iter().map(|doubt| format!("Doubt: {doubt}"))));
+        print_doubts(&doubts);
         Err(Failure::error(match self.has_changed {
             true => {
                 "changes were made, but together with those of another command they raise doubts: check `etcdctl tenant list`"
@@ -168,17 +182,21 @@ impl<'c> Applier<'c> {
     async fn check_upgrade(&mut self, plan: &Plan) -> Result {
         let is_wanted = self.mode != Mode::Chart || !plan.is_empty();
         if is_wanted && plan.can_upgrade() && self.upgrade == Upgrade::Untried {
-            self.request_upgrade(TenantUpgradeRequest { dry_run: true }).await?;
+            self.request_upgrade(plan, TenantUpgradeRequest { dry_run: true }).await?;
         }
         Ok(())
     }
 
-    /// While a member is missing or not upgraded, the old rules stay, and the other changes go on.
-    async fn request_upgrade(&mut self, request: TenantUpgradeRequest) -> Result {
+    /// While a member is missing or not upgraded, the old rules stay, and the other changes go on. Only keyspaces
+    /// need the new rules.
+    async fn request_upgrade(&mut self, plan: &Plan, request: TenantUpgradeRequest) -> Result {
         match self.client.timed().call(request).await {
             Ok(_) if request.dry_run => self.upgrade = Upgrade::Possible,
             Ok(_) => self.upgrade = Upgrade::Done,
             Err(Error::Status(Code::FailedPrecondition | Code::Unimplemented, reason)) => {
+                if plan.changes_keyspaces() {
+                    return Err(refusal(&format!("keyspaces need the new rules: {reason}")));
+                }
                 self.warn(&format!("{OLD_RULES}: {reason}"));
                 self.upgrade = Upgrade::Refused;
             }
@@ -204,6 +222,9 @@ impl<'c> Applier<'c> {
         if outcome == Outcome::Conflict {
             return Ok(outcome);
         }
+        for prefix in plan.abandoned {
+            keyspaces::remove(self.client, prefix).await?;
+        }
         // While authentication is off, each plan would set the passwords again.
         for user in &mut self.file.rights {
             user.replaces_password = false;
@@ -214,4 +235,8 @@ impl<'c> Applier<'c> {
             ))
         })
     }
+}
+
+fn print_doubts<'d>(doubts: impl IntoIterator<Item = &'d String>) {
+    print_error(&lines(doubts.into_iter().map(|doubt| format!("Doubt: {doubt}"))));
 }

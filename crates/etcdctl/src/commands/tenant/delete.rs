@@ -1,4 +1,4 @@
-//! Deletes a tenant: its user, its role, its limits and, on request, its keys.
+//! Deletes a tenant: its user, its role, its keyspace, its limits and, on request, its keys.
 
 use etcd_cli::Failure;
 use etcd_client_core::Client;
@@ -8,6 +8,7 @@ use etcd_proto::etcdserverpb as pb;
 
 use super::attempts::Attempts;
 use super::file::{CHART_ROLE_PREFIX, TENANT_ROLE_PREFIX};
+use super::keyspaces::{self, Keyspaces};
 use super::limits::LimitPlan;
 use super::plan::{access, list};
 use super::ranges::{Access, Range, RangeIndex, allows_writes};
@@ -23,9 +24,11 @@ pub(super) struct Deletion<'c> {
     role: Option<String>,
     /// The other users that have the role. It stays for them, and so do the limits of its prefixes.
     holders: Vec<String>,
+    /// The keyspace that is left without a user, and is removed.
+    keyspace: Option<String>,
     /// How many leases the user owns. They lose their owner with it.
     leases: u64,
-    /// The permissions of the role that allow writes.
+    /// The permissions of the role and of the keyspace that allow writes.
     written: Vec<Permission>,
     /// The permissions of all other users.
     others: Access,
@@ -35,6 +38,7 @@ pub(super) struct Deletion<'c> {
 }
 
 impl<'c> Deletion<'c> {
+    /// `user` may also be the prefix of a keyspace that has no user.
     pub(super) async fn new(client: &'c Client, user: &'c str) -> Result<Deletion<'c>> {
         let role = format!("{TENANT_ROLE_PREFIX}{user}");
         let permissions = permissions_of(client, &role).await?;
@@ -54,19 +58,31 @@ impl<'c> Deletion<'c> {
             Some(permissions) => holders(client, &role, permissions, &others).await?,
             None => Vec::new(),
         };
+        let keyspaces = Keyspaces::of(&list);
+        let is_prefix = held.is_none() && keyspaces.stored.contains_key(user);
+        let prefix =
+            if is_prefix { Some(user) } else { keyspaces.users.get(user).map(String::as_str) };
+        let sharer = prefix.and_then(|it| keyspaces.users_of(it).find(|other| *other != user));
+        if let Some(sharer) = sharer.filter(|_| is_prefix) {
+            return Err(refusal(sharer, "has this keyspace: delete that user"));
+        }
+        let written = permissions.iter().flatten().filter(|it| allows_writes(it)).cloned();
+        let listed = list.users.iter().find(|it| it.name == user && prefix.is_none());
         let deletion = Deletion {
             client,
             user,
             has_user: held.is_some(),
             role: permissions.is_some().then_some(role),
             holders,
-            leases: list.users.iter().find(|it| it.name == user).map_or(0, |it| it.leases),
-            written: permissions.into_iter().flatten().filter(allows_writes).collect(),
+            keyspace: prefix.filter(|_| sharer.is_none()).map(str::to_owned),
+            leases: listed.map_or(0, |it| it.leases),
+            written: written.chain(prefix.and_then(keyspaces::permission)).collect(),
             others,
             limits: list.limits.unwrap_or_default(),
             keys: Vec::new(),
         };
-        match deletion.has_user || deletion.role.is_some() || !deletion.limit_plan().is_empty() {
+        let exists = is_prefix || deletion.has_user || deletion.role.is_some();
+        match exists || !deletion.limit_plan().is_empty() {
             true => Ok(deletion),
             false => Err(refusal(user, "does not exist")),
         }
@@ -108,11 +124,13 @@ impl<'c> Deletion<'c> {
             false => format!("role {}: keep, since other users have it: {holders}", word(role)),
         });
         let keys = deleted.chain(kept);
-        lines(user.into_iter().chain(leases).chain(keys).chain(limits.lines()).chain(role))
+        let keyspace = self.keyspace.as_deref().map(keyspaces::removal_line);
+        let first = user.into_iter().chain(leases).chain(keys);
+        lines(first.chain(limits.lines()).chain(keyspace).chain(role))
     }
 
-    /// The user goes first, so that it writes nothing without limits. The role goes last, since it tells a repeated
-    /// command the prefixes.
+    /// The user goes first, so that it writes nothing without limits, and never finds its keys gone. The keyspace and the
+    /// role go last, since they tell a repeated command the prefixes.
     pub(super) async fn execute(mut self) -> Result {
         let client = self.client;
         if self.has_user {
@@ -127,6 +145,9 @@ impl<'c> Deletion<'c> {
             let list = list(client).await?;
             self.others = access(&list);
             self.limits = list.limits.unwrap_or_default();
+        }
+        if let Some(prefix) = self.keyspace {
+            keyspaces::remove(client, prefix).await?;
         }
         if let Some(role) = self.role.filter(|_| self.holders.is_empty()) {
             client.timed().call(pb::AuthRoleDeleteRequest { role }).await?;

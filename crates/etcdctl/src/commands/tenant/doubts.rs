@@ -7,6 +7,7 @@ use bytes::Bytes;
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb::PrefixLimit;
 
+use super::keyspaces::Keyspaces;
 use super::ranges::{Access, Entry, Range, RangeIndex, allows_writes};
 use super::rights::{describe, kind};
 use crate::output::word;
@@ -22,6 +23,8 @@ pub(super) struct Change {
     pub(super) after: Access,
     /// The permissions that users lose because their entries lack one of the two lists.
     pub(super) unlisted: Vec<(String, Permission)>,
+    /// Those after the change.
+    pub(super) keyspaces: Keyspaces,
     /// The old and the new limits of the prefixes whose limits change.
     pub(super) prefixes: Vec<(PrefixLimit, PrefixLimit)>,
     /// The users that get new limits.
@@ -109,12 +112,14 @@ pub(super) fn review(change: &Change, measured: &Measurements) -> Review {
         writers: RangeIndex::new(&change.after, allows_writes),
         holders: RangeIndex::new(&change.after, |_| true),
         umbrellas: change.umbrellas(),
+        keyspaces: &change.keyspaces,
     };
     for (user, permission) in change.new_permissions() {
         let doubts = state.doubts(user, permission, measured);
         if doubts.is_empty() && allows_writes(permission) {
             review.warnings.extend(earlier_contents(user, permission, measured));
         }
+        review.warnings.extend(keyspace_warnings(user, &change.keyspaces));
         review.doubts.extend(doubts);
     }
     for (user, permission) in &change.unlisted {
@@ -144,6 +149,7 @@ struct State<'a> {
     writers: RangeIndex<'a>,
     holders: RangeIndex<'a>,
     umbrellas: BTreeSet<Range>,
+    keyspaces: &'a Keyspaces,
 }
 
 impl State<'_> {
@@ -166,10 +172,15 @@ impl State<'_> {
             other.is_everything() || (other.exceeds(range) && self.umbrellas.contains(other))
         };
         let owned = self.writers.overlapping(range).filter(|it| !is_operators(&it.range));
+        let keyspace = self.keyspaces.users.get(user);
+        let shares_keyspace =
+            |owner: &str| keyspace.is_some() && self.keyspaces.users.get(owner) == keyspace;
         // A missing slash has a doubt of its own.
-        let others = pairs(owned, user).filter(|(owner, owned)| {
-            !self.needs_slash(user, range, owned) && !self.needs_slash(owner, owned, range)
-        });
+        let others = pairs(owned, user).filter(|(owner, _)| !shares_keyspace(owner)).filter(
+            |(owner, owned)| {
+                !self.needs_slash(user, range, owned) && !self.needs_slash(owner, owned, range)
+            },
+        );
         let doubt = |(owner, owned): (&str, &Range)| {
             let whose = format!("the keys of user {}, which has {owned}", word(owner));
             format!("user {} gets write access to {range}, and so to {whose}", word(user))
@@ -264,6 +275,18 @@ fn earlier_contents(
         keys => format!("{keys} keys"),
     };
     Some(format!("user {}: its new prefix {range} already has {held}", word(user)))
+}
+
+/// The warnings for a user that has got a keyspace.
+fn keyspace_warnings(user: &str, keyspaces: &Keyspaces) -> Vec<String> {
+    let Some(prefix) = keyspaces.users.get(user) else { return Vec::new() };
+    let subject = format!("user {}: its keyspace {}", word(user), word(prefix));
+    let other = keyspaces.users_of(prefix).find(|other| *other != user);
+    let shared = other.map(|other| format!("{subject} is also that of user {}", word(other)));
+    let is_closed = keyspaces.stored.get(prefix) == Some(&false);
+    let closed =
+        is_closed.then(|| format!("{subject} is closed until `etcdctl tenant restore` finishes"));
+    shared.into_iter().chain(closed).collect()
 }
 
 fn quotas_below_use(old: &PrefixLimit, new: &PrefixLimit, measured: &Measurements) -> Vec<String> {

@@ -2,7 +2,7 @@
 
 use etcd_proto::authpb::permission::Type;
 
-use super::super::rights::permissions;
+use super::super::ranges::permissions;
 use super::*;
 
 /// Reads words such as `shop=/shop/` for write access, and `shop:/shared/` for read access.

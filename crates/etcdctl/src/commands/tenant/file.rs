@@ -11,7 +11,8 @@ use etcd_input::{read_password, read_text};
 use etcd_proto::authpb::permission::Type;
 use etcd_proto::etcdserverpb::TenantUser;
 
-use super::rights::{Rights, permissions};
+use super::ranges::permissions;
+use super::rights::Rights;
 
 /// `tenant apply` owns the roles whose names start so. The members know their users as tenants by that.
 pub(super) const TENANT_ROLE_PREFIX: &str = "etcdctl-tenant/";
@@ -22,6 +23,7 @@ const MAX_PASSWORD_BYTES: usize = 72;
 const MAX_PASSWORD_FILE_BYTES: u64 = 4 << 10;
 
 /// What the cluster shall have.
+#[derive(Clone)]
 pub(crate) struct TenantFile {
     pub(crate) limits: LimitsFile,
     /// Of the users that have any.
@@ -89,11 +91,14 @@ fn rights(user: &str, entry: &UserLimits, directory: &Path) -> Result<Rights, St
         password(&path).map_err(|reason| format!("password-file {}: {reason}", path.display()))
     });
     let [read, read_write] = [&entry.read, &entry.read_write].map(Option::as_deref);
+    let has_role = entry.has_lists() || entry.keyspace.is_some();
     Ok(Rights {
         user: user.to_owned(),
-        role: read.or(read_write).map(|_| format!("{TENANT_ROLE_PREFIX}{user}")),
+        role: has_role.then(|| format!("{TENANT_ROLE_PREFIX}{user}")),
+        keyspace: entry.keyspace.clone(),
         permissions: permissions(read.unwrap_or_default(), read_write.unwrap_or_default()),
         missing_list: match (read, read_write) {
+            (None, None) => None,
             (None, _) => Some(Type::Read),
             (_, None) => Some(Type::Readwrite),
             _ => None,

@@ -1,13 +1,16 @@
-//! Prints the tenants as two tables, or as JSON.
+//! Prints the tenants as tables, or as JSON.
 
 use std::collections::BTreeMap;
 
 use etcd_cli::{Failure, Format, printable_json, size, table};
 use etcd_client_core::Client;
 use etcd_proto::authpb::Permission;
-use etcd_proto::etcdserverpb::{PrefixLimit, PrefixUse, TenantListRequest, TenantUser, UserLimit};
+use etcd_proto::etcdserverpb::{
+    Keyspace, PrefixLimit, PrefixUse, TenantListRequest, TenantListResponse, TenantUser, UserLimit,
+};
 use serde_json::{Value, json};
 
+use super::keyspaces::Keyspaces;
 use super::ranges::Range;
 use super::{limits, rights};
 use crate::Result;
@@ -20,6 +23,7 @@ pub(super) async fn print_all(client: &Client, printer: Printer) -> Result {
     }
     let list = client.timed().call(TenantListRequest::default()).await;
     let list = list.map_err(|error| Failure::error(limits::explain(error)))?;
+    let keyspaces = keyspaces_with_users(&list);
     let (all, none) = (list.limits.unwrap_or_default(), UserLimit::default());
     let limited = BTreeMap::from_iter(all.users.iter().map(|it| (&it.name, it)));
     let users = list.users.iter().map(|it| (it, *limited.get(&it.name).unwrap_or(&&none)));
@@ -32,6 +36,7 @@ pub(super) async fn print_all(client: &Client, printer: Printer) -> Result {
             "default-rates": limits_json(defaults),
             "users": Vec::from_iter(users.map(user_json)),
             "prefixes": Vec::from_iter(prefixes.map(prefix_json)),
+            "keyspaces": Vec::from_iter(keyspaces.iter().map(keyspace_json)),
         });
         return print(printable_json(&json.to_string()) + "\n");
     }
@@ -42,7 +47,39 @@ pub(super) async fn print_all(client: &Client, printer: Printer) -> Result {
         print(format!("Users without a rate of their own have this member's: {rates}\n"))?;
     }
     let names = ["prefix", "limits", "keys", "bytes", "history"];
-    print(table(&names, &Vec::from_iter(prefixes.map(prefix_row))))
+    print(table(&names, &Vec::from_iter(prefixes.map(prefix_row))))?;
+    if keyspaces.is_empty() {
+        return Ok(());
+    }
+    let names = ["keyspace", "users", "state", "compacted up to"];
+    print(table(&names, &Vec::from_iter(keyspaces.iter().map(keyspace_row))))
+}
+
+/// By prefix. One that only its users name is closed.
+fn keyspaces_with_users(list: &TenantListResponse) -> Vec<(Keyspace, Vec<String>)> {
+    let stored = list.keyspaces.iter().map(|it| (it.prefix.clone(), (it.clone(), Vec::new())));
+    let mut all = BTreeMap::from_iter(stored);
+    for (user, prefix) in Keyspaces::of(list).users {
+        let missing = Keyspace { prefix: prefix.clone(), ..Keyspace::default() };
+        all.entry(prefix).or_insert((missing, Vec::new())).1.push(user);
+    }
+    all.into_values().collect()
+}
+
+fn keyspace_row((keyspace, users): &(Keyspace, Vec<String>)) -> Vec<String> {
+    let users = Vec::from_iter(users.iter().map(word)).join(", ");
+    let state = if keyspace.is_open { "open" } else { "closed" };
+    let floor = if keyspace.floor > 0 { keyspace.floor.to_string() } else { String::new() };
+    vec![word(&keyspace.prefix), users, state.to_owned(), floor]
+}
+
+fn keyspace_json((keyspace, users): &(Keyspace, Vec<String>)) -> Value {
+    json!({
+        "prefix": keyspace.prefix,
+        "users": users,
+        "closed": !keyspace.is_open,
+        "compact-revision": keyspace.floor.max(0),
+    })
 }
 
 fn limit_texts(limits: Vec<(&str, u64)>) -> Vec<String> {
@@ -62,6 +99,7 @@ fn in_force(user: &TenantUser, limit: &UserLimit) -> Vec<(&'static str, u64)> {
 fn user_row((user, limit): (&TenantUser, &UserLimit)) -> Vec<String> {
     let rights = match user.is_root {
         true => "root".to_owned(),
+        false if !user.keyspace.is_empty() => format!("keyspace {}", word(&user.keyspace)),
         false => Vec::from_iter(user.permissions.iter().map(rights::describe)).join(", "),
     };
     let mut limits = limit_texts(in_force(user, limit));
@@ -87,6 +125,7 @@ fn user_json((user, limit): (&TenantUser, &UserLimit)) -> Value {
         "root": user.is_root,
         "tenant": user.is_tenant,
         "rights": Vec::from_iter(user.permissions.iter().map(permission_json)),
+        "keyspace": Some(&user.keyspace).filter(|it| !it.is_empty()),
         "limits": limits_json(in_force(user, limit)),
         "exempt": limits::is_exempt(limit),
         "leases": user.leases,

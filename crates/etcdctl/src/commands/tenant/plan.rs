@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use etcd_cli::{Failure, printable};
 use etcd_client_core::Client;
 use etcd_proto::authpb::Permission;
-use etcd_proto::etcdserverpb::{TenantListResponse, UserLimit};
+use etcd_proto::etcdserverpb::{AuthStatusRequest, TenantListResponse, UserLimit};
 
 use super::doubts::Change;
 use super::file::TenantFile;
+use super::keyspaces::{self, Keyspaces};
 use super::limits::{self, LimitPlan};
 use super::ranges::{Access, Range};
 use super::rights::{self, RightsPlan};
@@ -23,6 +24,10 @@ pub(super) struct Plan {
     pub(super) list: TenantListResponse,
     pub(super) limits: LimitPlan,
     pub(super) rights: RightsPlan,
+    /// The keyspaces that lose their last user, and are removed.
+    pub(super) abandoned: Vec<String>,
+    /// The keyspaces after the plan.
+    keyspaces: Keyspaces,
 }
 
 impl Plan {
@@ -33,13 +38,36 @@ impl Plan {
             Err(error) if error.message == DENIED && !needs_limits => users_only(client).await?,
             list => list?,
         };
-        file.check_passwords(&list.users).map_err(|reason| {
-            Failure::error(printable(&format!("nothing was changed: {reason}")))
-        })?;
+        file.check_passwords(&list.users).map_err(|reason| refusal(&reason))?;
         let current = list.limits.clone().unwrap_or_default();
         let limits = LimitPlan::new(&file.limits, current, file.prunes_limits);
-        let rights = RightsPlan::new(client, &file.rights, file.pruned_roles).await?;
-        Ok(Plan { list, limits, rights })
+        let before = Keyspaces::of(&list);
+        let rights = RightsPlan::new(client, &file.rights, file.pruned_roles, &before).await?;
+        let keyspaces = before.after(rights.assignments());
+        let plan =
+            Plan { list, limits, rights, abandoned: before.abandoned(&keyspaces), keyspaces };
+        if plan.changes_keyspaces() {
+            plan.check_keyspaces(client, &before).await?;
+        }
+        Ok(plan)
+    }
+
+    /// Fails where the cluster would refuse a keyspace after the plan has made its other changes.
+    async fn check_keyspaces(&self, client: &Client, before: &Keyspaces) -> Result {
+        if self.list.newest_rules == 0 {
+            return Err(refusal(
+                "the endpoint runs etcd or release 0.2.0, which have no keyspaces",
+            ));
+        }
+        if !client.timed().call(AuthStatusRequest {}).await?.enabled {
+            return Err(refusal("keyspaces need authentication: run `etcdctl auth enable` first"));
+        }
+        let obstacle = before.obstacle(&self.keyspaces, self.list.retention_seconds);
+        obstacle.map_or(Ok(()), |reason| Err(refusal(&reason)))
+    }
+
+    pub(super) fn changes_keyspaces(&self) -> bool {
+        self.rights.assignments().next().is_some()
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -47,7 +75,8 @@ impl Plan {
     }
 
     pub(super) fn lines(&self) -> impl Iterator<Item = String> {
-        self.limits.lines().chain(self.rights.lines())
+        let removals = self.abandoned.iter().map(|prefix| keyspaces::removal_line(prefix));
+        self.limits.lines().chain(self.rights.lines()).chain(removals)
     }
 
     /// Whether the member has newer rules for tenants than those in force.
@@ -71,11 +100,16 @@ impl Plan {
             before,
             after,
             unlisted,
+            keyspaces: self.keyspaces.clone(),
             prefixes: self.limits.prefix_changes(),
             limited_users: self.limits.users().filter(is_limit).map(|it| it.name.clone()).collect(),
             store_quota_bytes: store_quota_bytes(&self.list),
         }
     }
+}
+
+pub(super) fn refusal(reason: &str) -> Failure {
+    Failure::error(printable(&format!("nothing was changed: {reason}")))
 }
 
 /// The users and the limits. etcd has no such list, and no limits.
@@ -89,10 +123,14 @@ async fn users_only(client: &Client) -> Result<TenantListResponse> {
     Ok(TenantListResponse { users, ..TenantListResponse::default() })
 }
 
+/// A keyspace counts as a permission to read and write its prefix.
 pub(super) fn access(list: &TenantListResponse) -> Access {
     let users = list.users.iter().map(|user| match user.is_root {
         true => (user.name.clone(), Vec::new()),
-        false => (user.name.clone(), user.permissions.clone()),
+        false => {
+            let permissions = user.permissions.iter().cloned();
+            (user.name.clone(), permissions.chain(keyspaces::permission(&user.keyspace)).collect())
+        }
     });
     users.collect()
 }

@@ -89,6 +89,17 @@ impl fmt::Display for Range {
     }
 }
 
+/// The permissions for two lists of prefixes.
+pub(crate) fn permissions(read: &[String], read_write: &[String]) -> Vec<Permission> {
+    let read = read.iter().map(|prefix| (prefix, Type::Read));
+    let kinds = BTreeMap::from_iter(read.chain(read_write.iter().map(|it| (it, Type::Readwrite))));
+    let permission = |(prefix, kind): (&String, Type)| {
+        let (key, range_end) = with_prefix(prefix.as_bytes());
+        Permission { perm_type: kind.into(), key, range_end }
+    };
+    kinds.into_iter().map(permission).collect()
+}
+
 pub(super) fn allows_writes(permission: &Permission) -> bool {
     permission.perm_type() != Type::Read
 }

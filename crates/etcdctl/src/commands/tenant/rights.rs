@@ -1,16 +1,16 @@
 //! Brings users and their roles to a wanted state, through etcd's own methods. It can be repeated after any failure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use etcd_client_core::Client;
 use etcd_client_core::error::Error;
-use etcd_client_core::key_range::with_prefix;
 use etcd_client_core::users::ROOT;
 use etcd_proto::authpb::permission::Type;
 use etcd_proto::authpb::{Permission, UserAddOptions};
 use etcd_proto::etcdserverpb as pb;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
+use super::keyspaces::{self, Assignment, Keyspaces};
 use super::ranges::Range;
 use crate::Result;
 use crate::output::word;
@@ -20,19 +20,24 @@ const USERS_AT_ONCE: usize = 16;
 const USER_NOT_FOUND: &str = "user name not found";
 const ROLE_NOT_FOUND: &str = "role name not found";
 /// A step fails so if somebody else has changed its user or role since the plan.
-const CONFLICTS: [&str; 5] = [
+const CONFLICTS: [&str; 7] = [
     "user name already exists",
     "role name already exists",
     USER_NOT_FOUND,
     ROLE_NOT_FOUND,
     "permission is not granted to the role",
+    "role is not granted to the user",
+    "the limits of tenants have changed since they were read",
 ];
 
 /// What one user shall have.
+#[derive(Clone)]
 pub(crate) struct Rights {
     pub(crate) user: String,
-    /// Its other roles stay.
+    /// Its other roles stay. Without it, so does its keyspace.
     pub(crate) role: Option<String>,
+    /// A user with a keyspace has no role. `role` is then empty and not granted, and only tells who prunes the keyspace.
+    pub(crate) keyspace: Option<String>,
     /// Exactly those of the role.
     pub(crate) permissions: Vec<Permission>,
     /// The kind of permission whose list the entry lacks.
@@ -41,17 +46,6 @@ pub(crate) struct Rights {
     pub(crate) password: Option<String>,
     /// Whether an existing user gets the password too.
     pub(crate) replaces_password: bool,
-}
-
-/// The permissions for two lists of prefixes.
-pub(crate) fn permissions(read: &[String], read_write: &[String]) -> Vec<Permission> {
-    let read = read.iter().map(|prefix| (prefix, Type::Read));
-    let kinds = BTreeMap::from_iter(read.chain(read_write.iter().map(|it| (it, Type::Readwrite))));
-    let permission = |(prefix, kind): (&String, Type)| {
-        let (key, range_end) = with_prefix(prefix.as_bytes());
-        Permission { perm_type: kind.into(), key, range_end }
-    };
-    kinds.into_iter().map(permission).collect()
 }
 
 /// The name that the file has for a kind of permission.
@@ -72,6 +66,8 @@ enum Step {
     SetPassword(pb::AuthUserChangePasswordRequest),
     AddRole(pb::AuthRoleAddRequest),
     GrantRole(pb::AuthUserGrantRoleRequest),
+    RevokeRole(pb::AuthUserRevokeRoleRequest),
+    Assign(Assignment),
     Grant(String, Permission),
     Revoke(String, Permission),
     /// Its users stay: an administrator may have given them other roles.
@@ -90,6 +86,10 @@ impl Step {
             Step::GrantRole(it) => {
                 format!("user {}: grant the role {}", word(&it.user), word(&it.role))
             }
+            Step::RevokeRole(it) => {
+                format!("user {}: revoke the role {}", word(&it.name), word(&it.role))
+            }
+            Step::Assign(it) => it.line(),
             Step::Grant(role, it) => format!("role {}: grant {}", word(role), describe(it)),
             Step::Revoke(role, it) => format!("role {}: revoke {}", word(role), describe(it)),
             Step::DeleteRole(role) => format!("role {}: delete", word(role)),
@@ -102,6 +102,8 @@ impl Step {
             Step::SetPassword(request) => drop(client.call(request).await?),
             Step::AddRole(request) => drop(client.call(request).await?),
             Step::GrantRole(request) => drop(client.call(request).await?),
+            Step::RevokeRole(request) => drop(client.call(request).await?),
+            Step::Assign(it) => it.execute(&client).await?,
             Step::Grant(name, it) => {
                 client.call(pb::AuthRoleGrantPermissionRequest { name, perm: Some(it) }).await?;
             }
@@ -114,7 +116,7 @@ impl Step {
     }
 }
 
-/// What a plan does to the permissions that one user has through its role.
+/// What a plan does to the permissions that one user has through its role or its keyspace.
 #[derive(Default)]
 pub(super) struct UserChange {
     pub(super) user: String,
@@ -124,6 +126,22 @@ pub(super) struct UserChange {
     pub(super) unlisted: Vec<Permission>,
     /// In their order.
     steps: Vec<Step>,
+}
+
+impl UserChange {
+    fn assign(&mut self, assignment: Option<Assignment>) {
+        let Some(assignment) = assignment else { return };
+        self.old.extend(keyspaces::permission(&assignment.old));
+        self.new.extend(keyspaces::permission(&assignment.new));
+        self.steps.push(Step::Assign(assignment));
+    }
+}
+
+/// The names of the users and of the roles that exist, and the keyspaces.
+struct Existing<'k> {
+    users: BTreeSet<String>,
+    roles: BTreeSet<String>,
+    keyspaces: &'k Keyspaces,
 }
 
 /// Whether a plan was executed to its end.
@@ -143,17 +161,20 @@ impl RightsPlan {
         client: &Client,
         wanted: &[Rights],
         pruned: Option<&str>,
+        keyspaces: &Keyspaces,
     ) -> Result<RightsPlan> {
         let roles =
             BTreeSet::from_iter(client.timed().call(pb::AuthRoleListRequest {}).await?.roles);
         let users =
             BTreeSet::from_iter(client.timed().call(pb::AuthUserListRequest {}).await?.users);
+        let existing = Existing { users, roles, keyspaces };
         let kept = BTreeSet::from_iter(wanted.iter().flat_map(|it| &it.role));
-        let others = roles.iter().filter(|role| !kept.contains(role));
+        let others = existing.roles.iter().filter(|role| !kept.contains(role));
         let others = others.filter_map(|role| Some((role.strip_prefix(pruned?)?, role)));
-        let deletions = stream::iter(others).map(|(user, role)| plan_deletion(client, user, role));
+        let deletions =
+            stream::iter(others).map(|(user, role)| plan_deletion(client, user, role, keyspaces));
         let mut changes: Vec<_> = deletions.buffered(USERS_AT_ONCE).try_collect().await?;
-        let plans = stream::iter(wanted).map(|it| plan_user(client, it, &users, &roles));
+        let plans = stream::iter(wanted).map(|it| plan_user(client, it, &existing));
         changes.extend(plans.buffered(USERS_AT_ONCE).try_collect::<Vec<_>>().await?);
         changes.retain(|it| !it.steps.is_empty());
         Ok(RightsPlan(changes))
@@ -169,6 +190,13 @@ impl RightsPlan {
 
     pub(super) fn lines(&self) -> impl Iterator<Item = String> {
         self.0.iter().flat_map(|it| &it.steps).map(Step::line)
+    }
+
+    pub(super) fn assignments(&self) -> impl Iterator<Item = &Assignment> {
+        self.0.iter().flat_map(|it| &it.steps).filter_map(|step| match step {
+            Step::Assign(assignment) => Some(assignment),
+            _ => None,
+        })
     }
 
     pub(super) fn prunes(&self) -> bool {
@@ -195,21 +223,23 @@ impl RightsPlan {
     }
 }
 
-async fn plan_deletion(client: &Client, user: &str, role: &str) -> Result<UserChange> {
-    Ok(UserChange {
-        user: user.to_owned(),
-        old: permissions_of(client, role).await?.unwrap_or_default(),
-        steps: vec![Step::DeleteRole(role.to_owned())],
-        ..UserChange::default()
-    })
+async fn plan_deletion(
+    client: &Client,
+    user: &str,
+    role: &str,
+    keyspaces: &Keyspaces,
+) -> Result<UserChange> {
+    let old = permissions_of(client, role).await?.unwrap_or_default();
+    let mut change = UserChange { user: user.to_owned(), old, ..UserChange::default() };
+    change.assign(keyspaces.assign(user, None, &[]));
+    change.steps.push(Step::DeleteRole(role.to_owned()));
+    Ok(change)
 }
 
-/// `users` and `roles` are those that exist.
 async fn plan_user(
     client: &Client,
     wanted: &Rights,
-    users: &BTreeSet<String>,
-    roles: &BTreeSet<String>,
+    Existing { users, roles, keyspaces }: &Existing<'_>,
 ) -> Result<UserChange> {
     let name = wanted.user.clone();
     let password = wanted.password.clone().unwrap_or_default();
@@ -233,9 +263,19 @@ async fn plan_user(
     }
     let current = current.unwrap_or_default();
     plan_permissions(role, &current, wanted, &mut change);
-    if held.is_some_and(|held| held.contains(role)) {
+    let held = held.unwrap_or_default();
+    if held.contains(role) {
         change.old = current;
-    } else {
+    }
+    if wanted.keyspace.is_some() {
+        let revoke = |role: &String| pb::AuthUserRevokeRoleRequest {
+            name: wanted.user.clone(),
+            role: role.clone(),
+        };
+        change.steps.extend(held.iter().map(revoke).map(Step::RevokeRole));
+    }
+    change.assign(keyspaces.assign(&wanted.user, wanted.keyspace.as_deref(), &held));
+    if wanted.keyspace.is_none() && !held.contains(role) {
         let request =
             pb::AuthUserGrantRoleRequest { user: wanted.user.clone(), role: role.clone() };
         change.steps.push(Step::GrantRole(request));
