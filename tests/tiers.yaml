@@ -161,6 +161,7 @@
     - "in_place::future_watchers::a_restore_by_etcds_own_code"
     - "in_place::restores::a_majority_of_etcd_3_4"
     - "interrupted::snapshot_install::"
+    - "keyspaces::snapshots::etcd_"
     - "leases::etcdctl_manages_leases"
     - "lock_safety::locks_are_exclusive_and_abandoned_locks_expire"
     - "locks::etcdctl_holds_a_lock_for_a_command"

@@ -2,6 +2,8 @@
 
 pub(crate) mod health;
 pub(crate) mod member_status;
+mod keyspace_size;
+mod snapshot_file;
 pub(crate) mod snapshot;
 pub(crate) mod downgrade;
 pub(crate) mod service;

@@ -2,6 +2,7 @@
 
 pub(crate) mod history_row;
 mod key_pages;
+pub(crate) mod keyspace_snapshot;
 pub(crate) mod snapshot_parts;
 
 use std::collections::BTreeMap;

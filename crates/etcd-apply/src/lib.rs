@@ -5,7 +5,8 @@
 //! - [`Views`] is the read side: keys, members, alarms, versions, and the applied position. It also
 //!   executes requests that need no log entry: ranges and read-only transactions.
 //! - [`Buckets`] is the whole state at one moment, byte for byte as etcd stores it, for hashes and
-//!   snapshots. [`SnapshotParts`] makes that file for a client.
+//!   snapshots. [`SnapshotParts`] makes that file for a client, and [`KeyspaceSnapshot`] one of a
+//!   single keyspace.
 //! - [`Quota`] knows how much space this member's storage has left. Only this may differ between
 //!   members, so a command that exceeds the quota is still executed.
 //! - [`Tenants`] has the limits of users and prefixes, and their use.
@@ -48,6 +49,7 @@ pub use authors::reader::Authors;
 pub use authors::row::Authorship;
 pub use buckets::Buckets;
 pub use buckets::history_row::HistoryRow;
+pub use buckets::keyspace_snapshot::KeyspaceSnapshot;
 pub use buckets::snapshot_parts::SnapshotParts;
 pub use cluster::Cluster;
 pub use cluster::alarms::Alarms;

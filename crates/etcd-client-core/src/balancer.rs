@@ -167,7 +167,7 @@ impl Balancer {
 impl Probe<'_> {
     async fn failure(self, channel: &Grpc<Channel>) -> Option<Error> {
         let call = |method, token, message| async move {
-            Stream::open(channel.clone(), method, token, message).await?.single::<()>().await
+            Stream::open(channel.clone(), method, token, message).await?.wait_for_status().await
         };
         let Probe::Quorum(token) = self else {
             return call(HEALTH, None, Bytes::new()).await.err().filter(Error::is_transport);

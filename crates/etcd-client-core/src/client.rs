@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_cli::Failure;
+use etcd_namespace::{Keyed, Namespace};
 use etcd_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
 use etcd_transport::Dialer;
 use futures_util::future::BoxFuture;
@@ -21,7 +22,7 @@ use crate::error::Error;
 use crate::log::log;
 use crate::method::{Kind, Method, Unary};
 use crate::refusals::Refusals;
-use crate::stream::Stream;
+use crate::stream::{Stream, encode};
 
 const MAX_ATTEMPTS: usize = 100;
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(25);
@@ -45,6 +46,7 @@ pub struct Client {
     is_patient: bool,
     /// Whether each call is one attempt, which a member without a leader refuses.
     is_pinned: bool,
+    namespace: Option<Namespace>,
 }
 
 impl Client {
@@ -71,6 +73,7 @@ impl Client {
             deadline: None,
             is_patient: false,
             is_pinned: false,
+            namespace: None,
         };
         let dialing =
             client.config.dial_timeout.map_or_else(|| client.clone(), |limit| client.within(limit));
@@ -103,6 +106,7 @@ impl Client {
             deadline: None,
             is_patient: false,
             is_pinned: true,
+            namespace: None,
         }
     }
 
@@ -123,6 +127,11 @@ impl Client {
     /// A client for a bulk command. The time for which members say `try again later` does not count against its limits.
     pub fn patient(&self) -> Client {
         Client { is_patient: true, ..self.clone() }
+    }
+
+    /// A client that adds a prefix to the keys of its requests, and removes it from those of the responses.
+    pub fn in_namespace(&self, namespace: Namespace) -> Client {
+        Client { namespace: Some(namespace), ..self.clone() }
     }
 
     /// Whether this client or a clone has said that it waits after a refusal.
@@ -152,7 +161,8 @@ impl Client {
         method: Method,
         request: R,
     ) -> Result<R::Response, Error> {
-        let (stream, client) = self.start(method, request.encode_to_vec().into()).await?;
+        let message = encode(&request, self.namespace.as_ref());
+        let (stream, client) = self.start(method, message).await?;
         client.limit(stream.single()).await
     }
 
@@ -160,9 +170,9 @@ impl Client {
     pub fn open(
         &self,
         method: Method,
-        request: &impl Message,
+        request: &(impl Message + Keyed + Clone),
     ) -> BoxFuture<'_, Result<Stream, Error>> {
-        let started = self.start(method, request.encode_to_vec().into());
+        let started = self.start(method, encode(request, self.namespace.as_ref()));
         Box::pin(async { Ok(started.await?.0) })
     }
 
@@ -177,7 +187,7 @@ impl Client {
             let mut client = self.clone();
             loop {
                 let refusal = match client.limit(client.retry(method, message.clone())).await {
-                    Ok(stream) => return Ok((stream, client)),
+                    Ok(stream) => return Ok((stream.in_namespace(self.namespace.clone()), client)),
                     Err(error) if error.is_refusal() && !self.is_pinned => error,
                     Err(error) => return Err(error),
                 };

@@ -1,5 +1,6 @@
 //! The gRPC methods, and which of them may be retried.
 
+use etcd_namespace::Keyed;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::{clientspb, historypb};
 use prost::Message;
@@ -75,11 +76,11 @@ pub(crate) const QUORUM_PROBE: Method =
     Method { kind: Kind::RepeatableWithLeader, ..pb::MemberListRequest::METHOD };
 
 /// The request of a method that has one response.
-pub trait Unary: Message {
+pub trait Unary: Message + Keyed + Clone {
     /// Where it is sent.
     const METHOD: Method;
     /// What it returns.
-    type Response: Message + Default;
+    type Response: Message + Keyed + Default;
 }
 
 impl Unary for clientspb::ClientListRequest {

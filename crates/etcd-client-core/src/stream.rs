@@ -1,6 +1,7 @@
 //! One gRPC call. Messages pass through it encoded, so that all methods share the same code.
 
 use bytes::{Buf as _, BufMut as _, Bytes};
+use etcd_namespace::{Keyed, Namespace};
 use http::uri::PathAndQuery;
 use prost::Message;
 use tokio::sync::mpsc;
@@ -23,6 +24,8 @@ pub struct Stream {
     responses: Streaming<Bytes>,
     /// `None` if the method takes one request.
     requests: Option<mpsc::Sender<Bytes>>,
+    /// That of its client.
+    namespace: Option<Namespace>,
 }
 
 impl Stream {
@@ -56,39 +59,63 @@ impl Stream {
         let mut responses =
             grpc.streaming(request, path, Encoded).await.map_err(error)?.into_inner();
         let first = responses.message().await.map_err(error)?.ok_or_else(ended)?;
-        Ok(Stream { first: Some(first), responses, requests })
+        Ok(Stream { first: Some(first), responses, requests, namespace: None })
+    }
+
+    pub(crate) fn in_namespace(self, namespace: Option<Namespace>) -> Stream {
+        Stream { namespace, ..self }
     }
 
     /// Sends another request. It is dropped if the call is broken or stalled, which the lack of a
     /// response shows.
-    pub fn send(&self, request: &impl Message) {
+    pub fn send(&self, request: &(impl Message + Keyed + Clone)) {
         if let Some(requests) = &self.requests {
-            let _ = requests.try_send(request.encode_to_vec().into());
+            let _ = requests.try_send(encode(request, self.namespace.as_ref()));
         }
     }
 
     /// The next response, or `None` at the end. It is cancel safe.
-    pub async fn next<M: Message + Default>(&mut self) -> Result<Option<M>, Error> {
+    pub async fn next<M: Message + Keyed + Default>(&mut self) -> Result<Option<M>, Error> {
         let message = match self.first.take() {
             None => self.responses.message().await?,
             first => first,
         };
-        message
-            .map(M::decode)
-            .transpose()
-            .map_err(|error| Error::Status(Code::Internal, error.to_string()))
+        let Some(message) = message else { return Ok(None) };
+        let mut response =
+            M::decode(message).map_err(|error| Error::Status(Code::Internal, error.to_string()))?;
+        if let Some(namespace) = &self.namespace {
+            response.strip_prefix(namespace);
+        }
+        Ok(Some(response))
     }
 
     /// The next response of a stream that must have one.
-    pub async fn receive<M: Message + Default>(&mut self) -> Result<M, Error> {
+    pub async fn receive<M: Message + Keyed + Default>(&mut self) -> Result<M, Error> {
         self.next().await?.ok_or_else(ended)
     }
 
-    /// The only response. Waits for the status too, so that the server sees no cancellation.
-    pub(crate) async fn single<M: Message + Default>(mut self) -> Result<M, Error> {
-        self.responses.message().await?;
+    /// The only response.
+    pub(crate) async fn single<M: Message + Keyed + Default>(mut self) -> Result<M, Error> {
+        self.wait_for_status().await?;
         self.receive().await
     }
+
+    /// Waits for the end of a call with one response, so that the server sees no cancellation.
+    pub(crate) async fn wait_for_status(&mut self) -> Result<(), Error> {
+        self.responses.message().await?;
+        Ok(())
+    }
+}
+
+/// Encodes a request, with the prefix of a namespace before its keys.
+pub(crate) fn encode(
+    request: &(impl Message + Keyed + Clone),
+    namespace: Option<&Namespace>,
+) -> Bytes {
+    let Some(namespace) = namespace else { return request.encode_to_vec().into() };
+    let mut request = request.clone();
+    request.add_prefix(namespace);
+    request.encode_to_vec().into()
 }
 
 fn ended() -> Error {

@@ -37,4 +37,4 @@ pub use recovery::{Changed, Recovery};
 pub use resource::Resource;
 pub use services::{Address, Conflict, Services};
 pub use stored::{Encryption, Head, Stored};
-pub use write::{Objection, Write};
+pub use write::{COMPACTION_KEY, Objection, Write};

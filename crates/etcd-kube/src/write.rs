@@ -4,7 +4,7 @@ use crate::place::Place;
 use crate::stored::{Encryption, Metadata, Stored};
 
 /// The API servers agree on their compactions through this key, which is outside of their prefix.
-const COMPACTION_KEY: &[u8] = b"compact_rev_key";
+pub const COMPACTION_KEY: &[u8] = b"compact_rev_key";
 /// The tables of the cluster IPs and of the node ports that are given out. Each is one value for all Services.
 const RANGE_KEYS: [&[u8]; 2] = [b"/ranges/serviceips", b"/ranges/servicenodeports"];
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use etcd_apply::{CommandResponse, Reply, Views};
+use etcd_auth::Identity;
 use etcd_budget::{Client, Pool, Reservation};
 use etcd_grpc::deadline::Deadline;
 use etcd_membership::MemberId;
@@ -24,8 +25,9 @@ use crate::call::limits::NO_LIMIT;
 use crate::call::response_header::ResponseHeaders;
 use crate::maintenance::downgrade::Downgrader;
 use crate::maintenance::member_status::{StatusReporter, status};
-use crate::maintenance::snapshot;
 use crate::maintenance::snapshot::SnapshotSender;
+use crate::maintenance::snapshot_file::Source;
+use crate::maintenance::{keyspace_size, snapshot};
 use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
 use crate::{Error, Health, Limits};
@@ -95,8 +97,14 @@ impl MaintenanceService {
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
         let deadline = Deadline::of(request.metadata(), self.limits.request_timeout);
-        self.authorizer.permit_any_user(&Caller::split(request).0, deadline).await?;
-        Ok(Response::new(status(&self.status_reporter)))
+        let (caller, _) = Caller::split(request);
+        let keyspace = self.authorizer.permit_any_user(&caller, deadline).await?.keyspace;
+        let mut response = status(&self.status_reporter);
+        if !keyspace.is_empty() {
+            let client = self.admission.client(&caller);
+            keyspace_size::replace_sizes(&self.views, &client, &keyspace, &mut response).await?;
+        }
+        Ok(Response::new(response))
     }
 
     pub(crate) async fn hash_kv(
@@ -177,10 +185,22 @@ impl MaintenanceService {
         &self,
         request: Request<SnapshotRequest>,
     ) -> Result<Response<snapshot::Messages>, Status> {
-        let (client, _) = self.admin_client(request).await?;
-        let cluster = self.headers.header(0).cluster_id;
-        let history = etcd_apply::HistoryRow { cluster, history: self.raft.history_id() };
-        Ok(Response::new(snapshot::start(Arc::clone(&self.snapshots), client, history)))
+        let deadline = Deadline::of(request.metadata(), self.limits.request_timeout);
+        let (caller, _) = Caller::split(request);
+        let check = |views: &Views, user: &Identity| match user.keyspace.is_empty() {
+            true => views.check_admin(user),
+            false => Ok(views.auth.store().check_keyspace(user)?),
+        };
+        let keyspace = self.authorizer.permit(&caller, deadline, check).await?.keyspace;
+        let source = if keyspace.is_empty() {
+            let cluster = self.headers.header(0).cluster_id;
+            Source::Cluster(etcd_apply::HistoryRow { cluster, history: self.raft.history_id() })
+        } else {
+            self.admission.throttle(&caller, keyspace.as_bytes(), |_| None).await?;
+            Source::Keyspace(keyspace)
+        };
+        let client = self.admission.client(&caller);
+        Ok(Response::new(snapshot::start(Arc::clone(&self.snapshots), client, source)))
     }
 
     pub(crate) async fn move_leader(

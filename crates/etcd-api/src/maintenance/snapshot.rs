@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::{Bytes, BytesMut};
-use etcd_apply::{HistoryRow, SnapshotParts, Views};
+use etcd_apply::Views;
 use etcd_budget::{Budget, Client, Cost, Pool, Reservation};
 use etcd_metrics::Stopwatch;
 use etcd_proto::etcdserverpb::{ResponseHeader, SnapshotResponse};
@@ -18,6 +18,7 @@ use tonic::Status;
 use crate::Error;
 use crate::admission::accounting::Admission;
 use crate::call::response_header::ResponseHeaders;
+use crate::maintenance::snapshot_file::Source;
 
 /// The maximum number of bytes of the file in a message (etcd: 32 KiB).
 const CHUNK_BYTES: usize = 32 << 10;
@@ -56,17 +57,13 @@ pub(crate) struct SnapshotSender {
 
 /// Sends the current state as fast as the client takes it. It writes nothing to disk and blocks no
 /// write: the storage keeps replaced data until the stream ends.
-pub(crate) fn start(
-    snapshots: Arc<SnapshotSender>,
-    client: Client,
-    history: HistoryRow,
-) -> Messages {
+pub(crate) fn start(snapshots: Arc<SnapshotSender>, client: Client, source: Source) -> Messages {
     let (sender, parts) = mpsc::channel(1);
     tokio::spawn(async move {
         let started = Stopwatch::start();
         let sent = tokio::select! {
             biased;
-            sent = send(&snapshots, &client, history, &sender) => sent,
+            sent = send(&snapshots, &client, &source, &sender) => sent,
             () = sender.closed() => Ok(None),
         };
         match sent {
@@ -82,19 +79,11 @@ pub(crate) fn start(
             Ok(None) => tracing::info!("a client disconnected during a snapshot transfer"),
             // The client may have gone.
             Err(error) => {
-                drop(sender.send(Err(name_lost_keys(&snapshots.views, error).into())).await)
+                drop(sender.send(Err(source.explain(&snapshots.views, error).into())).await)
             }
         }
     });
     with_digest(parts)
-}
-
-/// A snapshot needs every value, so any known damage fails it. Its client may read all keys.
-fn name_lost_keys(views: &Views, error: Error) -> Error {
-    match error {
-        Error::Stopped => error,
-        error => views.mvcc.damage().map_or(error, Error::other),
-    }
 }
 
 /// Puts the SHA-256 of the file into the empty message that follows it. The task of the call computes that while the
@@ -126,17 +115,20 @@ async fn admit(budget: &Budget, client: &Client) -> Result<[Reservation; 2], etc
 async fn send(
     snapshots: &SnapshotSender,
     client: &Client,
-    history: HistoryRow,
+    source: &Source,
     sender: &Parts,
 ) -> Result<Option<u64>, Error> {
     let budget = snapshots.admission.budget();
     let [_turn, mut memory] = admit(budget, client).await?;
+    let sorting_bytes = source.sorting_bytes(&snapshots.views)?;
+    if sorting_bytes > 0 {
+        memory = memory.wait_for(MEASURING_BYTES + sorting_bytes).await;
+    }
     // The snapshot has at least the revision of this header.
-    let (header, storage) = (snapshots.headers.added_header(), snapshots.views.storage.clone());
-    let measure = move || SnapshotParts::measure(&storage, Some(history));
-    let measured = budget.read_large(client, measure).await;
-    let file = measured.ok_or(Error::Stopped)??;
-    memory.resize(SENDING_BYTES);
+    let header = snapshots.headers.added_header();
+    let file = source.measure(&snapshots.views, client).await?;
+    let kept_bytes = SENDING_BYTES + file.memory_bytes();
+    memory.resize(kept_bytes);
     let (total_bytes, longest) = (file.byte_size(), file.longest_record_bytes());
     let version = file.storage_version().unwrap_or_default().to_owned();
     tracing::info!(total_bytes, storage_version = version, "sending database snapshot to client");
@@ -144,7 +136,7 @@ async fn send(
     loop {
         let Ok(slot) = sender.reserve().await else { return Ok(None) };
         if longest > SHORT_RECORD_BYTES {
-            memory = memory.wait_for(SENDING_BYTES + RECORD_COPIES * longest).await;
+            memory = memory.wait_for(kept_bytes + RECORD_COPIES * longest).await;
         }
         let unread = usize::try_from(reading.1.remaining).unwrap_or(usize::MAX);
         let read = budget.read_page(unread, move || {
@@ -157,13 +149,13 @@ async fn send(
         let part = reading.1.take_part(is_last);
         let bytes: usize = part.iter().map(|message| message.blob.len()).sum();
         let excess = bytes.saturating_sub(2 * PART_BYTES);
-        memory.resize(SENDING_BYTES + excess);
+        memory.resize(kept_bytes + excess);
         slot.send(Ok(part));
         // Keep the memory reserved until this part is sent. To find out when that is, queue an
         // empty part behind it, and wait until the call has taken that.
         if (excess > 0 || is_last) && sender.send(Ok(Part::new())).await.is_ok() {
             drop(sender.reserve().await);
-            memory.resize(SENDING_BYTES);
+            memory.resize(kept_bytes);
         }
         if is_last {
             return Ok(Some(total_bytes));

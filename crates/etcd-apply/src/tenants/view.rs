@@ -130,6 +130,12 @@ impl Tenants {
         tracker.accounts.matching(key).next().map(Account::usage)
     }
 
+    /// The limits and the use of exactly this prefix, if it is counted.
+    pub fn account_of(&self, prefix: &[u8]) -> Option<(PrefixLimit, PrefixUse)> {
+        let tracker = self.tracker.load();
+        tracker.accounts.get(prefix).map(|account| (account.limit.clone(), account.usage()))
+    }
+
     /// Takes what compactions have discarded out of the history's bytes. After one, or after a change of the
     /// prefixes, it walks the prefixes' keys in memory.
     pub fn recount_history(&self) {

@@ -13,6 +13,7 @@ use super::{Command, UTILITY};
 use crate::Result;
 use crate::arguments::{at_most, conflict};
 use crate::output::Printer;
+use crate::past::tenant;
 use crate::settings::offline_printer;
 use crate::terminal::{print, prompt_on_stderr};
 
@@ -43,6 +44,7 @@ pub(super) const DU: Command = Command {
             "",
             "count history and writes from this age (1h) or time on",
         ),
+        tenant::FLAG,
         Flag::new(
             "until",
             Kind::Text,
@@ -57,6 +59,7 @@ async fn du(args: &ParsedArgs) -> Result {
     prompt_on_stderr();
     at_most(args, 1)?;
     args.check_once(&["from-snapshot", "since", "until"])?;
+    tenant::check(args)?;
     let root = args.raw_arguments.first().map_or(&[][..], Vec::as_slice);
     let depth = args.uint("depth") as usize;
     let (usage, printer) = if args.is_set("from-snapshot") {

@@ -13,6 +13,7 @@ use crate::past::memory::Memory;
 use crate::past::moment;
 use crate::past::reader::{PastReader, Values, detach, is_lost};
 use crate::past::snapshot_file;
+use crate::past::tenant;
 use crate::past::time::GivenTime;
 use crate::terminal::prompt_on_stderr;
 
@@ -35,6 +36,7 @@ pub(super) const EXPORT: Command = Command {
         moment::FROM_SNAPSHOT,
         Flag::new("prefix", Kind::Bool, "false", "export all keys with this prefix"),
         moment::REV,
+        tenant::FLAG,
         Flag::new(
             "with-leases",
             Kind::Bool,

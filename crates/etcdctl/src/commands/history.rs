@@ -12,6 +12,7 @@ use super::{Command, KEY_VALUE};
 use crate::Result;
 use crate::past::keys::Keys;
 use crate::past::reader::PastReader;
+use crate::past::tenant;
 
 /// The command is hidden so that `h` still stands for `help`.
 pub(super) const HISTORY: Command = Command {
@@ -32,6 +33,7 @@ pub(super) const HISTORY: Command = Command {
         Flag::new("prefix", Kind::Bool, "false", "show all keys with this prefix"),
         pages::REV,
         pages::SINCE,
+        tenant::FLAG,
     ],
     ..Command::EMPTY
 };

@@ -12,6 +12,7 @@ mod attempts;
 pub(super) mod apply;
 mod delete;
 mod list;
+mod restore;
 
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs, printable};
 
@@ -31,7 +32,7 @@ pub(super) const TENANT: Command = Command {
     about: "Sets and shows the permissions and limits of teams that share the cluster",
     is_hidden: true,
     group: AUTHENTICATION,
-    subcommands: &[APPLY, DELETE, LIST],
+    subcommands: &[APPLY, DELETE, LIST, restore::RESTORE],
     ..Command::EMPTY
 };
 

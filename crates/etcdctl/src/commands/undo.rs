@@ -6,7 +6,7 @@ mod later;
 pub(super) mod plan;
 pub(super) mod slips;
 mod quotas;
-mod writes;
+pub(super) mod writes;
 pub(super) mod kubernetes;
 pub(super) mod room;
 pub(super) mod report;
@@ -28,6 +28,7 @@ use crate::past::keys::Keys;
 use crate::past::memory::Memory;
 use crate::past::reader::PastReader;
 use crate::past::snapshot_file;
+use crate::past::tenant;
 use crate::past::time::{Found, GivenTime};
 use crate::terminal::read_line;
 
@@ -53,6 +54,7 @@ pub(super) const UNDO: Command = Command {
         ),
         Flag::new("prefix", Kind::Bool, "false", "undo all keys with this prefix"),
         Flag::new("revision", Kind::Text, "", "take back what these revisions did (7 or 7,9-12)"),
+        tenant::FLAG,
         Flag::new("to", Kind::Text, "", "go back to this age (10m) or time ('2026-12-28 09:41')"),
         Flag::new("to-revision", Kind::Int, "0", "go back to the values at this revision"),
         Flag::new(
@@ -86,6 +88,7 @@ impl Source {
     fn of(args: &ParsedArgs) -> Result<Source> {
         let flags = ["to", "to-revision", "revision", "from-snapshot"];
         args.check_once(&["to-revision", "from-snapshot"])?;
+        tenant::check(args)?;
         match flags.into_iter().filter(|name| args.is_set(name)).collect::<Vec<_>>()[..] {
             ["to"] => GivenTime::of_flag(args, "to").map(Source::Time),
             ["to-revision"] => match args.int("to-revision") {
@@ -239,12 +242,13 @@ pub(super) async fn carry_out(
             check(args, doubt)?;
         }
     }
-    let ended = writes::execute(&reader.client, &mut steps, advice).await;
+    let ended =
+        writes::execute(&reader.client, &mut steps, &|_, kv| Ok(kv.value.clone()), advice).await;
     services::accept_repairs(reader, &mut steps).await;
     let written: Revisions = steps.iter().filter_map(Step::written_at).collect();
     let reverse = written.0.first().map(|first| match has_history {
-        true => report::command_line(args, scope, &format!("--revision {written}")),
-        false => report::command_line(args, scope, &format!("--to-revision {}", first.start() - 1)),
+        true => report::undo_command(args, scope, &format!("--revision {written}")),
+        false => report::undo_command(args, scope, &format!("--to-revision {}", first.start() - 1)),
     });
     let takes_back_others = reverse.is_some() && !has_history;
     report.result(&steps, reverse)?;

@@ -4,6 +4,7 @@ use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error, quote, time};
 
 use crate::Result;
 use crate::past::reader::PastReader;
+use crate::past::tenant;
 use crate::past::time::GivenTime;
 
 pub(crate) const AT: Flag =
@@ -16,6 +17,7 @@ pub(crate) const REV: Flag = Flag::new("rev", Kind::Int, "0", "read at this revi
 pub(crate) fn check(args: &ParsedArgs) -> Result<Option<GivenTime>> {
     let names = [AT.name, FROM_SNAPSHOT.name, REV.name];
     args.check_once(&names)?;
+    tenant::check(args)?;
     if names.iter().filter(|name| args.is_set(name)).count() > 1 {
         return Err(Failure::bad_arguments("give only one of --at, --from-snapshot and --rev"));
     }

@@ -26,6 +26,7 @@ use crate::Result;
 use crate::output::Printer;
 use crate::past::keys::Keys;
 use crate::past::memory::Memory;
+use crate::past::tenant;
 use crate::settings::Settings;
 
 const PAGE_KEYS: usize = 1000;
@@ -51,6 +52,13 @@ const LATEST_REVISION: RevisionAtRequest =
 /// Live keys at one revision. Some may be [lost](is_lost).
 pub(crate) type Values = BTreeMap<Bytes, KeyValue>;
 
+/// A step towards the keys at a revision. It may replace or delete a key of an earlier step.
+pub(crate) enum Replayed {
+    /// It may be [lost](is_lost), and must be [detached](detach) to be kept.
+    Put(KeyValue),
+    Deletion(Bytes),
+}
+
 pub(crate) struct PastReader {
     pub(crate) client: Client,
     pub(crate) keys: Keys,
@@ -65,7 +73,7 @@ impl PastReader {
     pub(crate) async fn connect(args: &ParsedArgs, keys: Keys) -> Result<(PastReader, Printer)> {
         let Settings { args, config, printer } = Settings::read(args).await?;
         let timeout = args.is_set("command-timeout").then_some(config.command_timeout);
-        let client = Client::connect(config).await?.patient();
+        let client = tenant::enter(&args, Client::connect(config).await?.patient()).await?;
         let Keys { key, range_end, .. } = keys.clone();
         let count = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
         let current = match client.timed().call(count).await {
@@ -143,6 +151,30 @@ impl PastReader {
         revision: i64,
         mut visit: impl FnMut(KeyValue) -> Result,
     ) -> Result<bool> {
+        let Some(rest) = self.scan_store(revision, &mut visit).await? else { return Ok(true) };
+        let rest = self.archived(rest, revision, |key| self.keys.contains(key)).await?;
+        let Some(rest) = rest else { return Ok(false) };
+        rest.into_values().try_for_each(visit)?;
+        Ok(true)
+    }
+
+    /// Like [`PastReader::scan`], but holds nothing of the archive in memory.
+    pub(crate) async fn replay(
+        &self,
+        revision: i64,
+        mut visit: impl FnMut(Replayed) -> Result,
+    ) -> Result<bool> {
+        let rest = self.scan_store(revision, |kv| visit(Replayed::Put(kv))).await?;
+        let Some(rest) = rest else { return Ok(true) };
+        self.replay_archive(rest, revision, |key| self.keys.contains(key), visit).await
+    }
+
+    /// Returns the keys that it has not read, if the revision is compacted.
+    async fn scan_store(
+        &self,
+        revision: i64,
+        mut visit: impl FnMut(KeyValue) -> Result,
+    ) -> Result<Option<Keys>> {
         let mut rest = self.keys.clone();
         let mut visit_page = |kvs: Vec<KeyValue>, rest: &mut Keys| {
             if let Some(last) = kvs.last().filter(|_| !rest.is_single()) {
@@ -151,19 +183,16 @@ impl PastReader {
             kvs.into_iter().filter(|kv| self.keys.contains(&kv.key)).try_for_each(&mut visit)
         };
         if !rest.is_single() && self.stream(revision, |kvs| visit_page(kvs, &mut rest)).await? {
-            return Ok(true);
+            return Ok(None);
         }
         while let Some((kvs, more)) = self.page(rest.clone(), revision).await? {
             let is_last = kvs.is_empty() || !more;
             visit_page(kvs, &mut rest)?;
             if is_last {
-                return Ok(true);
+                return Ok(None);
             }
         }
-        let rest = self.archived(rest, revision, |key| self.keys.contains(key)).await?;
-        let Some(rest) = rest else { return Ok(false) };
-        rest.into_values().try_for_each(visit)?;
-        Ok(true)
+        Ok(Some(rest))
     }
 
     /// Reads by RangeStream. Returns false if the server lacks it, or the stream ends early. Pages then read the
@@ -335,33 +364,54 @@ impl PastReader {
     /// The wanted keys of a range; `None` if no archive has the revision.
     async fn archived(
         &self,
-        Keys { key, range_end, .. }: Keys,
+        keys: Keys,
         revision: i64,
         is_wanted: impl Fn(&Bytes) -> bool,
     ) -> Result<Option<Values>> {
-        let mut request = ArchivedRangeRequest { key, range_end, revision, cursor: None };
         let mut values = Values::new();
         let mut memory = self.memory;
+        let keep = |replayed| {
+            let replaced = match replayed {
+                Replayed::Deletion(key) => values.remove(&key),
+                Replayed::Put(kv) => {
+                    let kv = detach(kv);
+                    memory.hold(&kv)?;
+                    values.insert(kv.key.clone(), kv)
+                }
+            };
+            memory.release(replaced);
+            Ok(())
+        };
+        let is_known = self.replay_archive(keys, revision, is_wanted, keep).await?;
+        Ok(is_known.then_some(values))
+    }
+
+    /// Returns false if no archive has the revision.
+    async fn replay_archive(
+        &self,
+        Keys { key, range_end, .. }: Keys,
+        revision: i64,
+        is_wanted: impl Fn(&Bytes) -> bool,
+        mut visit: impl FnMut(Replayed) -> Result,
+    ) -> Result<bool> {
+        let mut request = ArchivedRangeRequest { key, range_end, revision, cursor: None };
         loop {
             let page = match self.call_patiently(request.clone()).await {
                 Err(Error::Status(code, text))
                     if code == Code::Unimplemented || text == COMPACTED =>
                 {
-                    return Ok(None);
+                    return Ok(false);
                 }
                 page => page?,
             };
-            for key in &page.deleted_keys {
-                memory.release(values.remove(key));
-            }
-            for kv in page.kvs.into_iter().filter(|kv| is_wanted(&kv.key)).map(detach) {
+            page.deleted_keys.into_iter().map(Replayed::Deletion).try_for_each(&mut visit)?;
+            for kv in page.kvs.into_iter().filter(|kv| is_wanted(&kv.key)) {
                 let kv = if is_lost(&kv) { KeyValue { version: WITHHELD, ..kv } } else { kv };
-                memory.hold(&kv)?;
-                memory.release(values.insert(kv.key.clone(), kv));
+                visit(Replayed::Put(kv))?;
             }
             request.cursor = page.next;
             if request.cursor.is_none() {
-                return Ok(Some(values));
+                return Ok(true);
             }
         }
     }

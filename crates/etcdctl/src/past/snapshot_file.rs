@@ -5,10 +5,11 @@ use std::io::{BufReader, Read as _};
 use std::path::Path;
 
 use aws_lc_rs::digest::{Context, SHA256};
-use etcd_bolt::{BoltReader, Content};
+use bytes::Bytes;
+use etcd_bolt::{BoltReader, Bucket, Content};
 use etcd_cli::Failure;
 use etcd_proto::mvccpb::KeyValue;
-use prost::Message as _;
+use prost::Message;
 
 use crate::Result;
 use crate::past::keys::Keys;
@@ -21,6 +22,12 @@ const REVISION_BYTES: usize = 17;
 /// A database consists of whole sectors. `snapshot save` appends their SHA-256.
 const SECTOR_BYTES: usize = 512;
 const HASH_BYTES: usize = 32;
+
+/// A file whose hash is checked.
+pub(crate) struct SnapshotFile<'p> {
+    path: &'p Path,
+    reader: BoltReader,
+}
 
 /// A put or a deletion that the snapshot has.
 pub(crate) struct Record {
@@ -37,25 +44,94 @@ pub(crate) struct Record {
 /// The snapshot's revision, and those of `keys` that are live at it.
 pub(crate) fn read(path: &Path, keys: &Keys, mut memory: Memory) -> Result<(i64, Values)> {
     let mut values = Values::new();
-    let revision = for_each_record(path, |Record { is_deletion, kv, .. }| {
-        if is_deletion {
-            memory.release(values.remove(&kv.key));
-        } else if keys.contains(&kv.key) {
-            let kv = detach(kv);
-            memory.hold(&kv)?;
-            memory.release(values.insert(kv.key.clone(), kv));
-        }
-        Ok(())
-    })?;
+    let revision =
+        SnapshotFile::open(path)?.for_each_record(|Record { is_deletion, kv, .. }| {
+            if is_deletion {
+                memory.release(values.remove(&kv.key));
+            } else if keys.contains(&kv.key) {
+                let kv = detach(kv);
+                memory.hold(&kv)?;
+                memory.release(values.insert(kv.key.clone(), kv));
+            }
+            Ok(())
+        })?;
     Ok((revision, values))
 }
 
-/// Passes all records to `visit`, the oldest first. Returns the snapshot's revision.
-pub(crate) fn for_each_record(path: &Path, visit: impl FnMut(Record) -> Result) -> Result<i64> {
-    let file = File::open(path).map_err(|error| Failure::io("open", path, &error))?;
-    check_hash(&file).and_then(|()| visit_records(file, visit)).map_err(|failure| {
-        Failure::error(format!("{} is no intact snapshot: {}", path.display(), failure.message))
-    })?
+impl SnapshotFile<'_> {
+    pub(crate) fn open(path: &Path) -> Result<SnapshotFile<'_>> {
+        let file = File::open(path).map_err(|error| Failure::io("open", path, &error))?;
+        check_hash(&file).map_err(|failure| damaged(path, failure))?;
+        let reader = BoltReader::of(file).map_err(|error| damaged(path, error))?;
+        Ok(SnapshotFile { path, reader })
+    }
+
+    /// Passes all records to `visit`, the oldest first. Returns the snapshot's revision, which is its compact revision
+    /// if no record is as late.
+    pub(crate) fn for_each_record(&self, mut visit: impl FnMut(Record) -> Result) -> Result<i64> {
+        if self.bucket("key")?.is_none() {
+            return Err(damaged(self.path, Failure::error("it has no bucket of keys")));
+        }
+        let mut compact_revision = 0;
+        self.for_each_row("meta", |key, value| {
+            if key == b"scheduledCompactRev" {
+                compact_revision = main_revision(&value).unwrap_or(0);
+            }
+            Ok(())
+        })?;
+        let mut revision = 1;
+        let template = "reading the snapshot {wide_bar} {eta} left";
+        let bar = progress_bar(self.reader.byte_size(), template);
+        self.for_each_row("key", |key, record| {
+            let bytes = record.len();
+            bar.inc(bytes as u64);
+            let kv = self.decode(record)?;
+            revision = main_revision(key).unwrap_or(revision);
+            let is_deletion = key.len() > REVISION_BYTES;
+            visit(Record { revision, is_deletion, kv, bytes, compact_revision })
+        })?;
+        Ok(revision.max(compact_revision))
+    }
+
+    /// Passes the values of a bucket to `visit`. A missing bucket has none.
+    pub(crate) fn for_each_message<M: Message + Default>(
+        &self,
+        bucket: &str,
+        mut visit: impl FnMut(M),
+    ) -> Result {
+        self.for_each_row(bucket, |_, value| self.decode(value).map(&mut visit))
+    }
+
+    fn for_each_row(&self, bucket: &str, mut visit: impl FnMut(&[u8], Bytes) -> Result) -> Result {
+        let Some(bucket) = self.bucket(bucket)? else { return Ok(()) };
+        for entry in self.reader.entries(&bucket) {
+            let entry = entry.map_err(|error| damaged(self.path, error))?;
+            if let Content::Value(value) = entry.content {
+                visit(&entry.key, value)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn bucket(&self, name: &str) -> Result<Option<Bucket>> {
+        for entry in self.reader.entries(&self.reader.root()) {
+            let entry = entry.map_err(|error| damaged(self.path, error))?;
+            if let Content::Bucket(bucket) = entry.content
+                && entry.key == name
+            {
+                return Ok(Some(bucket));
+            }
+        }
+        Ok(None)
+    }
+
+    fn decode<M: Message + Default>(&self, value: Bytes) -> Result<M> {
+        M::decode(value).map_err(|error| damaged(self.path, error))
+    }
+}
+
+fn damaged(path: &Path, cause: impl Into<Failure>) -> Failure {
+    Failure::error(format!("{} is no intact snapshot: {}", path.display(), cause.into().message))
 }
 
 /// A copy of `member/snap/db` has no hash, and passes.
@@ -74,41 +150,6 @@ fn check_hash(file: &File) -> Result {
     }
     reader.read_to_end(&mut hash)?;
     if hash == hasher.finish().as_ref() { Ok(()) } else { Err(Failure::error("its hash is wrong")) }
-}
-
-/// The outer error is a fault of the file, and the inner one that of `visit`.
-fn visit_records(file: File, mut visit: impl FnMut(Record) -> Result) -> Result<Result<i64>> {
-    let reader = BoltReader::of(file)?;
-    let buckets = reader.entries(&reader.root()).collect::<Result<Vec<_>, _>>()?;
-    let bucket = |name: &str| match &buckets.iter().find(|entry| entry.key == name)?.content {
-        Content::Bucket(bucket) => Some(bucket),
-        Content::Value(_) => None,
-    };
-    let keys = bucket("key").ok_or_else(|| Failure::error("it has no bucket of keys"))?;
-    let mut compact_revision = 0;
-    for entry in bucket("meta").into_iter().flat_map(|meta| reader.entries(meta)) {
-        let entry = entry?;
-        if let Content::Value(value) = &entry.content
-            && entry.key == "scheduledCompactRev"
-        {
-            compact_revision = main_revision(value).unwrap_or(0);
-        }
-    }
-    let mut revision = 1;
-    let bar = progress_bar(reader.byte_size(), "reading the snapshot {wide_bar} {eta} left");
-    for entry in reader.entries(keys) {
-        let entry = entry?;
-        let Content::Value(record) = entry.content else { continue };
-        let bytes = record.len();
-        bar.inc(bytes as u64);
-        let kv = KeyValue::decode(record)?;
-        revision = main_revision(&entry.key).unwrap_or(revision);
-        let is_deletion = entry.key.len() > REVISION_BYTES;
-        if let Err(failure) = visit(Record { revision, is_deletion, kv, bytes, compact_revision }) {
-            return Ok(Err(failure));
-        }
-    }
-    Ok(Ok(revision))
 }
 
 fn main_revision(encoded: &[u8]) -> Option<i64> {

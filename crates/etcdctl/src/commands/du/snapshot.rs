@@ -9,7 +9,7 @@ use etcd_proto::historypb::Sum;
 
 use crate::Result;
 use crate::past::memory::MAX_BYTES;
-use crate::past::snapshot_file::{Record, for_each_record};
+use crate::past::snapshot_file::{Record, SnapshotFile};
 use crate::usage::Usage;
 
 /// What the sum of a key takes in memory beside its name.
@@ -19,7 +19,7 @@ pub(super) fn sum(path: &Path, root: &[u8], depth: usize) -> Result<Usage> {
     let mut usage = Usage::new(root, depth);
     let mut keys = HashMap::<Bytes, Sum>::new();
     let mut held_bytes = 0;
-    let revision = for_each_record(path, |record| {
+    let revision = SnapshotFile::open(path)?.for_each_record(|record| {
         usage.since_revision = record.compact_revision;
         let key = &record.kv.key;
         if let Some(sum) = keys.get_mut(key) {
@@ -37,7 +37,7 @@ pub(super) fn sum(path: &Path, root: &[u8], depth: usize) -> Result<Usage> {
         }
         Ok(())
     })?;
-    usage.revision = revision.max(usage.since_revision);
+    usage.revision = revision;
     for key in keys.values().filter(|key| key.keys > 0 || key.writes > 0) {
         usage.add_key(key)?;
     }

@@ -14,6 +14,7 @@ use crate::past::memory::Memory;
 use crate::past::moment;
 use crate::past::reader::{PastReader, Values, is_lost, is_withheld};
 use crate::past::snapshot_file;
+use crate::past::tenant;
 use crate::terminal::{print, prompt_on_stderr};
 use crate::{Result, environment};
 
@@ -34,6 +35,7 @@ pub(super) const GET: Command = Command {
         moment::FROM_SNAPSHOT,
         selection::NAMESPACE,
         moment::REV,
+        tenant::FLAG,
     ],
     ..Command::EMPTY
 };

@@ -12,6 +12,7 @@ use crate::commands::history::pages::{self, Detail, Start};
 use crate::commands::history::{diff, listing};
 use crate::output::{escape, unsupported};
 use crate::past::reader::PastReader;
+use crate::past::tenant;
 use crate::terminal::print;
 use crate::{Result, environment};
 
@@ -33,6 +34,7 @@ pub(super) const HISTORY: Command = Command {
         pages::REV,
         pages::SINCE,
         Flag::new("status", Kind::Bool, "false", "also show changes of the status alone"),
+        tenant::FLAG,
     ],
     ..Command::EMPTY
 };

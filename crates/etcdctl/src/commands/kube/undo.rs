@@ -16,6 +16,7 @@ use crate::commands::undo::report::{Report, Scope};
 use crate::commands::undo::step::Status;
 use crate::commands::undo::{self, room};
 use crate::past::reader::PastReader;
+use crate::past::tenant;
 
 pub(super) const UNDO: Command = Command {
     name: "undo",
@@ -43,6 +44,7 @@ pub(super) const UNDO: Command = Command {
             "take back the objects that only this field manager has changed",
         ),
         selection::NAMESPACE,
+        tenant::FLAG,
         Flag::new("to", Kind::Text, "", "go back to this age (10m) or time ('2026-12-28 09:41')"),
         Flag::new("to-revision", Kind::Int, "0", "go back to this revision"),
         Flag::new("yes", Kind::Bool, "false", "do not ask"),

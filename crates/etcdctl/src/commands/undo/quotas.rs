@@ -51,7 +51,10 @@ impl QuotaUse {
                 }
                 let puts = || steps.iter().filter(|step| step.target.is_some());
                 quotas.push(QuotaUse {
-                    name: format!("{quota} of the prefix {}", quote(&limit.prefix)),
+                    name: match limit.prefix.is_empty() {
+                        true => format!("{quota} of all keys"),
+                        false => format!("{quota} of the prefix {}", quote(&limit.prefix)),
+                    },
                     max,
                     used,
                     net: steps.iter().map(|step| added(step)).sum(),

@@ -68,7 +68,7 @@ impl Report {
     }
 
     /// Shows the last line of the plan.
-    fn show_sum(&self, steps: &[Step]) -> Result {
+    pub(crate) fn show_sum(&self, steps: &[Step]) -> Result {
         let creation = self.creation;
         let [create, overwrite, delete] = [creation, "overwrite", "delete"].map(|action| {
             let planned = steps.iter().filter(|step| step.status == Status::Planned);
@@ -131,8 +131,34 @@ impl Report {
     }
 }
 
-/// An undo of the same keys in the same cluster from another source, for a shell. It has no secret.
-pub(super) fn command_line(args: &ParsedArgs, scope: Scope, source: &str) -> String {
+/// An undo of the same keys in the same cluster from another source, for a shell.
+pub(super) fn undo_command(args: &ParsedArgs, scope: Scope, source: &str) -> String {
+    let mut flags = Vec::from_iter(scope.is_prefix.then(|| "--prefix".to_owned()));
+    flags.extend(given_switches(args, &["with-leases", "force"]));
+    flags.extend(given_texts(args, &["match", "tenant"]));
+    command_line(args, &format!("undo {source}"), flags, scope.arguments)
+}
+
+/// Those of some Boolean flags that are on, for a shell. The command need not have them.
+pub(crate) fn given_switches(args: &ParsedArgs, names: &[&str]) -> Vec<String> {
+    let given = names.iter().filter(|name| args.is_set(name) && args.is_true(name));
+    given.map(|name| format!("--{name}")).collect()
+}
+
+/// Each value of some string flags, for a shell. The command need not have them.
+pub(crate) fn given_texts(args: &ParsedArgs, names: &[&str]) -> Vec<String> {
+    let values =
+        names.iter().flat_map(|name| args.texts(name).into_iter().map(move |it| (name, it)));
+    values.map(|(name, value)| format!("--{name}={}", shell_word(value.as_bytes()))).collect()
+}
+
+/// A command for the same cluster, for a shell. It has no secret.
+pub(crate) fn command_line(
+    args: &ParsedArgs,
+    command: &str,
+    flags: Vec<String>,
+    arguments: &[Vec<u8>],
+) -> String {
     // A later shell may name another cluster. These stay variables, since a flag must not meet its variable.
     let places = context::TARGETS.map(|(_, variable)| variable);
     let places = places.into_iter().filter(|_| context::chosen(args).is_none());
@@ -140,17 +166,11 @@ pub(super) fn command_line(args: &ParsedArgs, scope: Scope, source: &str) -> Str
         let value = std::env::var_os(name).filter(|value| !value.is_empty())?;
         Some(format!("{name}={}", shell_word(value.as_encoded_bytes())))
     }));
-    words.push(format!("etcdctl undo {source}"));
+    words.push(format!("etcdctl {command}"));
     // The variable that has chosen the context may be gone by then.
     let chosen = context::chosen(args).filter(|_| !args.is_set("context"));
     words.extend(chosen.map(|name| format!("--context={}", shell_word(name.as_bytes()))));
-    words.extend(scope.is_prefix.then(|| "--prefix".to_owned()));
-    let switches =
-        ["with-leases", "force"].into_iter().filter(|name| args.is_set(name) && args.is_true(name));
-    words.extend(switches.map(|name| format!("--{name}")));
-    words.extend(
-        args.texts("match").iter().map(|it| format!("--match={}", shell_word(it.as_bytes()))),
-    );
+    words.extend(flags);
     for name in args.inherited.iter().map(|flag| flag.name).filter(|name| args.is_set(name)) {
         let value = match name {
             "password" | "auth-jwt-token" => continue,
@@ -160,7 +180,7 @@ pub(super) fn command_line(args: &ParsedArgs, scope: Scope, source: &str) -> Str
         };
         words.push(format!("--{name}={}", shell_word(value.as_bytes())));
     }
-    words.extend(scope.arguments.iter().any(|it| it.starts_with(b"-")).then(|| "--".to_owned()));
-    words.extend(scope.arguments.iter().map(|argument| shell_word(argument)));
+    words.extend(arguments.iter().any(|it| it.starts_with(b"-")).then(|| "--".to_owned()));
+    words.extend(arguments.iter().map(|argument| shell_word(argument)));
     words.join(" ")
 }

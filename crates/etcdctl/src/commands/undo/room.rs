@@ -2,7 +2,7 @@
 //! one that exceeds a prefix's would stop halfway.
 
 use etcd_cli::{Failure, size};
-use etcd_proto::etcdserverpb::StatusRequest;
+use etcd_proto::etcdserverpb::{StatusRequest, TenantListResponse};
 
 use super::quotas::{QuotaUse, excess_history};
 use super::step::{Status, Step};
@@ -36,7 +36,7 @@ pub(crate) async fn shortages(
         let list = if quota.exceeds_reserve() { &mut certain } else { &mut doubts };
         list.extend(quota.shortage());
     }
-    if let Some(free) = free_bytes(reader).await {
+    if let Some(free) = free_bytes(reader, &limits).await {
         if let Some(excess) = excess_history(&limits, steps, free) {
             certain.push(format!("{excess}. {}", advice.await));
         } else if let Some(shortage) = store_shortage(reader, steps, free).await {
@@ -51,8 +51,13 @@ pub(crate) async fn shortages(
 }
 
 /// What the store's quota has left; `None` if the member does not tell its quota.
-async fn free_bytes(reader: &PastReader) -> Option<u64> {
+async fn free_bytes(reader: &PastReader, limits: &TenantListResponse) -> Option<u64> {
     let status = reader.client.timed().call(StatusRequest {}).await.ok()?;
+    // A user with a keyspace gets the quota of that instead, which is the one of its empty prefix.
+    let mut prefixes = limits.limits.iter().flat_map(|it| &it.prefixes);
+    if prefixes.any(|it| it.prefix.is_empty() && it.max_bytes == status.db_size_quota) {
+        return None;
+    }
     let quota = u64::try_from(status.db_size_quota).ok().filter(|quota| *quota > 0)?;
     Some(quota.saturating_sub(status.db_size_in_use.unsigned_abs()))
 }
@@ -61,9 +66,7 @@ async fn free_bytes(reader: &PastReader) -> Option<u64> {
 async fn store_shortage(reader: &PastReader, steps: &[Step], free: u64) -> Option<String> {
     let planned = || steps.iter().filter(|step| step.status == Status::Planned);
     let puts = planned().filter(|step| step.target.is_some()).count();
-    let row = |step: &Step| {
-        ROW_BYTES + step.key.len() + step.target.as_ref().map_or(0, |kv| kv.value.len())
-    };
+    let row = |step: &Step| ROW_BYTES + step.key.len().max(step.target_bytes as usize);
     let stored = planned().map(row).sum::<usize>() as u64;
     let checked = (puts.min(TXN_KEYS) * CHECKED_PUT_BYTES) as u64;
     let (needed, extent, verb) = match reader.is_etcd().await {

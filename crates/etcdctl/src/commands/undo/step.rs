@@ -1,4 +1,4 @@
-//! What an undo or an import does to one key.
+//! What an undo, an import or the restore of a tenant does to one key.
 
 use bytes::Bytes;
 use etcd_kube::Write;
@@ -17,6 +17,8 @@ pub(crate) struct Step {
     pub(crate) create_revision: i64,
     /// The length of the key and its value now, as a quota counts it; zero if it does not exist.
     pub(crate) live_bytes: i64,
+    /// The same for `target`, whose value a restore keeps on disk.
+    pub(crate) target_bytes: i64,
     /// Whether the key has a lease now, would get one, or is a Lease of Kubernetes.
     pub(crate) is_leased: bool,
     /// Set if the key is Kubernetes'.
@@ -72,12 +74,14 @@ impl Step {
             _ => Status::Planned,
         };
         let live_bytes = quota_bytes(now);
+        let target_bytes = quota_bytes(target.as_ref());
         Some(Step {
             key,
             target,
             mod_revision,
             create_revision,
             live_bytes,
+            target_bytes,
             is_leased,
             kubernetes,
             status,
@@ -91,7 +95,7 @@ impl Step {
 
     /// By how much it grows its prefix. It is negative if the prefix shrinks.
     pub(crate) fn added_bytes(&self) -> i64 {
-        quota_bytes(self.target.as_ref()) - self.live_bytes
+        self.target_bytes - self.live_bytes
     }
 
     /// `creation` is the word for a key that does not exist.
@@ -162,7 +166,7 @@ impl Status {
     }
 }
 
-fn quota_bytes(kv: Option<&KeyValue>) -> i64 {
+pub(crate) fn quota_bytes(kv: Option<&KeyValue>) -> i64 {
     kv.map_or(0, |kv| (kv.key.len() + kv.value.len()) as i64)
 }
 

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::pin::pin;
 
+use bytes::Bytes;
 use etcd_cli::Failure;
 use etcd_client_core::Client;
 use etcd_client_core::error::Error;
 use etcd_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
+use etcd_proto::mvccpb::KeyValue;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 
@@ -23,6 +25,9 @@ pub(super) const TXN_KEYS: usize = 128;
 
 const INTERRUPTED: &str = "interrupted: run it again to write the rest";
 
+/// Supplies the value of a key's target, right before it is written.
+pub(crate) type ValueOf<'v> = &'v dyn Fn(&Bytes, &KeyValue) -> Result<Bytes>;
+
 /// When a step is written if a quota is short. A member does not count the room that a txn makes for that txn's own puts.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Turn {
@@ -33,9 +38,10 @@ enum Turn {
 
 /// Sets the status of each step that it tries. A signal ends it after the txns in flight. `advice` says what to
 /// do for a lack of space.
-pub(super) async fn execute(
+pub(crate) async fn execute(
     client: &Client,
     steps: &mut [Step],
+    value_of: ValueOf<'_>,
     advice: impl Future<Output = &'static str>,
 ) -> Result {
     let planned = || steps.iter().filter(|step| step.status == Status::Planned);
@@ -69,7 +75,7 @@ pub(super) async fn execute(
             continue;
         }
         let txns = if is_apart { batch.chunks_mut(1).collect() } else { vec![batch] };
-        let writes = join_all(txns.iter().map(|txn| write(client, txn, pace)));
+        let writes = join_all(txns.iter().map(|txn| write(client, txn, value_of, pace)));
         let (outcomes, is_interrupted) = finish(client, writes, &mut interrupted).await;
         let mut first_error = None;
         for (txn, outcome) in txns.into_iter().zip(outcomes) {
@@ -142,7 +148,7 @@ fn stages(steps: &mut [Step], turn: impl Fn(&Step) -> Turn) -> Vec<Vec<&mut Step
 }
 
 fn put_bytes(step: &Step) -> usize {
-    step.target.as_ref().map_or(0, |kv| kv.key.len() + kv.value.len())
+    step.target_bytes as usize
 }
 
 fn fits_in_flight(batch: &[&mut Step], pace: Pace) -> bool {
@@ -173,12 +179,41 @@ async fn explain(error: Error, advice: impl Future<Output = &'static str>) -> Fa
 
 /// Writes all steps in one txn, or none. After a failure, the status applies to at least one step,
 /// or for `TooLarge` to their total size.
-async fn write(client: &Client, batch: &[&mut Step], pace: Pace) -> Result<Status, Error> {
-    let (compare, success) = batch.iter().map(|step| (guard(step), operation(step))).unzip();
-    let txn = TxnRequest { compare, success, failure: Vec::new() };
-    if batch.len() > 1 && prost::Message::encoded_len(&txn) > pace.bytes_at_once() {
+async fn write(
+    client: &Client,
+    batch: &[&mut Step],
+    value_of: ValueOf<'_>,
+    pace: Pace,
+) -> Result<Status, Error> {
+    let is_too_large = |bytes: usize| batch.len() > 1 && bytes > pace.bytes_at_once();
+    // This check spares reading the values of a batch that gets halved.
+    if is_too_large(batch.iter().map(|step| put_bytes(step)).sum()) {
         return Ok(Status::TooLarge);
     }
+    let success = batch.iter().map(|step| operation(step, value_of)).collect::<Result<_>>();
+    let txn = TxnRequest {
+        compare: batch.iter().map(|step| guard(&step.key, step.mod_revision)).collect(),
+        success: success.map_err(|failure| Error::Other(failure.message))?,
+        failure: Vec::new(),
+    };
+    if is_too_large(prost::Message::encoded_len(&txn)) {
+        return Ok(Status::TooLarge);
+    }
+    send(client, txn).await
+}
+
+/// Whether the txn of one step is within the limits for requests. No call tells those of a member, so this sends the
+/// txn with a comparison that fails.
+pub(crate) async fn fits(client: &Client, step: &Step, value_of: ValueOf<'_>) -> Result<bool> {
+    let txn = TxnRequest {
+        compare: vec![guard(&step.key, i64::MAX)],
+        success: vec![operation(step, value_of)?],
+        failure: Vec::new(),
+    };
+    Ok(send(client, txn).await? != Status::TooLarge)
+}
+
+async fn send(client: &Client, txn: TxnRequest) -> Result<Status, Error> {
     match client.timed().call(txn).await {
         Ok(response) if response.succeeded => {
             Ok(Status::Written(response.header.unwrap_or_default().revision))
@@ -190,26 +225,26 @@ async fn write(client: &Client, batch: &[&mut Step], pace: Pace) -> Result<Statu
     }
 }
 
-fn guard(step: &Step) -> Compare {
+fn guard(key: &Bytes, mod_revision: i64) -> Compare {
     Compare {
-        key: step.key.clone(),
+        key: key.clone(),
         result: CompareResult::Equal.into(),
         target: CompareTarget::Mod.into(),
-        target_union: Some(TargetUnion::ModRevision(step.mod_revision)),
+        target_union: Some(TargetUnion::ModRevision(mod_revision)),
         ..Compare::default()
     }
 }
 
-fn operation(step: &Step) -> RequestOp {
+fn operation(step: &Step, value_of: ValueOf<'_>) -> Result<RequestOp> {
     let key = step.key.clone();
     let request = match &step.target {
         None => Request::RequestDeleteRange(DeleteRangeRequest { key, ..Default::default() }),
         Some(kv) => Request::RequestPut(PutRequest {
             key,
-            value: kv.value.clone(),
+            value: value_of(&step.key, kv)?,
             lease: kv.lease,
             ..Default::default()
         }),
     };
-    RequestOp { request: Some(request) }
+    Ok(RequestOp { request: Some(request) })
 }
