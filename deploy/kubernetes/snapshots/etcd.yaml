@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true,snapshots.enabled=true --show-only templates/snapshots.yaml`. Checksum: 24fdd4b451e3a734
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true,snapshots.enabled=true --show-only templates/snapshots.yaml`. Checksum: 932bd00d2b591fbe
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

@@ -23,7 +23,7 @@ done
 prints 'all permissions' fails apply 'users: {root: {read: [a]}}'
 prints 'set max-keys to 2.*Dry run' root tenant apply teams/all.yaml --dry-run
 rates='{"requests-per-second":500000,"bytes-per-second":10737418240}'
-[[ $(json) = '{"replicated":false,"default-rates":'$rates',"users":[],"prefixes":[]}' ]]
+[[ $(json) = '{"replicated":false,"default-rates":'$rates',"users":[],"prefixes":[],"keyspaces":[]}' ]]
 
 root tenant apply teams/all.yaml
 prints 'Status: false' etcdctl auth status

@@ -16,6 +16,8 @@ use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Etcdutl, Fixture, Member, Release, Signal};
 use pb::tenant_keyspace_request::Action;
 
+use crate::in_place::terminal::paste;
+
 const CLOSED: &str = "the keyspace is closed";
 
 /// Runs etcdctl as a user whose password is its name. Returns its output, or all that it has printed if it fails.
@@ -169,7 +171,7 @@ fn keyspaces_outlast_each_kind_of_restore() {
     for flags in [&[][..], &["--bump-revision=0"]] {
         with_restored(|it| drop(archive.restore(it, flags).expect("a restore")), assert_filled);
     }
-    succeed(bootstrap("member restore", &member).arg(&snapshot));
+    paste(&member, &format!("etcdutl member restore {snapshot}")).expect("a restore in place");
     member.start_serving();
     assert_filled(&member);
 }

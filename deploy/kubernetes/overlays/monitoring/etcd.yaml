@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set metrics.serviceMonitor.enabled=true,metrics.prometheusRule.enabled=true --set metrics.dashboard.enabled=true,tls.enabled=true --show-only templates/monitoring.yaml`. Checksum: 6f8277e62b857f0a
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set metrics.serviceMonitor.enabled=true,metrics.prometheusRule.enabled=true --set metrics.dashboard.enabled=true,tls.enabled=true --show-only templates/monitoring.yaml`. Checksum: a00c85817673f04c
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1
