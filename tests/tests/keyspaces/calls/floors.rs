@@ -2,12 +2,16 @@
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::historypb::history_client::HistoryClient;
-use etcd_proto::historypb::{ChangesRequest, UsageRequest};
+use etcd_proto::historypb::{ArchivedRangeRequest, ChangesRequest, UsageRequest};
+use etcd_tests::backup::Archive;
+use etcd_tests::process::server_is_ours;
+use etcd_tests::{Fixture, keyspaces};
 use pb::request_op::Request as Operation;
 use tonic::Code;
 
 use super::hosted::{
-    ALL, COMPACTED, Hosted, all_events, all_keys, assert_refused, put, texts, txn, with_tenants,
+    ALL, ANN, BOB, COMPACTED, Hosted, all_events, all_keys, assert_refused, block_on, connected,
+    put, texts, txn, with_tenants,
 };
 
 /// Writes three versions of ann's key after one of bob's, and compacts at the second. Returns that revision.
@@ -103,5 +107,42 @@ fn the_history_begins_after_the_floor() {
             Vec::from_iter(sums.heaviest_keys.iter().map(|it| (&it.name[..], it.writes)));
         assert_eq!(heaviest, [(&b"k"[..], 1)]);
         assert_refused(history.usage(usage(floor - 1)).await, Code::OutOfRange, COMPACTED);
+    });
+}
+
+#[test]
+fn the_archive_shows_no_value_from_below_the_floor() {
+    /// That many values of a megabyte do not fit into one page.
+    const LARGE_KEYS: usize = 10;
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let archive = Archive::in_directory(&fixture.home().join("archive"));
+    let mut member = fixture.member(&keyspaces::FLAGS);
+    member.set_flag("--feature-gates", "RootOnlyArchive=false");
+    archive.configure(&mut member, "10ms");
+    member.start_serving();
+    block_on(keyspaces::host(&member.client_url, &[("ann", ANN), ("bob", BOB)]));
+    archive.wait_for(1);
+    connected(&member.client_url, async |Hosted { ann, .. }| {
+        let value = "v".repeat(1 << 20);
+        for key in 0..LARGE_KEYS {
+            ann.put(&format!("gone/{key}"), &value).await;
+        }
+        let delete = pb::DeleteRangeRequest { key: ALL, range_end: ALL, prev_kv: false };
+        ann.kv().delete_range(delete).await.unwrap();
+        let floor = ann.put("kept", "v").await;
+        ann.compact(floor).await.unwrap();
+        archive.wait_for(floor);
+
+        let read = async |key: &'static str, revision| {
+            let request =
+                ArchivedRangeRequest { key: key.into(), range_end: ALL, revision, cursor: None };
+            HistoryClient::new(ann.channel()).archived_range(request).await
+        };
+        assert_eq!(texts(&read("kept", floor).await.unwrap().into_inner().kvs), ["kept=v"]);
+        assert_refused(read("kept", floor - 1).await, Code::OutOfRange, COMPACTED);
+        assert_refused(read("gone/", floor).await, Code::OutOfRange, COMPACTED);
     });
 }
