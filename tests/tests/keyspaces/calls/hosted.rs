@@ -194,7 +194,9 @@ pub(super) fn txn(operations: impl IntoIterator<Item = Operation>) -> pb::TxnReq
 
 /// Key-values as `key=value`.
 pub(super) fn texts<'k>(kvs: impl IntoIterator<Item = &'k KeyValue>) -> Vec<String> {
-    let text = |kv: &KeyValue| format!("{}={}", kv.key.escape_ascii(), kv.value.escape_ascii());
+    let text = |kv: &KeyValue| {
+        String::from_utf8_lossy(&[&kv.key[..], b"=", &kv.value[..]].concat()).into_owned()
+    };
     kvs.into_iter().map(text).collect()
 }
 

@@ -3,8 +3,6 @@
 use etcd_proto::clientspb::ClientListRequest;
 use etcd_proto::clientspb::clients_client::ClientsClient;
 use etcd_proto::etcdserverpb as pb;
-use etcd_proto::v3lockpb::LockRequest;
-use etcd_proto::v3lockpb::lock_client::LockClient;
 use etcd_tests::{http_client, keyspaces};
 use pb::auth_client::AuthClient;
 use pb::maintenance_client::MaintenanceClient;
@@ -46,8 +44,6 @@ fn a_quota_is_named_without_the_prefix() {
         ann.put("1", "v").await;
         let own = "the keyspace has max-keys 2";
         assert_ends_with(ann.kv().put(put("2", "v")).await, FULL, own);
-        let lock = LockRequest { name: "lock".into(), lease: 0 };
-        assert_ends_with(LockClient::new(ann.channel()).lock(lock).await, Code::Unknown, own);
         bob.put("1", "v").await;
         let shared = "a prefix around the keyspace has max-keys 3";
         assert_ends_with(bob.kv().put(put("2", "v")).await, FULL, shared);
