@@ -8,6 +8,7 @@ use etcd_proto::etcdserverpb as pb;
 use etcd_tests::backup::Archive;
 use etcd_tests::operator::{bootstrap, succeed};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Etcdctl, Fixture, Process, Signal};
 use tonic::Code;
 
@@ -201,6 +202,34 @@ fn a_restore_that_another_has_overtaken_changes_nothing() {
     assert!(!first.wait_for_exit().success());
     first.wait_for_line("another restore of this keyspace has begun");
     assert_eq!(Vec::from_iter(contents(&tenant).into_values()), ["later", "later"]);
+}
+
+#[test]
+fn a_key_whose_new_lease_ends_during_the_restore_does_not_keep_its_later_value() {
+    if !server_is_ours() {
+        return;
+    }
+    let hoster = Hoster::start();
+    let [tenant, root] = ["a", "root"].map(|user| hoster.client(user));
+    tenant.grant(1, 1000).expect("a lease");
+    tenant.put("plain", "").expect("a put");
+    for number in 100..300 {
+        tenant.put_leased(&format!("leased/{number}"), &"v".repeat(1000), 1).expect("a put");
+    }
+    let source = format!("--from-snapshot={} --prefix=", hoster.save("a"));
+    tenant.delete_prefix("leased/").expect("a deletion");
+    tenant.put("leased/299", "later").expect("a put");
+    // At this rate the restore reaches that key after more than three minutes.
+    hoster.limit(pb::PrefixLimit { bytes_per_second: 1000, ..Default::default() });
+    let command = format!("tenant restore a --yes {source}");
+    let mut process = hoster.etcdctl("root").spawn(&words(&command));
+    let new_lease = eventually("the new lease", || {
+        root.leases().expect("a list").into_iter().find(|id| *id != 1)
+    });
+    root.revoke(new_lease).expect("a revocation");
+    hoster.limit(pb::PrefixLimit::default());
+    assert!(process.wait_for_exit().success(), "{:?}", process.lines());
+    assert_eq!(Vec::from_iter(contents(&tenant).into_keys()), ["plain"]);
 }
 
 #[test]

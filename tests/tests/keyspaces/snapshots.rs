@@ -100,6 +100,9 @@ fn check_leaving(restore: impl FnOnce(&str, &mut Member)) {
     for foreign in ["neighbour", "outdated", "/a/", "/b/", "$2a$", "http://"] {
         assert!(!bytes.windows(foreign.len()).any(|it| it == foreign.as_bytes()), "{foreign}");
     }
+    let export = Etcdctl::ours().run(&["export", "--prefix", "none", "--from-snapshot", &file], "");
+    let said = String::from_utf8_lossy(&export.stderr);
+    assert!(said.contains(&format!("at revision {last}")), "no key has that revision: {said}");
     let fixture = Fixture::new();
     let mut member = fixture.member(&[]);
     restore(&file, &mut member);

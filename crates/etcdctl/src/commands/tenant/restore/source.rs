@@ -74,7 +74,7 @@ impl Source {
             Source::Time(time) => read_history(reader, keyspace, *time, target).await?,
             Source::Snapshot { path, prefix } => read_file(path, prefix, keyspace, target)?,
         };
-        if target.keys().len() == 0 {
+        if target.keys().next().is_none() {
             return Err(Failure::error(
                 "nothing was written: the source has no such keys, and a control plane that finds an empty store \
                  deletes everything",

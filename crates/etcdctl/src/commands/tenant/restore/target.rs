@@ -76,7 +76,7 @@ impl Target {
     }
 
     /// In key order.
-    pub(super) fn keys(&self) -> impl ExactSizeIterator<Item = &Bytes> {
+    pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
         self.entries.keys()
     }
 
