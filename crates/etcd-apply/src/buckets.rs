@@ -2,7 +2,6 @@
 
 pub(crate) mod history_row;
 mod key_pages;
-pub(crate) mod keyspace_snapshot;
 pub(crate) mod snapshot_parts;
 
 use std::collections::BTreeMap;
@@ -19,7 +18,7 @@ use crate::cluster::VERSION;
 use crate::{Error, Version};
 
 /// etcd's buckets by name.
-const BUCKETS: [Table; 10] = [
+pub(crate) const BUCKETS: [Table; 10] = [
     Table::Alarm,
     Table::Auth,
     Table::AuthRoles,
@@ -35,7 +34,7 @@ const BUCKETS: [Table; 10] = [
 const CONSISTENT_INDEX: &str = "consistent_index";
 const TERM: &str = "term";
 const CONF_STATE: &str = "confState";
-const STORAGE_VERSION: &str = "storageVersion";
+pub(crate) const STORAGE_VERSION: &str = "storageVersion";
 /// The keys that the hash ignores, as they may differ between members with the same data.
 const UNHASHED: [&str; 3] = [CONSISTENT_INDEX, TERM, STORAGE_VERSION];
 /// The key of the auth revision, and its initial value.
@@ -269,7 +268,7 @@ impl<'v> Buckets<'v> {
 }
 
 /// The rows of the bucket `auth` that etcd creates at its first start.
-fn first_auth() -> BTreeMap<Vec<u8>, Vec<u8>> {
+pub(crate) fn first_auth() -> BTreeMap<Vec<u8>, Vec<u8>> {
     [(AUTH_REVISION.as_bytes().to_vec(), FIRST_AUTH_REVISION.to_be_bytes().to_vec())].into()
 }
 

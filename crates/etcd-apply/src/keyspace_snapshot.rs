@@ -13,7 +13,7 @@ use etcd_proto::leasepb;
 use etcd_storage::{Storage, Table};
 use prost::Message as _;
 
-use super::{BUCKETS, STORAGE_VERSION, Visitor, first_auth};
+use crate::buckets::{BUCKETS, STORAGE_VERSION, first_auth};
 use crate::cluster::VERSION;
 use crate::{Error, Refusal, Views};
 
@@ -116,7 +116,7 @@ impl KeyspaceSnapshot {
         self.contents.keys.memory_bytes() + self.contents.leases.len() * LEASE_BYTES
     }
 
-    /// See [`Buckets::storage_version`](super::Buckets::storage_version).
+    /// See [`Buckets::storage_version`](crate::Buckets::storage_version).
     pub fn storage_version(&self) -> Option<&str> {
         self.contents.storage_version.as_deref()
     }
@@ -182,7 +182,7 @@ impl Contents {
     fn write_part(&mut self, bytes: usize, writer: &mut BoltWriter<'_>) -> Result<bool, Error> {
         while let Some(&table) = BUCKETS.get(self.cursor.bucket) {
             if !self.cursor.is_begun {
-                Visitor::bucket(writer, table)?;
+                writer.bucket(table.name().as_bytes())?;
             }
             let is_done = match table {
                 Table::Key => self.write_keys(bytes, writer)?,
