@@ -107,12 +107,14 @@ is_intact() {
 
 # as_tenant PLANE ARGUMENT...
 as_tenant() { ETCDCTL_CERT=cp-$1.crt ETCDCTL_KEY=cp-$1.key etcdctl "${@:2}"; }
+# lasting_keys ETCDCTL...: prints the keys without a lease, with their values and revisions. The others may expire at any time.
+lasting_keys() { "$@" get "" --prefix --write-out json | jq --exit-status '.kvs[] | select(.lease | not)'; }
 revision_of() { call "$1" "$CONFIGMAPS?limit=1" | jq --raw-output .metadata.resourceVersion; }
 # Runs the manual's commands for cp-17 with another number.
 host() { source <(sed "s/17/$1/g" "$CHECK"/blocks/keyspaces/host-a-control-plane-[12]); }
 next_page() { call "$1" "$CONFIGMAPS?limit=1&continue=$(jq --raw-output .metadata.continue "page-$1")"; }
 has_expired() { [[ $(next_page "$1") = *'"reason": "Expired"'* ]]; }
-diagnose() { cat failed; tail --lines 3 m?.log cp-*.log; }
+diagnose() { cat failed; tail --lines 2 m?.log cp-*.log | cut --characters -300; }
 
 for n in 1 2 3; do ip address add "10.0.0.$n/32" dev lo; done
 documented install/make-certificates-1
@@ -221,7 +223,8 @@ revision=$(revision_of 19)
 stop "${api_servers[19]}"
 documented keyspaces/back-up-a-control-plane-or-move-it-to-etcd-1
 start_etcd cp-19.db
-prints "$(as_tenant 19 get "" --prefix --keys-only)" on_etcd get "" --prefix --keys-only
+lasting_keys as_tenant 19 > keys
+lasting_keys on_etcd | diff keys -
 start_api_server 19 --etcd-servers $ETCD_URL
 (($(revision_of 19) >= revision))
 documented keyspaces/back-up-a-control-plane-or-move-it-to-etcd-2 <<< y
@@ -234,6 +237,5 @@ for plane in "${PLANES[@]}"; do
   is_intact "$plane"
 done
 say "the planes have all $(cat acknowledged-* | wc --lines) acknowledged objects"
-etcdctl tenant list
-etcdctl du /clusters/ --depth 1
+etcdctl tenant list | grep /clusters/17/
 eventually etcdctl doctor
