@@ -268,7 +268,11 @@ impl Account {
     /// Completes when the connection must close: others need its memory, or its time as a spare
     /// connection is over.
     pub(crate) async fn evicted(&self) {
-        self.cut_off.run_until_cancelled(self.lost_place()).await;
+        // Each connection holds this future, and `run_until_cancelled` would double its size.
+        tokio::select! {
+            () = self.cut_off.cancelled() => {}
+            () = self.lost_place() => {}
+        }
     }
 
     async fn lost_place(&self) {

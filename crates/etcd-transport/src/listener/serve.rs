@@ -190,6 +190,13 @@ struct Shared {
     drop_now: CancellationToken,
 }
 
+/// Why the listener closes a connection.
+#[derive(PartialEq, Eq)]
+enum Closing {
+    Shutdown,
+    Eviction,
+}
+
 /// Serves all listeners until `shutdown`, then waits for open requests, and finally drops them.
 pub(crate) async fn serve(
     listeners: Vec<Listener>,
@@ -324,10 +331,13 @@ async fn serve_connection(
 ) {
     let established = {
         let handshake = handshakes.start();
+        // Boxed, or the task would keep the room for its handshake as long as the connection lasts.
+        let establishing =
+            Box::pin(establish(socket, remote, policy, shared.limits.ledger.as_ref()));
         tokio::select! {
             biased;
             () = shared.shutdown.cancelled() => return,
-            established = establish(socket, remote, policy, shared.limits.ledger.as_ref()) => established,
+            established = establishing => established,
             () = account.evicted() => return,
             reason = handshake.evicted() => Err(Rejection::new(reason)),
         }
@@ -415,17 +425,22 @@ async fn serve_requests(
     let time_slice = TimeSlice::new(shared.scheduler.clone());
     let mut driver = ConnectionDriver::new(served, new_requests, flusher, time_slice);
     // `FuturesUnordered` polls this future only when it is woken. That matters, because each poll
-    // takes locks that all connections share.
-    let mut closing =
-        FuturesUnordered::from_iter([shared.shutdown.run_until_cancelled(account.evicted())]);
+    // takes locks that all connections share. It is boxed, since the set allocates room for two.
+    let mut closing = FuturesUnordered::from_iter([Box::pin(async {
+        tokio::select! {
+            biased;
+            () = shared.shutdown.cancelled() => Closing::Shutdown,
+            () = account.evicted() => Closing::Eviction,
+        }
+    })]);
     let ended = tokio::select! {
         ended = &mut driver => ended,
-        Some(evicted) = closing.next() => {
+        Some(reason) = closing.next() => {
             driver.closing().graceful_shutdown();
             tokio::select! {
                 ended = &mut driver => ended,
                 () = shared.drop_now.cancelled() => Ok(()),
-                () = account.drained(), if evicted.is_some() => Ok(()),
+                () = Box::pin(account.drained()), if reason == Closing::Eviction => Ok(()),
             }
         }
     };
