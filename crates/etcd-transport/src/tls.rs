@@ -125,9 +125,11 @@ impl ServerTls {
     pub(crate) async fn current(&self) -> (Arc<ServerConfig>, Arc<HandshakeSessions>) {
         let current = self.config.current().await;
         let (sessions, check) = (Arc::clone(&current.sessions), self.check_of(&current).await);
-        let sessions = Arc::new(HandshakeSessions::new(sessions, check, UnixTime::now()));
+        let random = current.config.crypto_provider().secure_random;
+        let sessions = Arc::new(HandshakeSessions::new(sessions, check, UnixTime::now(), random));
         let mut config = ServerConfig::clone(&current.config);
         config.session_storage = sessions.clone();
+        config.ticketer = sessions.clone();
         (Arc::new(config), sessions)
     }
 

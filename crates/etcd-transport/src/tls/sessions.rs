@@ -2,6 +2,9 @@
 //!
 //! The check comes before the resumption, so a client that fails it gets a full handshake, in which it can present a
 //! new certificate. Were it refused afterwards, it would offer the same session again and again.
+//!
+//! A ticket is only the random id of a session that the listener keeps. So tickets and session IDs pass the same check,
+//! and there is no ticket key to protect or rotate.
 
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
@@ -9,8 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rustls::crypto::SecureRandom;
 use rustls::pki_types::UnixTime;
-use rustls::server::StoresServerSessions;
+use rustls::server::{ProducesTickets, StoresServerSessions};
 
 use crate::tls::certificate::Chain;
 use crate::tls::client_check::ClientCheck;
@@ -21,6 +25,8 @@ const MAX_BYTES: usize = 4 << 20;
 const OVERHEAD_BYTES: usize = 256;
 /// After this time a client proves again that it has its key, however often it has resumed.
 const LIFETIME: Duration = Duration::from_secs(24 * 3600);
+/// A ticket is as long as a session ID.
+const TICKET_BYTES: usize = 32;
 
 /// The sessions of one configuration. When it is full, the oldest make way.
 #[derive(Default)]
@@ -64,6 +70,7 @@ pub(crate) struct HandshakeSessions {
     sessions: Arc<Sessions>,
     check: ClientCheck,
     now: UnixTime,
+    random: &'static dyn SecureRandom,
     progress: Mutex<Progress>,
 }
 
@@ -71,13 +78,18 @@ pub(crate) struct HandshakeSessions {
 struct Progress {
     /// When the session that the client has offered was proved.
     offered: Option<u64>,
-    /// The id and the state of the new session.
+    /// The id and the state of the new session. A ticket replaces the session ID of the same handshake, as clients prefer it.
     issued: Option<(Vec<u8>, Vec<u8>)>,
 }
 
 impl HandshakeSessions {
-    pub(super) fn new(sessions: Arc<Sessions>, check: ClientCheck, now: UnixTime) -> Self {
-        HandshakeSessions { sessions, check, now, progress: Mutex::default() }
+    pub(super) fn new(
+        sessions: Arc<Sessions>,
+        check: ClientCheck,
+        now: UnixTime,
+        random: &'static dyn SecureRandom,
+    ) -> Self {
+        HandshakeSessions { sessions, check, now, random, progress: Mutex::default() }
     }
 
     /// Keeps the new session of a client that has passed all checks.
@@ -118,6 +130,26 @@ impl StoresServerSessions for HandshakeSessions {
     }
 }
 
+impl ProducesTickets for HandshakeSessions {
+    fn enabled(&self) -> bool {
+        true
+    }
+
+    fn lifetime(&self) -> u32 {
+        LIFETIME.as_secs() as u32
+    }
+
+    fn encrypt(&self, state: &[u8]) -> Option<Vec<u8>> {
+        let mut ticket = vec![0; TICKET_BYTES];
+        self.random.fill(&mut ticket).ok()?;
+        self.put(ticket.clone(), state.to_vec()).then_some(ticket)
+    }
+
+    fn decrypt(&self, ticket: &[u8]) -> Option<Vec<u8>> {
+        self.get(ticket)
+    }
+}
+
 impl fmt::Debug for HandshakeSessions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("HandshakeSessions").finish_non_exhaustive()
@@ -137,7 +169,8 @@ mod tests {
 
     fn at(sessions: &Arc<Sessions>, check: &ClientCheck, seconds: u64) -> HandshakeSessions {
         let now = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
-        HandshakeSessions::new(sessions.clone(), check.clone(), now)
+        let random = rustls::crypto::aws_lc_rs::default_provider().secure_random;
+        HandshakeSessions::new(sessions.clone(), check.clone(), now, random)
     }
 
     #[tokio::test]
@@ -160,12 +193,13 @@ mod tests {
             full.keep(chain.clone(), false);
             let resumed = at(&sessions, &check, end - 1);
             assert_eq!(resumed.take(&[1]), Some(vec![7]));
-            resumed.put(vec![2], vec![8]);
+            let ticket = resumed.encrypt(&[8]).expect("a ticket");
+            assert_eq!(at(&sessions, &check, start).decrypt(&ticket), None, "nor is its ticket");
             resumed.keep(chain.clone(), true);
-            for id in [1, 2] {
-                assert!(at(&sessions, &check, end - 1).take(&[id]).is_some());
-                assert_eq!(at(&sessions, &check, end).take(&[id]), None);
-            }
+            assert_eq!(at(&sessions, &check, end - 1).take(&[1]), Some(vec![7]));
+            assert_eq!(at(&sessions, &check, end).take(&[1]), None);
+            assert_eq!(at(&sessions, &check, end - 1).decrypt(&ticket), Some(vec![8]));
+            assert_eq!(at(&sessions, &check, end).decrypt(&ticket), None);
         }
     }
 
