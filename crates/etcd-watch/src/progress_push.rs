@@ -3,9 +3,13 @@
 //! For a consistent list, kube-apiserver waits until its watch has reached the current revision. It asks for progress
 //! at once, but then not again for 100 ms. Pushes fill that gap. They cost it processor time, so they begin only
 //! when a request was held back. While they work it hardly asks, so only a pause shows whether they are still needed.
+//!
+//! The list's revision may come from a member that is ahead of this one. So each request is also followed by one push,
+//! if the revision has risen by the time that this member has caught up.
 
-use std::future::pending;
+use std::future::poll_fn;
 use std::pin::Pin;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
@@ -25,6 +29,8 @@ pub(crate) const STREAM_INTERVAL: Duration = Duration::from_millis(2);
 /// each window is exempt.
 pub(crate) const WATCHER_INTERVAL: Duration = Duration::from_micros(100);
 
+type Wait = Pin<Box<dyn Future<Output = ()> + Send>>;
+
 /// The pushes of one stream.
 pub(crate) struct ProgressPush {
     last_request: Option<Instant>,
@@ -33,7 +39,9 @@ pub(crate) struct ProgressPush {
     until: Instant,
     not_before: Instant,
     /// Set by a notification, so that at most one push is on its way.
-    due: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
+    due: Option<Wait>,
+    /// Completes when the member has applied all that was committed at a request. Further requests share it.
+    caught_up: Option<Wait>,
 }
 
 impl ProgressPush {
@@ -45,10 +53,12 @@ impl ProgressPush {
             until: now,
             not_before: now,
             due: None,
+            caught_up: None,
         }
     }
 
-    pub(crate) fn note_request(&mut self) {
+    pub(crate) fn note_request(&mut self, caught_up: impl Future<Output = ()> + Send + 'static) {
+        self.caught_up.get_or_insert_with(|| Box::pin(caught_up));
         let now = Instant::now();
         let Some(previous) = self.last_request.replace(now) else { return };
         if now <= previous + HELD_BACK {
@@ -73,16 +83,29 @@ impl ProgressPush {
 
     /// Completes when the stream is to push to its `watchers`. Cancel safe.
     pub(crate) async fn due(&mut self, hub: &Hub, watchers: usize) {
-        let Some(due) = &mut self.due else { return pending().await };
-        due.await;
-        self.due = None;
-        let now = Instant::now();
-        if now >= self.until {
-            return pending().await;
-        }
+        let now = loop {
+            tokio::select! {
+                () = finish(&mut self.caught_up) => return,
+                () = finish(&mut self.due) => {}
+            }
+            let now = Instant::now();
+            if now < self.until {
+                break now;
+            }
+        };
         let mut next_turn = hub.shared.next_push.lock();
         let cost = WATCHER_INTERVAL.saturating_mul(watchers.try_into().unwrap_or(u32::MAX));
         *next_turn = (now.max(*next_turn) + cost).min(now + WINDOW);
         self.not_before = (now + STREAM_INTERVAL).max(*next_turn);
     }
+}
+
+/// Waits for the future in `slot` and removes it, or waits for ever if there is none. Cancel safe.
+fn finish(slot: &mut Option<Wait>) -> impl Future<Output = ()> {
+    poll_fn(|context| {
+        let Some(wait) = slot else { return Poll::Pending };
+        ready!(wait.as_mut().poll(context));
+        *slot = None;
+        Poll::Ready(())
+    })
 }

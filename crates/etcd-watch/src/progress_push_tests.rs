@@ -1,8 +1,9 @@
 //! Tests of pushed progress, on a paused clock.
 
+use std::future::pending;
 use std::time::Duration;
 
-use tokio::time::{Instant, advance, timeout};
+use tokio::time::{Instant, advance, sleep, timeout};
 
 use crate::WatchStream;
 use crate::harness::{Harness, interest, next};
@@ -30,7 +31,7 @@ async fn asking(harness: &Harness, watchers: usize) -> WatchStream {
 }
 
 async fn ask(harness: &Harness, stream: &mut WatchStream) {
-    stream.follow_progress();
+    stream.follow_progress(pending());
     assert_eq!(next(stream).await, format!("all progress {}", harness.mvcc.revision()));
 }
 
@@ -74,6 +75,28 @@ async fn progress_is_pushed_while_the_revision_rises_and_the_request_is_recent()
     advance(WINDOW).await;
     harness.put("busy", "");
     assert!(is_silent(&mut stream).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_push_follows_a_request_if_catching_up_brings_an_unreported_revision() {
+    for (keys, expected) in [
+        (&[][..], &[][..]),
+        (&["busy", "busy"][..], &["all progress 3"][..]),
+        (&["busy", "quiet"][..], &["0@3: 3:quiet+"][..]),
+    ] {
+        let mut harness = pushing();
+        let mut stream = harness.hub.stream();
+        stream.watch(0, interest("quiet", "", 0)).expect("a watcher");
+        stream.follow_progress(sleep(TICK));
+        assert_eq!(next(&mut stream).await, "all progress 1");
+        keys.iter().for_each(|key| _ = harness.put(key, ""));
+        for notification in expected {
+            assert_eq!(next(&mut stream).await, *notification);
+        }
+        assert!(is_silent(&mut stream).await);
+        harness.put("busy", "");
+        assert!(is_silent(&mut stream).await);
+    }
 }
 
 #[tokio::test(start_paused = true)]

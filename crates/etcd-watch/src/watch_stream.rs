@@ -46,8 +46,8 @@ pub struct WatchStream {
     /// The history read in progress.
     reading: Option<Reading>,
     push: Option<ProgressPush>,
-    /// The revision of the last changes from `queue`.
-    event_revision: i64,
+    /// The revision of the last changes from `queue`, or of the last progress for all watchers.
+    reported_revision: i64,
 }
 
 struct StreamWatcher {
@@ -119,7 +119,7 @@ impl Hub {
             ready: Ready::new(),
             reading: None,
             push: None,
-            event_revision: 0,
+            reported_revision: 0,
         }
     }
 }
@@ -201,12 +201,13 @@ impl WatchStream {
         self.queue_progress(None, Origin::Request);
     }
 
-    /// Like [`WatchStream::request_progress`]. If the hub [allows it](Hub::enable_progress_push) and the last call
-    /// was within 120 ms, further notifications follow as the revision rises: for 0.2 to 5 s, or
-    /// until a watcher is created or reads history from storage.
-    pub fn follow_progress(&mut self) {
+    /// Like [`WatchStream::request_progress`]. If the hub [allows it](Hub::enable_progress_push), another
+    /// notification follows if the revision has risen when `caught_up` completes. If the last call
+    /// was within 120 ms, further ones follow as the revision rises, for 0.2 to 5 s. Both end
+    /// when a watcher is created or reads history from storage.
+    pub fn follow_progress(&mut self, caught_up: impl Future<Output = ()> + Send + 'static) {
         if self.hub.shared.pushes_progress.load(Ordering::Relaxed) {
-            self.push.get_or_insert_with(ProgressPush::new).note_request();
+            self.push.get_or_insert_with(ProgressPush::new).note_request(caught_up);
         }
         self.request_progress();
     }
@@ -359,7 +360,10 @@ impl WatchStream {
                             push.schedule(&self.hub, revision);
                         }
                         // Some clients resume at the revision of a notification, and would get its events twice.
-                        if notice.origin == Origin::Request || revision > self.event_revision {
+                        if notice.origin == Origin::Request || revision > self.reported_revision {
+                            if id.is_none() {
+                                self.reported_revision = revision;
+                            }
                             return Some(Notification::Progress { id, revision });
                         }
                     }
@@ -370,7 +374,7 @@ impl WatchStream {
                     if is_current(&self.watchers, &watcher) {
                         metrics.events.add(count);
                         let (id, revision) = (watcher.id, part.changes.revision);
-                        self.event_revision = revision;
+                        self.reported_revision = revision;
                         let parts = Parts::One(part);
                         return Some(Notification::Changed(Changed { id, revision, parts }));
                     }

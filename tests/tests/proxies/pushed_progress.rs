@@ -6,7 +6,7 @@ use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchProgressRequest};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::eventually;
-use etcd_tests::{Fixture, Member, Scrape};
+use etcd_tests::{Cluster, ClusterConfig, Fixture, Member, Network, Scrape};
 
 /// Opens a stream with a watcher for each value of `progress_notify`, and asks for progress twice. Returns whether
 /// more progress comes during some puts.
@@ -42,6 +42,36 @@ fn progress_is_pushed_if_all_watchers_want_it_and_the_gate_is_on() {
     member.set_flag("--feature-gates", "WatchProgressPush=false");
     member.start_serving();
     assert!(!gets_pushes(&member, &[true, true]));
+}
+
+#[test]
+fn a_member_that_was_behind_at_a_request_reports_again_when_it_has_caught_up() {
+    if !server_is_ours() {
+        return;
+    }
+    let cluster = Cluster::start(&ClusterConfig::namespaces());
+    let network = cluster.network.as_ref().expect("the members have namespaces");
+    let leader = cluster.leader();
+    let behind = (leader + 1) % cluster.members.len();
+    // The client is in the member's namespace, so the partition does not affect it.
+    let open = || {
+        Network::enter(network.name(behind));
+        WatchStream::open(&cluster.members[behind], &[])
+    };
+    let mut stream = std::thread::scope(|scope| scope.spawn(open).join()).expect("no panic");
+    let create =
+        WatchCreateRequest { key: "quiet".into(), progress_notify: true, ..Default::default() };
+    stream.send(RequestUnion::CreateRequest(create));
+    assert!(stream.next().expect("a response").created);
+
+    network.partition(behind);
+    let client = cluster.members[leader].client();
+    let written = eventually("a put", || client.put("busy", "").ok());
+    stream.send(RequestUnion::ProgressRequest(WatchProgressRequest {}));
+    let mut progress = || stream.next().expect("progress").header.expect("a header").revision;
+    assert!(progress() < written, "the first response needs no quorum");
+    network.heal(behind);
+    assert!(progress() >= written);
 }
 
 #[test]

@@ -26,7 +26,7 @@ use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use tonic::{Status, Streaming};
 
-use self::future_watchers::FutureWatchers;
+use self::future_watchers::{FutureWatchers, wait_for_read_index};
 use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
@@ -367,7 +367,7 @@ impl WatchCall {
                 self.cancel(request.watch_id, String::new());
             }
             Some(RequestUnion::ProgressRequest(_)) if self.wants_pushes() => {
-                self.stream.follow_progress();
+                self.stream.follow_progress(wait_for_read_index(self.service.raft.clone()));
             }
             Some(RequestUnion::ProgressRequest(_)) => self.stream.request_progress(),
             // etcd ignores requests of an unknown kind.

@@ -53,7 +53,8 @@ impl FutureWatchers {
     }
 }
 
-async fn wait_for_read_index(raft: RaftInternals<Reply>) {
+/// Completes when this member has applied all that was committed at the first poll.
+pub(super) async fn wait_for_read_index(raft: RaftInternals<Reply>) {
     loop {
         match raft.wait_for_read_index(Instant::now() + READ_INDEX_TIMEOUT).await {
             Ok(()) => return,
