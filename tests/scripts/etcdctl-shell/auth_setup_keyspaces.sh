@@ -5,6 +5,14 @@ setup() { root auth setup --enable --applications "$@"; }
 
 prints 'its only entry' fails setup '{"etcd client": {"keyspace": "/a/", "read": []}}'
 applications='{"etcd client": {"keyspace": "/a/"}, "shop": {"read": ["/shop/"]}}'
+
+# An application that has started before the job has written its keys without the prefix.
+etcdctl put /shop/item value
+client put early value
+prints 'the key early was written while authentication is off' fails setup "$applications"
+[[ $(client get early --print-value-only) = value ]]
+client del early
+
 setup "$applications" --limits '{"prefixes": {"/a/": {"max-keys": 1}}}'
 status=$(root auth status)
 setup "$applications"

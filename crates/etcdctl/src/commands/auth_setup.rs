@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs};
 use etcd_client_core::Client;
+use etcd_client_core::key_range::NUL;
 use etcd_client_core::users::{ROOT, enable};
 use etcd_config::LimitsFile;
+use etcd_proto::etcdserverpb::{AuthStatusRequest, RangeRequest};
 use serde_json::Value;
 
 use super::Command;
@@ -16,6 +18,7 @@ use super::tenant::ranges::permissions;
 use super::tenant::rights::Rights;
 use crate::Result;
 use crate::arguments::exactly;
+use crate::output::word;
 use crate::settings::connect;
 use crate::terminal::print;
 
@@ -61,6 +64,9 @@ async fn setup(args: &ParsedArgs) -> Result {
     // Keyspaces need authentication, while the other applications need their roles before it is on.
     let has_keyspace = |it: &Rights| it.keyspace.is_some();
     let later = file.clone().filter(|file| file.rights.iter().any(has_keyspace));
+    if let Some(later) = &later {
+        check_earlier_keys(&client, &later.rights).await?;
+    }
     let mut first = file;
     if let Some(first) = first.as_mut().filter(|_| later.is_some()) {
         first.rights.retain(|it| !has_keyspace(it));
@@ -73,6 +79,34 @@ async fn setup(args: &ParsedArgs) -> Result {
     print("Authentication Enabled\n")?;
     applied?;
     apply(&client, later).await
+}
+
+/// While authentication is off, an application writes its keys without the prefix of its keyspace, and would miss them
+/// afterwards. So each key that exists by then must be in the permissions of an application without a keyspace.
+async fn check_earlier_keys(client: &Client, applications: &[Rights]) -> Result {
+    let client = client.timed();
+    if client.call(AuthStatusRequest {}).await?.enabled {
+        return Ok(());
+    }
+    let permissions = || applications.iter().flat_map(|it| &it.permissions);
+    let mut request =
+        RangeRequest { key: NUL, range_end: NUL, limit: 1, keys_only: true, ..Default::default() };
+    while let Some(first) = client.call(request.clone()).await?.kvs.pop() {
+        let is_before = |end: &[u8]| end == NUL || first.key < end;
+        match permissions().find(|it| it.key <= first.key && is_before(&it.range_end)) {
+            Some(permission) if permission.range_end == NUL => break,
+            Some(permission) => request.key = permission.range_end.clone(),
+            None => {
+                return Err(Failure::error(format!(
+                    "nothing was changed: the key {} was written while authentication is off, and an application \
+                     that has written it would find its keyspace empty. Stop the applications that get keyspaces, \
+                     turn authentication on without them, and migrate their keys with `etcdctl tenant restore`",
+                    word(&first.key)
+                )));
+            }
+        }
+    }
+    Ok(())
 }
 
 async fn apply(client: &Client, file: Option<TenantFile>) -> Result {
