@@ -2,6 +2,7 @@
 
 mod calls;
 mod isolation;
+mod mistakes;
 mod restores;
 mod snapshots;
 mod state;

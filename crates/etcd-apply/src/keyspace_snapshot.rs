@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::io::Write;
 
 use bytes::{Buf as _, Bytes, BytesMut};
-use etcd_auth::lease_owner;
+use etcd_auth::{Identity, lease_owner};
 use etcd_bolt::{BoltWriter, Layout, PartialFile};
 use etcd_mvcc::{FrozenRange, RangeQuery, Revision, SortOrder, SortTarget};
 use etcd_namespace::Namespace;
 use etcd_proto::etcdserverpb::RangeResponse;
-use etcd_proto::leasepb;
+use etcd_proto::{KEYSPACE_USER_KEY, leasepb};
 use etcd_storage::{Storage, Table};
 use prost::Message as _;
 
@@ -41,6 +41,8 @@ pub struct KeyspaceSnapshot {
 #[derive(Debug)]
 struct Contents {
     storage: Storage,
+    /// The file names it, so that a restore can tell the snapshot of another tenant.
+    user: String,
     prefix_bytes: usize,
     revision: i64,
     cluster_version: Option<String>,
@@ -72,11 +74,12 @@ impl KeyspaceSnapshot {
     /// The memory that [`measure`](KeyspaceSnapshot::measure) takes for each key, to sort them.
     pub const SORTED_KEY_BYTES: usize = 80;
 
-    /// Measures the current state of a keyspace, which reads all its values. Blocks on the storage.
+    /// Measures the current state of a caller's keyspace, which reads all its values. Blocks on the storage.
     ///
     /// # Errors
     /// `Refused` if the keyspace is closed. Also fails if the storage cannot be read.
-    pub fn measure(views: &Views, prefix: &str) -> Result<KeyspaceSnapshot, Error> {
+    pub fn measure(views: &Views, caller: &Identity) -> Result<KeyspaceSnapshot, Error> {
+        let prefix = caller.keyspace.as_str();
         let (revision, [measured_keys, written_keys]) = freeze(views, prefix)?;
         let mut leases = BTreeMap::new();
         for id in views.lessor.ids_owned_by(&lease_owner(prefix)) {
@@ -85,6 +88,7 @@ impl KeyspaceSnapshot {
         let cluster = views.cluster();
         let mut contents = Contents {
             storage: views.storage.clone(),
+            user: caller.user.clone(),
             prefix_bytes: prefix.len(),
             revision,
             cluster_version: cluster.version.clone(),
@@ -259,7 +263,8 @@ impl Contents {
                 let revision = encode_revision(Revision { main: self.revision, sub: 0 });
                 let compactions = COMPACTIONS.map(|key| (key.into(), revision.clone()));
                 let version = version_row(STORAGE_VERSION.as_bytes(), &self.storage_version);
-                compactions.into_iter().chain(version).collect()
+                let user = (KEYSPACE_USER_KEY.to_vec(), self.user.clone().into_bytes());
+                compactions.into_iter().chain(version).chain([user]).collect()
             }
             _ => BTreeMap::new(),
         }

@@ -1,7 +1,10 @@
 //! Tests of keyspaces: their rules, their stored rows, and the permissions that they give.
 
+use etcd_proto::MAX_KEYSPACE_BYTES;
+use etcd_proto::etcdserverpb::KeyspaceClosure;
+
 use super::*;
-use crate::{Auth, MAX_KEYSPACE_BYTES};
+use crate::Auth;
 
 const FLOOR: i64 = 5;
 
@@ -20,7 +23,9 @@ impl Harness {
     }
 
     fn close(&mut self, prefix: &str) -> Result<(), Refusal> {
-        self.change(|store, batch| store.close_keyspace(prefix, batch))
+        self.change(|store, batch| {
+            store.close_keyspace(prefix, KeyspaceClosure::default(), FLOOR, batch)
+        })
     }
 
     fn open(&mut self, epoch: u64, floor: i64) -> Result<(), Refusal> {

@@ -6,19 +6,20 @@
 use std::mem;
 use std::sync::Arc;
 
+use etcd_proto::MAX_KEYSPACE_BYTES;
 use etcd_proto::authpb::User;
-use etcd_proto::etcdserverpb::Keyspace;
+use etcd_proto::etcdserverpb::{Keyspace, KeyspaceClosure};
 use etcd_storage::Batch;
 
 use crate::name_map::NameMap;
 use crate::{Identity, ROOT, Refusal, Store, rows};
 
-/// The length of the longest prefix of a keyspace.
-pub const MAX_KEYSPACE_BYTES: usize = 128;
 /// How many keyspaces a cluster can have.
 pub const MAX_KEYSPACES: usize = 100_000;
-/// Like the compact revision of a store that was never compacted.
-const NO_FLOOR: i64 = -1;
+/// The floor of a caller that has none, like the compact revision of a store that was never compacted.
+pub const NO_FLOOR: i64 = -1;
+/// The revision of a store without any history.
+const EMPTY_REVISION: i64 = 1;
 
 const AUTHENTICATION_IS_OFF: Refusal = Refusal::KeyspaceRule("keyspaces need authentication");
 const USER_IS_ROOT: Refusal = Refusal::KeyspaceRule("the user root cannot have a keyspace");
@@ -85,8 +86,8 @@ impl Store {
         }
     }
 
-    /// Gives a user a keyspace, or takes it away if `prefix` is empty. A missing row is created open, with `floor`. An
-    /// existing one stays as it is.
+    /// Gives a user a keyspace, or takes it away if `prefix` is empty. A missing row is created open, with the
+    /// store's `revision` as its floor, which hides the history of an earlier tenant. An existing one keeps its state.
     ///
     /// # Errors
     /// `UserNotFound`; `KeyspaceRule` without authentication, for `root`, for a user with a role, and for a new keyspace
@@ -95,7 +96,7 @@ impl Store {
         &mut self,
         user: &str,
         prefix: &str,
-        floor: i64,
+        revision: i64,
         batch: &mut Batch,
     ) -> Result<(), Refusal> {
         self.check_keyspaces_are_possible()?;
@@ -114,33 +115,62 @@ impl Store {
         let changed = User { keyspace: prefix.to_owned(), ..row.clone() };
         if is_new {
             self.check_new_keyspace(prefix, &row.keyspace)?;
-            let keyspace = Keyspace { prefix: prefix.to_owned(), is_open: true, floor, epoch: 0 };
+            let keyspace = Keyspace {
+                prefix: prefix.to_owned(),
+                is_open: true,
+                floor: if revision == EMPTY_REVISION { NO_FLOOR } else { revision },
+                create_revision: revision,
+                ..Keyspace::default()
+            };
             self.put_keyspace(keyspace, batch);
+        } else {
+            self.reserve_keyspace(prefix, "", batch);
         }
         self.put_user(changed, batch);
         self.note_keyspace_change(batch);
         Ok(())
     }
 
-    /// Closes a keyspace and raises its epoch, also if it is closed already. A missing row is created.
+    /// Closes a keyspace at the store's `revision` and raises its epoch, also if it is closed already. A missing row is created.
     ///
     /// # Errors
     /// `KeyspaceRule` without authentication, and for a new keyspace that is invalid, nested or one too many.
-    pub fn close_keyspace(&mut self, prefix: &str, batch: &mut Batch) -> Result<(), Refusal> {
+    pub fn close_keyspace(
+        &mut self,
+        prefix: &str,
+        closure: KeyspaceClosure,
+        revision: i64,
+        batch: &mut Batch,
+    ) -> Result<(), Refusal> {
         self.check_keyspaces_are_possible()?;
         let before = match self.keyspace(prefix) {
             Some(keyspace) => keyspace.clone(),
             None => {
                 self.check_new_keyspace(prefix, "")?;
-                Keyspace { prefix: prefix.to_owned(), floor: NO_FLOOR, ..Keyspace::default() }
+                Keyspace {
+                    prefix: prefix.to_owned(),
+                    floor: NO_FLOOR,
+                    close_revision: revision,
+                    ..Keyspace::default()
+                }
             }
         };
-        self.put_keyspace(Keyspace { is_open: false, epoch: before.epoch + 1, ..before }, batch);
+        let has_user = self.keyspace_users.contains_key(prefix);
+        let closed = Keyspace {
+            is_open: false,
+            epoch: before.epoch + 1,
+            reserved_for: if has_user { String::new() } else { closure.user },
+            close_revision: if before.is_open { revision } else { before.close_revision },
+            restored_prefix: closure.key_prefix,
+            ..before
+        };
+        self.put_keyspace(closed, batch);
         self.note_keyspace_change(batch);
         Ok(())
     }
 
-    /// Opens a keyspace that was closed at `epoch`, and sets its floor. Has no effect if it is open at that epoch.
+    /// Opens a keyspace that was closed at `epoch`, with the store's `revision` as its floor. Has no effect if it is
+    /// open at that epoch.
     ///
     /// # Errors
     /// `KeyspaceRule` without authentication, and if the row is missing or has another epoch.
@@ -148,7 +178,7 @@ impl Store {
         &mut self,
         prefix: &str,
         epoch: u64,
-        floor: i64,
+        revision: i64,
         batch: &mut Batch,
     ) -> Result<(), Refusal> {
         self.check_keyspaces_are_possible()?;
@@ -157,7 +187,15 @@ impl Store {
             return Err(OTHER_EPOCH);
         }
         if !keyspace.is_open {
-            self.put_keyspace(Keyspace { is_open: true, floor, ..keyspace.clone() }, batch);
+            let is_new = keyspace.create_revision == 0;
+            let opened = Keyspace {
+                is_open: true,
+                floor: revision,
+                create_revision: if is_new { revision } else { keyspace.create_revision },
+                open_revision: revision,
+                ..keyspace.clone()
+            };
+            self.put_keyspace(opened, batch);
             self.note_keyspace_change(batch);
         }
         Ok(())
@@ -184,6 +222,16 @@ impl Store {
     pub fn set_floor(&mut self, prefix: &str, floor: i64, batch: &mut Batch) {
         if let Some(keyspace) = self.keyspace(prefix) {
             self.put_keyspace(Keyspace { floor, ..keyspace.clone() }, batch);
+        }
+    }
+
+    /// Records whose keys a keyspace without users has. An empty name ends the reservation.
+    pub(crate) fn reserve_keyspace(&mut self, prefix: &str, user: &str, batch: &mut Batch) {
+        if let Some(keyspace) = self.keyspace(prefix).filter(|it| it.reserved_for != user) {
+            self.put_keyspace(
+                Keyspace { reserved_for: user.to_owned(), ..keyspace.clone() },
+                batch,
+            );
         }
     }
 

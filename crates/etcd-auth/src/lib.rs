@@ -44,7 +44,7 @@ pub use auth::Auth;
 pub use error::Error;
 pub use identity::Identity;
 pub use jwt::{Jwt, JwtOptions};
-pub use keyspaces::{MAX_KEYSPACE_BYTES, MAX_KEYSPACES, lease_owner};
+pub use keyspaces::{MAX_KEYSPACES, NO_FLOOR, lease_owner};
 pub use refusal::Refusal;
 pub use rows::{KEYSPACE_ROWS, KEYSPACE_ROWS_END};
 pub use simple_tokens::SimpleTokens;

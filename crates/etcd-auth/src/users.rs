@@ -53,6 +53,11 @@ impl Store {
         }
         let account = self.users.remove(name).ok_or(Refusal::UserNotFound)?;
         self.uncount_keyspace_user(&account);
+        if let Some(prefix) = account.keyspace()
+            && !self.keyspace_users.contains_key(prefix)
+        {
+            self.reserve_keyspace(prefix, name, batch);
+        }
         self.suspended_users.remove(name);
         rows::delete_user(batch, name);
         self.note_revocation();

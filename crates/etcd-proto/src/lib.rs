@@ -114,3 +114,9 @@ mod secrets;
 
 /// The member id in the alarm `CORRUPT` that a leader keeps raised while no majority has the same running checksum.
 pub const CHECKSUM_ALARM_ID: u64 = 0xc4ec_5a11;
+
+/// The length of the longest prefix of a keyspace.
+pub const MAX_KEYSPACE_BYTES: usize = 128;
+
+/// The key in the bucket `meta` of a keyspace's snapshot, whose value is the name of the user that saved it.
+pub const KEYSPACE_USER_KEY: &[u8] = b"keyspaceUser";

@@ -35,7 +35,7 @@ prints 'while a keyspace exists' fails root auth disable
 [[ $(state) = "$before" ]]
 
 apply 'ann: {max-watchers: 5}'
-prints 'Warning: user bob: its keyspace /a/ is also that of user ann' fails apply 'bob: {keyspace: /a/}'
+prints 'is also that of user ann.*Applied' fails apply 'ann: {keyspace: /a/}, bob: {keyspace: /a/}'
 apply 'eve: {keyspace: /e/}' --force
 for user in ann bob eve; do [[ $(as $user get k --print-value-only) = value ]]; done
 prints 'keyspace /e/: remove' apply 'eve: {read-write: [/e/]}' --force

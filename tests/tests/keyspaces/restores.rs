@@ -16,7 +16,7 @@ use super::snapshots::{Hoster, all_keys, fill, revision};
 
 const CLOSED: &str = "etcdserver: the keyspace is closed for a restore";
 
-fn contents(client: &Client) -> BTreeMap<Bytes, Bytes> {
+pub(super) fn contents(client: &Client) -> BTreeMap<Bytes, Bytes> {
     all_keys(client).into_iter().map(|kv| (kv.key, kv.value)).collect()
 }
 
@@ -25,24 +25,24 @@ fn lease_of(client: &Client, key: &str) -> i64 {
 }
 
 /// Writes a key of root, and returns a flag for the time of that write.
-fn mark_time(hoster: &Hoster) -> String {
+pub(super) fn mark_time(hoster: &Hoster) -> String {
     hoster.client("root").put("mark", "").expect("a put");
     let history = hoster.etcdctl("root").succeed(&["history", "mark"]);
     let last = history.lines().last().expect("a change");
     format!("--to={}", last.split(", ").nth(1).expect("a time"))
 }
 
-fn words(text: &str) -> Vec<&str> {
+pub(super) fn words(text: &str) -> Vec<&str> {
     text.split(' ').collect()
 }
 
-fn restore(hoster: &Hoster, arguments: &str) -> String {
+pub(super) fn restore(hoster: &Hoster, arguments: &str) -> String {
     hoster.etcdctl("root").succeed(&words(&format!("tenant restore --yes {arguments}")))
 }
 
 /// Also checks that the restore has written no key, and has left the keyspaces as they were.
 #[track_caller]
-fn assert_refused(hoster: &Hoster, arguments: &str, reason: &str) {
+pub(super) fn assert_refused(hoster: &Hoster, arguments: &str, reason: &str) {
     let root = hoster.client("root");
     let state = || (revision(&root), root.tenant_list().expect("a list").keyspaces);
     let before = state();
@@ -142,7 +142,7 @@ fn a_tenant_goes_back_to_a_time_that_only_the_archive_has() {
 }
 
 /// Starts a restore that the tenant's rate holds up after it has closed the keyspace. Returns it with its command.
-fn stalled_restore(hoster: &Hoster, source: &str) -> (Process, String) {
+pub(super) fn stalled_restore(hoster: &Hoster, source: &str) -> (Process, String) {
     hoster.limit(pb::PrefixLimit { bytes_per_second: 100, ..Default::default() });
     let command = format!("tenant restore a --yes {source}");
     let process = hoster.etcdctl("root").spawn(&words(&command));
@@ -152,7 +152,7 @@ fn stalled_restore(hoster: &Hoster, source: &str) -> (Process, String) {
 }
 
 /// The tenant `a` has lost two large keys. Returns the arguments that bring them back.
-fn lose_large_keys(hoster: &Hoster) -> String {
+pub(super) fn lose_large_keys(hoster: &Hoster) -> String {
     let tenant = hoster.client("a");
     for key in ["one", "two"] {
         tenant.put(key, &"v".repeat(400_000)).expect("a put");

@@ -78,7 +78,7 @@ fn fill(member: &Member) {
     enable_auth(member);
     add_tenant(member, "ann", "/a/");
     add_tenant(member, "bob", "/b/");
-    change(member, "/b/", Action::Close(true));
+    change(member, "/b/", Action::Close(pb::KeyspaceClosure::default()));
     let ann = login(member, "ann");
     let lease = ann.grant(0, 3600).expect("a lease");
     for value in ["old", "new"] {
@@ -276,8 +276,10 @@ fn the_first_keyspace_needs_all_members_and_a_retention() {
 
     let root = login(short, "root");
     eventually("the new rules", || root.tenant_upgrade().ok());
-    let close =
-        pb::TenantKeyspaceRequest { prefix: "/a/".into(), action: Some(Action::Close(true)) };
+    let close = pb::TenantKeyspaceRequest {
+        prefix: "/a/".into(),
+        action: Some(Action::Close(pb::KeyspaceClosure::default())),
+    };
     assert!(root.tenant_keyspace(close).expect_err("the first").message.contains("10m or more"));
     apply(long, "ann", "/a/").expect("the first");
     apply(short, "bob", "/b/").expect("a further one");

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use etcd_apply::{Refusal, Reply, Views};
-use etcd_auth::{Identity, Right, SimpleTokens, Store, TokenKind};
+use etcd_auth::{Identity, NO_FLOOR, Right, SimpleTokens, Store, TokenKind};
 use etcd_grpc::deadline::Deadline;
 use etcd_raft::{RaftInternals, ReadError};
 
@@ -14,9 +14,6 @@ use crate::{Authentication, Error};
 /// How often a request is tried while users and roles keep changing. Each further attempt follows a further change.
 /// A write at a follower can lose dozens of times against a series of changes at the leader. Its deadline limits it too.
 pub(crate) const MAX_ATTEMPTS: usize = 1000;
-
-/// The floor of a caller without a keyspace, like the compact revision of a store that was never compacted.
-const NO_FLOOR: i64 = -1;
 
 /// Whether a request was refused, without any effect, because users or roles have changed since its caller was identified.
 pub(crate) fn is_old_revision(refusal: &Refusal) -> bool {
@@ -219,6 +216,12 @@ impl Authorizer {
         } else {
             self.views.auth.store().floor(identity)
         }
+    }
+
+    /// Whether a permitted caller's keyspace was created at this revision.
+    pub(crate) fn is_create_revision(&self, identity: &Identity, revision: i64) -> bool {
+        let store = self.views.auth.store();
+        store.keyspace(&identity.keyspace).is_some_and(|it| it.create_revision == revision)
     }
 
     /// Checks that a permitted caller's keyspace has not compacted a revision.

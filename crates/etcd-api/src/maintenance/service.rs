@@ -191,13 +191,13 @@ impl MaintenanceService {
             true => views.check_admin(user),
             false => Ok(views.auth.store().check_keyspace(user)?),
         };
-        let keyspace = self.authorizer.permit(&caller, deadline, check).await?.keyspace;
-        let source = if keyspace.is_empty() {
+        let identity = self.authorizer.permit(&caller, deadline, check).await?;
+        let source = if identity.keyspace.is_empty() {
             let cluster = self.headers.header(0).cluster_id;
             Source::Cluster(etcd_apply::HistoryRow { cluster, history: self.raft.history_id() })
         } else {
-            self.admission.throttle(&caller, keyspace.as_bytes(), |_| None).await?;
-            Source::Keyspace(keyspace)
+            self.admission.throttle(&caller, identity.keyspace.as_bytes(), |_| None).await?;
+            Source::Keyspace(identity)
         };
         let client = self.admission.client(&caller);
         Ok(Response::new(snapshot::start(Arc::clone(&self.snapshots), client, source)))

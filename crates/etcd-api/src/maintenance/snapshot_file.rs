@@ -4,6 +4,7 @@ use std::io::Write;
 
 use bytes::Bytes;
 use etcd_apply::{HistoryRow, KeyspaceSnapshot, SnapshotParts, Views};
+use etcd_auth::Identity;
 use etcd_budget::Client;
 use etcd_namespace::{Keyed as _, Namespace};
 use etcd_proto::etcdserverpb::RangeRequest;
@@ -13,8 +14,8 @@ use crate::Error;
 /// What a caller gets a snapshot of.
 pub(crate) enum Source {
     Cluster(HistoryRow),
-    /// The keyspace with this prefix.
-    Keyspace(String),
+    /// The keyspace of this caller.
+    Keyspace(Identity),
 }
 
 /// A measured file, which is made part by part.
@@ -26,14 +27,14 @@ pub(super) enum SnapshotFile {
 impl Source {
     /// The memory that measuring takes to sort the keys.
     pub(super) fn sorting_bytes(&self, views: &Views) -> Result<usize, Error> {
-        let Source::Keyspace(prefix) = self else { return Ok(0) };
+        let Source::Keyspace(caller) = self else { return Ok(0) };
         let mut all = RangeRequest {
             key: Bytes::from_static(b"\0"),
             range_end: Bytes::from_static(b"\0"),
             count_only: true,
             ..RangeRequest::default()
         };
-        all.add_prefix(&Namespace::new(prefix));
+        all.add_prefix(&Namespace::new(&caller.keyspace));
         let keys = usize::try_from(views.stored_range(&all)?.count).unwrap_or(0);
         Ok(keys * KeyspaceSnapshot::SORTED_KEY_BYTES)
     }
@@ -54,15 +55,16 @@ impl Source {
                 };
                 budget.read_large(client, measure).await
             }
-            Source::Keyspace(prefix) => {
-                let prefix = prefix.clone();
+            Source::Keyspace(caller) => {
+                let caller = caller.clone();
                 let payer = client.clone();
                 // The charge is made on the thread, which goes on if the client cancels the call.
                 let measure = move || {
-                    let file = KeyspaceSnapshot::measure(&views, &prefix)?;
+                    let file = KeyspaceSnapshot::measure(&views, &caller)?;
+                    let prefix = caller.keyspace.as_bytes();
                     let bytes = usize::try_from(file.byte_size()).unwrap_or(usize::MAX);
-                    views.budget().charge_rates(&payer, prefix.as_bytes(), 0);
-                    views.budget().charge_large_response(&payer, prefix.as_bytes(), bytes);
+                    views.budget().charge_rates(&payer, prefix, 0);
+                    views.budget().charge_large_response(&payer, prefix, bytes);
                     Ok(SnapshotFile::Keyspace(Box::new(file)))
                 };
                 budget.read_large(client, measure).await

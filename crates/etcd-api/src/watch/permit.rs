@@ -113,6 +113,11 @@ impl WatchPermit {
         authorizer.floor(&self.identity)
     }
 
+    /// Whether the client's keyspace was created at this revision.
+    pub(crate) fn is_create_revision(&self, authorizer: &Authorizer, revision: i64) -> bool {
+        authorizer.is_create_revision(&self.identity, revision)
+    }
+
     /// Authenticates the client, and checks whether it may watch a range. No response may be sent before the check is
     /// [logged](WatchPermit::logged).
     pub(crate) async fn authorize(

@@ -46,6 +46,10 @@ fn change(prefix: &str, action: Action) -> bytes::Bytes {
     CommandAdditions { keyspace_change: Some(request), ..Default::default() }.encode_to_vec().into()
 }
 
+fn close() -> Action {
+    Action::Close(KeyspaceClosure::default())
+}
+
 fn leases(ids: &[i64]) -> Action {
     let leases = ids.iter().map(|&id| LeaseGrantRequest { id, ttl: 60 });
     Action::Grant(KeyspaceLeases { leases: leases.collect() })
@@ -122,12 +126,12 @@ fn no_change_is_made_without_authentication_or_the_rules() {
     let mut open = Harness::new();
     open.upgrade_rules();
     for mut harness in [open, without_rules()] {
-        for action in [Action::Close(true), Action::BumpRevision(9)] {
+        for action in [close(), Action::BumpRevision(9)] {
             assert_breaks_rule(harness.change("a/", action));
         }
         assert_eq!(harness.views.mvcc.revision(), 1);
     }
-    assert_breaks_rule(member().change("a/", Action::Close(false)));
+    assert_breaks_rule(member().change("a/", Action::Remove(false)));
 }
 
 #[test]
@@ -163,7 +167,7 @@ fn a_command_runs_only_in_the_open_keyspace_for_which_it_was_translated() {
         assert_eq!(harness.rows(), before);
     };
     check(&mut harness, "", CHANGED);
-    harness.change("a/", Action::Close(true)).unwrap();
+    harness.change("a/", close()).unwrap();
     check(&mut harness, "a/", CLOSED);
     harness.assign("ann", "a/", "b/").unwrap();
     check(&mut harness, "a/", CHANGED);
@@ -258,8 +262,7 @@ fn a_restore_grants_all_leases_or_none_and_its_end_revokes_those_without_keys() 
     harness.as_ann(grant(1)).unwrap();
     harness.apply_in("bob", "b/", grant(2)).unwrap();
     assert_breaks_rule(harness.change("a/", leases(&[3])));
-    let epochs =
-        [(); 2].map(|()| harness.change("a/", Action::Close(true)).unwrap().unwrap().epoch);
+    let epochs = [(); 2].map(|()| harness.change("a/", close()).unwrap().unwrap().epoch);
     for refused in [&[3, 2][..], &[3, 3], &[3, 0], &Vec::from_iter(3..1004)] {
         harness.change("a/", leases(refused)).unwrap_err();
         assert_eq!(harness.leases_of("a/"), [1]);
@@ -317,7 +320,7 @@ fn a_bump_amid_a_batch_compacts_the_watchers_and_keeps_keys_leases_and_times() {
 #[test]
 fn after_a_restore_by_release_0_2_0_keyspaces_wait_for_the_rules() {
     let mut harness = member();
-    harness.change("b/", Action::Close(true)).unwrap();
+    harness.change("b/", close()).unwrap();
     harness.assign("eve", "", "e/").unwrap();
     let mut batch = Batch::new();
     batch.delete(Table::Meta, crate::RULES_KEY);

@@ -21,10 +21,6 @@ use crate::{Error, Refusal};
 const MAX_LEASES: usize = 1000;
 /// A bump leaves half of all revisions for later writes.
 const MAX_BUMPED_REVISION: i64 = i64::MAX / 2;
-/// The revision of a store without any history.
-const EMPTY_REVISION: i64 = 1;
-/// The compact revision of a store that was never compacted.
-const NO_FLOOR: i64 = -1;
 
 /// Loads users, roles and keyspaces. Keyspaces are part of the rules 1, which a restore by release 0.2.0 turns off.
 pub(super) fn load_auth(storage: &Storage) -> Result<Arc<Store>, Error> {
@@ -49,12 +45,15 @@ impl Applier {
         }
         match action {
             Some(Action::Assign(user)) => self.assign(&prefix, &user, batch)?,
-            Some(Action::Close(true)) => self.auth_mut().close_keyspace(&prefix, batch)?,
+            Some(Action::Close(closure)) => {
+                let revision = self.writer.revision();
+                self.auth_mut().close_keyspace(&prefix, closure, revision, batch)?;
+            }
             Some(Action::OpenEpoch(epoch)) => self.open_keyspace(&prefix, epoch, batch)?,
-            Some(Action::Remove(true)) => self.auth_mut().remove_keyspace(&prefix, batch)?,
+            Some(Action::Remove(true)) => self.remove_keyspace(&prefix, batch)?,
             Some(Action::Grant(grant)) => self.grant_all(&prefix, &grant.leases, batch)?,
             Some(Action::BumpRevision(revision)) => self.bump(revision, batch)?,
-            Some(Action::Close(false) | Action::Remove(false)) | None => {
+            Some(Action::Remove(false)) | None => {
                 return Err(KeyspaceRule("the change of the keyspace has no action").into());
             }
         }
@@ -83,7 +82,6 @@ impl Applier {
         Arc::make_mut(&mut self.auth)
     }
 
-    /// A new keyspace has the current revision as its floor, so that it hides the history of an earlier tenant.
     fn assign(
         &mut self,
         prefix: &str,
@@ -94,21 +92,27 @@ impl Applier {
         if current != user.previous_prefix && current != prefix {
             return Err(Refusal::LimitsChanged);
         }
-        let floor = match self.writer.revision() {
-            EMPTY_REVISION => NO_FLOOR,
-            revision => revision,
-        };
-        Ok(self.auth_mut().assign_keyspace(&user.name, prefix, floor, batch)?)
+        let revision = self.writer.revision();
+        Ok(self.auth_mut().assign_keyspace(&user.name, prefix, revision, batch)?)
     }
 
     /// The restore has moved all keys to new leases. Revoking the old ones makes the renewals of their holders fail.
     fn open_keyspace(&mut self, prefix: &str, epoch: u64, batch: &mut Batch) -> Result<(), Error> {
         let was_open = self.auth.keyspace(prefix).is_some_and(|it| it.is_open);
-        let floor = self.writer.revision();
-        self.auth_mut().open_keyspace(prefix, epoch, floor, batch)?;
-        if was_open {
-            return Ok(());
-        }
+        let revision = self.writer.revision();
+        self.auth_mut().open_keyspace(prefix, epoch, revision, batch)?;
+        if was_open { Ok(()) } else { self.revoke_leases_without_keys(prefix, batch) }
+    }
+
+    /// The next tenant of the prefix gets none of the leases.
+    fn remove_keyspace(&mut self, prefix: &str, batch: &mut Batch) -> Result<(), Error> {
+        self.auth_mut().remove_keyspace(prefix, batch)?;
+        self.revoke_leases_without_keys(prefix, batch)?;
+        self.leases.disown_all(&lease_owner(prefix), batch);
+        Ok(())
+    }
+
+    fn revoke_leases_without_keys(&mut self, prefix: &str, batch: &mut Batch) -> Result<(), Error> {
         for id in self.views.lessor.ids_owned_by(&lease_owner(prefix)) {
             if self.views.lessor.first_key_from(id, b"").is_none() {
                 self.leases.revoke(id, batch)?;

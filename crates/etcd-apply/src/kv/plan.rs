@@ -1,6 +1,7 @@
 //! The execution plan of a transaction, made before its first change.
 
 use bytes::Bytes;
+use etcd_auth::NO_FLOOR;
 use etcd_mvcc::Reader;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{
@@ -35,7 +36,7 @@ pub(crate) struct Bounds<'b> {
 
 impl Bounds<'_> {
     /// Those of a caller without a keyspace.
-    pub(crate) const NONE: Bounds<'static> = Bounds { floor: -1, open_end: b"\0" };
+    pub(crate) const NONE: Bounds<'static> = Bounds { floor: NO_FLOOR, open_end: b"\0" };
 }
 
 /// One operation of a plan.

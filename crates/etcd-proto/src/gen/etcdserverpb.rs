@@ -6171,6 +6171,21 @@ pub struct Keyspace {
     /// Counts how often it was closed.
     #[prost(uint64, tag = "4")]
     pub epoch: u64,
+    /// The revision at which it was first open, or zero. The changes up to it may be those of an earlier tenant.
+    #[prost(int64, tag = "5")]
+    pub create_revision: i64,
+    /// While no user has it: the user for whom it was restored, or its last user if that was deleted.
+    #[prost(string, tag = "6")]
+    pub reserved_for: ::prost::alloc::string::String,
+    /// The revision at which it was last closed. It is half restored after that, until `open_revision`.
+    #[prost(int64, tag = "7")]
+    pub close_revision: i64,
+    /// The revision at which it was last opened.
+    #[prost(int64, tag = "8")]
+    pub open_revision: i64,
+    /// The `key_prefix` of its last closure.
+    #[prost(string, tag = "9")]
+    pub restored_prefix: ::prost::alloc::string::String,
 }
 /// One change of a keyspace. It is also the command of TenantKeyspace.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6189,12 +6204,12 @@ pub mod tenant_keyspace_request {
         #[prost(message, tag = "2")]
         Assign(super::KeyspaceUser),
         /// Closes it and raises its epoch. It is created closed if it is missing.
-        #[prost(bool, tag = "3")]
-        Close(bool),
+        #[prost(message, tag = "3")]
+        Close(super::KeyspaceClosure),
         /// Opens it if it still has this epoch, with the current revision as its floor. Its leases without keys are revoked.
         #[prost(uint64, tag = "4")]
         OpenEpoch(u64),
-        /// Removes it if no user has it. Its keys stay.
+        /// Removes it if no user has it. Its keys stay. Its leases without keys are revoked, and the others lose their owner.
         #[prost(bool, tag = "5")]
         Remove(bool),
         /// Grants leases for a closed keyspace.
@@ -6213,6 +6228,16 @@ pub struct KeyspaceUser {
     /// The user's keyspace as the caller has read it. The call fails with ABORTED if it has changed to a third one.
     #[prost(string, tag = "2")]
     pub previous_prefix: ::prost::alloc::string::String,
+}
+/// The restore for which a keyspace is closed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyspaceClosure {
+    /// The user for whom it is. It need not exist yet.
+    #[prost(string, tag = "1")]
+    pub user: ::prost::alloc::string::String,
+    /// It changes only the keys with this prefix, as the user sees them.
+    #[prost(string, tag = "2")]
+    pub key_prefix: ::prost::alloc::string::String,
 }
 /// At most 1,000 leases, each with its id.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -210,7 +210,7 @@ pub(super) fn check(args: &ParsedArgs, doubt: Option<String>) -> Result {
         let message = format!("nothing was written: {doubt}. If it is meant, add --force");
         return Err(Failure::error(message));
     }
-    print_error(&format!("Warning: {doubt}. --force overrides that.\n"));
+    print_error(&format!("Warning: {doubt}. Going on because of --force.\n"));
     Ok(())
 }
 
@@ -242,8 +242,14 @@ pub(super) async fn carry_out(
             check(args, doubt)?;
         }
     }
-    let ended =
-        writes::execute(&reader.client, &mut steps, &|_, kv| Ok(kv.value.clone()), advice).await;
+    let ended = writes::execute(
+        &reader.client,
+        &mut steps,
+        &|_, kv| Ok(kv.value.clone()),
+        writes::Start::ManyKeys,
+        advice,
+    )
+    .await;
     services::accept_repairs(reader, &mut steps).await;
     let written: Revisions = steps.iter().filter_map(Step::written_at).collect();
     let reverse = written.0.first().map(|first| match has_history {

@@ -13,10 +13,10 @@ use etcd_client_core::method::{RANGE_STREAM, Unary};
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::response_op::Response;
 use etcd_proto::etcdserverpb::{
-    RangeRequest, RangeResponse, RangeStreamResponse, RequestOp, TxnRequest,
+    RangeRequest, RangeResponse, RangeStreamResponse, RequestOp, ResponseHeader, TxnRequest,
 };
 use etcd_proto::historypb::{
-    ArchivedRangeRequest, ChangesRequest, ChangesResponse, RevisionAtRequest,
+    ArchivedRangeRequest, ChangesRequest, ChangesResponse, Gap, RevisionAtRequest,
 };
 use etcd_proto::mvccpb::KeyValue;
 use tokio::time::timeout;
@@ -45,6 +45,9 @@ const LOST: i64 = -1;
 /// Replaces that version in a value from the archive. There it means that the member withholds a plain value of a
 /// resource that Kubernetes encrypts now, so asking the archive again is of no use.
 const WITHHELD: i64 = -2;
+/// The revision of the first change of a store.
+const FIRST_CHANGE: i64 = 2;
+const BEFORE_KEYSPACE: &str = "before the keyspace was created, and may be another tenant's";
 /// The cheapest request to the history service.
 const LATEST_REVISION: RevisionAtRequest =
     RevisionAtRequest { time_micros: i64::MAX, age_micros: 0 };
@@ -64,6 +67,8 @@ pub(crate) struct PastReader {
     pub(crate) keys: Keys,
     /// The cluster's revision when the command began.
     pub(crate) current: i64,
+    /// It reads no keys before this revision, and no changes up to it. Zero unless root reads a tenant's keyspace.
+    pub(crate) first_revision: i64,
     /// The bound of a range from the archive, which is known only after its last page.
     pub(crate) memory: Memory,
     timeout: Option<Duration>,
@@ -73,7 +78,8 @@ impl PastReader {
     pub(crate) async fn connect(args: &ParsedArgs, keys: Keys) -> Result<(PastReader, Printer)> {
         let Settings { args, config, printer } = Settings::read(args).await?;
         let timeout = args.is_set("command-timeout").then_some(config.command_timeout);
-        let client = tenant::enter(&args, Client::connect(config).await?.patient()).await?;
+        let (client, first_revision) =
+            tenant::enter(&args, Client::connect(config).await?.patient()).await?;
         let Keys { key, range_end, .. } = keys.clone();
         let count = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
         let current = match client.timed().call(count).await {
@@ -82,7 +88,33 @@ impl PastReader {
             }
             response => response?.header.unwrap_or_default().revision,
         };
-        Ok((PastReader { client, keys, current, memory: Memory::UNBOUNDED, timeout }, printer))
+        let memory = Memory::UNBOUNDED;
+        Ok((PastReader { client, keys, current, first_revision, memory, timeout }, printer))
+    }
+
+    fn is_before_keyspace(&self, revision: i64) -> bool {
+        (1..self.first_revision).contains(&revision)
+    }
+
+    /// Fails for a revision before the creation of the tenant's keyspace.
+    pub(crate) fn check_revision(&self, revision: i64) -> Result {
+        match self.is_before_keyspace(revision) {
+            true => Err(Failure::error(format!("revision {revision} is {BEFORE_KEYSPACE}"))),
+            false => Ok(()),
+        }
+    }
+
+    /// The first page of changes if they begin before the tenant's keyspace: a gap, as a member answers below a floor.
+    fn gap_before_keyspace(&self, request: &ChangesRequest) -> Option<ChangesResponse> {
+        let first_revision = request.first_revision.max(FIRST_CHANGE);
+        let end = if request.last_revision > 0 { request.last_revision } else { self.current };
+        let last_revision = self.first_revision.min(end);
+        (first_revision <= last_revision).then(|| ChangesResponse {
+            header: Some(ResponseHeader { revision: self.current, ..ResponseHeader::default() }),
+            gap: Some(Gap { first_revision, last_revision, reason: BEFORE_KEYSPACE.to_owned() }),
+            next_revision: if last_revision < end { last_revision + 1 } else { 0 },
+            ..ChangesResponse::default()
+        })
     }
 
     /// A client for one read of the store.
@@ -120,6 +152,9 @@ impl PastReader {
 
     /// Reads a page of changes, and leaves out those of keys that match no pattern.
     pub(crate) async fn changes(&self, request: &ChangesRequest) -> Result<ChangesResponse> {
+        if let Some(gap) = self.gap_before_keyspace(request) {
+            return Ok(gap);
+        }
         let mut page = self.call(request.clone()).await?;
         page.changes.retain_mut(|change| {
             change.events.retain(|it| it.kv.as_ref().is_some_and(|kv| self.keys.contains(&kv.key)));
@@ -175,6 +210,7 @@ impl PastReader {
         revision: i64,
         mut visit: impl FnMut(KeyValue) -> Result,
     ) -> Result<Option<Keys>> {
+        self.check_revision(revision)?;
         let mut rest = self.keys.clone();
         let mut visit_page = |kvs: Vec<KeyValue>, rest: &mut Keys| {
             if let Some(last) = kvs.last().filter(|_| !rest.is_single()) {
@@ -242,12 +278,15 @@ impl PastReader {
         Ok(is_known.then_some(values))
     }
 
-    /// Those of some keys that were live at a revision; `None` if neither store nor archive has it.
+    /// Those of some keys that were live at a revision; `None` if neither store nor archive has it for this reader.
     pub(crate) async fn values(
         &self,
         wanted: BTreeSet<Bytes>,
         revision: i64,
     ) -> Result<Option<Values>> {
+        if self.is_before_keyspace(revision) {
+            return Ok(None);
+        }
         let (wanted, mut values) = (Vec::from_iter(wanted), Values::new());
         for (keys, start) in wanted.chunks(TXN_KEYS).zip((0..).step_by(TXN_KEYS)) {
             let Some(kvs) = self.stored(keys, revision).await? else {

@@ -8,6 +8,7 @@ use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use etcd_bolt::{BoltReader, Bucket, Content};
 use etcd_cli::Failure;
+use etcd_proto::KEYSPACE_USER_KEY;
 use etcd_proto::mvccpb::KeyValue;
 use prost::Message;
 
@@ -91,6 +92,18 @@ impl SnapshotFile<'_> {
             visit(Record { revision, is_deletion, kv, bytes, compact_revision })
         })?;
         Ok(revision.max(compact_revision))
+    }
+
+    /// The user that has saved it, if it is the snapshot of a keyspace.
+    pub(crate) fn keyspace_user(&self) -> Result<Option<String>> {
+        let mut user = None;
+        self.for_each_row("meta", |key, value| {
+            if key == KEYSPACE_USER_KEY {
+                user = Some(String::from_utf8_lossy(&value).into_owned());
+            }
+            Ok(())
+        })?;
+        Ok(user)
     }
 
     /// Passes the values of a bucket to `visit`. A missing bucket has none.

@@ -26,16 +26,22 @@ pub(crate) fn check(args: &ParsedArgs) -> Result {
     }
 }
 
-/// The client for the keys that the command line means.
-pub(super) async fn enter(args: &ParsedArgs, client: Client) -> Result<Client> {
+/// The client for the keys that the command line means, and the [first revision](first_revision) that it may read.
+pub(super) async fn enter(args: &ParsedArgs, client: Client) -> Result<(Client, i64)> {
     if !args.is_set(FLAG.name) {
-        return Ok(client);
+        return Ok((client, 0));
     }
     args.check_once(&[FLAG.name])?;
     let name = args.text(FLAG.name);
     let list = list(&client).await?;
     let keyspace = keyspace_of(&list, &name).ok_or_else(|| Failure::error(no_keyspace(&name)))?;
-    Ok(client.in_namespace(Namespace::new(keyspace)))
+    Ok((client.in_namespace(Namespace::new(keyspace)), first_revision(&list, keyspace)))
+}
+
+/// The revision since which the keys of a prefix are those of its keyspace. One that was never open has no history.
+pub(crate) fn first_revision(list: &TenantListResponse, prefix: &str) -> i64 {
+    let opened = list.keyspaces.iter().find(|it| it.prefix == prefix && it.create_revision > 0);
+    opened.map_or(list.header.unwrap_or_default().revision, |it| it.create_revision)
 }
 
 /// The users and keyspaces, with the prefixes that this client has to use.

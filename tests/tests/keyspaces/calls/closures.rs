@@ -33,7 +33,8 @@ async fn check_closure(hosted: &Hosted) {
     let mut own = ann.watch(all_events(0)).await.unwrap();
     let mut neighbours = bob.watch(all_events(0)).await.unwrap();
 
-    let epoch = hosted.change_keyspace(ANN, Action::Close(true)).await.epoch;
+    let epoch =
+        hosted.change_keyspace(ANN, Action::Close(pb::KeyspaceClosure::default())).await.epoch;
     assert_refused(own.next().await, Code::Unavailable, CLOSED);
     ann.log_in_again().await;
     let renewals = stream::iter([pb::LeaseKeepAliveRequest { id }]);

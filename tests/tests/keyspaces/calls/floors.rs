@@ -7,6 +7,7 @@ use etcd_tests::backup::Archive;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Fixture, keyspaces};
 use pb::request_op::Request as Operation;
+use pb::tenant_keyspace_request::Action;
 use tonic::Code;
 
 use super::hosted::{
@@ -66,6 +67,23 @@ fn a_watcher_below_the_floor_is_compacted_and_one_at_it_gets_no_earlier_value() 
         assert_eq!(compaction().await, floor);
         root.compact(floor + 1).await.unwrap();
         assert_eq!(compaction().await, floor + 1);
+    });
+}
+
+#[test]
+fn a_watcher_at_the_creation_of_its_keyspace_gets_no_event_of_the_earlier_tenant() {
+    with_tenants(&[], async |hosted| {
+        let Hosted { root, ann, .. } = hosted;
+        let created = root.put("/new/earlier", "secret").await;
+        let user = pb::KeyspaceUser { name: "ann".to_owned(), previous_prefix: ANN.to_owned() };
+        hosted.change_keyspace("/new/", Action::Assign(user)).await;
+        ann.log_in_again().await;
+        let mut before_write = ann.watch(all_events(created)).await.unwrap();
+        ann.put("own", "v").await;
+        let mut after_write = ann.watch(all_events(created)).await.unwrap();
+        for watch in [&mut before_write, &mut after_write] {
+            assert_eq!(texts(watch.events(1).await.iter().flat_map(|it| &it.kv)), ["own=v"]);
+        }
     });
 }
 

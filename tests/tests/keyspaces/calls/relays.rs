@@ -56,7 +56,8 @@ fn a_proxy_keeps_two_tenants_with_one_key_apart() {
             assert_eq!(texts(&watch.events(1).await[0].kv), [expected]);
         }
 
-        let epoch = hosted.change_keyspace(ANN, Action::Close(true)).await.epoch;
+        let epoch =
+            hosted.change_keyspace(ANN, Action::Close(pb::KeyspaceClosure::default())).await.epoch;
         root.put(&format!("{ANN}k"), "half restored").await;
         let restored = root.put(&format!("{ANN}k"), "restored").await;
         hosted.change_keyspace(ANN, Action::OpenEpoch(epoch)).await;

@@ -2,6 +2,7 @@
 
 use std::thread;
 
+use etcd_proto::etcdserverpb as pb;
 use etcd_proto::etcdserverpb::tenant_keyspace_request::Action;
 use etcd_tests::Fixture;
 use etcd_tests::keyspaces::FLAGS;
@@ -33,6 +34,6 @@ fn doctor_finds_a_closed_keyspace_and_a_history_that_will_not_fit() {
             visit.join().expect("a report").contains("keyspace-history").then_some(())
         })
     });
-    change(&member, "/a/", Action::Close(true));
+    change(&member, "/a/", Action::Close(pb::KeyspaceClosure::default()));
     assert!(doctor().contains("keyspace-closed"), "{}", doctor());
 }

@@ -123,6 +123,11 @@ impl WatchCall {
         let floor = self.permit.floor(authorizer);
         if is_below_floor(request.start_revision, floor) {
             request.start_revision = NEVER;
+        } else if request.start_revision == floor
+            && self.permit.is_create_revision(authorizer, floor)
+        {
+            // The events of that revision may be those of an earlier tenant.
+            request.start_revision += 1;
         }
         Ok((self.add_to_stream(request).map_err(Rejection::Watcher)?, floor))
     }

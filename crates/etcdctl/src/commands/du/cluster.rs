@@ -41,6 +41,7 @@ impl Source {
         if let Some(until) = self.until {
             request.revision =
                 until.exactly(&self.reader, "`etcdctl export --rev`").await?.revision;
+            self.reader.check_revision(request.revision)?;
         }
         let mut is_since_known = false;
         if let Some(since) = self.since {
@@ -51,6 +52,7 @@ impl Source {
                 return Err(Failure::bad_arguments("--since is later than --until"));
             }
         }
+        request.since_revision = request.since_revision.max(self.reader.first_revision);
         let mut usage = match self.stored(&request).await? {
             Some(usage) => usage,
             None => self.archived(root, depth, request.revision).await?,

@@ -56,7 +56,7 @@ async fn history(args: &ParsedArgs) -> Result {
     let start = Start::of(args, &reader, since).await?;
     if selection.needs_definitions() {
         // A definition that was deleted since the start still names its objects.
-        let before = (start.revision - 1).clamp(1, reader.current);
+        let before = (start.revision - 1).clamp(1, reader.current).max(reader.first_revision);
         let mut definitions = reader.all_values(before).await?.unwrap_or_default();
         definitions.extend(reader.all_values(reader.current).await?.unwrap_or_default());
         selection.define(&definitions)?;

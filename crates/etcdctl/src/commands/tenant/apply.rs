@@ -16,7 +16,7 @@ use tonic::Code;
 use super::attempts::Attempts;
 use super::doubts::{Measurements, review};
 use super::file::TenantFile;
-use super::keyspaces::{self, Assignment};
+use super::keyspaces;
 use super::limits::explain;
 use super::measure::measure;
 use super::plan::{Plan, refusal};
@@ -146,8 +146,7 @@ impl<'c> Applier<'c> {
         }
         let mut review = review(&change, &self.measured);
         review.warnings.iter().for_each(|warning| self.warn(warning));
-        let about_keyspaces =
-            Vec::from_iter(plan.rights.assignments().filter_map(Assignment::doubt));
+        let about_keyspaces = plan.keyspace_doubts(&self.file, &self.measured);
         if self.mode == Mode::Chart && !about_keyspaces.is_empty() {
             print_doubts(&about_keyspaces);
             return Err(refusal(CHART_NEVER_FORCES));

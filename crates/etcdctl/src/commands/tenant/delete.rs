@@ -60,14 +60,15 @@ impl<'c> Deletion<'c> {
         };
         let keyspaces = Keyspaces::of(&list);
         let is_prefix = held.is_none() && keyspaces.stored.contains_key(user);
-        let prefix =
-            if is_prefix { Some(user) } else { keyspaces.users.get(user).map(String::as_str) };
+        let assigned = keyspaces.users.get(user).map(String::as_str);
+        let own = assigned.or_else(|| keyspaces.reserved_for(user).next());
+        let prefix = if is_prefix { Some(user) } else { own };
         let sharer = prefix.and_then(|it| keyspaces.users_of(it).find(|other| *other != user));
         if let Some(sharer) = sharer.filter(|_| is_prefix) {
             return Err(refusal(sharer, "has this keyspace: delete that user"));
         }
         let written = permissions.iter().flatten().filter(|it| allows_writes(it)).cloned();
-        let listed = list.users.iter().find(|it| it.name == user && prefix.is_none());
+        let listed = list.users.iter().find(|it| it.name == user && assigned.is_none());
         let deletion = Deletion {
             client,
             user,
@@ -81,7 +82,7 @@ impl<'c> Deletion<'c> {
             limits: list.limits.unwrap_or_default(),
             keys: Vec::new(),
         };
-        let exists = is_prefix || deletion.has_user || deletion.role.is_some();
+        let exists = prefix.is_some() || deletion.has_user || deletion.role.is_some();
         match exists || !deletion.limit_plan().is_empty() {
             true => Ok(deletion),
             false => Err(refusal(user, "does not exist")),

@@ -116,7 +116,9 @@ pub(super) fn review(change: &Change, measured: &Measurements) -> Review {
     };
     for (user, permission) in change.new_permissions() {
         let doubts = state.doubts(user, permission, measured);
-        if doubts.is_empty() && allows_writes(permission) {
+        // A keyspace hides the history of its prefix, and the keys that it has raise a doubt of their own.
+        let has_keyspace = change.keyspaces.users.contains_key(user);
+        if doubts.is_empty() && allows_writes(permission) && !has_keyspace {
             review.warnings.extend(earlier_contents(user, permission, measured));
         }
         review.warnings.extend(keyspace_warnings(user, &change.keyspaces));

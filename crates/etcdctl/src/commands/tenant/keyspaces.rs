@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_client_core::Client;
 use etcd_client_core::error::Error;
+use etcd_proto::MAX_KEYSPACE_BYTES;
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb::tenant_keyspace_request::Action;
 use etcd_proto::etcdserverpb::{KeyspaceUser, TenantKeyspaceRequest, TenantListResponse};
@@ -13,8 +14,6 @@ use crate::output::word;
 
 /// The shortest periodic retention with which a member creates the first keyspace.
 pub(crate) const MIN_RETENTION_SECONDS: i64 = 600;
-/// The longest prefix that members accept.
-const MAX_KEYSPACE_BYTES: usize = 128;
 const RESTART: &str = "restart its clients afterwards";
 
 /// The keyspaces of a cluster, and their users.
@@ -24,6 +23,8 @@ pub(super) struct Keyspaces {
     pub(super) users: BTreeMap<String, String>,
     /// Whether each keyspace is open, by its prefix. After a restore, a user's keyspace may be missing here.
     pub(super) stored: BTreeMap<String, bool>,
+    /// Whose keys the keyspaces without users have, by prefix: after a migration, or after that user was deleted.
+    reserved: BTreeMap<String, String>,
 }
 
 /// A change of a user's keyspace. An empty prefix stands for none.
@@ -38,7 +39,11 @@ pub(super) struct Assignment {
 impl Keyspaces {
     pub(super) fn of(list: &TenantListResponse) -> Keyspaces {
         let users = list.users.iter().filter(|it| !it.keyspace.is_empty());
+        let used = BTreeSet::from_iter(users.clone().map(|it| &it.keyspace));
+        let unused = list.keyspaces.iter().filter(|it| !used.contains(&it.prefix));
+        let reserved = unused.filter(|it| !it.reserved_for.is_empty());
         Keyspaces {
+            reserved: reserved.map(|it| (it.prefix.clone(), it.reserved_for.clone())).collect(),
             users: users.map(|it| (it.name.clone(), it.keyspace.clone())).collect(),
             stored: list.keyspaces.iter().map(|it| (it.prefix.clone(), it.is_open)).collect(),
         }
@@ -76,6 +81,41 @@ impl Keyspaces {
 
     pub(super) fn users_of<'k>(&'k self, prefix: &'k str) -> impl Iterator<Item = &'k str> {
         self.users.iter().filter(move |(_, own)| *own == prefix).map(|(user, _)| user.as_str())
+    }
+
+    /// The keyspaces without users that have the keys of this user.
+    pub(super) fn reserved_for<'k>(&'k self, user: &'k str) -> impl Iterator<Item = &'k str> {
+        self.reserved.iter().filter(move |(_, own)| *own == user).map(|(prefix, _)| prefix.as_str())
+    }
+
+    /// Why an assignment may give its user the keys of another tenant, or not its own. `wanted` has the keyspaces of the
+    /// file's users, and the new prefix has `keys` keys.
+    pub(super) fn doubt_owner(
+        &self,
+        Assignment { user, old, new, .. }: &Assignment,
+        wanted: &BTreeMap<&str, &str>,
+        keys: u64,
+    ) -> Option<String> {
+        if new.is_empty() || old == new || self.reserved.get(new) == Some(user) {
+            return None;
+        }
+        let subject = format!("user {} gets the keyspace {}", word(user), word(new));
+        if let Some(own) = self.reserved_for(user).next() {
+            return Some(format!("{subject}, but its keys are in keyspace {}", word(own)));
+        }
+        let reserved_for = self.reserved.get(new).map(String::as_str);
+        let owners = Vec::from_iter(self.users_of(new).chain(reserved_for));
+        if owners.iter().any(|owner| wanted.get(owner) == Some(&new.as_str())) {
+            return None;
+        }
+        match owners.first() {
+            Some(owner) => Some(format!(
+                "{subject}, and so the keys of user {}: name both in one file if they share it",
+                word(owner)
+            )),
+            None => (keys > 0)
+                .then(|| format!("{subject}, which already has keys that may be another tenant's")),
+        }
     }
 
     /// The keyspaces that have users here, and none `after` a change. Closed ones are left out: they must not be

@@ -1,13 +1,13 @@
 //! Compares a file with the cluster. The result is what has to change, and has no effect yet.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_cli::{Failure, printable};
 use etcd_client_core::Client;
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb::{AuthStatusRequest, TenantListResponse, UserLimit};
 
-use super::doubts::Change;
+use super::doubts::{Change, Measurements};
 use super::file::TenantFile;
 use super::keyspaces::{self, Keyspaces};
 use super::limits::{self, LimitPlan};
@@ -68,6 +68,25 @@ impl Plan {
 
     pub(super) fn changes_keyspaces(&self) -> bool {
         self.rights.assignments().next().is_some()
+    }
+
+    /// Why a user may find other keys than its own after the plan.
+    pub(super) fn keyspace_doubts(
+        &self,
+        file: &TenantFile,
+        measured: &Measurements,
+    ) -> Vec<String> {
+        let before = Keyspaces::of(&self.list);
+        let wanted =
+            file.rights.iter().filter_map(|it| Some((it.user.as_str(), it.keyspace.as_deref()?)));
+        let wanted = BTreeMap::from_iter(wanted);
+        let mut doubts = Vec::new();
+        for assignment in self.rights.assignments() {
+            let keys = measured.contents.get(assignment.new.as_bytes()).map_or(0, |it| it.keys);
+            doubts.extend(assignment.doubt());
+            doubts.extend(before.doubt_owner(assignment, &wanted, keys));
+        }
+        doubts
     }
 
     pub(super) fn is_empty(&self) -> bool {

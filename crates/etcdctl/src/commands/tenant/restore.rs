@@ -22,6 +22,7 @@ use crate::commands::undo::{self, room, writes};
 use crate::pace::Pace;
 use crate::past::keys::Keys;
 use crate::past::reader::PastReader;
+use crate::past::tenant;
 use crate::terminal::print;
 
 pub(super) const RESTORE: Command = Command {
@@ -70,8 +71,10 @@ async fn restore(args: &ParsedArgs) -> Result {
     let source = Source::of(args)?;
     let (mut reader, printer) = PastReader::connect(args, Keys::with_prefix(b"")).await?;
     let keyspace = Keyspace::find(args, &reader.client, &name).await?;
-    reader.keys = keyspace.keys(&args.text("prefix"));
-    let mut doubts = Vec::from_iter(keyspace.doubt(&reader).await?);
+    reader.keys = keyspace.keys(&keyspace.key_prefix);
+    reader.first_revision = tenant::first_revision(&keyspace.tenants, &keyspace.prefix);
+    let mut doubts = Vec::from_iter(keyspace.doubt_owner(&reader).await?);
+    doubts.extend(keyspace.doubt_narrower_prefix());
 
     let mut target = Target::new(&keyspace.prefix);
     let origin = source.read(&reader, &keyspace, &mut target).await?;

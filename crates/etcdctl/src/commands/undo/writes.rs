@@ -28,6 +28,14 @@ const INTERRUPTED: &str = "interrupted: run it again to write the rest";
 /// Supplies the value of a key's target, right before it is written.
 pub(crate) type ValueOf<'v> = &'v dyn Fn(&Bytes, &KeyValue) -> Result<Bytes>;
 
+/// What the first txn that succeeds may write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Start {
+    /// So several keys take at least two revisions.
+    OneKey,
+    ManyKeys,
+}
+
 /// When a step is written if a quota is short. A member does not count the room that a txn makes for that txn's own puts.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Turn {
@@ -42,6 +50,7 @@ pub(crate) async fn execute(
     client: &Client,
     steps: &mut [Step],
     value_of: ValueOf<'_>,
+    mut start: Start,
     advice: impl Future<Output = &'static str>,
 ) -> Result {
     let planned = || steps.iter().filter(|step| step.status == Status::Planned);
@@ -70,7 +79,8 @@ pub(crate) async fn execute(
         // Each of Kubernetes' objects gets a txn of its own, and those of a batch are in flight together. A batch
         // that is too much for that gets halved.
         let is_apart = batch[0].kubernetes.is_some();
-        if is_apart && batch.len() > 1 && !fits_in_flight(batch, pace) {
+        let is_too_much = start == Start::OneKey || (is_apart && !fits_in_flight(batch, pace));
+        if is_too_much && batch.len() > 1 {
             pending.extend(halves(batch));
             continue;
         }
@@ -78,6 +88,9 @@ pub(crate) async fn execute(
         let writes = join_all(txns.iter().map(|txn| write(client, txn, value_of, pace)));
         let (outcomes, is_interrupted) = finish(client, writes, &mut interrupted).await;
         let mut first_error = None;
+        if outcomes.iter().any(|it| matches!(it, Ok(Status::Written(_)))) {
+            start = Start::ManyKeys;
+        }
         for (txn, outcome) in txns.into_iter().zip(outcomes) {
             match outcome {
                 Ok(status) if txn.len() == 1 || matches!(status, Status::Written(_)) => {

@@ -60,6 +60,7 @@ pub(super) async fn then_and_now(
     keys: BTreeSet<Bytes>,
     revision: i64,
 ) -> Result<[Values; 2]> {
+    reader.check_revision(revision)?;
     let mut then =
         reader.values(keys.clone(), revision).await?.ok_or_else(|| compacted(revision))?;
     reader.recover_lost(&mut then, revision).await;

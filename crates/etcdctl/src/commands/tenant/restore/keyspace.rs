@@ -7,8 +7,8 @@ use etcd_client_core::key_range::with_prefix;
 use etcd_namespace::Namespace;
 use etcd_proto::etcdserverpb::tenant_keyspace_request::Action;
 use etcd_proto::etcdserverpb::{
-    RangeRequest, TenantKeyspaceRequest, TenantListRequest, TenantListResponse,
-    TenantUpgradeRequest,
+    self, KeyspaceClosure, RangeRequest, TenantKeyspaceRequest, TenantListRequest,
+    TenantListResponse, TenantUpgradeRequest,
 };
 
 use crate::Result;
@@ -19,6 +19,8 @@ use crate::past::tenant;
 pub(super) struct Keyspace {
     pub(super) user: String,
     pub(super) prefix: String,
+    /// Only the keys with this prefix are restored, as the user sees them.
+    pub(super) key_prefix: String,
     /// Whether the user has it already.
     pub(super) is_assigned: bool,
     /// The tenants when the command began.
@@ -48,7 +50,8 @@ impl Keyspace {
             }
             (None, None) => return Err(Failure::error(tenant::no_keyspace(user))),
         };
-        Ok(Keyspace { user: user.to_owned(), prefix, is_assigned, tenants })
+        let key_prefix = args.text("prefix");
+        Ok(Keyspace { user: user.to_owned(), prefix, key_prefix, is_assigned, tenants })
     }
 
     /// The real keys of those that the tenant sees with a prefix.
@@ -58,26 +61,63 @@ impl Keyspace {
         Keys::range(key, range_end)
     }
 
-    /// Doubts a new keyspace whose prefix has keys. They may be those of a tenant with permissions.
-    pub(super) async fn doubt(&self, reader: &PastReader) -> Result<Option<String>> {
-        if self.is_assigned || self.exists() {
+    /// Doubts a keyspace that the user is yet to get, if it may have the keys of another tenant.
+    pub(super) async fn doubt_owner(&self, reader: &PastReader) -> Result<Option<String>> {
+        let reserved_for = self.stored().map_or("", |it| it.reserved_for.as_str());
+        if self.is_assigned || reserved_for == self.user {
             return Ok(None);
         }
+        let prefix = quote(&self.prefix);
+        if !reserved_for.is_empty() {
+            return Ok(Some(format!("{prefix} has the keys of the user {}", quote(reserved_for))));
+        }
         let count = count(reader, self.keys("")).await?;
-        Ok((count > 0)
-            .then(|| format!("{} is no keyspace yet, but has {count} keys", quote(&self.prefix))))
+        Ok((count > 0).then(|| format!("{prefix} has {count} keys, which may be another tenant's")))
     }
 
-    fn exists(&self) -> bool {
-        self.tenants.keyspaces.iter().any(|it| it.prefix == self.prefix)
+    /// Doubts a restore that would open the keyspace, although it covers only a part of an unfinished one.
+    pub(super) fn doubt_narrower_prefix(&self) -> Option<String> {
+        let unfinished = &self.stored().filter(|it| !it.is_open)?.restored_prefix;
+        (!unfinished.starts_with(&self.key_prefix)).then(|| {
+            format!(
+                "the restore of the prefix {} is unfinished, and this one would leave some of its keys half restored",
+                quote(unfinished)
+            )
+        })
+    }
+
+    /// Doubts a revision within the last restore.
+    pub(super) fn doubt_revision(&self, revision: i64) -> Option<String> {
+        let stored = self.stored()?;
+        let had_ended = stored.is_open && revision >= stored.open_revision;
+        (revision > stored.close_revision && !had_ended).then(|| {
+            "the keyspace was closed for a restore at that time, so its keys may be half restored".to_owned()
+        })
+    }
+
+    /// Doubts the snapshot of a keyspace that a user of another one has saved. A new keyspace takes any.
+    pub(super) fn doubt_saver(&self, saver: &str) -> Option<String> {
+        let is_own = tenant::keyspace_of(&self.tenants, saver) == Some(self.prefix.as_str());
+        (self.is_assigned && !is_own).then(|| {
+            format!(
+                "the snapshot is that of the user {}, which does not have this keyspace",
+                quote(saver)
+            )
+        })
+    }
+
+    fn stored(&self) -> Option<&etcdserverpb::Keyspace> {
+        self.tenants.keyspaces.iter().find(|it| it.prefix == self.prefix)
     }
 
     /// Closes the keyspace, or creates it closed. Returns the epoch of this closure.
     pub(super) async fn close(&self, client: &Client) -> Result<u64, Error> {
-        if !self.exists() {
+        if self.stored().is_none() {
             client.timed().call(TenantUpgradeRequest { dry_run: false }).await?;
         }
-        let request = self.request(Action::Close(true));
+        let closure =
+            KeyspaceClosure { user: self.user.clone(), key_prefix: self.key_prefix.clone() };
+        let request = self.request(Action::Close(closure));
         Ok(client.timed().call(request).await?.keyspace.unwrap_or_default().epoch)
     }
 

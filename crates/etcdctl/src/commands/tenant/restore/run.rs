@@ -94,8 +94,12 @@ impl Restore<'_> {
         steps.sort_by_key(|step| !step.is_leased);
         let advice = room::advice(self.reader, &self.sources);
         let client = &self.reader.client;
+        // After a restore of one revision the tenant's watchers resume at the floor, and do not list again. Those of
+        // Kubernetes can miss objects that change together.
+        let start = writes::Start::OneKey;
         let ended =
-            writes::execute(client, &mut steps, &|key, _| self.target.value(key), advice).await;
+            writes::execute(client, &mut steps, &|key, _| self.target.value(key), start, advice)
+                .await;
         // After a txn without an answer, as when the leader changes, the next round finds out what is missing.
         if !steps.iter().any(|step| step.status == Status::Unknown) {
             ended?;

@@ -106,7 +106,8 @@ async fn read_history(
     let granted_seconds = lookups.buffer_unordered(CONCURRENT_LOOKUPS).try_collect().await?;
     target.replace_leases(&granted_seconds);
     let flag = format!("--to={time}");
-    Ok(Origin { revision, flag, cluster_revisions: vec![revision], doubts: Vec::new() })
+    let doubts = Vec::from_iter(keyspace.doubt_revision(revision));
+    Ok(Origin { revision, flag, cluster_revisions: vec![revision], doubts })
 }
 
 /// Fails unless every value can be read.
@@ -189,7 +190,9 @@ fn read_file(
     target.replace_leases(&granted_seconds);
 
     let foreign = own.is_empty().then(|| foreign_keyspace(&keyspaces, prefix)).flatten();
-    let doubts = foreign.into_iter().chain(sibling_key(target, keyspace, prefix)).collect();
+    let saver = file.keyspace_user()?.and_then(|saver| keyspace.doubt_saver(&saver));
+    let doubts =
+        [foreign, saver, sibling_key(target, keyspace, prefix)].into_iter().flatten().collect();
     let absolute = std::path::absolute(path)?;
     let flag = format!("--from-snapshot={}", shell_word(absolute.as_os_str().as_encoded_bytes()));
     Ok(Origin { revision, flag, cluster_revisions: Vec::new(), doubts })
