@@ -4,8 +4,11 @@ use etcd_proto::etcdserverpb as pb;
 use pb::auth_client::AuthClient;
 use pb::tenant_keyspace_request::Action;
 use pb::tenants_client::TenantsClient;
+use tokio::runtime::Builder;
 use tonic::Request;
 use tonic::transport::{Channel, Endpoint};
+
+use crate::Client;
 
 /// The flags of a member that hosts keyspaces: the retention that they need, and quick logins.
 pub const FLAGS: [&str; 2] = ["--auto-compaction-retention=1h", "--bcrypt-cost=4"];
@@ -54,6 +57,25 @@ pub async fn token(url: &str, user: &str) -> String {
     let login = pb::AuthenticateRequest { name: user.to_owned(), password: user.to_owned() };
     let response = AuthClient::new(connect(url).await).authenticate(login).await;
     response.expect("a login").into_inner().token
+}
+
+/// Like [`host`], for a test that has no runtime.
+///
+/// # Panics
+///
+/// When a call fails.
+pub fn host_blocking(url: &str, tenants: &[(&str, &str)]) {
+    let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
+    runtime.block_on(host(url, tenants));
+}
+
+/// Returns a blocking client of a user that [`host`] has added.
+///
+/// # Panics
+///
+/// When the login fails.
+pub fn client(url: &str, user: &str) -> Client {
+    Client::new(url).login(user, user).expect("a login")
 }
 
 /// Logs in for each request, since a change of keyspaces outdates a JWT.

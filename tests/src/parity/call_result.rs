@@ -61,8 +61,12 @@ impl CallResult {
         self.error().is_some_and(|error| error.message.starts_with(TIMEOUT_PREFIX))
     }
 
-    /// Like [`CallResult::fetch`], but waits indefinitely.
-    pub(crate) async fn fetch_without_timeout(
+    /// Like `fetch`, but waits indefinitely.
+    ///
+    /// # Panics
+    ///
+    /// When the operation is not a call.
+    pub async fn fetch_without_timeout(
         operation: &Operation,
         channel: &Channel,
         token: Option<&str>,
