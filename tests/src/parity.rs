@@ -18,6 +18,7 @@
 //! The harness never sleeps: it computes which responses must arrive, and waits for them.
 //!
 //! Half of the sequences run with authentication enabled. Each step is sent as a [`Caller`].
+//! With [`Subject::Keyspace`], the calls about users, alarms, hashes and members are skipped.
 
 pub mod relative_revision;
 pub mod caller;

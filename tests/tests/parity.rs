@@ -37,6 +37,15 @@ fn run(subject: Subject, sequences: u64) -> Outcome {
 
 #[track_caller]
 fn assert_equal(outcome: &Outcome, sequences: u64) {
+    assert_equal_in_keys_and_leases(outcome, sequences);
+    assert_mostly_accepted(outcome, "hash-kv");
+    for kind in ["auth_enable", "authenticate", "role_grant_permission"] {
+        assert!(outcome.counts.succeeded(kind) > 0, "no {kind}");
+    }
+}
+
+#[track_caller]
+fn assert_equal_in_keys_and_leases(outcome: &Outcome, sequences: u64) {
     let counterexample: Vec<String> = outcome
         .cases
         .iter()
@@ -49,18 +58,22 @@ fn assert_equal(outcome: &Outcome, sequences: u64) {
         .collect();
     assert!(counterexample.is_empty(), "{}", counterexample.join("\n"));
     assert_eq!(outcome.operations, sequences * OPERATIONS as u64);
-    // Guards against a generator whose operations are nearly all rejected.
-    for kind in ["put", "range", "txn", "delete-range", "hash-kv"] {
-        let (succeeded, rejected) = (outcome.counts.succeeded(kind), outcome.counts.rejected(kind));
-        // Half of the sequences run as users with limited permissions.
-        assert!(2 * succeeded > rejected, "{kind}: {succeeded} succeeded, {rejected} did not");
+    for kind in ["put", "range", "txn", "delete-range"] {
+        assert_mostly_accepted(outcome, kind);
     }
-    let happened = ["compact", "auth_enable", "authenticate", "role_grant_permission"];
-    let others = ["lease_grant", "lease_revoke", "lock", "campaign"];
-    for kind in happened.into_iter().chain(others) {
+    for kind in ["compact", "lease_grant", "lease_revoke", "lock", "campaign"] {
         assert!(outcome.counts.succeeded(kind) > 0, "no {kind}");
     }
     assert!(outcome.counts.responses as u64 > 10 * sequences, "too few watch responses");
+}
+
+/// Guards against a generator whose operations are nearly all rejected.
+#[track_caller]
+fn assert_mostly_accepted(outcome: &Outcome, kind: &str) {
+    let succeeded = outcome.counts.succeeded(kind);
+    let rejected = outcome.counts.rejected(kind);
+    // Half of the sequences run as users with limited permissions.
+    assert!(2 * succeeded > rejected, "{kind}: {succeeded} succeeded, {rejected} did not");
 }
 
 #[test]
@@ -73,6 +86,15 @@ fn one_member_matches_etcd() {
 fn each_of_three_members_matches_etcd() {
     let sequences = usual_or_full(12, 20);
     assert_equal(&run(Subject::Members(3), sequences), sequences);
+}
+
+#[test]
+fn a_keyspace_on_three_members_matches_etcd() {
+    if !server_is_ours() {
+        return;
+    }
+    let sequences = usual_or_full(12, 40);
+    assert_equal_in_keys_and_leases(&run(Subject::Keyspace(3), sequences), sequences);
 }
 
 #[test]

@@ -36,6 +36,9 @@ struct Arguments {
     /// Migrate the data of the real etcd, which must be 3.7, to one member of the server and back.
     #[arg(long, conflicts_with_all = ["members", "itself"])]
     migrate: bool,
+    /// Send the operations to the server as a user with a keyspace.
+    #[arg(long, conflicts_with_all = ["itself", "migrate"])]
+    keyspace: bool,
     /// The number of server pairs that run in parallel.
     #[arg(long, default_value_t = 3)]
     lanes: usize,
@@ -72,6 +75,7 @@ fn main() -> Result<()> {
         subject: match arguments {
             Arguments { itself: true, .. } => Subject::Reference,
             Arguments { migrate: true, .. } => Subject::Migrated,
+            Arguments { keyspace: true, members, .. } => Subject::Keyspace(members.into()),
             Arguments { members, .. } => Subject::Members(members.into()),
         },
         program: arguments.against.clone().map_or_else(Program::find, Program::Server),
@@ -117,6 +121,7 @@ fn show(arguments: &Arguments, case: &Case) -> String {
     let subject_flag = match arguments {
         Arguments { itself: true, .. } => "--self".to_owned(),
         Arguments { migrate: true, .. } => "--migrate".to_owned(),
+        Arguments { keyspace: true, members, .. } => format!("--keyspace --members {members}"),
         Arguments { members, .. } => format!("--members {members}"),
     };
     // The replay starts at the store's first sequence, since each builds on the earlier ones.

@@ -92,6 +92,25 @@ impl Call {
         !self.is_local() && !matches!(self, Call::AuthStatus | Call::Leader(_) | Call::Observe(_))
     }
 
+    /// Whether the call is about leases, locks or elections, which a keyspace has of its own.
+    pub(crate) fn is_served_in_keyspace(&self) -> bool {
+        matches!(
+            self,
+            Call::LeaseGrant(_)
+                | Call::LeaseRevoke(_)
+                | Call::LeaseKeepAlive(_)
+                | Call::LeaseTimeToLive(_)
+                | Call::LeaseLeases
+                | Call::Lock(_)
+                | Call::Unlock(_)
+                | Call::Campaign(_)
+                | Call::Proclaim(_)
+                | Call::Leader(_)
+                | Call::Observe(_)
+                | Call::Resign(_)
+        )
+    }
+
     /// Whether a successful call changes users or roles, or enables or disables authentication.
     pub(crate) fn changes_permissions(&self) -> bool {
         matches!(

@@ -79,10 +79,14 @@ impl Pair {
         tokens: TokenType,
         timeout: Duration,
     ) -> Pair {
+        let has_keyspace = matches!(subject, Subject::Keyspace(_));
         let servers = Servers::start(program, subject, tokens);
         let mut reference = Side::new(&[servers.reference_url()], Implementation::Etcd).await;
         let mut subject =
             Side::new(&servers.subject_urls(), servers.subject_implementation()).await;
+        if has_keyspace {
+            subject.enter_keyspace(&servers.subject_urls()[0]).await;
+        }
         let quirks = Quirks::of(reference.channel(0)).await;
         let next = Position::EMPTY.newest + 1;
         let recorder = Recorder::open(&mut reference, &mut subject, next, timeout).await;
@@ -115,13 +119,28 @@ impl Pair {
     /// Sends a step to both servers and compares the results.
     pub(crate) async fn run(&mut self, step: &Step) -> Result<(), Box<Counterexample>> {
         let operation = self.concurrency.resolve(step.operation.clone().at(self.store.position));
-        let Some(operation) = self.quirks.allowed(operation, self.store.position) else {
+        let Some(operation) = self.comparable(operation) else {
             self.counts.skipped(step.operation.kind());
             return Ok(());
         };
-        let target = (step.member % self.subject.members(), step.caller);
+        // The reference of a keyspace has no users, so its admin sends no token.
+        let caller = if self.subject.is_in_keyspace() { Caller::Admin } else { step.caller };
+        let target = (step.member % self.subject.members(), caller);
         let result = self.dispatch(&operation, target).await;
         result.map_err(|difference| self.counterexample(difference))
+    }
+
+    /// Returns the part of an operation that both servers must handle alike, if any.
+    fn comparable(&self, operation: Operation) -> Option<Operation> {
+        let is_for_whole_cluster = match &operation {
+            Operation::HashKv(_) => true,
+            Operation::Call(call) => !call.is_served_in_keyspace(),
+            _ => false,
+        };
+        if is_for_whole_cluster && self.subject.is_in_keyspace() {
+            return None;
+        }
+        self.quirks.allowed(operation, self.store.position)
     }
 
     async fn dispatch(&mut self, operation: &Operation, target: Target) -> Result<(), Difference> {
@@ -225,7 +244,7 @@ impl Pair {
 
     /// Every member must have the same hash.
     async fn hash_all(&mut self, operation: &Operation, caller: Caller) -> Result<(), Difference> {
-        if self.quirks.allowed(operation.clone(), self.store.position).is_none() {
+        if self.comparable(operation.clone()).is_none() {
             return Ok(());
         }
         self.script.push_str(&print::operation(caller, operation));

@@ -5,7 +5,7 @@ use super::reference::{Program, Reference};
 use super::tokens::TokenType;
 use super::watch_compare::Implementation;
 use crate::process::{built_program, server_is_ours};
-use crate::{Member, NetworkNamespace, ports};
+use crate::{Member, NetworkNamespace, keyspaces, ports};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
@@ -18,6 +18,8 @@ const REFERENCE: &str = "reference";
 pub enum Subject {
     /// A cluster of the server under test, with this many members.
     Members(usize),
+    /// A keyspace in such a cluster. All operations are sent as its user.
+    Keyspace(usize),
     /// A second instance of the reference, which must show no difference.
     Reference,
     /// A second reference, whose data is repeatedly migrated to the server under test and back.
@@ -50,6 +52,11 @@ impl Servers {
         let subject = match subject {
             Subject::Members(count) => {
                 let members = new_members(home.path(), *count);
+                Running::Members(start_members(members, &flags))
+            }
+            Subject::Keyspace(count) => {
+                let members = new_members(home.path(), *count);
+                let flags = [&flags[..], &keyspaces::FLAGS.map(String::from)].concat();
                 Running::Members(start_members(members, &flags))
             }
             Subject::Reference | Subject::Migrated => {

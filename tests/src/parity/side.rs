@@ -7,12 +7,16 @@ use super::id_map::IdMap;
 use super::operation::Operation;
 use super::service_response::ServiceResponse;
 use super::watch_compare::Implementation;
+use crate::keyspaces;
 use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_proto::etcdserverpb::{AuthenticateRequest, RangeRequest, StatusRequest};
 use tonic::transport::{Channel, Endpoint};
 
 /// The flow control window. It exceeds what a watch stream ever sends before it is read.
 const WINDOW: u32 = 64 << 20;
+
+const TENANT: &str = "tenant";
+const KEYSPACE: &str = "/clusters/17/";
 
 /// The connections to a server or a cluster, and the client's state.
 pub(crate) struct Side {
@@ -25,6 +29,8 @@ pub(crate) struct Side {
     has_auth: bool,
     /// Cached while it is known to be valid.
     admin_token: Option<String>,
+    /// The token of a user with a keyspace, which then is the admin.
+    tenant_token: Option<String>,
 }
 
 impl Side {
@@ -41,6 +47,7 @@ impl Side {
             is_behind: Vec::new(),
             has_auth: false,
             admin_token: None,
+            tenant_token: None,
         };
         side.id_map = IdMap::of(side.connect(urls, implementation).await);
         side
@@ -68,6 +75,17 @@ impl Side {
         let mut client = MaintenanceClient::new(self.channels[0].clone());
         let status = client.status(StatusRequest {}).await.expect("the server responds");
         status.into_inner().header.expect("every response has a header").member_id
+    }
+
+    /// Creates a keyspace through the member at `url`, and makes its user the admin.
+    pub(crate) async fn enter_keyspace(&mut self, url: &str) {
+        keyspaces::host(url, &[(TENANT, KEYSPACE)]).await;
+        self.tenant_token = Some(keyspaces::token(url, TENANT).await);
+        self.mark_all_behind();
+    }
+
+    pub(crate) fn is_in_keyspace(&self) -> bool {
+        self.tenant_token.is_some()
     }
 
     /// The number of members.
@@ -165,6 +183,9 @@ impl Side {
     }
 
     async fn admin_token(&mut self) -> Option<String> {
+        if self.is_in_keyspace() {
+            return self.tenant_token.clone();
+        }
         if self.has_auth && self.admin_token.is_none() {
             let (name, password) = (ADMIN.to_owned(), ADMIN_PASSWORD.to_owned());
             let login = Call::Authenticate(usize::MAX, AuthenticateRequest { name, password });

@@ -98,7 +98,9 @@ impl Pair {
     async fn compare_auth_and_leases(&mut self) -> Result<(), Difference> {
         let queries = [Call::AuthStatus, Call::UserList, Call::RoleList, Call::LeaseLeases];
         for call in queries.into_iter().chain([Call::AuthDisable, Call::AuthStatus]) {
-            self.call(&Operation::Call(call), AS_ADMIN).await?;
+            if let Some(operation) = self.comparable(Operation::Call(call)) {
+                self.call(&operation, AS_ADMIN).await?;
+            }
         }
         Ok(())
     }
