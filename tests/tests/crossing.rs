@@ -1,5 +1,5 @@
 //! The features of tenants meet each other. A round draws a team's limits, its job, its way to the
-//! member, and what a neighbour or an operator does meanwhile.
+//! member, who has a keyspace, and what a neighbour or an operator does meanwhile.
 //!
 //! - A job that fits its limits finishes.
 //! - A job that does not fit changes nothing, or says what stopped it.

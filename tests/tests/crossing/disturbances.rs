@@ -9,8 +9,8 @@ use etcd_tests::Client;
 use etcd_tests::client::Consistency;
 use serde_json::json;
 
-use super::round::Disturbance;
-use super::world::{STORE_BYTES, World, assert_success};
+use super::round::{Access, Disturbance};
+use super::world::{STORE_BYTES, World};
 
 /// The quiet tenant pauses so long between its turns, which keeps its history small.
 const QUIET_PAUSE: Duration = Duration::from_millis(10);
@@ -59,9 +59,7 @@ fn take_quiet_turn(client: &Client) {
 
 fn disturb(world: &World<'_>, disturbance: Disturbance) {
     match disturbance {
-        Disturbance::Exports => {
-            assert_success(&world.etcdctl("neighbour").run(&["export", "--prefix", "/team/"], ""));
-        }
+        Disturbance::Exports => export(world),
         Disturbance::CopiesValues => copy_values(world),
         Disturbance::LeaksLeases => leak_leases(world),
         // It needs the id of a lease, so the team's job calls `try_to_take`.
@@ -72,6 +70,12 @@ fn disturb(world: &World<'_>, disturbance: Disturbance) {
             world.apply(&json!({"users": serde_json::Map::from_iter(teams)}));
         }
     }
+}
+
+fn export(world: &World<'_>) {
+    let output = world.etcdctl("neighbour").succeed(&["export", "--prefix", &world.prefix("team")]);
+    let has_keys = output.lines().any(|line| line.starts_with(r#"{"key":"#));
+    assert_eq!(has_keys, world.round.others == Access::Permissions);
 }
 
 fn copy_values(world: &World<'_>) {
@@ -91,7 +95,11 @@ fn copy_values(world: &World<'_>) {
         results.filter_map(Result::err).map(|refusal| refusal.message).collect()
     });
     assert!(!refusals.is_empty(), "the store has no room for all copies");
-    let is_own_fault = |refusal: &String| refusal.contains("/neighbour/");
+    let own_name = match world.round.others {
+        Access::Permissions => "/neighbour/",
+        Access::Keyspace => "the keyspace",
+    };
+    let is_own_fault = |refusal: &String| refusal.contains(own_name);
     assert!(refusals.iter().all(is_own_fault), "{refusals:#?}");
 }
 

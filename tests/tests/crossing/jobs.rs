@@ -64,7 +64,7 @@ fn list_and_watch(world: &World<'_>) {
     assert_eq!(watched.len(), if world.has(Limit::Watchers) { MAX_WATCHERS } else { WATCHERS });
     let root = world.root();
     for key in watched {
-        let revision = root.put(key, "").expect("a put that shrinks the prefix");
+        let revision = root.put(&world.real(key), "").expect("a put that shrinks the prefix");
         assert_eq!(stream.revisions_until(revision), [revision]);
     }
 }
@@ -101,9 +101,9 @@ fn undo(world: &World<'_>) {
     let root = world.root();
     let wanted = world.keys("/team/data/");
     let revision = root.put("/mark", "").expect("a put").to_string();
-    assert_eq!(root.delete_prefix("/team/data/0"), Ok(100));
+    assert_eq!(root.delete_prefix(&world.real("/team/data/0")), Ok(100));
     for (key, value) in data("/team/other/", added_keys(world)) {
-        root.put(&key, &value).expect("the delete has made room");
+        root.put(&world.real(&key), &value).expect("the delete has made room");
     }
     let before = world.keys("/team/data/");
     let undo = ["undo", "--prefix", "/team/data/", "--to-revision", &revision, "--yes"];
@@ -132,7 +132,7 @@ fn mirror(world: &World<'_>) {
     await_copy(DATA_KEYS);
     let root = world.root();
     for (key, value) in data("/team/data/", DATA_KEYS + MORE_KEYS).iter().skip(DATA_KEYS) {
-        root.put(key, value).expect("a put");
+        root.put(&world.real(key), value).expect("a put");
     }
     await_copy(DATA_KEYS + MORE_KEYS);
 }

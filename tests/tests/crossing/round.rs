@@ -37,6 +37,9 @@ pub(super) struct Round {
     pub(super) job: Job,
     pub(super) size: Size,
     pub(super) way: Way,
+    pub(super) team: Access,
+    /// Of the neighbour and the quiet tenant.
+    pub(super) others: Access,
     pub(super) limits: Vec<Limit>,
     pub(super) disturbances: Vec<Disturbance>,
 }
@@ -67,6 +70,13 @@ pub(super) enum Way {
     Proxy,
 }
 
+/// How a tenant gets to its keys.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Access {
+    Permissions,
+    Keyspace,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Limit {
     /// Of the team's user.
@@ -81,7 +91,7 @@ pub(super) enum Limit {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Disturbance {
-    /// The neighbour exports the team's prefix, which it may read.
+    /// The neighbour exports the team's prefix, which it may read unless it has a keyspace.
     Exports,
     /// The neighbour sends many small txns at once, which store its large values again.
     CopiesValues,
@@ -99,10 +109,16 @@ pub(super) fn draw(rng: &mut StdRng, count: usize) -> Vec<Round> {
         job,
         size: if rng.random() { Size::Same } else { Size::Larger },
         way,
+        team: access(rng),
+        others: access(rng),
         limits: some_of(rng, &LIMITS, CHANCE_OF_A_LIMIT),
         disturbances: some_of(rng, &DISTURBANCES, CHANCE_OF_A_DISTURBANCE),
     };
     pairs.into_iter().cycle().take(count).map(round).collect()
+}
+
+fn access(rng: &mut StdRng) -> Access {
+    if rng.random() { Access::Keyspace } else { Access::Permissions }
 }
 
 fn some_of<T: Copy>(rng: &mut StdRng, all: &[T], chance: f64) -> Vec<T> {

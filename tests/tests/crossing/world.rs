@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::process::Output;
 
-use etcd_tests::{Client, Cluster, ClusterConfig, Etcdctl, Member};
+use etcd_tests::{Client, Cluster, ClusterConfig, Etcdctl, Member, keyspaces};
 use serde_json::{Value, json};
 
-use super::round::{Job, Limit, Round, Way};
+use super::round::{Access, Job, Limit, Round, Way};
 use crate::proxies::setup::grpc_proxy;
 
 pub(super) const PASSWORD: &str = "secret";
@@ -31,11 +31,13 @@ pub(super) struct World<'a> {
 
 impl World<'_> {
     pub(super) fn start(round: &Round) -> World<'_> {
-        let config = ClusterConfig::loopback(1).flag("--bcrypt-cost=4").flag("--unsafe-no-fsync");
+        let config = ClusterConfig::loopback(1).flag("--unsafe-no-fsync");
+        let config = keyspaces::FLAGS.into_iter().fold(config, ClusterConfig::flag);
         let cluster = Cluster::start(&config.flag(&format!("--quota-backend-bytes={STORE_BYTES}")));
         let client = cluster.members[0].client();
         client.add_user("root", PASSWORD).expect("a user");
         client.grant_role("root", "root").expect("a role");
+        client.enable_auth().expect("root exists");
         std::fs::write(cluster.home.path().join("password"), PASSWORD).expect("a file");
         let proxy = match round.way {
             Way::Direct => None,
@@ -43,27 +45,50 @@ impl World<'_> {
         };
         let world = World { round, proxy, cluster };
         world.apply(&world.tenants());
+        let root = world.root();
         for (key, value) in data("/team/data/", DATA_KEYS) {
-            client.put(&key, &value).expect("no limit yet");
+            root.put(&world.real(&key), &value).expect("no limit yet");
         }
-        client.put("/team/services/web", "10.0.0.1").expect("no limit yet");
+        root.put(&world.real("/team/services/web"), "10.0.0.1").expect("no limit yet");
         world.apply(&world.limits());
-        client.enable_auth().expect("root exists");
         world
     }
 
     fn tenants(&self) -> Value {
         let password = self.cluster.home.path().join("password");
-        json!({"users": {
-            "root": {},
-            "team": {"read-write": ["/team/"], "password-file": password},
-            "quiet": {"read-write": ["/quiet/"], "password-file": password},
-            "neighbour": {"read-write": ["/neighbour/"], "read": ["/team/"], "password-file": password},
-        }, "prefixes": {
-            "/team/": {"max-bytes": "1MiB"},
-            "/quiet/": {"max-bytes": "1MiB"},
-            "/neighbour/": {"max-bytes": "2MiB"},
-        }})
+        let mut file = json!({"users": {"root": {}}});
+        for (user, max_bytes) in [("team", "1MiB"), ("quiet", "1MiB"), ("neighbour", "2MiB")] {
+            let prefix = self.prefix(user);
+            file["users"][user] = match self.access(user) {
+                Access::Permissions => json!({"read-write": [prefix], "password-file": password}),
+                Access::Keyspace => json!({"keyspace": prefix, "password-file": password}),
+            };
+            file["prefixes"][prefix] = json!({"max-bytes": max_bytes});
+        }
+        if self.round.others == Access::Permissions {
+            file["users"]["neighbour"]["read"] = json!([self.prefix("team")]);
+        }
+        file
+    }
+
+    fn access(&self, user: &str) -> Access {
+        if user == "team" { self.round.team } else { self.round.others }
+    }
+
+    /// The prefix under which root finds all keys of a tenant.
+    pub(super) fn prefix(&self, user: &str) -> String {
+        match self.access(user) {
+            Access::Permissions => format!("/{user}/"),
+            Access::Keyspace => format!("/keyspaces/{user}/"),
+        }
+    }
+
+    /// Root's name of a key of the team.
+    pub(super) fn real(&self, key: &str) -> String {
+        match self.round.team {
+            Access::Permissions => key.to_owned(),
+            Access::Keyspace => self.prefix("team") + key,
+        }
     }
 
     fn limits(&self) -> Value {
@@ -81,7 +106,7 @@ impl World<'_> {
                 Limit::Leases => {}
             }
         }
-        json!({"users": {"team": user}, "prefixes": {"/team/": prefix}})
+        json!({"users": {"team": user}, "prefixes": {self.prefix("team"): prefix}})
     }
 
     pub(super) fn has(&self, limit: Limit) -> bool {
@@ -113,11 +138,12 @@ impl World<'_> {
         assert_success(&etcdctl.run(&["tenant", "apply", "-"], &file.to_string()));
     }
 
-    /// The keys with a prefix, as root reads them.
+    /// The team's keys with a prefix, under the team's names. Root reads them.
     pub(super) fn keys(&self, prefix: &str) -> Keys {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let found = self.root().get_prefix(prefix).expect("root is exempt from rates");
-        found.iter().map(|it| (text(&it.key), text(&it.value))).collect()
+        let found = self.root().get_prefix(&self.real(prefix)).expect("root is exempt from rates");
+        let hidden_bytes = self.real("").len();
+        found.iter().map(|it| (text(&it.key[hidden_bytes..]), text(&it.value))).collect()
     }
 }
 
