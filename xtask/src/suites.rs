@@ -33,6 +33,8 @@ pub(crate) struct Options {
 pub(crate) enum Suite {
     /// The storage tests of Kubernetes' API server.
     Kubernetes,
+    /// The same in a keyspace, alone and beside a busy neighbour.
+    Keyspace,
     /// etcd's robustness suite.
     Robustness,
     /// The tests of the crate etcd-client.
@@ -67,6 +69,7 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     let mut failures = Vec::new();
     for (suite, run) in [
         (Suite::Kubernetes, go::kubernetes as fn(&RunContext) -> Result<()>),
+        (Suite::Keyspace, go::keyspace),
         (Suite::Robustness, go::robustness),
         (Suite::Rust, rust::run),
         (Suite::Python, python::run),

@@ -210,7 +210,7 @@ fn nightly(plan: &mut Plan) -> Vec<&'static str> {
         "sweep --only=host:",
         "sweep --only=routine",
         "upgrade",
-        "suites --only=kubernetes,robustness",
+        "suites --only=kubernetes,keyspace,robustness",
     ];
     commands.retain(|_| plan.admit_check("torture::"));
     commands.push("compatibility");

@@ -19,6 +19,7 @@ const PINS: &str = "tests/go/suites";
 const ROUNDS: &str = "5";
 /// The search for a linearization of a long history could otherwise take all of the machine's memory.
 const MEMORY_LIMIT: &str = "--data=6000000000";
+const KUBERNETES_TIMEOUT: &str = "-test.timeout=1h";
 
 /// Paths are relative to the suite's module.
 struct GoSuite {
@@ -37,10 +38,32 @@ const KUBERNETES: GoSuite = GoSuite {
     name: "kubernetes",
     module: "k8s.io/apiserver",
     packages: &["pkg/storage/etcd3", "pkg/storage/cacher", "pkg/storage/storagebackend/factory"],
-    adapters: &["pkg/storage/etcd3/testserver/external_server.go"],
+    adapters: &[
+        "pkg/storage/etcd3/testserver/external_server.go",
+        "pkg/storage/etcd3/testserver/keyspace.go",
+    ],
     replaced: &[("pkg/storage/etcd3/testserver/test_server.go", "RunEtcd")],
     evidence: "started the server under test",
 };
+
+/// The tests of `factory` create their own clients, which do not log in.
+const KEYSPACE: GoSuite = GoSuite {
+    name: "keyspace",
+    packages: &["pkg/storage/etcd3", "pkg/storage/cacher"],
+    evidence: "created a keyspace",
+    ..KUBERNETES
+};
+
+/// The tests that expect a write to get the very next revision. A neighbour's writes leave gaps.
+const NEED_CONSECUTIVE_REVISIONS: [&str; 7] = [
+    "^TestCompact$",
+    "^TestCompactConflict$",
+    "^TestConsistentList$",
+    "^TestCorrectness$",
+    "^TestList$",
+    "^TestWatch$/^WatchResync$",
+    "^TestWatch$///^WatchResync$",
+];
 
 const ROBUSTNESS: GoSuite = GoSuite {
     name: "robustness",
@@ -59,7 +82,14 @@ const ROBUSTNESS: GoSuite = GoSuite {
 };
 
 pub(crate) fn kubernetes(context: &RunContext) -> Result<()> {
-    KUBERNETES.run(context, &["-test.timeout=1h"])
+    KUBERNETES.run(context, &[("log", &[KUBERNETES_TIMEOUT])])
+}
+
+pub(crate) fn keyspace(context: &RunContext) -> Result<()> {
+    let skip = format!("-test.skip={}", NEED_CONSECUTIVE_REVISIONS.join("|"));
+    let alone = [KUBERNETES_TIMEOUT, "-keyspace"];
+    let with_neighbour = [KUBERNETES_TIMEOUT, "-keyspace", "-neighbour", &skip];
+    KEYSPACE.run(context, &[("alone.log", &alone), ("neighbour.log", &with_neighbour)])
 }
 
 pub(crate) fn robustness(context: &RunContext) -> Result<()> {
@@ -67,11 +97,13 @@ pub(crate) fn robustness(context: &RunContext) -> Result<()> {
     let rounds: u64 = rounds.parse().context("reading ETCD_TEST_ROUNDS")?;
     let count = format!("-test.count={rounds}");
     let timeout = format!("-test.timeout={}m", 20 * rounds);
-    ROBUSTNESS.run(context, &["-test.run=TestWithoutGofail", "-test.failfast", &count, &timeout])
+    let flags = ["-test.run=TestWithoutGofail", "-test.failfast", &count, &timeout];
+    ROBUSTNESS.run(context, &[("log", &flags)])
 }
 
 impl GoSuite {
-    fn run(&self, context: &RunContext, flags: &[&str]) -> Result<()> {
+    /// Each of `runs` has the extension of its logs, and the flags of the tests.
+    fn run(&self, context: &RunContext, runs: &[(&str, &[&str])]) -> Result<()> {
         let directory = context.work_directory.join(self.name);
         let sources = self.fetch(&context.root.join(PINS), &directory)?;
         let network = Network::new()?;
@@ -84,16 +116,18 @@ impl GoSuite {
             build.args(["test", "-c", "-vet=off", "-gcflags=all=-l -dwarf=false", "-ldflags=-s"]);
             run_checked(build.arg("-o").arg(&program).arg(format!("{}/{package}", self.module)))?;
 
-            let log = program.with_extension("log");
-            let file = File::create(&log)?;
-            // The servers end with this namespace of processes, even if a test panics.
-            let mut test = network.command("unshare");
-            test.args(["--pid", "--kill-child", "--mount-proc", "prlimit", MEMORY_LIMIT]);
-            test.arg(&program).arg("-test.v").args(flags).current_dir(sources.join(package));
-            test.env("SERVER_UNDER_TEST", &context.server).env("RESULTS_DIR", &directory);
-            let status = test.stdout(file.try_clone()?).stderr(file).status()?;
-            if !self.report(&String::from_utf8_lossy(&fs::read(&log)?)) || !status.success() {
-                failed_logs.push(log.display().to_string());
+            for (extension, flags) in runs {
+                let log = program.with_extension(extension);
+                let file = File::create(&log)?;
+                // The servers end with this namespace of processes, even if a test panics.
+                let mut test = network.command("unshare");
+                test.args(["--pid", "--kill-child", "--mount-proc", "prlimit", MEMORY_LIMIT]);
+                test.arg(&program).arg("-test.v").args(*flags).current_dir(sources.join(package));
+                test.env("SERVER_UNDER_TEST", &context.server).env("RESULTS_DIR", &directory);
+                let status = test.stdout(file.try_clone()?).stderr(file).status()?;
+                if !self.report(&String::from_utf8_lossy(&fs::read(&log)?)) || !status.success() {
+                    failed_logs.push(log.display().to_string());
+                }
             }
         }
         ensure!(failed_logs.is_empty(), "tests failed or none ran: see {}", failed_logs.join(", "));

@@ -39,7 +39,11 @@ func RunEtcd(t T, tweaks ...func(*embed.Config)) *kubernetes.Client {
 		t.Fatal(err)
 	}
 	endpoints := []string{config.AdvertiseClientUrls[0].String()}
-	client, err := kubernetes.New(clientv3.Config{TLS: tls, Endpoints: endpoints, DialTimeout: 10 * time.Second, Logger: zap.NewNop()})
+	clientConfig := clientv3.Config{TLS: tls, Endpoints: endpoints, DialTimeout: 10 * time.Second, Logger: zap.NewNop()}
+	if *inKeyspace {
+		clientConfig = hostTenant(t, clientConfig)
+	}
+	client, err := kubernetes.New(clientConfig)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,6 +101,9 @@ func serverFlags(config *embed.Config) []string {
 		fmt.Sprint("--quota-backend-bytes=", config.QuotaBackendBytes),
 		fmt.Sprint("--watch-progress-notify-interval=", config.WatchProgressNotifyInterval),
 		fmt.Sprint("--max-request-bytes=", config.MaxRequestBytes),
+	}
+	if *inKeyspace {
+		flags = append(flags, "--auto-compaction-retention=1h", "--bcrypt-cost=4")
 	}
 	if tls := config.ClientTLSInfo; !tls.Empty() {
 		flags = append(flags, "--cert-file="+tls.CertFile, "--key-file="+tls.KeyFile, "--trusted-ca-file="+tls.TrustedCAFile)
