@@ -40,6 +40,8 @@ pub struct Member {
     pub environment: Vec<(String, String)>,
     /// The id of the user and the group that run the program, if root starts it in this network namespace.
     pub user: Option<u32>,
+    /// The token that each [`Member::client`] sends.
+    pub token: Option<String>,
     namespace: NetworkNamespace,
     log_file: PathBuf,
     process: Option<Process>,
@@ -58,6 +60,7 @@ impl Member {
             arguments: Vec::new(),
             environment: Vec::new(),
             user: None,
+            token: None,
             namespace,
             log_file: home.join(format!("{name}.log")),
             process: None,
@@ -229,7 +232,11 @@ impl Member {
 
     /// Creates a client of the member, without TLS.
     pub fn client(&self) -> Client {
-        Client::new(&self.client_url)
+        let client = Client::new(&self.client_url);
+        match &self.token {
+            Some(token) => client.with_token(token.clone()),
+            None => client,
+        }
     }
 
     /// The member's id.

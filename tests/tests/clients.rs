@@ -1,30 +1,45 @@
 //! Client libraries in five languages do the same jobs on this server and on etcd, and get the same results.
+//! They also get those results in a keyspace, alone and beside a busy neighbour.
 
+mod neighbour;
 mod comparison;
 mod failover;
 mod login;
 mod watch;
 
-/// A module with a test for each job that all libraries have, and for each further one.
+/// A module with a test for each job that all libraries have, and for each further one. Two modules
+/// in it repeat the jobs in a keyspace, where no key is forbidden.
 macro_rules! library {
     ($module:ident, $library:ident, $($file:ident::$further:ident),*) => {
         mod $module {
-            library!(
-                @tests $library,
-                watch::a_watch_resumes_after_a_cut,
-                watch::a_watch_resumes_after_a_restart,
-                watch::a_watch_gets_each_event_of_a_burst,
-                failover::a_lease_outlasts_failovers,
-                failover::a_lock_outlasts_failovers,
-                login::a_user_is_refused_alike,
-                $($file::$further),*
-            );
+            library!(@jobs $library, WholeCluster, login::a_user_is_refused_alike, $($file::$further),*);
+
+            mod in_a_keyspace {
+                library!(@jobs $library, Keyspace, $($file::$further),*);
+            }
+
+            mod beside_a_neighbour {
+                library!(@jobs $library, BesideNeighbour, $($file::$further),*);
+            }
         }
     };
-    (@tests $library:ident, $($file:ident::$job:ident),*) => {$(
+    (@jobs $library:ident, $hosting:ident, $($file:ident::$further:ident),*) => {
+        library!(
+            @tests $library, $hosting,
+            watch::a_watch_resumes_after_a_cut,
+            watch::a_watch_resumes_after_a_restart,
+            watch::a_watch_gets_each_event_of_a_burst,
+            failover::a_lease_outlasts_failovers,
+            failover::a_lock_outlasts_failovers,
+            $($file::$further),*
+        );
+    };
+    (@tests $library:ident, $hosting:ident, $($file:ident::$job:ident),*) => {$(
         #[test]
         fn $job() {
-            super::$file::$job(etcd_tests::drivers::Library::$library);
+            use crate::clients::comparison::{Case, Hosting};
+            let library = etcd_tests::drivers::Library::$library;
+            crate::clients::$file::$job(Case { library, hosting: Hosting::$hosting });
         }
     )*};
 }

@@ -19,8 +19,18 @@ impl Client {
         let request =
             pb::AuthenticateRequest { name: name.to_owned(), password: password.to_owned() };
         let token = self.call(self.auth().authenticate(request))?.token;
+        Ok(self.with_token(token))
+    }
+
+    /// Sends the token of an earlier login with all later calls.
+    ///
+    /// # Panics
+    ///
+    /// When the client has logged in before.
+    #[must_use]
+    pub fn with_token(self, token: String) -> Client {
         self.token.0.set(token).expect("a client logs in once");
-        Ok(self)
+        self
     }
 
     /// The token of the login.

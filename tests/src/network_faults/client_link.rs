@@ -31,11 +31,11 @@ impl ClientLink {
     pub fn start(member: &mut Member) -> ClientLink {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.expect("a thread");
-        let target = member.client_url.trim_start_matches("http://");
+        let (scheme, target) = member.advertised_url.split_once("://").expect("a URL");
         let target: SocketAddr = target.parse().expect("an address");
         let address = SocketAddr::new(target.ip(), ports::free());
         let listener = runtime.block_on(TcpListener::bind(address)).expect("a free port");
-        let url = format!("http://{address}");
+        let url = format!("{scheme}://{address}");
         member.set_flag("--advertise-client-urls", &url);
         member.advertised_url = url;
         let is_slow = watch::Sender::new(true);

@@ -1,17 +1,17 @@
 //! Leases, locks and elections, while one leader is killed and the next one is stopped.
 
 use etcd_proto::etcdserverpb::RangeRequest;
-use etcd_tests::drivers::{Driver, Library};
+use etcd_tests::drivers::Driver;
 use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Signal};
 
-use super::comparison::{Side, compare};
+use super::comparison::{Case, Side, compare};
 
 /// The time to live of the clients' leases. etcd takes up to seven seconds to stop.
 const TTL_SECONDS: i64 = 20;
 
-pub(super) fn a_lease_outlasts_failovers(library: Library) {
-    let keys = compare(library, |side| {
+pub(super) fn a_lease_outlasts_failovers(case: Case) {
+    let keys = compare(case, |side| {
         let mut cluster = start(side, 3);
         let mut holder = session(side, &cluster, "holder");
         holder.insist("attach /leased");
@@ -22,16 +22,16 @@ pub(super) fn a_lease_outlasts_failovers(library: Library) {
     assert_eq!(keys, 1);
 }
 
-pub(super) fn a_lock_outlasts_failovers(library: Library) {
-    is_handed_over_after_failovers(library, "lock /queue", "unlock");
+pub(super) fn a_lock_outlasts_failovers(case: Case) {
+    is_handed_over_after_failovers(case, "lock /queue", "unlock");
 }
 
-pub(super) fn an_election_outlasts_failovers(library: Library) {
-    is_handed_over_after_failovers(library, "campaign /queue value", "resign");
+pub(super) fn an_election_outlasts_failovers(case: Case) {
+    is_handed_over_after_failovers(case, "campaign /queue value", "resign");
 }
 
-fn is_handed_over_after_failovers(library: Library, take: &str, release: &str) {
-    let had_two_holders = compare(library, |side| {
+fn is_handed_over_after_failovers(case: Case, take: &str, release: &str) {
+    let had_two_holders = compare(case, |side| {
         let mut cluster = start(side, 3);
         let mut holder = session(side, &cluster, "holder");
         let mut waiter = session(side, &cluster, "waiter");
@@ -53,8 +53,8 @@ fn is_handed_over_after_failovers(library: Library, take: &str, release: &str) {
     assert!(!had_two_holders);
 }
 
-pub(super) fn an_observer_waits_for_a_first_leader(library: Library) {
-    compare(library, |side| {
+pub(super) fn an_observer_waits_for_a_first_leader(case: Case) {
+    compare(case, |side| {
         let cluster = start(side, 1);
         let mut observer = session(side, &cluster, "observer");
         let mut candidate = session(side, &cluster, "candidate");
@@ -70,7 +70,7 @@ pub(super) fn an_observer_waits_for_a_first_leader(library: Library) {
 /// The default timeouts keep etcd's elections much shorter than the leases.
 fn start(side: &Side, size: usize) -> Cluster {
     let mut cluster = side.prepare(&ClusterConfig::loopback(size).default_timeouts());
-    cluster.start_all();
+    side.start(&mut cluster);
     cluster
 }
 

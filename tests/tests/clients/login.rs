@@ -7,17 +7,19 @@ use etcd_tests::drivers::Library;
 use etcd_tests::{Cluster, ClusterConfig, http_client, ports};
 use serde_json::{Value, json};
 
-use super::comparison::compare;
+use super::comparison::{Case, USER, compare, login, tls_files};
 
-const USER: &str = "application";
-const PASSWORD: &str = "secret";
+const PASSWORD: &str = USER;
 
-pub(super) fn a_user_logs_in_over_mutual_tls(library: Library) {
-    let answer = compare(library, |side| {
+pub(super) fn a_user_logs_in_over_mutual_tls(case: Case) {
+    let answer = compare(case, |side| {
         let mut cluster = side.prepare(&ClusterConfig::loopback(1).client_tls());
-        let mut variables = issue_certificates(&mut cluster, library);
+        let mut variables = issue_certificates(&mut cluster, case.library);
         variables.extend(login(PASSWORD));
-        start_with_users(&mut cluster);
+        match side.has_keyspace() {
+            true => side.start(&mut cluster),
+            false => start_with_users(&mut cluster),
+        }
         let mut driver = side.driver(&cluster, "user", &variables);
         driver.run(&format!("connect {}", cluster.members[0].advertised_url));
         driver.run("put /key value");
@@ -26,16 +28,16 @@ pub(super) fn a_user_logs_in_over_mutual_tls(library: Library) {
     assert_eq!(answer, "ok value");
 }
 
-pub(super) fn a_user_is_refused_alike(library: Library) {
-    let [forbidden, _, wrong_password] = compare(library, |side| {
+pub(super) fn a_user_is_refused_alike(case: Case) {
+    let [forbidden, _, wrong_password] = compare(case, |side| {
         let config = ClusterConfig::loopback(1);
         // eetcd asks for the status before it logs in, so it needs a certificate with a name.
-        let has_tls = library == Library::Eetcd;
+        let has_tls = case.library == Library::Eetcd;
         let mut cluster = side.prepare(&if has_tls { config.client_tls() } else { config });
         let mut json_url = cluster.members[0].client_url.clone();
         let mut tls = Vec::new();
         if has_tls {
-            tls = issue_certificates(&mut cluster, library);
+            tls = issue_certificates(&mut cluster, case.library);
             // It crashes at each error from a TLS listener of etcd that also serves JSON.
             json_url = format!("http://127.0.0.1:{}", ports::free());
             cluster.members[0].set_flag("--listen-client-http-urls", &json_url);
@@ -65,10 +67,6 @@ pub(super) fn a_user_is_refused_alike(library: Library) {
     assert!(wrong_password.starts_with("error"), "{wrong_password}");
 }
 
-fn login(password: &str) -> [(&'static str, String); 2] {
-    [("DRIVER_USER", USER.to_owned()), ("DRIVER_PASSWORD", password.to_owned())]
-}
-
 /// Issues certificates to the member and a client, and returns the driver's variables for TLS.
 fn issue_certificates(cluster: &mut Cluster, library: Library) -> Vec<(&'static str, String)> {
     let authority = Authority::new(cluster.home.path(), "clients");
@@ -83,12 +81,7 @@ fn issue_certificates(cluster: &mut Cluster, library: Library) -> Vec<(&'static 
     ] {
         cluster.members[0].set_flag(flag, &file.display().to_string());
     }
-    let files = [
-        ("DRIVER_CA", authority.file()),
-        ("DRIVER_CERTIFICATE", identity.certificate),
-        ("DRIVER_KEY", identity.key),
-    ];
-    files.map(|(variable, file)| (variable, file.display().to_string())).into()
+    tls_files(&authority.file(), &identity.certificate, &identity.key)
 }
 
 fn start_with_users(cluster: &mut Cluster) {

@@ -1,27 +1,28 @@
 //! A watch gets each event once and in order.
 
-#![expect(clippy::single_range_in_vec_init, reason = "revisions without a gap are one range")]
+#![expect(clippy::single_range_in_vec_init, reason = "events without a gap are one range")]
 
 use std::ops::RangeInclusive;
 use std::thread;
 
+use etcd_proto::etcdserverpb::DeleteRangeRequest;
 use etcd_tests::client_link::ClientLink;
-use etcd_tests::drivers::{Driver, Library};
+use etcd_tests::drivers::Driver;
 use etcd_tests::wait::eventually;
 use etcd_tests::{Client, Cluster, ClusterConfig, Member, Signal};
 
-use super::comparison::{Side, compare};
+use super::comparison::{Case, Side, compare};
 
 /// The revision of a new store's first write.
 const FIRST: i64 = 2;
-const WRITERS: i64 = 20;
+const WRITERS: usize = 20;
 
-pub(super) fn a_watch_resumes_after_a_cut(library: Library) {
-    resumes_after(library, |link, _| link.cut());
+pub(super) fn a_watch_resumes_after_a_cut(case: Case) {
+    resumes_after(case, |link, _| link.cut());
 }
 
-pub(super) fn a_watch_resumes_after_a_restart(library: Library) {
-    resumes_after(library, |_, member| {
+pub(super) fn a_watch_resumes_after_a_restart(case: Case) {
+    resumes_after(case, |_, member| {
         member.stop(Signal::TERM);
         member.start_serving();
     });
@@ -29,58 +30,58 @@ pub(super) fn a_watch_resumes_after_a_restart(library: Library) {
 
 /// The fault comes after the first event of 3 MB. etcd sends those in one response, which is within gRPC's
 /// default limit. Beyond 1,000 revisions, some libraries lose events on etcd too.
-fn resumes_after(library: Library, fault: fn(&ClientLink, &mut Member)) {
-    const BACKLOG: i64 = 300;
-    let received = compare(library, |side| {
+fn resumes_after(case: Case, fault: fn(&ClientLink, &mut Member)) {
+    const BACKLOG: usize = 300;
+    let received = compare(case, |side| {
         let mut cluster = side.prepare(&ClusterConfig::loopback(1));
         let link = ClientLink::start(&mut cluster.members[0]);
-        cluster.start_all();
+        side.start(&mut cluster);
         let value = "v".repeat(10_000);
-        write(&cluster, BACKLOG, |client, key| client.put(key, &value).expect("a put"));
+        let mut written =
+            write(&cluster, BACKLOG, |client, key| client.put(key, &value).expect("a put"));
         let mut driver = watch(side, &cluster, FIRST);
         eventually("a first event", || driver.revisions().first().copied());
         fault(&link, &mut cluster.members[0]);
         link.speed_up();
-        let last = cluster.members[0].client().put("/watched/last", "").expect("a put");
-        received_until(&mut driver, last)
+        written.push(put(&cluster, "/watched/last"));
+        received(&mut driver, &written)
     });
-    assert_eq!(received, [FIRST..=FIRST + BACKLOG]);
+    assert_eq!(received, [0..=BACKLOG]);
 }
 
 /// Concurrent writes make a member send many small responses at once.
-pub(super) fn a_watch_gets_each_event_of_a_burst(library: Library) {
-    const BURST: i64 = 400;
-    let received = compare(library, |side| {
+pub(super) fn a_watch_gets_each_event_of_a_burst(case: Case) {
+    const BURST: usize = 400;
+    let received = compare(case, |side| {
         let cluster = start(side);
         let mut driver = watch(side, &cluster, FIRST);
-        cluster.members[0].client().put("/watched/first", "").expect("a put");
-        received_until(&mut driver, FIRST);
-        write(&cluster, BURST, |client, key| client.put(key, "").expect("a put"));
-        received_until(&mut driver, FIRST + BURST)
+        let mut written = vec![put(&cluster, "/watched/first")];
+        received(&mut driver, &written);
+        written.extend(write(&cluster, BURST, |client, key| client.put(key, "").expect("a put")));
+        received(&mut driver, &written)
     });
-    assert_eq!(received, [FIRST..=FIRST + BURST]);
+    assert_eq!(received, [0..=BURST]);
 }
 
 /// The events are small, but their previous values exceed gRPC's default limit of 4 MiB. Those of 1,000
 /// revisions, which etcd sends at a time, do not.
-pub(super) fn a_watch_gets_large_previous_values(library: Library) {
-    const KEYS: i64 = 1500;
-    let last = FIRST + 2 * KEYS;
-    let received = compare(library, |side| {
+pub(super) fn a_watch_gets_large_previous_values(case: Case) {
+    const KEYS: usize = 1500;
+    let received = compare(case, |side| {
         let cluster = start(side);
         let value = "v".repeat(3500);
         write(&cluster, KEYS, |client, key| client.put(key, &value).expect("a put"));
-        write(&cluster, KEYS, |client, key| client.delete_prefix(key).expect("a delete"));
-        let mut driver = watch(side, &cluster, FIRST + KEYS);
-        cluster.members[0].client().put("/watched/last", "").expect("a put");
-        received_until(&mut driver, last)
+        let mut written = write(&cluster, KEYS, delete);
+        let mut driver = watch(side, &cluster, written[0]);
+        written.push(put(&cluster, "/watched/last"));
+        received(&mut driver, &written)
     });
-    assert_eq!(received, [FIRST + KEYS..=last]);
+    assert_eq!(received, [0..=KEYS]);
 }
 
 fn start(side: &Side) -> Cluster {
     let mut cluster = side.prepare(&ClusterConfig::loopback(1));
-    cluster.start_all();
+    side.start(&mut cluster);
     cluster
 }
 
@@ -92,25 +93,37 @@ fn watch(side: &Side, cluster: &Cluster, revision: i64) -> Driver {
     driver
 }
 
-/// Changes so many watched keys, with concurrent clients.
-fn write(cluster: &Cluster, keys: i64, change: impl Fn(&Client, &str) -> i64 + Sync) {
-    let url = &cluster.members[0].client_url;
-    let change = &change;
-    thread::scope(|scope| {
-        for writer in 0..WRITERS {
-            scope.spawn(move || {
-                let client = Client::new(url);
-                for number in (writer..keys).step_by(WRITERS as usize) {
-                    change(&client, &format!("/watched/{number:04}"));
-                }
-            });
-        }
-    });
+fn put(cluster: &Cluster, key: &str) -> i64 {
+    cluster.members[0].client().put(key, "").expect("a put")
 }
 
-/// Waits for the event of a revision, and returns the runs of consecutive revisions that have arrived.
-fn received_until(driver: &mut Driver, last: i64) -> Vec<RangeInclusive<i64>> {
-    eventually("the last event", || driver.revisions().contains(&last).then_some(()));
-    let runs = driver.revisions().chunk_by(|earlier, later| earlier + 1 == *later);
+fn delete(client: &Client, key: &str) -> i64 {
+    let request = DeleteRangeRequest { key: key.to_owned().into(), ..Default::default() };
+    client.delete(request).expect("a delete").header.expect("a header").revision
+}
+
+/// Changes so many watched keys, with concurrent clients. Returns the revisions in order.
+fn write(cluster: &Cluster, keys: usize, change: impl Fn(&Client, &str) -> i64 + Sync) -> Vec<i64> {
+    let change = &change;
+    let mut revisions: Vec<i64> = thread::scope(|scope| {
+        let writers = (0..WRITERS).map(|writer| {
+            let client = cluster.members[0].client();
+            let names = (writer..keys).step_by(WRITERS).map(|it| format!("/watched/{it:04}"));
+            scope.spawn(move || Vec::from_iter(names.map(|key| change(&client, &key))))
+        });
+        Vec::from_iter(writers).into_iter().flat_map(|it| it.join().expect("a writer")).collect()
+    });
+    revisions.sort_unstable();
+    revisions
+}
+
+/// Waits for the event of the last write, and returns the runs of consecutive writes whose events
+/// have arrived. Writes are counted from 0, since a neighbour leaves gaps in their revisions.
+fn received(driver: &mut Driver, written: &[i64]) -> Vec<RangeInclusive<usize>> {
+    let last = written.last().expect("a write");
+    eventually("the last event", || driver.revisions().contains(last).then_some(()));
+    let number = |revision| written.binary_search(revision).expect("an event of an own write");
+    let numbers = Vec::from_iter(driver.revisions().iter().map(number));
+    let runs = numbers.chunk_by(|earlier, later| earlier + 1 == *later);
     runs.map(|run| run[0]..=run[run.len() - 1]).collect()
 }
