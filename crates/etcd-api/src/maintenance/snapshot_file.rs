@@ -79,7 +79,7 @@ impl Source {
         match (self, error) {
             (_, Error::Stopped) => Error::Stopped,
             (Source::Cluster(_), error) => views.mvcc.damage().map_or(error, Error::other),
-            (Source::Keyspace(keyspace), Error::Other(cause)) => {
+            (Source::Keyspace(Identity { keyspace, .. }), Error::Other(cause)) => {
                 tracing::warn!(keyspace, error = %cause, "failed to read the snapshot of a keyspace");
                 Error::other("the member cannot read the keyspace: its log has the cause")
             }
