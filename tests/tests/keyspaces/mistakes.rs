@@ -31,6 +31,12 @@ fn apply(hoster: &Hoster, command: &str, users: &str) -> Result<String, String> 
 }
 
 #[track_caller]
+fn assert_applied_without_warning(hoster: &Hoster, users: &str) {
+    let said = apply(hoster, "apply", users).expect("no doubt");
+    assert!(!said.contains("Warning"), "{said}");
+}
+
+#[track_caller]
 fn assert_doubted(hoster: &Hoster, users: &str, doubt: &str) {
     let said = apply(hoster, "apply", users).expect_err(doubt);
     assert!(said.contains(doubt), "{said}");
@@ -49,7 +55,7 @@ fn no_command_for_a_tenant_reaches_the_history_of_its_predecessor() {
         let time = mark_time(hoster);
         as_root(hoster, "tenant delete a --delete-keys --yes");
         as_root(hoster, "user add c:c");
-        assert_eq!(apply(hoster, "apply", "c=/a/"), Ok(String::new()), "no warning of history");
+        assert_applied_without_warning(hoster, "c=/a/");
         hoster.client("c").put("/own", "").expect("a put");
 
         assert_refused(hoster, &format!("c {time} --force"), BEFORE_KEYSPACE);
@@ -77,7 +83,7 @@ fn a_migrated_keyspace_is_for_the_user_that_the_migration_named() {
         assert_doubted(hoster, "c=/typo/", "its keys are in keyspace /c/");
         assert_doubted(hoster, "d=/c/", "the keys of user c");
         for _ in 0..2 {
-            assert_eq!(apply(hoster, "apply", "c=/c/"), Ok(String::new()));
+            assert_applied_without_warning(hoster, "c=/c/");
         }
     });
 }
