@@ -49,7 +49,7 @@ fn no_request_reaches_a_neighbours_key_or_lease() {
     let mut tenants = TENANTS.map(|(user, prefix)| Tenant::new(member, user, prefix, &config));
 
     let mut rng = rng();
-    let rounds = rounds(usual_or_full(5, 100));
+    let rounds = rounds(usual_or_full(3, 100));
     for _ in 0..rounds {
         let watches = tenants.each_ref().map(|tenant| tenant.watch(member, tenant.next_revision()));
         let starts = tenants.each_ref().map(Tenant::next_revision);

@@ -33,6 +33,8 @@ const (
 	// The neighbour deletes all its keys after so many puts.
 	putsPerDelete = 16
 	turnTimeout   = time.Minute
+	// A turn delays a write, and one test has three seconds for 100 writes.
+	minTimeLeft = 2500 * time.Millisecond
 )
 
 // hostTenant enables authentication, creates the keyspaces, and returns the tenant's configuration.
@@ -64,9 +66,9 @@ func hostTenant(t T, config clientv3.Config) clientv3.Config {
 	return config
 }
 
-// A neighbour acts just before each write of the tenant, so there is always a gap between two of the
-// tenant's revisions. It acts at no other time, since many tests expect a list to have the revision
-// of their last write.
+// A neighbour acts just before each write of the tenant, which leaves gaps between the tenant's
+// revisions. It acts at no other time, since many tests expect a list to have the revision of their
+// last write.
 type neighbour struct {
 	t      T
 	client *clientv3.Client
@@ -87,6 +89,9 @@ func newNeighbour(t T, config clientv3.Config) *neighbour {
 
 func (n *neighbour) intercept(ctx context.Context, method string, request, reply any, connection *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
 	key := writtenKey(request)
+	if deadline, hasDeadline := ctx.Deadline(); hasDeadline && time.Until(deadline) < minTimeLeft {
+		key = nil
+	}
 	if txn, isTxn := request.(*pb.TxnRequest); isTxn && key != nil {
 		var probe pb.TxnResponse
 		if invoke(ctx, method, &pb.TxnRequest{Compare: txn.Compare}, &probe, connection, options...) != nil || !probe.Succeeded {
