@@ -52,7 +52,8 @@ fn the_archive_has_the_states_on_both_sides_of_a_bump() {
     ok(&member, "ann", "put later value");
     archive.wait_for(BUMPED + 1);
     archive.run(&["verify"]).expect("a whole archive");
-    assert_eq!(Vec::from_iter(archive.ranges().into_iter().map(|it| it.1)), [1..=BUMPED + 1]);
+    let ranges = archive.ranges().into_iter().map(|it| it.1.into_inner());
+    assert_eq!(Vec::from_iter(ranges), [(1, BUMPED + 1)]);
     let history = ok(&member, "root", "history --prefix /a/ --diff");
     assert!(["old", "new", "later"].iter().all(|it| history.contains(it)), "{history}");
 
