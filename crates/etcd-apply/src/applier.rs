@@ -50,6 +50,7 @@ use crate::auth::AuthCommand;
 use crate::auth::log::AuthLog;
 use crate::authors::field::take_author;
 use crate::authors::log_clock::LogClock;
+use crate::authors::reader::Authors;
 use crate::authors::row::Authorship;
 use crate::authors::writer::AuthorWriter;
 use crate::command::Command;
@@ -195,7 +196,7 @@ impl Applier {
         });
         for (at, entry) in entries.iter().enumerate() {
             let time = times_micros.get(at).copied().unwrap_or(0);
-            self.time_micros = self.clock.advance(entry, time, self.writer.revision(), &mut batch);
+            self.advance_clock(entry, time, &mut batch)?;
             if self.position.term != entry.position.term {
                 self.leases.enter_term(entry.position.term);
             }
@@ -240,6 +241,22 @@ impl Applier {
             results.deliver(selections, self.storage.internals().freeze_revisions());
         }
         Ok(replies)
+    }
+
+    /// A restore bumps the revision without an entry, so the first entry with a time dates it. Otherwise no time before the
+    /// next write would mean a revision.
+    fn advance_clock(&mut self, entry: &Entry, time: i64, batch: &mut Batch) -> Result<(), Error> {
+        let (revision, had_time) = (self.writer.revision(), self.clock.has_time());
+        self.time_micros = self.clock.advance(entry, time, revision, batch);
+        let is_first_time = !had_time && self.clock.has_time();
+        if is_first_time
+            && revision == self.writer.compact_revision()
+            && Authors::new(&self.storage).get(revision)?.is_none()
+        {
+            let time_micros = self.time_micros;
+            self.authors.add(Authorship { revision, time_micros, author: Bytes::new() }, batch);
+        }
+        Ok(())
     }
 
     /// Makes the committed keys visible to readers. The committed users and roles are announced
@@ -347,7 +364,13 @@ impl Applier {
                 self.write(batch, |txn| execute::put(txn, &request, response_use))?,
             ),
             Command::DeleteRange(request) => self.delete(&request, response_use, batch)?,
-            Command::Txn(request) => self.txn(&request, response_use, batch)?,
+            Command::Txn(mut request) => {
+                // Without these rules a member may run release 0.2.0, for which a fence is a comparison that fails.
+                if self.quotas.is_upgraded() {
+                    self.pass_fences(&mut request)?;
+                }
+                self.txn(&request, response_use, batch)?
+            }
             Command::Compaction(request) => self.compact(caller, request.revision, batch)?,
             Command::LeaseGrant(request) => self.grant(caller, &request, batch)?,
             Command::LeaseRevoke(request) => {

@@ -122,11 +122,11 @@ impl Harness {
         replies
     }
 
-    fn next_position(&self) -> Position {
+    pub(crate) fn next_position(&self) -> Position {
         Position { term: 2, index: self.applied.position.index + 1 }
     }
 
-    fn apply_payload(&mut self, payload: Payload) -> Vec<Reply> {
+    pub(crate) fn apply_payload(&mut self, payload: Payload) -> Vec<Reply> {
         self.applied.position = self.next_position();
         let entry = Entry { position: self.applied.position, payload };
         self.applier

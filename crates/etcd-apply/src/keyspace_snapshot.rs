@@ -9,7 +9,7 @@ use etcd_bolt::{BoltWriter, Layout, PartialFile};
 use etcd_mvcc::{FrozenRange, RangeQuery, Revision, SortOrder, SortTarget};
 use etcd_namespace::Namespace;
 use etcd_proto::etcdserverpb::RangeResponse;
-use etcd_proto::{KEYSPACE_USER_KEY, leasepb};
+use etcd_proto::{KEYSPACE_ID_KEY, leasepb};
 use etcd_storage::{Storage, Table};
 use prost::Message as _;
 
@@ -41,8 +41,8 @@ pub struct KeyspaceSnapshot {
 #[derive(Debug)]
 struct Contents {
     storage: Storage,
-    /// The file names it, so that a restore can tell the snapshot of another tenant.
-    user: String,
+    /// The file has it, so that a restore can tell the snapshot of another tenant.
+    keyspace_id: u64,
     prefix_bytes: usize,
     revision: i64,
     cluster_version: Option<String>,
@@ -80,7 +80,7 @@ impl KeyspaceSnapshot {
     /// `Refused` if the keyspace is closed. Also fails if the storage cannot be read.
     pub fn measure(views: &Views, caller: &Identity) -> Result<KeyspaceSnapshot, Error> {
         let prefix = caller.keyspace.as_str();
-        let (revision, [measured_keys, written_keys]) = freeze(views, prefix)?;
+        let (keyspace_id, revision, [measured_keys, written_keys]) = freeze(views, prefix)?;
         let mut leases = BTreeMap::new();
         for id in views.lessor.ids_owned_by(&lease_owner(prefix)) {
             leases.extend(lease_times(&views.storage, id)?.map(|it| (id.cast_unsigned(), it)));
@@ -88,7 +88,7 @@ impl KeyspaceSnapshot {
         let cluster = views.cluster();
         let mut contents = Contents {
             storage: views.storage.clone(),
-            user: caller.user.clone(),
+            keyspace_id,
             prefix_bytes: prefix.len(),
             revision,
             cluster_version: cluster.version.clone(),
@@ -134,8 +134,8 @@ impl KeyspaceSnapshot {
     }
 }
 
-/// The current revision, and the keys of a keyspace at it: once for measuring, and once for writing.
-fn freeze(views: &Views, prefix: &str) -> Result<(i64, [FrozenRange; 2]), Error> {
+/// The id of a keyspace, the current revision, and its keys at that: once for measuring, and once for writing.
+fn freeze(views: &Views, prefix: &str) -> Result<(u64, i64, [FrozenRange; 2]), Error> {
     let mut query = RangeQuery {
         key: Bytes::from_static(b"\0"),
         range_end: Bytes::from_static(b"\0"),
@@ -152,7 +152,7 @@ fn freeze(views: &Views, prefix: &str) -> Result<(i64, [FrozenRange; 2]), Error>
         match views.auth.newest().keyspace(prefix).filter(|keyspace| keyspace.is_open) {
             None => Err(etcd_auth::Refusal::KeyspaceClosed.into()),
             Some(keyspace) if keyspace.floor > reader.revision() => Err(Refusal::Compacted.into()),
-            Some(_) => Ok((reader.revision(), keys)),
+            Some(keyspace) => Ok((keyspace.id, reader.revision(), keys)),
         }
     };
     let mut result = attempt();
@@ -263,8 +263,8 @@ impl Contents {
                 let revision = encode_revision(Revision { main: self.revision, sub: 0 });
                 let compactions = COMPACTIONS.map(|key| (key.into(), revision.clone()));
                 let version = version_row(STORAGE_VERSION.as_bytes(), &self.storage_version);
-                let user = (KEYSPACE_USER_KEY.to_vec(), self.user.clone().into_bytes());
-                compactions.into_iter().chain(version).chain([user]).collect()
+                let id = (KEYSPACE_ID_KEY.to_vec(), self.keyspace_id.to_be_bytes().to_vec());
+                compactions.into_iter().chain(version).chain([id]).collect()
             }
             _ => BTreeMap::new(),
         }

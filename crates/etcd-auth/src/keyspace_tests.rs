@@ -19,12 +19,19 @@ impl Harness {
     }
 
     fn assign(&mut self, user: &str, prefix: &str) -> Result<(), Refusal> {
-        self.change(|store, batch| store.assign_keyspace(user, prefix, FLOOR, batch))
+        self.change(|store, batch| {
+            let proposal_id = 1000 * store.revision();
+            store.assign_keyspace(user, prefix, FLOOR, proposal_id, batch)
+        })
     }
 
     fn close(&mut self, prefix: &str) -> Result<(), Refusal> {
+        self.close_at(prefix, 1)
+    }
+
+    fn close_at(&mut self, prefix: &str, epoch: u64) -> Result<(), Refusal> {
         self.change(|store, batch| {
-            store.close_keyspace(prefix, KeyspaceClosure::default(), FLOOR, batch)
+            store.close_keyspace(prefix, KeyspaceClosure::default(), FLOOR, epoch, batch)
         })
     }
 
@@ -110,7 +117,7 @@ fn a_request_is_granted_only_for_the_keyspace_that_it_was_translated_for() {
 fn only_the_latest_closure_is_opened_and_only_once() {
     let mut harness = Harness::hosting();
     harness.close("/a/").expect("closed");
-    harness.close("/a/").expect("closed again");
+    harness.close_at("/a/", 2).expect("closed again");
     assert!(breaks_rule(harness.open(1, 8), "another restore"));
     harness.assign("cid", "/a/").expect("shared");
     assert_eq!(harness.check_bob(), Err(Refusal::KeyspaceClosed));
@@ -206,4 +213,26 @@ fn readers_learn_of_a_keyspace_when_it_is_announced() {
     auth.announce(&Arc::new(harness.store.clone()));
     assert!(auth.has_keyspaces());
     assert_ne!(auth.revocations(), 0);
+}
+
+#[test]
+fn a_keyspace_keeps_its_id_until_it_gets_another_tenant() {
+    let mut harness = Harness::hosting();
+    let id = |harness: &Harness| harness.store.keyspace("/a/").expect("a row").id;
+    let first = id(&harness);
+    harness.edit(|batch| batch.delete(Table::Cluster, b"keyspace//a/"));
+    harness.close("/a/").expect("created for its user");
+    assert_eq!([id(&harness), harness.store.keyspace_id_of("bob")], [first; 2]);
+
+    harness.change(|store, batch| store.delete_user("bob", batch)).expect("deleted");
+    let mut close = |user: &str, id, proposal_id| {
+        let closure = KeyspaceClosure { user: user.to_owned(), id, ..KeyspaceClosure::default() };
+        harness.change(|store, batch| {
+            store.close_keyspace("/a/", closure.clone(), FLOOR, proposal_id, batch)
+        })
+    };
+    close("bob", Some(first), 2).expect("its own");
+    close("cid", Some(first), 3).expect("taken over");
+    assert!(breaks_rule(close("bob", Some(first), 4), "another restore"));
+    assert_eq!(id(&harness), 3);
 }

@@ -2,13 +2,16 @@
 //!
 //! A user's row names its keyspace, and the keyspace's own row has its state. A restore can take the two from different
 //! times, so a keyspace without a row counts as closed: its user must never find an empty store.
+//!
+//! Ids and epochs are the ids of proposals. Those are in the log, and begin at a random number, so none recurs after a
+//! removal, after a restore of the cluster, or in another cluster.
 
 use std::mem;
 use std::sync::Arc;
 
-use etcd_proto::MAX_KEYSPACE_BYTES;
 use etcd_proto::authpb::User;
 use etcd_proto::etcdserverpb::{Keyspace, KeyspaceClosure};
+use etcd_proto::{MAX_KEYSPACE_BYTES, RESTORE_SUPERSEDED};
 use etcd_storage::Batch;
 
 use crate::name_map::NameMap;
@@ -29,9 +32,7 @@ const INVALID_PREFIX: Refusal =
 const NESTED: Refusal =
     Refusal::KeyspaceRule("a keyspace cannot be inside or around another keyspace");
 const TOO_MANY: Refusal = Refusal::KeyspaceRule("a cluster can have at most 100,000 keyspaces");
-const MISSING: Refusal = Refusal::KeyspaceRule("the keyspace does not exist");
-const OTHER_EPOCH: Refusal =
-    Refusal::KeyspaceRule("another restore of the keyspace has begun meanwhile");
+const SUPERSEDED: Refusal = Refusal::KeyspaceRule(RESTORE_SUPERSEDED);
 const IN_USE: Refusal = Refusal::KeyspaceRule("a user still has the keyspace");
 
 /// The owner of a keyspace's leases. It starts with NUL, which tells it from the name of a user.
@@ -48,6 +49,20 @@ impl Store {
     /// The prefix of a user's keyspace, whose row may be missing.
     pub fn keyspace_of(&self, user: &str) -> Option<&str> {
         self.users.get(user)?.keyspace()
+    }
+
+    /// The id of a user's keyspace; zero if it has none.
+    pub fn keyspace_id_of(&self, user: &str) -> u64 {
+        self.users.get(user).map_or(0, |account| account.row.keyspace_id)
+    }
+
+    /// Checks that the closure with this epoch still lasts.
+    ///
+    /// # Errors
+    /// `KeyspaceRule` if the keyspace was opened, closed again or removed since.
+    pub fn check_closure(&self, prefix: &str, epoch: u64) -> Result<(), Refusal> {
+        let lasts = self.keyspace(prefix).is_some_and(|it| !it.is_open && it.epoch == epoch);
+        if lasts { Ok(()) } else { Err(SUPERSEDED) }
     }
 
     /// The row of a keyspace.
@@ -97,6 +112,7 @@ impl Store {
         user: &str,
         prefix: &str,
         revision: i64,
+        proposal_id: u64,
         batch: &mut Batch,
     ) -> Result<(), Refusal> {
         self.check_keyspaces_are_possible()?;
@@ -112,11 +128,14 @@ impl Store {
         if !is_new && row.keyspace == prefix {
             return Ok(());
         }
-        let changed = User { keyspace: prefix.to_owned(), ..row.clone() };
+        let id = if is_assignment { self.keyspace_id(prefix).unwrap_or(proposal_id) } else { 0 };
+        let changed = User { keyspace: prefix.to_owned(), keyspace_id: id, ..row.clone() };
         if is_new {
             self.check_new_keyspace(prefix, &row.keyspace)?;
             let keyspace = Keyspace {
                 prefix: prefix.to_owned(),
+                id,
+                epoch: proposal_id,
                 is_open: true,
                 floor: if revision == EMPTY_REVISION { NO_FLOOR } else { revision },
                 create_revision: revision,
@@ -127,45 +146,54 @@ impl Store {
             self.reserve_keyspace(prefix, "", batch);
         }
         self.put_user(changed, batch);
-        self.note_keyspace_change(batch);
+        self.note_revocation();
+        self.increment_revision(batch);
         Ok(())
     }
 
-    /// Closes a keyspace at the store's `revision` and raises its epoch, also if it is closed already. A missing row is created.
+    /// Closes a keyspace at the store's `revision` with a new epoch, also if it is closed already. A missing row is
+    /// created, and one that is reserved for another user becomes a new keyspace.
     ///
     /// # Errors
-    /// `KeyspaceRule` without authentication, and for a new keyspace that is invalid, nested or one too many.
+    /// `KeyspaceRule` without authentication, for another id than the closure's, and for a new keyspace that is invalid,
+    /// nested or one too many.
     pub fn close_keyspace(
         &mut self,
         prefix: &str,
         closure: KeyspaceClosure,
         revision: i64,
+        proposal_id: u64,
         batch: &mut Batch,
     ) -> Result<(), Refusal> {
         self.check_keyspaces_are_possible()?;
-        let before = match self.keyspace(prefix) {
-            Some(keyspace) => keyspace.clone(),
-            None => {
-                self.check_new_keyspace(prefix, "")?;
-                Keyspace {
-                    prefix: prefix.to_owned(),
-                    floor: NO_FLOOR,
-                    close_revision: revision,
-                    ..Keyspace::default()
-                }
-            }
-        };
+        let id = self.keyspace_id(prefix);
+        if closure.id.is_some_and(|expected| expected != id.unwrap_or(0)) {
+            return Err(SUPERSEDED);
+        }
+        let stored = self.keyspace(prefix);
+        if stored.is_none() {
+            self.check_new_keyspace(prefix, "")?;
+        }
         let has_user = self.keyspace_users.contains_key(prefix);
+        let own = stored.filter(|it| has_user || it.reserved_for == closure.user);
+        let before = own.cloned().unwrap_or_else(|| Keyspace {
+            prefix: prefix.to_owned(),
+            id: id.filter(|_| has_user).unwrap_or(proposal_id),
+            floor: NO_FLOOR,
+            close_revision: revision,
+            ..Keyspace::default()
+        });
         let closed = Keyspace {
             is_open: false,
-            epoch: before.epoch + 1,
+            epoch: proposal_id,
             reserved_for: if has_user { String::new() } else { closure.user },
             close_revision: if before.is_open { revision } else { before.close_revision },
             restored_prefix: closure.key_prefix,
             ..before
         };
         self.put_keyspace(closed, batch);
-        self.note_keyspace_change(batch);
+        // This ends the streams of its users. No user changes, so the revision stays, and with it all tokens.
+        self.note_revocation();
         Ok(())
     }
 
@@ -182,10 +210,7 @@ impl Store {
         batch: &mut Batch,
     ) -> Result<(), Refusal> {
         self.check_keyspaces_are_possible()?;
-        let keyspace = self.keyspace(prefix).ok_or(MISSING)?;
-        if keyspace.epoch != epoch {
-            return Err(OTHER_EPOCH);
-        }
+        let keyspace = self.keyspace(prefix).filter(|it| it.epoch == epoch).ok_or(SUPERSEDED)?;
         if !keyspace.is_open {
             let is_new = keyspace.create_revision == 0;
             let opened = Keyspace {
@@ -196,7 +221,6 @@ impl Store {
                 ..keyspace.clone()
             };
             self.put_keyspace(opened, batch);
-            self.note_keyspace_change(batch);
         }
         Ok(())
     }
@@ -212,7 +236,6 @@ impl Store {
         }
         if self.keyspaces.remove(prefix).is_some() {
             rows::delete_keyspace(batch, prefix);
-            self.note_keyspace_change(batch);
         }
         Ok(())
     }
@@ -241,8 +264,9 @@ impl Store {
         self.suspended_keyspaces = mem::take(&mut self.keyspaces);
         for (name, account) in self.users.clone().iter() {
             if let Some(prefix) = account.keyspace() {
-                self.suspended_users.insert(name.clone(), prefix.to_owned());
-                let user = User { keyspace: String::new(), ..account.row.clone() };
+                let keyspace = (prefix.to_owned(), account.row.keyspace_id);
+                self.suspended_users.insert(name.clone(), keyspace);
+                let user = User { keyspace: String::new(), keyspace_id: 0, ..account.row.clone() };
                 self.insert_account(name.clone(), user);
             }
         }
@@ -253,9 +277,9 @@ impl Store {
         if !self.suspended_keyspaces.is_empty() {
             self.keyspaces = mem::take(&mut self.suspended_keyspaces);
         }
-        for (name, prefix) in mem::take(&mut self.suspended_users).iter() {
+        for (name, (prefix, id)) in mem::take(&mut self.suspended_users).iter() {
             let row = &self.users.get(name).expect("a deleted user is not suspended").row;
-            let user = User { keyspace: prefix.clone(), ..row.clone() };
+            let user = User { keyspace: prefix.clone(), keyspace_id: *id, ..row.clone() };
             self.insert_account(name.clone(), user);
             self.note_revocation();
         }
@@ -284,10 +308,13 @@ impl Store {
         self.keyspaces.insert(keyspace.prefix.clone(), Arc::new(keyspace));
     }
 
-    /// Makes streams and reads that are under way check their callers again.
-    fn note_keyspace_change(&mut self, batch: &mut Batch) {
-        self.note_revocation();
-        self.increment_revision(batch);
+    /// The id in the row of a keyspace, or in those of its users if that is missing.
+    fn keyspace_id(&self, prefix: &str) -> Option<u64> {
+        self.keyspace(prefix).map(|keyspace| keyspace.id).or_else(|| {
+            self.keyspace_users.get(prefix)?;
+            let user = self.users.values().find(|user| user.row.keyspace == prefix)?;
+            Some(user.row.keyspace_id)
+        })
     }
 }
 

@@ -46,7 +46,7 @@ pub use identity::Identity;
 pub use jwt::{Jwt, JwtOptions};
 pub use keyspaces::{MAX_KEYSPACES, NO_FLOOR, lease_owner};
 pub use refusal::Refusal;
-pub use rows::{KEYSPACE_ROWS, KEYSPACE_ROWS_END};
+pub use rows::KEYSPACE_ROWS_END;
 pub use simple_tokens::SimpleTokens;
 pub use store::Store;
 pub use token::Token;

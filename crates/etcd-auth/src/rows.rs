@@ -1,6 +1,7 @@
 //! The stored rows. Without keyspaces, they are byte for byte those of etcd's buckets `auth`, `authUsers` and
 //! `authRoles`.
 
+use etcd_proto::KEYSPACE_ROWS;
 use etcd_proto::authpb::User;
 use etcd_proto::etcdserverpb::Keyspace;
 use etcd_storage::{Batch, Storage, Table};
@@ -11,9 +12,6 @@ use crate::role_row::RoleRow;
 
 const ENABLED: &[u8] = b"authEnabled";
 const REVISION: &[u8] = b"authRevision";
-/// In [`Table::Cluster`], the key of a keyspace's row is this and its prefix. That table is restored with the keys, and
-/// not with the users.
-pub const KEYSPACE_ROWS: &[u8] = b"keyspace/";
 /// The first key after those that start with [`KEYSPACE_ROWS`].
 pub const KEYSPACE_ROWS_END: &[u8] = b"keyspace0";
 

@@ -36,8 +36,8 @@ pub struct Store {
     pub(crate) keyspaces: NameMap<Arc<Keyspace>>,
     /// Invariant: how many of `users` have each keyspace, whose row may be missing. No count is zero.
     pub(crate) keyspace_users: NameMap<usize>,
-    /// The stored keyspaces of users while they are [suspended](Store::suspend_keyspaces), by user.
-    pub(crate) suspended_users: NameMap<String>,
+    /// The stored keyspaces of users, with their ids, while they are [suspended](Store::suspend_keyspaces), by user.
+    pub(crate) suspended_users: NameMap<(String, u64)>,
     /// The stored rows of keyspaces while they are suspended.
     pub(crate) suspended_keyspaces: NameMap<Arc<Keyspace>>,
     /// Shared with the earlier stores since the last change that could take a right away. It decides no outcome.
@@ -76,7 +76,7 @@ impl Store {
             let name = rows::name(&role.name, "authRoles")?;
             store.roles.insert(name, Arc::new(RoleRow::new(role)));
         }
-        let keyspace_rows = rows::KEYSPACE_ROWS..rows::KEYSPACE_ROWS_END;
+        let keyspace_rows = etcd_proto::KEYSPACE_ROWS..rows::KEYSPACE_ROWS_END;
         for keyspace in load::<Keyspace>(storage, Table::Cluster, "cluster", keyspace_rows)? {
             store.keyspaces.insert(keyspace.prefix.clone(), Arc::new(keyspace));
         }
@@ -99,7 +99,7 @@ impl Store {
         self.is_enabled && self.users.values().any(|user| user.has_password())
     }
 
-    /// The revision. Every change increments it, except for enabling authentication and setting a floor.
+    /// The revision. Every change increments it, except for enabling authentication, and changing only a keyspace's row.
     pub fn revision(&self) -> u64 {
         self.revision
     }

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use bytes::Bytes;
 use etcd_apply::{LIMITS_KEY, RULES_KEY};
-use etcd_auth::{KEYSPACE_ROWS, Store};
+use etcd_auth::Store;
+use etcd_proto::KEYSPACE_ROWS;
 use etcd_proto::authpb::User;
 use etcd_recovery::{AuthState, UsersHash};
 use etcd_storage::{Batch, Storage, Table};
@@ -84,13 +85,13 @@ impl AuthTables {
         }
     }
 
-    /// Replaces the tables and the limits of a state.
+    /// Replaces the tables and the limits of a state. Returns the keyspaces whose users find them closed then.
     ///
     /// # Errors
     /// The state cannot be read or written.
-    pub fn save(&self, storage: &Storage) -> Result<(), Error> {
+    pub fn save(&self, storage: &Storage) -> Result<BTreeSet<String>, Error> {
         let mut batch = Batch::new();
-        self.drop_keyspaces_of_others(&load_store(storage)?, &mut batch);
+        let closed = self.drop_keyspaces_of_others(&load_store(storage)?, &mut batch);
         for ((table, key), row) in TENANT_ROWS.into_iter().zip(&self.tenant_rows) {
             match row {
                 Some(row) => batch.put(table, key, row),
@@ -101,29 +102,26 @@ impl AuthTables {
             batch.delete_range(table, &[]..&[]);
             rows.iter().for_each(|(key, value)| batch.put(table, key, value));
         }
-        Ok(storage.commit(batch)?)
+        storage.commit(batch)?;
+        Ok(closed)
     }
 
-    /// Drops the rows of the open keyspaces whose users have all got them after the `restored` state. The keys in those
-    /// are an earlier tenant's, so they count as closed.
-    fn drop_keyspaces_of_others(&self, restored: &Store, batch: &mut Batch) {
+    /// Drops the rows of the keyspaces whose prefix had another tenant in the `restored` state, so that they count as closed.
+    /// Returns the prefixes whose users find them closed.
+    fn drop_keyspaces_of_others(&self, restored: &Store, batch: &mut Batch) -> BTreeSet<String> {
         let [_, users, _] = &self.rows;
-        let mut used = BTreeSet::new();
-        let mut kept = BTreeSet::new();
-        for user in users.values().filter_map(|row| User::decode(&row[..]).ok()) {
-            kept.extend(
-                restored
-                    .keyspace_of(&String::from_utf8_lossy(&user.name))
-                    .filter(|prefix| *prefix == user.keyspace),
-            );
-            used.insert(user.keyspace);
-        }
-        for keyspace in restored.keyspaces() {
-            let prefix = keyspace.prefix.as_str();
-            if keyspace.is_open && used.contains(prefix) && !kept.contains(prefix) {
-                batch.delete(Table::Cluster, &[KEYSPACE_ROWS, prefix.as_bytes()].concat());
+        let users = users.values().filter_map(|row| User::decode(&row[..]).ok());
+        let mut closed = BTreeSet::new();
+        for user in users.filter(|user| !user.keyspace.is_empty()) {
+            let own = restored.keyspace(&user.keyspace).filter(|it| it.id == user.keyspace_id);
+            if own.is_none() {
+                batch.delete(Table::Cluster, &[KEYSPACE_ROWS, user.keyspace.as_bytes()].concat());
+            }
+            if !own.is_some_and(|it| it.is_open) {
+                closed.insert(user.keyspace);
             }
         }
+        closed
     }
 }
 

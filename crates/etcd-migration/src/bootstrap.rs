@@ -252,7 +252,7 @@ fn initial_batch(position: Position, members: &Members, leases: &[Lease]) -> Bat
         batch.delete_range(table, &[]..&[]);
     }
     // Of the other cluster's own records, only the keyspaces, the limits and the rules of tenants stay.
-    batch.delete_range(Table::Cluster, &[]..etcd_auth::KEYSPACE_ROWS);
+    batch.delete_range(Table::Cluster, &[]..etcd_proto::KEYSPACE_ROWS);
     let mut start = etcd_auth::KEYSPACE_ROWS_END.to_vec();
     for kept in [etcd_apply::LIMITS_KEY, etcd_apply::RULES_KEY] {
         batch.delete_range(Table::Cluster, &start[..]..kept);

@@ -182,6 +182,7 @@ fn strip_tenants(list: &mut pb::TenantListResponse, namespace: &Namespace) {
     list.keyspaces.clear();
     for user in &mut list.users {
         user.keyspace.clear();
+        user.keyspace_id = 0;
     }
 }
 

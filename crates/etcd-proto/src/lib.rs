@@ -118,5 +118,13 @@ pub const CHECKSUM_ALARM_ID: u64 = 0xc4ec_5a11;
 /// The length of the longest prefix of a keyspace.
 pub const MAX_KEYSPACE_BYTES: usize = 128;
 
-/// The key in the bucket `meta` of a keyspace's snapshot, whose value is the name of the user that saved it.
-pub const KEYSPACE_USER_KEY: &[u8] = b"keyspaceUser";
+/// The key in the bucket `meta` of a keyspace's snapshot, whose value is the id of the keyspace in eight bytes.
+pub const KEYSPACE_ID_KEY: &[u8] = b"keyspaceId";
+
+/// In the table or bucket `cluster`, the key of a keyspace's row is this and its prefix. That table is restored with the
+/// keys, and not with the users.
+pub const KEYSPACE_ROWS: &[u8] = b"keyspace/";
+
+/// Why a member refuses a change for a restore that has lost its keyspace.
+pub const RESTORE_SUPERSEDED: &str =
+    "another restore of this keyspace has begun, or the keyspace was removed, so this restore ends";

@@ -10,6 +10,7 @@ use super::restores::{
 use super::snapshots::{Hoster, revision};
 
 const BEFORE_KEYSPACE: &str = "before the keyspace was created";
+const FOREIGN_FILE: &str = "not from the present keyspace";
 
 fn with_hoster(test: impl FnOnce(&Hoster)) {
     if server_is_ours() {
@@ -120,7 +121,9 @@ fn a_half_restored_state_needs_force() {
 
         assert_refused(hoster, &meanwhile, "closed for a restore at that time");
         assert_refused(hoster, &format!("a {source}one"), "is unfinished");
+        let half = format!("a --from-snapshot={} --prefix=", hoster.save("root"));
         restore(hoster, &format!("a {source}"));
+        assert_refused(hoster, &half, "closed when the snapshot was saved");
         let after = mark_time(hoster);
         assert_refused(hoster, &meanwhile, "closed for a restore at that time");
         restore(hoster, &format!("a {after}"));
@@ -145,7 +148,7 @@ fn the_keys_of_a_tenant_are_deleted_also_after_its_user() {
 fn the_snapshot_of_a_neighbour_needs_force() {
     with_hoster(|hoster| {
         let [own, foreign] = ["a", "b"].map(|user| own_snapshot(hoster, user));
-        assert_refused(hoster, &format!("a {foreign}"), "that of the user \"b\"");
+        assert_refused(hoster, &format!("a {foreign}"), FOREIGN_FILE);
         apply(hoster, "apply", "a=/a/ c=/a/").expect("a shared keyspace");
         restore(hoster, &format!("c {own}"));
 
@@ -184,5 +187,47 @@ fn a_restore_of_two_keys_leaves_the_tenants_watchers_below_the_floor() {
         restore(hoster, &format!("a {source}"));
         let keyspaces = hoster.client("root").tenant_list().expect("a list").keyspaces;
         assert!(keyspaces[0].floor > resumed_at, "{keyspaces:?}");
+    });
+}
+
+#[test]
+fn the_snapshots_from_the_time_of_a_predecessor_with_the_same_name_need_force() {
+    with_hoster(|hoster| {
+        let own = own_snapshot(hoster, "a");
+        let whole = format!("--from-snapshot={} --prefix=", hoster.save("root"));
+        as_root(hoster, "tenant delete a --delete-keys --yes");
+        apply(hoster, "apply", "a=/a/").expect("a new tenant");
+        for source in [own, whole] {
+            assert_refused(hoster, &format!("a {source}"), FOREIGN_FILE);
+        }
+    });
+}
+
+#[test]
+fn a_restore_writes_nothing_for_the_successor_of_its_tenant() {
+    with_hoster(|hoster| {
+        let (mut process, _) = stalled_restore(hoster, &lose_large_keys(hoster));
+        process.pause();
+        hoster.limit(pb::PrefixLimit::default());
+        as_root(hoster, "tenant delete a --delete-keys --yes");
+        as_root(hoster, "user add c:c");
+        apply(hoster, "apply", "c=/a/").expect("a new tenant");
+        process.signal(Signal::CONT);
+        assert!(!process.wait_for_exit().success());
+        process.wait_for_line("the keyspace was removed");
+        assert!(contents(&hoster.client("c")).is_empty());
+    });
+}
+
+#[test]
+fn an_interrupted_migration_is_finished_also_after_its_user_has_got_the_keyspace() {
+    with_hoster(|hoster| {
+        let source = own_snapshot(hoster, "a");
+        let closure = pb::KeyspaceClosure { user: "c".to_owned(), ..Default::default() };
+        let action = Some(pb::tenant_keyspace_request::Action::Close(closure));
+        let request = pb::TenantKeyspaceRequest { prefix: "/c/".to_owned(), action };
+        hoster.client("root").tenant_keyspace(request).expect("a closure");
+        apply(hoster, "apply", "c=/c/").expect("it is reserved for this user");
+        restore(hoster, &format!("c {source} --keyspace=/c/"));
     });
 }

@@ -195,13 +195,13 @@ fn a_restore_that_another_has_overtaken_changes_nothing() {
     hoster.limit(pb::PrefixLimit::default());
     restore(&hoster, &format!("a {source}"));
     let tenant = hoster.client("a");
-    for key in ["one", "two"] {
-        tenant.put(key, "later").expect("the keyspace is open");
-    }
+    tenant.put("one", "later").expect("the keyspace is open");
+    // The first restore has planned to write this key if it is absent.
+    tenant.delete_prefix("two").expect("a deletion");
     first.signal(Signal::CONT);
     assert!(!first.wait_for_exit().success());
     first.wait_for_line("another restore of this keyspace has begun");
-    assert_eq!(Vec::from_iter(contents(&tenant).into_values()), ["later", "later"]);
+    assert_eq!(Vec::from_iter(contents(&tenant).into_values()), ["later"]);
 }
 
 #[test]
@@ -277,7 +277,8 @@ fn a_control_plane_migrates_with_its_prefix_and_leases_and_sees_no_revision_fall
     other.put("/registry/inside", "").expect("a put");
     let wide = format!("a --from-snapshot={file} --prefix=/registry");
     assert_refused(&hoster, &wide, "also matches \"/registry-other/secret\"");
-    restore(&hoster, &format!("a {source}"));
+    assert_refused(&hoster, &format!("a {source}"), "not from the present keyspace");
+    restore(&hoster, &format!("a {source} --force"));
     expected.insert("outside".into(), Bytes::new());
     assert!(contents(&other) == expected);
 }
@@ -297,7 +298,7 @@ fn an_empty_cluster_is_bumped_unasked_but_not_beyond_the_clock() {
     far.start_serving().save_snapshot(&far_file).expect("a snapshot");
     let beyond = format!("a --from-snapshot={} --prefix= --force", far_file.display());
     assert_refused(&hoster, &beyond, "beyond the clock");
-    restore(&hoster, &format!("a --from-snapshot={file} --prefix="));
+    restore(&hoster, &format!("c --from-snapshot={file} --prefix= --keyspace=/c/"));
     assert!(revision(&hoster.client("a")) > 1_000_000);
 }
 

@@ -2,6 +2,7 @@
 
 mod bump;
 mod doctor;
+mod recoveries;
 
 use std::path::Path;
 

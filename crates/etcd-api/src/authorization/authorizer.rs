@@ -257,11 +257,14 @@ impl Authorizer {
     ) -> Result<(), Error> {
         match self.views.check_unchanged(identity) {
             Err(refusal) if is_old_revision(&refusal) => {}
+            // A whole restore may have passed without a change of users, and the read may have seen a part of it.
+            Ok(()) if caller.scope().is_some() => {
+                return Ok(caller.check_keyspace(&self.views.auth.newest(), identity)?);
+            }
             result => return Ok(result?),
         }
         let store = self.views.auth.newest();
         let user = self.identify_again(caller, identity, &store)?;
-        // A whole restore may have passed, and the read may have seen a part of it.
         caller.check_keyspace(&store, &user)?;
         let check = |(key, end): (&Bytes, &Bytes)| store.check_keys(&user, Right::Read, key, end);
         Ok(ranges.into_iter().try_for_each(check)?)

@@ -21,7 +21,7 @@ const BEFORE_DAMAGED_KEY: &str = "the value of \"";
 pub(crate) struct Scope {
     pub(crate) prefix: String,
     pub(crate) namespace: Namespace,
-    /// How often the keyspace had been closed.
+    /// It changes whenever the keyspace is closed or created.
     epoch: u64,
     /// A bound of the bytes that the request has gained.
     added_bytes: AtomicUsize,

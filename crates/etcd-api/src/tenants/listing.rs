@@ -27,7 +27,7 @@ pub(super) fn list(views: &Views, only: Option<&str>, limits_only: bool) -> Tena
         list.default_rates =
             Some(UserRates { requests_per_second: rate.requests, bytes_per_second: rate.bytes });
         list.users = own
-            .map(|own| vec![TenantUser { keyspace: String::new(), ..own }])
+            .map(|own| vec![TenantUser { keyspace: String::new(), keyspace_id: 0, ..own }])
             .unwrap_or_else(|| {
                 let limited = limits.users.iter().map(|it| it.name.clone());
                 let names = BTreeSet::from_iter(limited.chain(store.user_names()));
@@ -61,6 +61,7 @@ fn user(views: &Views, store: &Store, name: String) -> TenantUser {
         permissions: roles.iter().flat_map(|role| store.permissions_of(role)).flatten().collect(),
         watchers: views.budget().watchers().of(&name),
         keyspace: store.keyspace_of(&name).unwrap_or_default().to_owned(),
+        keyspace_id: store.keyspace_id_of(&name),
         name,
     }
 }

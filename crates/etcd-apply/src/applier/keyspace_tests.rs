@@ -3,10 +3,11 @@
 use etcd_auth::Refusal as Denial;
 use etcd_auth::lease_owner;
 use etcd_mvcc::KeyRange;
+use etcd_namespace::Fence;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::tenant_keyspace_request::Action;
 use etcd_proto::etcdserverpb::*;
-use etcd_raft::StateMachine as _;
+use etcd_raft::{Payload, Proposal, StateMachine as _};
 use etcd_storage::{Batch, Table};
 use etcd_watch::{Filter, Interest, Notification};
 use futures_util::FutureExt as _;
@@ -50,9 +51,9 @@ fn close() -> Action {
     Action::Close(KeyspaceClosure::default())
 }
 
-fn leases(ids: &[i64]) -> Action {
+fn leases(ids: &[i64], epoch: u64) -> Action {
     let leases = ids.iter().map(|&id| LeaseGrantRequest { id, ttl: 60 });
-    Action::Grant(KeyspaceLeases { leases: leases.collect() })
+    Action::Grant(KeyspaceLeases { leases: leases.collect(), epoch })
 }
 
 fn txn(success: Vec<RequestOp>) -> InternalRaftRequest {
@@ -82,7 +83,9 @@ fn assert_breaks_rule<T: std::fmt::Debug>(outcome: Result<T, Refusal>) {
 
 impl Harness {
     fn change(&mut self, prefix: &str, action: Action) -> Result<Option<Keyspace>, Refusal> {
-        match self.apply_bytes(&[(change(prefix, action), ProposedBy::Here)]).remove(0)? {
+        let id = self.next_position().index;
+        let proposal = Proposal { id, command: change(prefix, action), awaited: true };
+        match self.apply_payload(Payload::Commands(vec![proposal])).remove(0)? {
             CommandResponse::Keyspace(response) => Ok(response.keyspace),
             other => panic!("{other:?}"),
         }
@@ -261,14 +264,15 @@ fn a_restore_grants_all_leases_or_none_and_its_end_revokes_those_without_keys() 
     let mut harness = member();
     harness.as_ann(grant(1)).unwrap();
     harness.apply_in("bob", "b/", grant(2)).unwrap();
-    assert_breaks_rule(harness.change("a/", leases(&[3])));
+    assert_breaks_rule(harness.change("a/", leases(&[3], 0)));
     let epochs = [(); 2].map(|()| harness.change("a/", close()).unwrap().unwrap().epoch);
+    assert_breaks_rule(harness.change("a/", leases(&[3], epochs[0])));
     for refused in [&[3, 2][..], &[3, 3], &[3, 0], &Vec::from_iter(3..1004)] {
-        harness.change("a/", leases(refused)).unwrap_err();
+        harness.change("a/", leases(refused, epochs[1])).unwrap_err();
         assert_eq!(harness.leases_of("a/"), [1]);
     }
     for _ in 0..2 {
-        harness.change("a/", leases(&[3, 4])).unwrap();
+        harness.change("a/", leases(&[3, 4], epochs[1])).unwrap();
     }
     harness.expect(command!(put: leased("a/k", 3)));
     assert_breaks_rule(harness.change("a/", Action::OpenEpoch(epochs[0])));
@@ -280,6 +284,34 @@ fn a_restore_grants_all_leases_or_none_and_its_end_revokes_those_without_keys() 
     harness.reopen();
     assert_eq!([harness.leases_of("a/"), harness.leases_of("b/")], [vec![3, 5], vec![2]]);
     assert_eq!(harness.floor("a/"), 2);
+}
+
+#[test]
+fn a_fenced_txn_is_written_only_while_its_closure_lasts() {
+    let mut harness = member();
+    let fenced = |epoch, key| TxnRequest {
+        compare: vec![Fence { prefix: "c/", epoch }.compare()],
+        success: vec![put(key, "")],
+        failure: Vec::new(),
+    };
+    let write = |harness: &mut Harness, request| harness.apply_as("root", command!(txn: request));
+    let nest = |request| TxnRequest {
+        success: vec![operation(Request::RequestTxn(request))],
+        ..TxnRequest::default()
+    };
+    let first = harness.change("c/", close()).unwrap().unwrap().epoch;
+    write(&mut harness, fenced(first, "c/1")).unwrap();
+    write(&mut harness, nest(fenced(first, "c/2"))).unwrap();
+    for action in [Action::OpenEpoch(first), Action::Remove(true), close(), close()] {
+        harness.change("c/", action).unwrap();
+        assert_breaks_rule(write(&mut harness, fenced(first, "c/3")));
+        assert_breaks_rule(write(&mut harness, nest(fenced(first, "c/3"))));
+    }
+    assert_eq!(harness.contents().matches("c/").count(), 2);
+
+    let mut unaware = without_rules();
+    write(&mut unaware, fenced(first, "c/1")).unwrap();
+    assert_eq!(unaware.contents(), "");
 }
 
 #[test]

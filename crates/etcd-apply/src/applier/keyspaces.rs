@@ -6,9 +6,11 @@ use std::sync::Arc;
 use etcd_auth::Refusal::KeyspaceRule;
 use etcd_auth::{Identity, Store, lease_owner};
 use etcd_lease::MAX_TTL_SECONDS;
+use etcd_namespace::Fence;
+use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::tenant_keyspace_request::Action;
 use etcd_proto::etcdserverpb::{
-    KeyspaceUser, LeaseGrantRequest, TenantKeyspaceRequest, TenantKeyspaceResponse,
+    KeyspaceLeases, KeyspaceUser, TenantKeyspaceRequest, TenantKeyspaceResponse, TxnRequest,
 };
 use etcd_storage::{Batch, Storage};
 
@@ -46,12 +48,12 @@ impl Applier {
         match action {
             Some(Action::Assign(user)) => self.assign(&prefix, &user, batch)?,
             Some(Action::Close(closure)) => {
-                let revision = self.writer.revision();
-                self.auth_mut().close_keyspace(&prefix, closure, revision, batch)?;
+                let (revision, id) = (self.writer.revision(), self.proposal_id);
+                self.auth_mut().close_keyspace(&prefix, closure, revision, id, batch)?;
             }
             Some(Action::OpenEpoch(epoch)) => self.open_keyspace(&prefix, epoch, batch)?,
             Some(Action::Remove(true)) => self.remove_keyspace(&prefix, batch)?,
-            Some(Action::Grant(grant)) => self.grant_all(&prefix, &grant.leases, batch)?,
+            Some(Action::Grant(grant)) => self.grant_all(&prefix, &grant, batch)?,
             Some(Action::BumpRevision(revision)) => self.bump(revision, batch)?,
             Some(Action::Remove(false)) | None => {
                 return Err(KeyspaceRule("the change of the keyspace has no action").into());
@@ -78,6 +80,19 @@ impl Applier {
         Ok(())
     }
 
+    /// Refuses a txn of a restore whose closure has ended. Otherwise it removes the fence, which as an ordinary comparison
+    /// never holds. A proxy may have nested the txn in one of its own.
+    pub(super) fn pass_fences(&self, txn: &mut TxnRequest) -> Result<(), Refusal> {
+        if let Some(Fence { prefix, epoch }) = txn.compare.last().and_then(Fence::of) {
+            self.auth.check_closure(prefix, epoch)?;
+            txn.compare.pop();
+        }
+        txn.success.iter_mut().try_for_each(|operation| match &mut operation.request {
+            Some(Request::RequestTxn(nested)) => self.pass_fences(nested),
+            _ => Ok(()),
+        })
+    }
+
     pub(super) fn auth_mut(&mut self) -> &mut Store {
         Arc::make_mut(&mut self.auth)
     }
@@ -92,8 +107,8 @@ impl Applier {
         if current != user.previous_prefix && current != prefix {
             return Err(Refusal::LimitsChanged);
         }
-        let revision = self.writer.revision();
-        Ok(self.auth_mut().assign_keyspace(&user.name, prefix, revision, batch)?)
+        let (revision, id) = (self.writer.revision(), self.proposal_id);
+        Ok(self.auth_mut().assign_keyspace(&user.name, prefix, revision, id, batch)?)
     }
 
     /// The restore has moved all keys to new leases. Revoking the old ones makes the renewals of their holders fail.
@@ -125,12 +140,10 @@ impl Applier {
     fn grant_all(
         &mut self,
         prefix: &str,
-        leases: &[LeaseGrantRequest],
+        KeyspaceLeases { leases, epoch }: &KeyspaceLeases,
         batch: &mut Batch,
     ) -> Result<(), Error> {
-        if self.auth.keyspace(prefix).is_none_or(|it| it.is_open) {
-            return Err(KeyspaceRule("leases can be granted only for a closed keyspace").into());
-        }
+        self.auth.check_closure(prefix, *epoch)?;
         if leases.len() > MAX_LEASES {
             return Err(KeyspaceRule("one call can grant at most 1,000 leases").into());
         }

@@ -73,6 +73,11 @@ impl LogClock {
         self.latest_micros
     }
 
+    /// Whether an entry of this cluster has had a time.
+    pub(crate) fn has_time(&self) -> bool {
+        self.latest_micros != 0
+    }
+
     pub(crate) fn save(&mut self, batch: &mut Batch) {
         if self.saved_micros != self.latest_micros {
             self.saved_micros = self.latest_micros;

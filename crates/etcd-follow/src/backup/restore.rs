@@ -347,7 +347,14 @@ impl Restore<'_> {
         if found != moment.revision {
             return Err(Error::Outdated(format!("the state at {moment} has revision {found}")));
         }
-        state.users.save(storage)?;
+        let closed = state.users.save(storage)?;
+        if let Some(first) = closed.first() {
+            self.progress.print(&format!(
+                "{} of the keyspaces, first {first:?}, will be closed, since this state is from within their restore, or \
+                 from before them. Once the cluster runs, `etcdctl doctor` says what to do",
+                closed.len()
+            ));
+        }
         if state.plan.bump > 0 {
             bump_state(storage, state.plan.revision())?;
         }

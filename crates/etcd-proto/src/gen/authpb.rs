@@ -23,6 +23,9 @@ pub struct User {
     /// Not etcd's, which skips it. The prefix that members add to all keys of this user, which then has no role.
     #[prost(string, tag = "10100")]
     pub keyspace: ::prost::alloc::string::String,
+    /// The id of that keyspace. A restore may take the row of the prefix from a time when it was another tenant's.
+    #[prost(uint64, tag = "10101")]
+    pub keyspace_id: u64,
 }
 /// The right to read or write one key or one range of keys.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

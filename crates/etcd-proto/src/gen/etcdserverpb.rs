@@ -6168,7 +6168,7 @@ pub struct Keyspace {
     /// The compact revision that its users see, or -1 if they have none of their own.
     #[prost(int64, tag = "3")]
     pub floor: i64,
-    /// Counts how often it was closed.
+    /// The id of the proposal that has last closed it, or else created it. So no two closures have the same epoch.
     #[prost(uint64, tag = "4")]
     pub epoch: u64,
     /// The revision at which it was first open, or zero. The changes up to it may be those of an earlier tenant.
@@ -6186,6 +6186,9 @@ pub struct Keyspace {
     /// The `key_prefix` of its last closure.
     #[prost(string, tag = "9")]
     pub restored_prefix: ::prost::alloc::string::String,
+    /// The id of the proposal that has created it. It tells its tenant from all others, also in other clusters.
+    #[prost(uint64, tag = "10")]
+    pub id: u64,
 }
 /// One change of a keyspace. It is also the command of TenantKeyspace.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6203,7 +6206,7 @@ pub mod tenant_keyspace_request {
         /// user's keyspace away.
         #[prost(message, tag = "2")]
         Assign(super::KeyspaceUser),
-        /// Closes it and raises its epoch. It is created closed if it is missing.
+        /// Closes it with a new epoch. It is created closed if it is missing.
         #[prost(message, tag = "3")]
         Close(super::KeyspaceClosure),
         /// Opens it if it still has this epoch, with the current revision as its floor. Its leases without keys are revoked.
@@ -6238,12 +6241,18 @@ pub struct KeyspaceClosure {
     /// It changes only the keys with this prefix, as the user sees them.
     #[prost(string, tag = "2")]
     pub key_prefix: ::prost::alloc::string::String,
+    /// If set, the closure is refused unless the keyspace still has this id. Zero means that it must not exist.
+    #[prost(uint64, optional, tag = "3")]
+    pub id: ::core::option::Option<u64>,
 }
 /// At most 1,000 leases, each with its id.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyspaceLeases {
     #[prost(message, repeated, tag = "1")]
     pub leases: ::prost::alloc::vec::Vec<LeaseGrantRequest>,
+    /// They are refused unless the keyspace is closed at this epoch.
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
 }
 /// The change is committed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6323,6 +6332,9 @@ pub struct TenantUser {
     /// The prefix of its keyspace, or empty. Only root sees it.
     #[prost(string, tag = "10")]
     pub keyspace: ::prost::alloc::string::String,
+    /// The id of that keyspace, whose row may be missing.
+    #[prost(uint64, tag = "11")]
+    pub keyspace_id: u64,
 }
 /// What a prefix holds.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

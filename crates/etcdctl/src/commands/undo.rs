@@ -242,14 +242,9 @@ pub(super) async fn carry_out(
             check(args, doubt)?;
         }
     }
-    let ended = writes::execute(
-        &reader.client,
-        &mut steps,
-        &|_, kv| Ok(kv.value.clone()),
-        writes::Start::ManyKeys,
-        advice,
-    )
-    .await;
+    let ended =
+        writes::execute(&reader.client, &mut steps, &|_, kv| Ok(kv.value.clone()), None, advice)
+            .await;
     services::accept_repairs(reader, &mut steps).await;
     let written: Revisions = steps.iter().filter_map(Step::written_at).collect();
     let reverse = written.0.first().map(|first| match has_history {

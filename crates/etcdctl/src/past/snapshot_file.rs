@@ -8,8 +8,9 @@ use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use etcd_bolt::{BoltReader, Bucket, Content};
 use etcd_cli::Failure;
-use etcd_proto::KEYSPACE_USER_KEY;
+use etcd_proto::etcdserverpb::Keyspace;
 use etcd_proto::mvccpb::KeyValue;
+use etcd_proto::{KEYSPACE_ID_KEY, KEYSPACE_ROWS};
 use prost::Message;
 
 use crate::Result;
@@ -94,16 +95,28 @@ impl SnapshotFile<'_> {
         Ok(revision.max(compact_revision))
     }
 
-    /// The user that has saved it, if it is the snapshot of a keyspace.
-    pub(crate) fn keyspace_user(&self) -> Result<Option<String>> {
-        let mut user = None;
+    /// The id of the keyspace, if it is a tenant's snapshot.
+    pub(crate) fn keyspace_id(&self) -> Result<Option<u64>> {
+        let mut id = None;
         self.for_each_row("meta", |key, value| {
-            if key == KEYSPACE_USER_KEY {
-                user = Some(String::from_utf8_lossy(&value).into_owned());
+            if key == KEYSPACE_ID_KEY {
+                id = value.first_chunk().copied().map(u64::from_be_bytes);
             }
             Ok(())
         })?;
-        Ok(user)
+        Ok(id)
+    }
+
+    /// The rows of the keyspaces, if it is root's snapshot.
+    pub(crate) fn keyspaces(&self) -> Result<Vec<Keyspace>> {
+        let mut rows = Vec::new();
+        self.for_each_row("cluster", |key, value| {
+            if key.starts_with(KEYSPACE_ROWS) {
+                rows.push(self.decode(value)?);
+            }
+            Ok(())
+        })?;
+        Ok(rows)
     }
 
     /// Passes the values of a bucket to `visit`. A missing bucket has none.

@@ -3,7 +3,7 @@
 //! etcdctl adds the prefix itself. A proxy or etcd would drop a header that asks for it, and `undo` would then write
 //! the wrong keys.
 
-use etcd_cli::{Failure, Flag, Kind, ParsedArgs, quote};
+use etcd_cli::{Failure, Flag, Kind, ParsedArgs, quote, shell_word};
 use etcd_client_core::Client;
 use etcd_namespace::Namespace;
 use etcd_proto::etcdserverpb::{TenantListRequest, TenantListResponse};
@@ -17,6 +17,19 @@ pub(crate) const FLAG: Flag = Flag::new(
     "",
     "as root, use the keyspace of this user, also before its own compactions",
 );
+
+/// The history of a restored cluster begins with its restore. The backup has the time before in another timeline.
+pub(crate) const EARLIER_TIMELINE: &str =
+    "For a time before the last restore of the cluster, take the keys from the continuous backup:";
+
+/// The commands that follow [`EARLIER_TIMELINE`]. With a bump in the file, the cluster would need one too.
+pub(crate) fn commands_for_earlier_timeline(user: &str) -> [String; 2] {
+    let user = shell_word(user.as_bytes());
+    [
+        "etcdutl backup restore URL --to-time TIME --bump-revision 0 --to-snapshot FILE".to_owned(),
+        format!("etcdctl tenant restore {user} --from-snapshot FILE --prefix ''"),
+    ]
+}
 
 /// Checks the flag of a command that can also read a file, whose keys already have the names to use.
 pub(crate) fn check(args: &ParsedArgs) -> Result {

@@ -10,6 +10,8 @@ use crate::past::reader::PastReader;
 
 /// Clocks that differ by no more than this count as the same.
 const MAX_SKEW_MICROS: i64 = 2_000_000;
+/// The start of the error for a time that the history does not have.
+pub(crate) const UNKNOWN_REVISION: &str = "the revision at that time is unknown";
 
 /// The value of a flag.
 #[derive(Clone, Copy)]
@@ -58,7 +60,7 @@ impl GivenTime {
         }
         if !found.is_exact {
             return Err(Failure::error(format!(
-                "the revision at that time is unknown: {} is compacted and in no archive, or has no \
+                "{UNKNOWN_REVISION}: {} is compacted and in no archive, or has no \
                  time. Find one with `etcdctl history` and use {flag}, or use --from-snapshot",
                 time::format(found.time_micros)
             )));

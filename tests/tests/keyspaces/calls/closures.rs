@@ -18,7 +18,7 @@ fn a_closed_keyspace_serves_nothing_but_the_status() {
 }
 
 #[test]
-fn a_closure_also_ends_the_streams_of_a_jwt() {
+fn a_closure_ends_the_streams_of_a_jwt_but_outdates_none() {
     let fixture = Fixture::new();
     let key = fixture.home().join("jwt");
     std::fs::write(&key, "a secret that is long enough for its method").unwrap();
@@ -36,7 +36,6 @@ async fn check_closure(hosted: &Hosted) {
     let epoch =
         hosted.change_keyspace(ANN, Action::Close(pb::KeyspaceClosure::default())).await.epoch;
     assert_refused(own.next().await, Code::Unavailable, CLOSED);
-    ann.log_in_again().await;
     let renewals = stream::iter([pb::LeaseKeepAliveRequest { id }]);
     for refused in [
         ann.kv().range(all_keys()).await.map(drop),
@@ -54,13 +53,10 @@ async fn check_closure(hosted: &Hosted) {
     }
     MaintenanceClient::new(ann.channel()).status(pb::StatusRequest {}).await.expect("a status");
 
-    bob.log_in_again().await;
     bob.put("k", "bob's").await;
     assert_eq!(texts(&neighbours.events(1).await[0].kv), ["k=bob's"]);
-    hosted.root.log_in_again().await;
     let restored = hosted.root.put(&format!("{ANN}k"), "restored").await;
     hosted.change_keyspace(ANN, Action::OpenEpoch(epoch)).await;
-    ann.log_in_again().await;
     let resumed = ann.watch(all_events(revision + 1)).await.unwrap().next().await.unwrap();
     assert_eq!(resumed.compact_revision, restored);
     assert_eq!(texts(&ann.range(all_keys()).await), ["k=restored"]);

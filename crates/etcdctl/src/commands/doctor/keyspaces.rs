@@ -14,6 +14,7 @@ use super::survey::{Health, Member, Survey};
 use super::tenants::bounded;
 use crate::commands::tenant::keyspaces::MIN_RETENTION_SECONDS;
 use crate::output::word;
+use crate::past::tenant::{EARLIER_TIMELINE, commands_for_earlier_timeline};
 use crate::usage::Usage;
 
 /// The longest time between two automatic compactions.
@@ -51,9 +52,14 @@ fn closed(tenants: &TenantListResponse) -> Vec<Finding> {
         .map(|keyspace| {
             let message =
                 format!("the keyspace {} is closed, so its calls fail", word(&keyspace.prefix));
-            Finding::new("keyspace-closed", message).note(
+            let finding = Finding::new("keyspace-closed", message).note(
                 "Unless its `etcdctl tenant restore` is still running, run that command again.",
-            )
+            );
+            let Some(user) = tenants.users.iter().find(|it| it.keyspace == keyspace.prefix) else {
+                return finding;
+            };
+            let [save, restore] = commands_for_earlier_timeline(&user.name);
+            finding.note(EARLIER_TIMELINE).run(save).run(restore)
         })
         .collect()
 }

@@ -175,7 +175,7 @@ impl Assignment {
             ),
             _ if self.old == self.new => format!(
                 "keyspace {new} of user {user} is missing, as after a restore to a time before it, so its clients \
-                 may find it empty: `etcdctl tenant restore` fills it"
+                 may find it empty, or with an earlier tenant's keys: `etcdctl tenant restore` fills it"
             ),
             _ => format!("user {user} no longer finds the keys of its keyspace {old}: {RESTART}"),
         })

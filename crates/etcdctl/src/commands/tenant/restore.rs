@@ -86,7 +86,7 @@ async fn restore(args: &ParsedArgs) -> Result {
     if is_dry_run { report.show_plan(&steps) } else { report.show_sum(&steps) }?;
     let sources = origin.cluster_revisions;
     doubts.extend(room::shortages(&reader, &steps, room::advice(&reader, &sources)).await?);
-    check_largest(&reader, &target, &steps).await?;
+    check_largest(&reader, &keyspace, &target, &steps).await?;
     announce_time(&keyspace, &steps);
     drop(steps);
 
@@ -116,10 +116,15 @@ async fn restore(args: &ParsedArgs) -> Result {
 }
 
 /// Fails if a value is too large to be written. Otherwise that would show only once the keyspace is closed.
-async fn check_largest(reader: &PastReader, target: &Target, steps: &[Step]) -> Result {
+async fn check_largest(
+    reader: &PastReader,
+    keyspace: &Keyspace,
+    target: &Target,
+    steps: &[Step],
+) -> Result {
     let puts = steps.iter().filter(|step| step.target.is_some());
     let Some(largest) = puts.max_by_key(|step| step.target_bytes) else { return Ok(()) };
-    if writes::fits(&reader.client, largest, &|key, _| target.value(key)).await? {
+    if writes::fits(&reader.client, &keyspace.prefix, largest, &|key, _| target.value(key)).await? {
         return Ok(());
     }
     Err(Failure::error(format!("nothing was written: {}", plan::too_large(largest))))

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use etcd_cli::Failure;
 use etcd_client_core::Client;
 use etcd_client_core::error::Error;
+use etcd_namespace::Fence;
 use etcd_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
@@ -28,14 +29,6 @@ const INTERRUPTED: &str = "interrupted: run it again to write the rest";
 /// Supplies the value of a key's target, right before it is written.
 pub(crate) type ValueOf<'v> = &'v dyn Fn(&Bytes, &KeyValue) -> Result<Bytes>;
 
-/// What the first txn that succeeds may write.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Start {
-    /// So several keys take at least two revisions.
-    OneKey,
-    ManyKeys,
-}
-
 /// When a step is written if a quota is short. A member does not count the room that a txn makes for that txn's own puts.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Turn {
@@ -45,12 +38,12 @@ enum Turn {
 }
 
 /// Sets the status of each step that it tries. A signal ends it after the txns in flight. `advice` says what to
-/// do for a lack of space.
+/// do for a lack of space. The restore of a keyspace gives its `fence`, which each txn then has.
 pub(crate) async fn execute(
     client: &Client,
     steps: &mut [Step],
     value_of: ValueOf<'_>,
-    mut start: Start,
+    fence: Option<Fence<'_>>,
     advice: impl Future<Output = &'static str>,
 ) -> Result {
     let planned = || steps.iter().filter(|step| step.status == Status::Planned);
@@ -70,8 +63,12 @@ pub(crate) async fn execute(
     let count = stages.iter().map(Vec::len).sum::<usize>();
     let bar = progress_bar(count as u64, "{wide_bar} {pos}/{len}");
     let mut interrupted = interruption()?;
+    let txn_keys = TXN_KEYS - usize::from(fence.is_some());
     let mut pending =
-        Vec::from_iter(stages.iter_mut().flat_map(|it| it.chunks_mut(TXN_KEYS)).rev());
+        Vec::from_iter(stages.iter_mut().flat_map(|it| it.chunks_mut(txn_keys)).rev());
+    // After a restore of one revision the tenant's watchers resume at the floor, and do not list again. Those of
+    // Kubernetes can miss objects that change together. So a restore writes its first key alone.
+    let mut wants_one_key = fence.is_some();
     while let Some(batch) = pending.pop() {
         if (&mut interrupted).now_or_never().is_some() {
             return Err(Failure::interrupted(INTERRUPTED));
@@ -79,17 +76,17 @@ pub(crate) async fn execute(
         // Each of Kubernetes' objects gets a txn of its own, and those of a batch are in flight together. A batch
         // that is too much for that gets halved.
         let is_apart = batch[0].kubernetes.is_some();
-        let is_too_much = start == Start::OneKey || (is_apart && !fits_in_flight(batch, pace));
+        let is_too_much = wants_one_key || (is_apart && !fits_in_flight(batch, pace));
         if is_too_much && batch.len() > 1 {
             pending.extend(halves(batch));
             continue;
         }
         let txns = if is_apart { batch.chunks_mut(1).collect() } else { vec![batch] };
-        let writes = join_all(txns.iter().map(|txn| write(client, txn, value_of, pace)));
+        let writes = join_all(txns.iter().map(|txn| write(client, txn, value_of, fence, pace)));
         let (outcomes, is_interrupted) = finish(client, writes, &mut interrupted).await;
         let mut first_error = None;
         if outcomes.iter().any(|it| matches!(it, Ok(Status::Written(_)))) {
-            start = Start::ManyKeys;
+            wants_one_key = false;
         }
         for (txn, outcome) in txns.into_iter().zip(outcomes) {
             match outcome {
@@ -196,6 +193,7 @@ async fn write(
     client: &Client,
     batch: &[&mut Step],
     value_of: ValueOf<'_>,
+    fence: Option<Fence<'_>>,
     pace: Pace,
 ) -> Result<Status, Error> {
     let is_too_large = |bytes: usize| batch.len() > 1 && bytes > pace.bytes_at_once();
@@ -204,8 +202,9 @@ async fn write(
         return Ok(Status::TooLarge);
     }
     let success = batch.iter().map(|step| operation(step, value_of)).collect::<Result<_>>();
+    let guards = batch.iter().map(|step| guard(&step.key, step.mod_revision));
     let txn = TxnRequest {
-        compare: batch.iter().map(|step| guard(&step.key, step.mod_revision)).collect(),
+        compare: guards.chain(fence.map(Fence::compare)).collect(),
         success: success.map_err(|failure| Error::Other(failure.message))?,
         failure: Vec::new(),
     };
@@ -215,11 +214,18 @@ async fn write(
     send(client, txn).await
 }
 
-/// Whether the txn of one step is within the limits for requests. No call tells those of a member, so this sends the
-/// txn with a comparison that fails.
-pub(crate) async fn fits(client: &Client, step: &Step, value_of: ValueOf<'_>) -> Result<bool> {
+/// Whether the txn of one step in a keyspace is within the limits for requests. No call tells those of a member, so this
+/// sends the txn with comparisons that fail.
+pub(crate) async fn fits(
+    client: &Client,
+    keyspace: &str,
+    step: &Step,
+    value_of: ValueOf<'_>,
+) -> Result<bool> {
+    // Only as the last comparison would it make the member refuse the txn.
+    let fence = Fence { prefix: keyspace, epoch: 0 }.compare();
     let txn = TxnRequest {
-        compare: vec![guard(&step.key, i64::MAX)],
+        compare: vec![fence, guard(&step.key, i64::MAX)],
         success: vec![operation(step, value_of)?],
         failure: Vec::new(),
     };

@@ -7,8 +7,8 @@ use etcd_client_core::key_range::with_prefix;
 use etcd_namespace::Namespace;
 use etcd_proto::etcdserverpb::tenant_keyspace_request::Action;
 use etcd_proto::etcdserverpb::{
-    self, KeyspaceClosure, RangeRequest, TenantKeyspaceRequest, TenantListRequest,
-    TenantListResponse, TenantUpgradeRequest,
+    self, KeyspaceClosure, RangeRequest, TenantKeyspaceRequest, TenantListResponse,
+    TenantUpgradeRequest,
 };
 
 use crate::Result;
@@ -61,18 +61,23 @@ impl Keyspace {
         Keys::range(key, range_end)
     }
 
-    /// Doubts a keyspace that the user is yet to get, if it may have the keys of another tenant.
+    /// Doubts a keyspace that the user is yet to get, or whose row is missing, if it may have the keys of another tenant.
     pub(super) async fn doubt_owner(&self, reader: &PastReader) -> Result<Option<String>> {
-        let reserved_for = self.stored().map_or("", |it| it.reserved_for.as_str());
-        if self.is_assigned || reserved_for == self.user {
+        let reserved_for = self.reserved_for();
+        if self.stored().is_some_and(|it| self.is_own(it.id)) {
             return Ok(None);
         }
         let prefix = quote(&self.prefix);
         if !reserved_for.is_empty() {
             return Ok(Some(format!("{prefix} has the keys of the user {}", quote(reserved_for))));
         }
-        let count = count(reader, self.keys("")).await?;
-        Ok((count > 0).then(|| format!("{prefix} has {count} keys, which may be another tenant's")))
+        let mut foreign = count(reader, self.keys("")).await?;
+        if self.is_assigned {
+            // The cluster was restored to a time before this tenant, so only the keys that stay can do harm.
+            foreign -= count(reader, self.keys(&self.key_prefix)).await?;
+        }
+        Ok((foreign > 0)
+            .then(|| format!("{prefix} has {foreign} keys, which may be another tenant's")))
     }
 
     /// Doubts a restore that would open the keyspace, although it covers only a part of an unfinished one.
@@ -95,15 +100,30 @@ impl Keyspace {
         })
     }
 
-    /// Doubts the snapshot of a keyspace that a user of another one has saved. A new keyspace takes any.
-    pub(super) fn doubt_saver(&self, saver: &str) -> Option<String> {
-        let is_own = tenant::keyspace_of(&self.tenants, saver) == Some(self.prefix.as_str());
-        (self.is_assigned && !is_own).then(|| {
+    /// Doubts a snapshot that is not this keyspace's. Any may fill a keyspace that is new, or whose migration is unfinished.
+    pub(super) fn doubt_foreign_file(&self) -> Option<String> {
+        let was_never_open = self.stored().is_some_and(|it| it.create_revision == 0);
+        (self.is_assigned && !was_never_open).then(|| {
             format!(
-                "the snapshot is that of the user {}, which does not have this keyspace",
-                quote(saver)
+                "the snapshot is not from the present keyspace of the user {}, so its keys may be another tenant's",
+                quote(&self.user)
             )
         })
+    }
+
+    /// Zero if the keyspace is yet to be created.
+    pub(super) fn id(&self) -> u64 {
+        let of_user = || self.tenants.users.iter().find(|it| it.name == self.user);
+        self.stored().map_or_else(|| of_user().map_or(0, |it| it.keyspace_id), |it| it.id)
+    }
+
+    /// Whether this is the id of the keyspace, and that is the user's or reserved for it.
+    pub(super) fn is_own(&self, id: u64) -> bool {
+        id == self.id() && (self.is_assigned || self.reserved_for() == self.user)
+    }
+
+    fn reserved_for(&self) -> &str {
+        self.stored().map_or("", |it| it.reserved_for.as_str())
     }
 
     fn stored(&self) -> Option<&etcdserverpb::Keyspace> {
@@ -115,8 +135,11 @@ impl Keyspace {
         if self.stored().is_none() {
             client.timed().call(TenantUpgradeRequest { dry_run: false }).await?;
         }
-        let closure =
-            KeyspaceClosure { user: self.user.clone(), key_prefix: self.key_prefix.clone() };
+        let closure = KeyspaceClosure {
+            user: self.user.clone(),
+            key_prefix: self.key_prefix.clone(),
+            id: Some(self.id()),
+        };
         let request = self.request(Action::Close(closure));
         Ok(client.timed().call(request).await?.keyspace.unwrap_or_default().epoch)
     }
@@ -124,13 +147,6 @@ impl Keyspace {
     pub(super) async fn change(&self, client: &Client, action: Action) -> Result {
         client.timed().call(self.request(action)).await?;
         Ok(())
-    }
-
-    /// Whether no other restore has closed or opened it since the closure with this epoch.
-    pub(super) async fn is_closed_by(&self, client: &Client, epoch: u64) -> Result<bool> {
-        let list = client.timed().call(TenantListRequest { limits_only: true }).await?;
-        let now = list.keyspaces.iter().find(|it| it.prefix == self.prefix);
-        Ok(now.is_some_and(|it| !it.is_open && it.epoch == epoch))
     }
 
     fn request(&self, action: Action) -> TenantKeyspaceRequest {

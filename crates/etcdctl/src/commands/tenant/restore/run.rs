@@ -1,6 +1,8 @@
 //! Closes a keyspace, writes its target, and opens it.
 
 use etcd_cli::{Failure, print_error, quote};
+use etcd_namespace::Fence;
+use etcd_proto::RESTORE_SUPERSEDED;
 use etcd_proto::etcdserverpb::KeyspaceLeases;
 use etcd_proto::etcdserverpb::tenant_keyspace_request::Action;
 
@@ -17,7 +19,6 @@ use crate::terminal::interruption;
 const GRANTED_LEASES: usize = 1000;
 /// Each further round follows a txn without an answer, an expired lease, or a key that root has changed meanwhile.
 const MAX_ROUNDS: usize = 10;
-const SUPERSEDED: &str = "another restore of this keyspace has begun, so this one ends";
 
 pub(super) struct Restore<'r> {
     /// It has the keys to restore.
@@ -35,6 +36,10 @@ impl Restore<'_> {
     pub(super) async fn run(mut self, command: &str) -> Result {
         let name = quote(&self.keyspace.prefix);
         let unfinished = |failure: Failure, state: &str| {
+            // Running this again would take back what the tenant has written since the other restore.
+            if failure.message.contains(RESTORE_SUPERSEDED) {
+                return Failure::error(RESTORE_SUPERSEDED);
+            }
             let advice = format!("The keyspace {name} {state}. To finish the restore: {command}");
             Failure { message: format!("{}\n{advice}", failure.message), ..failure }
         };
@@ -53,13 +58,7 @@ impl Restore<'_> {
             () = interrupted => return Err(unfinished(Failure::interrupted("interrupted"), "stays closed")),
             written = self.write(epoch) => written,
         };
-        if let Err(failure) = written {
-            // Running this again would take back what the tenant has written since the other restore.
-            return Err(match self.keyspace.is_closed_by(&self.reader.client, epoch).await {
-                Ok(false) => Failure::error(SUPERSEDED),
-                _ => unfinished(failure, "stays closed"),
-            });
-        }
+        written.map_err(|failure| unfinished(failure, "stays closed"))?;
         let opened = self.keyspace.change(&self.reader.client, Action::OpenEpoch(epoch)).await;
         opened.map_err(|failure| unfinished(failure, "may still be closed"))
     }
@@ -72,33 +71,27 @@ impl Restore<'_> {
         }
         let mut steps = plan::of_all_keys(self.reader, &mut self.target).await?;
         for leases in self.target.leases.chunks(GRANTED_LEASES) {
-            let grant = Action::Grant(KeyspaceLeases { leases: leases.to_vec() });
+            let grant = Action::Grant(KeyspaceLeases { leases: leases.to_vec(), epoch });
             self.keyspace.change(client, grant).await?;
         }
         for _ in 0..MAX_ROUNDS {
-            // If the closure has lasted until now, the guards of the steps protect all that is written after it.
-            if !self.keyspace.is_closed_by(client, epoch).await? {
-                return Err(Failure::error(SUPERSEDED));
-            }
             if steps.is_empty() {
                 return Ok(());
             }
-            steps = self.write_round(steps).await?;
+            steps = self.write_round(steps, epoch).await?;
         }
         Err(Failure::error("the cluster keeps failing writes, or root keeps changing these keys"))
     }
 
     /// Returns the steps that are left.
-    async fn write_round(&mut self, mut steps: Vec<Step>) -> Result<Vec<Step>> {
+    async fn write_round(&mut self, mut steps: Vec<Step>, epoch: u64) -> Result<Vec<Step>> {
         // A key with a short lease is written before that runs out.
         steps.sort_by_key(|step| !step.is_leased);
         let advice = room::advice(self.reader, &self.sources);
         let client = &self.reader.client;
-        // After a restore of one revision the tenant's watchers resume at the floor, and do not list again. Those of
-        // Kubernetes can miss objects that change together.
-        let start = writes::Start::OneKey;
+        let fence = Some(Fence { prefix: &self.keyspace.prefix, epoch });
         let ended =
-            writes::execute(client, &mut steps, &|key, _| self.target.value(key), start, advice)
+            writes::execute(client, &mut steps, &|key, _| self.target.value(key), fence, advice)
                 .await;
         // After a txn without an answer, as when the leader changes, the next round finds out what is missing.
         if !steps.iter().any(|step| step.status == Status::Unknown) {

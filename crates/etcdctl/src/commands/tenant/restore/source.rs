@@ -15,10 +15,13 @@ use crate::arguments::conflict;
 use crate::commands::undo::plan::compacted;
 use crate::past::reader::{PastReader, Replayed, Values, detach, is_lost};
 use crate::past::snapshot_file::{Record, SnapshotFile};
-use crate::past::time::{Found, GivenTime};
+use crate::past::tenant::{EARLIER_TIMELINE, commands_for_earlier_timeline};
+use crate::past::time::{Found, GivenTime, UNKNOWN_REVISION};
 
 /// How many leases are looked up at a time.
 const CONCURRENT_LOOKUPS: usize = 16;
+const CLOSED_IN_FILE: &str =
+    "the keyspace was closed when the snapshot was saved, so its keys may be half restored";
 
 pub(super) enum Source {
     Time(GivenTime),
@@ -90,8 +93,14 @@ async fn read_history(
     time: GivenTime,
     target: &mut Target,
 ) -> Result<Origin> {
-    let Found { revision, time_micros, .. } =
-        time.exactly(reader, "`etcdctl undo --tenant NAME --to-revision`").await?;
+    let found = time.exactly(reader, "`etcdctl undo --tenant NAME --to-revision`").await;
+    let Found { revision, time_micros, .. } = found.map_err(|failure| {
+        if !failure.message.starts_with(UNKNOWN_REVISION) {
+            return failure;
+        }
+        let commands = commands_for_earlier_timeline(&keyspace.user).join("\n  ");
+        Failure::error(format!("{}\n{EARLIER_TIMELINE}\n  {commands}", failure.message))
+    })?;
     let time = time::format(time_micros);
     print_error(&format!(
         "Taking the keyspace {} back to {time}, which is revision {revision}.\n",
@@ -145,7 +154,7 @@ async fn read_revision(reader: &PastReader, revision: i64, target: &mut Target) 
     lost.values().try_for_each(|kv| target.put(&kv.key, kv, 0))
 }
 
-/// If the user has a keyspace in the file, as in root's snapshot of this cluster, only that is read.
+/// Of root's snapshot, only this keyspace is read, or else the one that a user of the same name has there.
 fn read_file(
     path: &Path,
     prefix: &str,
@@ -159,7 +168,10 @@ fn read_file(
             keyspaces.insert(String::from_utf8_lossy(&user.name).into_owned(), user.keyspace);
         }
     })?;
-    let own = keyspaces.get(&keyspace.user).map_or("", String::as_str);
+    let rows = file.keyspaces()?;
+    let own_row = rows.iter().find(|row| keyspace.is_own(row.id));
+    let own = own_row.map(|row| &row.prefix).or(keyspaces.get(&keyspace.user));
+    let own = own.map_or("", String::as_str);
     let wanted = format!("{own}{prefix}");
     let revision = file.for_each_record(|Record { is_deletion, kv, .. }| {
         if !kv.key.starts_with(wanted.as_bytes()) || kv.key.len() == own.len() {
@@ -190,9 +202,12 @@ fn read_file(
     target.replace_leases(&granted_seconds);
 
     let foreign = own.is_empty().then(|| foreign_keyspace(&keyspaces, prefix)).flatten();
-    let saver = file.keyspace_user()?.and_then(|saver| keyspace.doubt_saver(&saver));
-    let doubts =
-        [foreign, saver, sibling_key(target, keyspace, prefix)].into_iter().flatten().collect();
+    let is_own = own_row.is_some() || file.keyspace_id()?.is_some_and(|id| keyspace.is_own(id));
+    let other = keyspace.doubt_foreign_file().filter(|_| !is_own);
+    let is_whole = own.is_empty() || rows.iter().any(|row| row.prefix == own && row.is_open);
+    let closed = (!is_whole).then(|| CLOSED_IN_FILE.to_owned());
+    let sibling = sibling_key(target, keyspace, prefix);
+    let doubts = [foreign, other, closed, sibling].into_iter().flatten().collect();
     let absolute = std::path::absolute(path)?;
     let flag = format!("--from-snapshot={}", shell_word(absolute.as_os_str().as_encoded_bytes()));
     Ok(Origin { revision, flag, cluster_revisions: Vec::new(), doubts })
