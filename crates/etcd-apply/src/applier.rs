@@ -2,6 +2,7 @@
 
 mod slow_log;
 mod keyspaces;
+mod clock;
 mod state_machine;
 #[cfg(test)]
 mod lease_tests;
@@ -50,7 +51,6 @@ use crate::auth::AuthCommand;
 use crate::auth::log::AuthLog;
 use crate::authors::field::take_author;
 use crate::authors::log_clock::LogClock;
-use crate::authors::reader::Authors;
 use crate::authors::row::Authorship;
 use crate::authors::writer::AuthorWriter;
 use crate::command::Command;
@@ -241,22 +241,6 @@ impl Applier {
             results.deliver(selections, self.storage.internals().freeze_revisions());
         }
         Ok(replies)
-    }
-
-    /// A restore bumps the revision without an entry, so the first entry with a time dates it. Otherwise no time before the
-    /// next write would mean a revision.
-    fn advance_clock(&mut self, entry: &Entry, time: i64, batch: &mut Batch) -> Result<(), Error> {
-        let (revision, had_time) = (self.writer.revision(), self.clock.has_time());
-        self.time_micros = self.clock.advance(entry, time, revision, batch);
-        let is_first_time = !had_time && self.clock.has_time();
-        if is_first_time
-            && revision == self.writer.compact_revision()
-            && Authors::new(&self.storage).get(revision)?.is_none()
-        {
-            let time_micros = self.time_micros;
-            self.authors.add(Authorship { revision, time_micros, author: Bytes::new() }, batch);
-        }
-        Ok(())
     }
 
     /// Makes the committed keys visible to readers. The committed users and roles are announced
