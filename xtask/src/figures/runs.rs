@@ -24,7 +24,7 @@ const DIRECTORY: &str = "figures";
 const BESIDE_ETCD: [&str; 12] = [
     "--only=kubernetes --runs=3 --duration=10",
     "--only=idle,ordinary-day,control-plane,requests,watch,leases --runs=5 --duration=5",
-    "--load=put, Go library --load=get by etcd's benchmark --runs=10 --duration=3",
+    "--load=put, Go library --load=put, Go library, 16 clients --load=get by etcd's benchmark --load=get, Go library, 16 clients --runs=10 --duration=3",
     "--only=interfaces --runs=3 --duration=6",
     "--only=large-cluster --load=three members --nodes=1000 --go-client --runs=3 --duration=20",
     "--only=large-cluster --load=three members --nodes=1000 --go-client --kubernetes=1.38 --runs=3 --duration=20",

@@ -1,6 +1,6 @@
 //! Performance targets: ratios to the other server, or to this one under easier conditions.
 
-use crate::scenario::etcd_benchmark::GO_PUTS;
+use crate::scenario::etcd_benchmark::{FEW_GO_GETS, FEW_GO_PUTS, GO_GETS, GO_PUTS};
 use crate::scenario::ordinary_day::{FAST_PUTS, IDLE, SLOW_PUTS};
 
 /// A threshold for one figure of one load.
@@ -67,6 +67,9 @@ const ORDINARY_DAY: &[Target] = &[
     target(FAST_PUTS, "server CPU s/1000", Threshold::AtMost(0.6)),
     target(FAST_PUTS, "p50 ms", Threshold::AtMost(0.9)),
     target(FAST_PUTS, "p99 ms", Threshold::AtMost(0.7)),
+    target(FEW_GO_GETS, "requests/s", Threshold::AtLeast(2.25)),
+    target(GO_GETS, "requests/s", Threshold::AtLeast(2.1)),
+    target(FEW_GO_PUTS, "requests/s", Threshold::AtLeast(2.25)),
     target(GO_PUTS, "requests/s", Threshold::AtLeast(3.0)),
     target(GO_PUTS, "server CPU s/1000", Threshold::AtMost(0.25)),
     target(GO_PUTS, "p50 ms", Threshold::AtMost(0.9)),

@@ -19,12 +19,19 @@ use crate::scenario::scenario_run::ScenarioRun;
 const MODULE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/go/benchmark");
 
 const PUTS: &str = "put by etcd's benchmark";
-const GETS: &str = "get by etcd's benchmark";
+pub(crate) const GO_GETS: &str = "get by etcd's benchmark";
+pub(crate) const FEW_GO_GETS: &str = "get, Go library, 16 clients";
 pub(crate) const GO_PUTS: &str = "put, Go library";
+pub(crate) const FEW_GO_PUTS: &str = "put, Go library, 16 clients";
 const TLS_PUTS: &str = "put, Go library, TLS";
 const TOKEN_PUTS: &str = "put, Go library, tokens";
 /// The names of the loads in the table.
-pub(crate) const LOADS: [&str; 5] = [PUTS, GETS, GO_PUTS, TLS_PUTS, TOKEN_PUTS];
+pub(crate) const LOADS: [&str; 7] =
+    [PUTS, GO_GETS, FEW_GO_GETS, GO_PUTS, FEW_GO_PUTS, TLS_PUTS, TOKEN_PUTS];
+
+/// The clients of [`FEW_GO_GETS`] and [`FEW_GO_PUTS`], with a connection each. So few requests
+/// share a log entry or a read index that the cost of those shows.
+const FEW_CLIENTS: usize = 16;
 
 /// The key that the gets read.
 const KEY: &str = "foo";
@@ -56,9 +63,13 @@ pub(crate) async fn run(
     let first = tool.run.cluster.addresses()[0];
     AdminClient::new(first)?.put(KEY, &"v".repeat(config.value_bytes)).await?;
     tool.puts(PUTS, "http", &[&format!("--val-size={}", config.value_bytes)]).await?;
-    tool.load(GETS, "http", &["range", KEY, "--consistency=l"]).await?;
+    for name in [GO_GETS, FEW_GO_GETS] {
+        tool.load(name, "http", &["range", KEY, "--consistency=l"]).await?;
+    }
     let values = "--val-size=1024";
-    tool.puts(GO_PUTS, "http", &[values]).await?;
+    for name in [GO_PUTS, FEW_GO_PUTS] {
+        tool.puts(name, "http", &[values]).await?;
+    }
     if config.selects(TLS_PUTS) || config.selects(TOKEN_PUTS) {
         let certificate = format!("--cacert={}", tool.run.cluster.enable_tls().await?.display());
         tool.puts(TLS_PUTS, "https", &[values, &certificate, "--insecure-skip-tls-verify"]).await?;
@@ -90,12 +101,16 @@ impl Tool<'_> {
         let endpoints =
             cluster.addresses().into_iter().map(|at| format!("--endpoints={scheme}://{at}"));
         let total = (ASSUMED_RATE * config.duration.as_secs_f64()).ceil().max(MIN_SAMPLES as f64);
+        let (clients, connections) = match name {
+            FEW_GO_GETS | FEW_GO_PUTS => (FEW_CLIENTS, FEW_CLIENTS),
+            _ => (config.clients, config.connections),
+        };
         let (servers, client) = (cluster.usage()?, children_cpu_seconds()?);
         let output = Command::new(&self.path)
             .args(arguments)
             .args(endpoints)
-            .args(["--conns", &config.connections.to_string()])
-            .args(["--clients", &config.clients.to_string()])
+            .args(["--conns", &connections.to_string()])
+            .args(["--clients", &clients.to_string()])
             .args(["--total", &total.to_string()])
             .stdin(Stdio::null())
             .kill_on_drop(true)
