@@ -1,5 +1,6 @@
 //! Linearizable reads: one read index for all reads that wait (Raft thesis, section 6.4).
 
+mod last_round;
 pub(crate) mod leader_confirmation;
 
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::leader::watch::{Leader, LeaderWatch};
 use crate::peers::outbound::{Peers, Purpose};
+use crate::requests::read_index::last_round::LastRound;
 use crate::requests::read_index::leader_confirmation::confirm_leader;
 use crate::runtime::tasks::Tasks;
 use crate::state_machine::adapter::OpenRaft;
@@ -77,7 +79,15 @@ impl ReadIndexLoop {
     /// those of one round.
     async fn run(mut self) {
         let mut waiting = Vec::new();
+        let mut last_round = LastRound::new(0);
         while self.requests.recv_many(&mut waiting, QUEUE).await > 0 {
+            // Writes need this thread too, and would lose more than the reads gain.
+            if last_round.expects_more_reads() && !self.has_unapplied_entries() {
+                std::thread::yield_now();
+                let arrived = std::iter::from_fn(|| self.requests.try_recv().ok());
+                waiting.extend(arrived.take(QUEUE - waiting.len()));
+            }
+            let reads = waiting.len();
             match self.round(&mut waiting).await {
                 Round::Confirmed(index) => self.complete(std::mem::take(&mut waiting), index),
                 Round::LeaderChanged => {
@@ -86,7 +96,12 @@ impl ReadIndexLoop {
                 }
                 Round::Abandoned => self.peers.metrics().barriers_slow.increment(),
             }
+            last_round = LastRound::new(reads + self.requests.len());
         }
+    }
+
+    fn has_unapplied_entries(&self) -> bool {
+        self.leader.metrics.with(|it| it.last_log_index > it.last_applied.map(|id| id.index))
     }
 
     /// Asks the leader until it answers, while a caller waits.

@@ -1,4 +1,4 @@
-//! A write waits only for its own way to a quorum.
+//! A write waits only for its own way to a quorum, and a read for the round before its own.
 
 use std::time::Duration;
 
@@ -54,6 +54,23 @@ fn a_write_between_distant_members_waits_for_no_other_write() {
             let slowest = slowest_write(&member).await;
             assert!(slowest <= HOP * hops, "{slowest:?} for {hops} round trips");
         }
+    });
+}
+
+#[test]
+fn each_of_many_reads_waits_for_a_round_that_began_after_it() {
+    check(1, async {
+        let (_cluster, [leader, _]) = distant_cluster().await;
+        let client = |_| async {
+            for _ in 0..5 {
+                sleep(rand::random_range(Duration::ZERO..ROUND_TRIP)).await;
+                let start = Instant::now();
+                assert!(leader.clone().read().await);
+                let took = start.elapsed();
+                assert!((ROUND_TRIP..=HOP * 2).contains(&took), "{took:?}");
+            }
+        };
+        join_all((0..64).map(client)).await;
     });
 }
 
