@@ -30,39 +30,48 @@ pub struct RecordHead {
     width: usize,
 }
 
-impl RecordHead {
-    /// Reads the head of a field, and lowers its length by `cut_bytes`. Also returns the length that it had.
-    fn shortened(field: &[u8], cut_bytes: usize) -> Option<(RecordHead, usize)> {
-        let (tag, rest) = field.split_first()?;
-        let last = rest.iter().take(MAX_HEAD_BYTES - 1).position(|byte| byte & CONTINUES == 0)?;
-        let digits = rest[..=last].iter().rev().map(|byte| usize::from(byte & !CONTINUES));
-        let length = digits.fold(0, |higher, digit| (higher << VARINT_BITS) | digit);
-
-        let mut head = RecordHead { bytes: [*tag; MAX_HEAD_BYTES], width: last + 2 };
-        let mut left = length.checked_sub(cut_bytes)?;
-        for byte in &mut head.bytes[1..head.width] {
-            *byte = left as u8 | CONTINUES;
-            left >>= VARINT_BITS;
-        }
-        head.bytes[head.width - 1] &= !CONTINUES;
-        Some((head, length))
-    }
-}
-
 impl Deref for RecordHead {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         &self.bytes[..self.width]
     }
 }
 
+/// Lowers the length in the head of a field by `cut_bytes`. Returns the width of the head, and the length that it had.
+#[inline]
+fn shorten(field: &mut [u8], cut_bytes: usize) -> Option<(usize, usize)> {
+    let rest = field.get_mut(1..)?;
+    let last = rest.iter().take(MAX_HEAD_BYTES - 1).position(|byte| byte & CONTINUES == 0)?;
+    let digits = &mut rest[..=last];
+    let mut length = 0;
+    for byte in digits.iter().rev() {
+        length = (length << VARINT_BITS) | usize::from(byte & !CONTINUES);
+    }
+    let mut left = length.checked_sub(cut_bytes)?;
+    for byte in digits {
+        *byte = (*byte & CONTINUES) | (left as u8 & !CONTINUES);
+        left >>= VARINT_BITS;
+    }
+    Some((last + 2, length))
+}
+
 impl Namespace {
     /// The new start of a record, and the offset in `record` of what follows it. `None` if its key lacks the prefix.
     pub fn split_record(&self, record: &[u8]) -> Option<(RecordHead, usize)> {
-        let (head, _) = RecordHead::shortened(record, self.prefix().len())?;
-        let is_inside = head[0] == KEY_TAG && record[head.len()..].starts_with(self.prefix());
-        is_inside.then_some((head, head.len() + self.prefix().len()))
+        let mut bytes = [0; MAX_HEAD_BYTES];
+        bytes.iter_mut().zip(record).for_each(|(copy, byte)| *copy = *byte);
+        let (width, _) = shorten(&mut bytes, self.prefix().len())?;
+        let head = RecordHead { bytes, width };
+        self.has_prefix(record, width).then_some((head, width + self.prefix().len()))
+    }
+
+    /// Whether a record starts with a key whose head has `head_width` bytes, and the prefix follows that head.
+    #[inline]
+    fn has_prefix(&self, record: &[u8], head_width: usize) -> bool {
+        let split = record.split_at_checked(head_width);
+        split.is_some_and(|(head, key)| head[0] == KEY_TAG && key.starts_with(self.prefix()))
     }
 
     /// Appends a record without the prefix.
@@ -86,23 +95,28 @@ impl Namespace {
     /// # Errors
     /// [`ForeignKey`]. The buffer is garbled then.
     pub fn cut_fields(&self, fields: &mut [u8]) -> Result<usize, ForeignKey> {
-        let mut read = 0;
+        let cut_bytes = self.prefix().len();
+        let mut next_field = 0;
+        // All that lies between two prefixes moves at once: from `unmoved` to `written`.
+        let mut unmoved = 0;
         let mut written = 0;
-        while read < fields.len() {
-            let (field_head, record_bytes) =
-                RecordHead::shortened(&fields[read..], self.prefix().len()).ok_or(ForeignKey)?;
-            let start = read + field_head.len();
-            let record = fields[start..].get(..record_bytes).ok_or(ForeignKey)?;
-            let (record_head, rest) = self.split_record(record).ok_or(ForeignKey)?;
-            read = start + record_bytes;
-            for head in [field_head, record_head] {
-                fields[written..written + head.len()].copy_from_slice(&head);
-                written += head.len();
+        while next_field < fields.len() {
+            let (field_width, record_bytes) =
+                shorten(&mut fields[next_field..], cut_bytes).ok_or(ForeignKey)?;
+            let start = next_field + field_width;
+            let record = fields[start..].get_mut(..record_bytes).ok_or(ForeignKey)?;
+            let (key_width, _) = shorten(record, cut_bytes).ok_or(ForeignKey)?;
+            if !self.has_prefix(record, key_width) {
+                return Err(ForeignKey);
             }
-            fields.copy_within(start + rest..read, written);
-            written += record_bytes - rest;
+            let key_start = start + key_width;
+            fields.copy_within(unmoved..key_start, written);
+            written += key_start - unmoved;
+            unmoved = key_start + cut_bytes;
+            next_field = start + record_bytes;
         }
-        Ok(written)
+        fields.copy_within(unmoved.., written);
+        Ok(written + fields.len() - unmoved)
     }
 }
 
