@@ -62,7 +62,8 @@ async fn serve(command: Command) -> Result<(), Failure> {
         Command::Gateway(flags) => {
             // Each client takes a second file descriptor, for its member.
             let gateway = TcpProxy::bind(&flags, connections.div_ceil(2)).await?;
-            gateway.serve(announce_ready()?).await;
+            // On a worker thread, accepting a connection wakes no second thread.
+            tokio::spawn(gateway.serve(announce_ready()?)).await?;
         }
         Command::GrpcProxy(flags) => {
             let profiles = flags.enable_pprof.then(etcd_gateway::profile_routes);
