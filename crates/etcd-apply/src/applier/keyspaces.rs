@@ -53,7 +53,7 @@ impl Applier {
             }
             Some(Action::OpenEpoch(epoch)) => self.open_keyspace(&prefix, epoch, batch)?,
             Some(Action::Remove(true)) => self.remove_keyspace(&prefix, batch)?,
-            Some(Action::Grant(grant)) => self.grant_all(&prefix, &grant, batch)?,
+            Some(Action::Grant(grant)) => self.grant_leases(&prefix, &grant, batch)?,
             Some(Action::BumpRevision(revision)) => self.bump(revision, batch)?,
             Some(Action::Remove(false)) | None => {
                 return Err(KeyspaceRule("the change of the keyspace has no action").into());
@@ -137,7 +137,7 @@ impl Applier {
     }
 
     /// Grants all leases or none. Those that the keyspace has already are skipped, so the command can be repeated.
-    fn grant_all(
+    fn grant_leases(
         &mut self,
         prefix: &str,
         KeyspaceLeases { leases, epoch }: &KeyspaceLeases,
