@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use crc32c::{crc32c_append, crc32c_combine};
+use etcd_revisions::{Deletions, RowKey, count_rows, push_row};
 use rocksdb::{ColumnFamily, WriteBatch};
 
 use crate::TableId;
-use crate::revisions::{Deletions, RowKey, Rows, push_row};
 use crate::sizes::ChangeCounts;
 
 /// Changes that [`Storage::commit`](crate::Storage::commit) applies atomically: a crash leaves all
@@ -129,7 +129,7 @@ impl Batch {
         for part in parts {
             assert_eq!(part.byte_size(), part.rows.len(), "a part has only puts of revisions");
             self.invalid_key_len = self.invalid_key_len.or(part.invalid_key_len);
-            lazy.count += Rows::new(&part.rows).count();
+            lazy.count += count_rows(&part.rows);
             lazy.bytes += part.rows.len();
             lazy.crc = crc32c_append(lazy.crc, &part.rows);
         }
@@ -182,7 +182,7 @@ impl Batch {
     /// The number of puts into [`Table::Key`](crate::Table::Key) after a place of this batch.
     pub fn revisions_since(&self, position: BatchPosition) -> usize {
         let lazy: usize = self.lazy_rows[position.lazy_rows..].iter().map(|lazy| lazy.count).sum();
-        Rows::new(&self.rows[position.row_bytes..]).count() + lazy
+        count_rows(&self.rows[position.row_bytes..]) + lazy
     }
 
     /// The CRC-32C of the puts into [`Table::Key`](crate::Table::Key) after a place of this batch.

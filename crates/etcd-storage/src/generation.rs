@@ -8,7 +8,12 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use etcd_disk::Spill;
+use etcd_disk::free_space::{self, FREE_BYTES_MIN, Reserve};
 use etcd_metrics::Stopwatch;
+use etcd_revisions::{
+    Appender, Contents, IndexedFile, ReclaimPolicy, Replacement, Revisions, RowLocation,
+};
 use parking_lot::{Mutex, MutexGuard};
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamily, DB, DBCompressionType, ReadOptions, WriteBatch,
@@ -17,14 +22,9 @@ use rocksdb::{
 
 use crate::batch::{Change, LazyRows};
 use crate::conversion_pause::Pauses;
-use crate::revisions::{
-    Appender, Contents, IndexedFile, ReclaimPolicy, Replacement, Revisions, RowLocation,
-};
 use crate::sizes::{InUse, compaction_bytes};
-use crate::space::free_space::{self, FREE_BYTES_MIN, Reserve};
-use crate::space::spill::Spill;
 use crate::tables::column_families::{self, Family};
-use crate::{Batch, Error, Sizes, StateMetrics, StorageOptions, descriptors};
+use crate::{Batch, Error, Sizes, StateMetrics, StorageOptions, engine_error, manifest};
 
 /// A flush is due when the memtable holds `write_buffer_bytes`. At this multiple of that size,
 /// commits stall until the memtable is flushed.
@@ -151,7 +151,7 @@ impl Generation {
     ) -> Result<Generation, Error> {
         let cache = Cache::new_lru_cache(options.block_cache_bytes / 4);
         let db = column_families::open(|_| rocksdb_options(options, true, &cache), path)?;
-        let revisions = Revisions::open(path, &db, options.block_cache_bytes)?;
+        let revisions = manifest::open_revisions(path, &db, options.block_cache_bytes)?;
         let new = Generation::new(number, path, db, revisions.into(), options, metrics);
         Ok(Generation { is_writable: true, ..new })
     }
@@ -165,7 +165,7 @@ impl Generation {
     ) -> Result<Generation, Error> {
         let open = || {
             let db = column_families::open_to_read(path)?;
-            let revisions = Revisions::open(path, &db, options.block_cache_bytes)?;
+            let revisions = manifest::open_revisions(path, &db, options.block_cache_bytes)?;
             Ok(Generation::new(number, path, db, revisions.into(), options, metrics))
         };
         open().map_err(|error| column_families::in_use_or(path, error))
@@ -294,7 +294,7 @@ impl Generation {
         appender.append(&rows[appended..])?;
         appender.mark_deleted(deleted);
         if has_rows || !deleted.is_empty() {
-            appender.put_change_counter(&mut write, family);
+            appender.put_change_counter(|key, value| write.put_cf(family, key, value));
         }
         other_changes.into_iter().for_each(|change| change.write(&mut write, family));
         let bytes = (write.size_in_bytes() + ROW_OVERHEAD * write.len()) as u64;
@@ -377,7 +377,7 @@ impl Generation {
             Err(error) if error.as_ref().contains("Operation not permitted") => {
                 column_families::copy(&self.path, directory)?;
             }
-            done => done.map_err(|error| Error::from_rocksdb(directory, &error))?,
+            done => done.map_err(|error| engine_error::from_rocksdb(directory, &error))?,
         }
         flushed.link(directory)
     }
@@ -453,9 +453,8 @@ impl Generation {
         // A lack of space is ignored here, because the write that fails will report it.
         let make_room = || free_space::check(&self.path, self.flush_bytes(), Reserve::None);
         let _ = make_room();
-        let wait_for_descriptors = || {
-            descriptors::wait_for_flush(&self.path).map_err(|it| Error::from_io(&self.path, &it))
-        };
+        let wait_for_descriptors =
+            || etcd_disk::wait_for_flush(&self.path).map_err(|it| Error::from_io(&self.path, &it));
         wait_for_descriptors()?;
         self.set_auto_compaction(flushing)?;
         for _ in 0..SYNCS_MAX {
@@ -478,7 +477,7 @@ impl Generation {
         appender.take_unsynced().sync()?;
         self.index_newest(BLOCKING_INDEX_BYTES);
         let mut write = WriteBatch::default();
-        appender.put_manifest(&mut write, Family::Others.handle(&self.db));
+        manifest::put(&mut appender, &mut write, Family::Others.handle(&self.db));
         let (flushed, obsolete) = (appender.contents(), appender.take_obsolete_files());
         self.write(write)?;
         let _ = make_room();
@@ -536,7 +535,7 @@ impl Generation {
     }
 
     pub(crate) fn error(&self, error: &rocksdb::Error) -> Error {
-        Error::from_rocksdb(&self.path, error)
+        engine_error::from_rocksdb(&self.path, error)
     }
 }
 

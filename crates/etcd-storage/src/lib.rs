@@ -8,34 +8,33 @@
 //! * [`Log`] holds the raft log, the vote, and other named values that raft needs. Its writes are
 //!   synced. One writer thread combines waiting writes into one (group commit).
 //!
+//! The log comes from etcd-raft-log, the revision files from etcd-revisions, and the handling of a
+//! full or failing disk from etcd-disk. Those crates are internal; use their types through this one.
+//!
 //! Never in this crate: what a key means, protobuf, raft's own types. No other crate names RocksDB.
 //!
 #![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod crc_summand;
-mod error;
-mod failing_reads;
-mod descriptors;
-mod space;
+mod engine_error;
 mod conversion_pause;
 mod metrics;
 mod tables;
 mod salvage_findings;
 mod options;
-mod revisions;
+mod manifest;
 mod sizes;
 mod batch;
 mod generation;
 mod state;
 mod maintainer;
-mod log;
 mod salvage;
 
 pub use batch::Batch;
-pub use error::Error;
-pub use log::{Log, LogOperation, LogOptions, OnWritten};
+pub use etcd_disk::Error;
+pub use etcd_raft_log::{Log, LogMetrics, LogOperation, LogOptions, OnWritten};
 pub use maintainer::Maintainer;
-pub use metrics::{LogMetrics, StateMetrics};
+pub use metrics::StateMetrics;
 pub use options::StorageOptions;
 pub use sizes::Sizes;
 pub use state::Storage;
@@ -49,17 +48,13 @@ pub use {
     batch::BatchPosition,
     conversion_pause::ConversionPause,
     crc_summand::crc_summand,
-    log::SimulatedLogWriter,
-    revisions::{LostRow, RowSummary, Summarizer},
+    etcd_disk::{Disk, Inodes, RESERVE_FILE, Spill, SpilledChunk},
+    etcd_raft_log::SimulatedLogWriter,
+    etcd_revisions::{LostRow, RowSummary, Seek, Summarizer},
     salvage::salvage,
     salvage_findings::Salvaged,
-    space::disk::Disk,
-    space::reserve_file::RESERVE_FILE,
-    space::spare_inodes::Inodes,
-    space::spill::{Spill, SpilledChunk},
     state::StorageInternals,
     state::frozen_revisions::FrozenRevisions,
     state::summaries::Summaries,
     tables::engine_stats::EngineStats,
-    tables::scan::Seek,
 };

@@ -3,9 +3,10 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
+use etcd_disk::free_space::{self, Reserve};
+use etcd_revisions::{IndexedFile, Replacement};
+
 use crate::generation::Generation;
-use crate::revisions::{IndexedFile, Replacement};
-use crate::space::free_space::{self, Reserve};
 use crate::{Error, Storage};
 
 /// This many bytes of the newest closed files stay uncompressed, because watchers read them and a

@@ -1,6 +1,6 @@
-//! Counters and histograms of the state and the raft log.
+//! Gauges and histograms of the state.
 
-use etcd_metrics::{Buckets, Counter, Gauge, Histogram};
+use etcd_metrics::{Buckets, Gauge, Histogram};
 
 /// Buckets for the durations of writes, the same as in etcd's histograms.
 const WRITES: Buckets = Buckets::seconds(0.001, 14);
@@ -20,17 +20,6 @@ pub struct StateMetrics {
     pub compacting: Gauge,
 }
 
-/// Metrics of the raft log.
-#[derive(Debug)]
-pub struct LogMetrics {
-    /// Durations of writing a group of operations, without the sync.
-    pub groups: Histogram,
-    /// Durations of syncs.
-    pub syncs: Histogram,
-    /// Bytes of all groups that were written.
-    pub bytes: Counter,
-}
-
 impl Default for StateMetrics {
     fn default() -> StateMetrics {
         StateMetrics {
@@ -38,16 +27,6 @@ impl Default for StateMetrics {
             flushes: Histogram::new(WRITES),
             compactions: Histogram::new(COMPACTIONS),
             compacting: Gauge::default(),
-        }
-    }
-}
-
-impl Default for LogMetrics {
-    fn default() -> LogMetrics {
-        LogMetrics {
-            groups: Histogram::new(WRITES),
-            syncs: Histogram::new(WRITES),
-            bytes: Counter::new(),
         }
     }
 }

@@ -5,18 +5,19 @@ mod tables;
 
 use std::path::{Path, PathBuf};
 
+use etcd_revisions::FileList;
+
 use self::tables::Tables;
-use crate::revisions::FileList;
 use crate::salvage_findings::Salvaged;
 use crate::state::directories::Generations;
-use crate::{Error, Table, log, revisions};
+use crate::{Error, Table, manifest};
 
 /// Reads the state in the directory `state` and the log in `log`, and goes on after damage.
 ///
 /// # Errors
 /// `InUse` if a member runs on them, or `Io` if the state's directory cannot be read.
 pub fn salvage(state: &Path, log: &Path, mut visit: impl FnMut(Salvaged<'_>)) -> Result<(), Error> {
-    let _lock = log::lock_to_read(log)?;
+    let _lock = etcd_raft_log::lock_to_read(log)?;
     let directory = generation(state, &mut visit)?;
     let tables = Tables::open(&directory, &mut visit);
     for table in Table::ALL.into_iter().filter(|table| *table != Table::Key) {
@@ -26,14 +27,18 @@ pub fn salvage(state: &Path, log: &Path, mut visit: impl FnMut(Salvaged<'_>)) ->
             visit(Salvaged::IncompleteTable(table));
         }
     }
-    let list = match &tables {
-        Some(Tables { db, has_lost_file: false, .. }) => FileList::Current(db),
-        Some(Tables { db, .. }) => FileList::Partial(db),
-        None => FileList::Lost,
-    };
-    revisions::salvage(&directory, list, &mut visit);
-    log::salvage(log, &mut visit);
+    let list = tables.as_ref().map_or(FileList::Lost, |tables| file_list(&directory, tables));
+    etcd_revisions::salvage(&directory, list, &mut |found| visit(Salvaged::of_revisions(found)));
+    etcd_raft_log::salvage(log, &mut |found| visit(Salvaged::of_log(found)));
     Ok(())
+}
+
+fn file_list(directory: &Path, tables: &Tables) -> FileList {
+    match manifest::read(directory, &tables.db) {
+        Ok(manifest) if tables.has_lost_file => FileList::Partial(manifest),
+        Ok(manifest) => FileList::Current(manifest),
+        Err(_) => FileList::Lost,
+    }
 }
 
 /// The current generation, or else the oldest: a later one may be incomplete.

@@ -2,6 +2,9 @@
 
 use std::path::Path;
 
+use etcd_raft_log::SalvagedLog;
+use etcd_revisions::SalvagedRevision;
+
 use crate::{Error, Table};
 
 /// One finding of [`salvage`](crate::salvage()).
@@ -43,4 +46,23 @@ pub enum Salvaged<'r> {
     Entry(u64, &'r [u8]),
     /// Something is damaged or missing.
     Damage(Error),
+}
+
+impl<'r> Salvaged<'r> {
+    pub(crate) fn of_revisions(found: SalvagedRevision<'r>) -> Salvaged<'r> {
+        match found {
+            SalvagedRevision::Row { key, value } => Salvaged::Row { table: Table::Key, key, value },
+            SalvagedRevision::LostRow { key, summary } => Salvaged::LostRow { key, summary },
+            SalvagedRevision::UnflushedRow { key, value } => Salvaged::UnflushedRow { key, value },
+            SalvagedRevision::Damage(error) => Salvaged::Damage(error),
+        }
+    }
+
+    pub(crate) fn of_log(found: SalvagedLog<'r>) -> Salvaged<'r> {
+        match found {
+            SalvagedLog::Entry(index, record) => Salvaged::Entry(index, record),
+            SalvagedLog::Corrected(path) => Salvaged::Corrected(path),
+            SalvagedLog::Damage(error) => Salvaged::Damage(error),
+        }
+    }
 }

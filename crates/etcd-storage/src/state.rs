@@ -17,12 +17,12 @@ use std::thread::JoinHandle;
 
 use arc_swap::{ArcSwap, Guard};
 use bytes::Bytes;
+use etcd_disk::free_space::{self, FREE_BYTES_MIN, Reserve};
+use etcd_revisions::Summarizer;
 use parking_lot::Mutex;
 use rocksdb::ReadOptions;
 
 use crate::generation::{Generation, Maintenance};
-use crate::revisions::{Revisions, Summarizer};
-use crate::space::free_space::{self, FREE_BYTES_MIN, Reserve};
 use crate::state::directories::Generations;
 use crate::state::frozen_revisions::FrozenRevisions;
 use crate::state::summaries::Summaries;
@@ -30,7 +30,7 @@ use crate::tables::column_families::{self, Family};
 use crate::tables::scan;
 use crate::{
     Batch, ConversionPause, EngineStats, Error, FrozenView, Seek, Sizes, StateMetrics,
-    StorageOptions, TableId, View,
+    StorageOptions, TableId, View, engine_error, manifest,
 };
 
 /// The number of the first generation.
@@ -515,10 +515,10 @@ impl StorageInternals<'_> {
         let db = column_families::open_to_read(directory)?;
         let table = table.into();
         if table.has_revisions() {
-            return Revisions::open(directory, &db, 0)?.get(key);
+            return manifest::open_revisions(directory, &db, 0)?.get(key);
         }
         let value = db.get_cf(Family::Others.handle(&db), table.row(key));
-        Ok(value.map_err(|error| Error::from_rocksdb(directory, &error))?.map(Bytes::from))
+        Ok(value.map_err(|error| engine_error::from_rocksdb(directory, &error))?.map(Bytes::from))
     }
 
     /// Verifies the checksums of a whole checkpoint.
@@ -526,10 +526,10 @@ impl StorageInternals<'_> {
     /// # Errors
     /// `Damaged`, `NoSpace` or `Io`.
     pub fn verify_checkpoint(directory: &Path) -> Result<(), Error> {
-        let with_path = |error: rocksdb::Error| Error::from_rocksdb(directory, &error);
+        let with_path = |error: rocksdb::Error| engine_error::from_rocksdb(directory, &error);
         let db = column_families::open_to_read(directory)?;
         column_families::verify(&db).map_err(with_path)?;
-        Revisions::open(directory, &db, 0)?.scan(&[]..&[], |_, _| Seek::Next)
+        manifest::open_revisions(directory, &db, 0)?.scan(&[]..&[], |_, _| Seek::Next)
     }
 
     /// The current statistics of the storage engine.

@@ -1,9 +1,10 @@
 //! Keeps the index files up with the revision files.
 
+use etcd_disk::free_space;
+use etcd_revisions::{IndexPart, IndexedFile};
+
 use crate::Error;
 use crate::generation::Generation;
-use crate::revisions::{IndexPart, IndexedFile};
-use crate::space::free_space;
 
 impl Generation {
     /// Completes the index file of a file, if there is a summarizer.

@@ -3,10 +3,11 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use etcd_disk::free_space::{self, Reserve, SHORT_BYTES};
+use etcd_revisions::{IndexedFile, ReclaimPolicy, rewrite_bytes};
+
 use crate::Error;
 use crate::generation::Generation;
-use crate::revisions::{IndexedFile, ReclaimPolicy, rewrite_bytes};
-use crate::space::free_space::{self, Reserve, SHORT_BYTES};
 
 /// While the member accepts puts, a rewrite leaves this much free space above the level "full".
 const BUSY_MARGIN_BYTES: u64 = 2 << 20;

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::sst_block;
 use crate::salvage_findings::Salvaged;
 use crate::tables::column_families::{self, Family};
-use crate::{Error, Table, TableId};
+use crate::{Error, Table, TableId, engine_error};
 
 /// The most blocks that are corrected.
 const MAX_CORRECTIONS: usize = 16;
@@ -101,7 +101,7 @@ impl Tables {
 
 fn open_verified(directory: &Path) -> Result<DB, Error> {
     let db = column_families::open_to_read(directory)?;
-    column_families::verify(&db).map_err(|error| Error::from_rocksdb(directory, &error))?;
+    column_families::verify(&db).map_err(|error| engine_error::from_rocksdb(directory, &error))?;
     Ok(db)
 }
 
@@ -123,7 +123,7 @@ fn link(directory: &Path) -> io::Result<TempDir> {
         if name.ends_with(".sst") {
             std::os::unix::fs::symlink(entry.path(), to)?;
         } else if name == "CURRENT" || name.starts_with("MANIFEST-") {
-            fs::write(to, crate::failing_reads::read_around_errors(&entry.path())?)?;
+            fs::write(to, etcd_disk::read_around_errors(&entry.path())?)?;
         }
     }
     Ok(copy)

@@ -7,9 +7,9 @@ use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use etcd_disk::{RESERVE_FILE, SPARE_INODES};
+
 use crate::Error;
-use crate::space::reserve_file::RESERVE_FILE;
-use crate::space::spare_inodes::SPARE_INODES;
 
 /// The pointer file. It is replaced by a rename, so it is never half-written.
 const POINTER: &str = "generation";

@@ -3,8 +3,9 @@
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
+use etcd_revisions::Contents;
+
 use crate::generation::Generation;
-use crate::revisions::Contents;
 use crate::{Error, Spill};
 
 /// [`Table::Key`](crate::Table::Key) as it was. Its rows stay on disk until this is dropped.

@@ -3,9 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use etcd_disk::sync_directory;
+
 use super::FIRST_GENERATION;
 use super::directories::Generations;
-use crate::descriptors::sync_directory;
 use crate::{Error, Storage};
 
 /// Why a copy of the state was kept.

@@ -3,12 +3,14 @@
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
-use crate::space::reserve_file::ReserveFile;
+use etcd_disk::ReserveFile;
+
 use crate::{Disk, Error, Storage, StorageInternals};
 
-impl Storage {
-    pub(crate) fn reserve(&self) -> ReserveFile {
-        ReserveFile::beside(&self.generation().path)
+/// For [`Log::use_reserve_of`](crate::Log::use_reserve_of).
+impl From<&Storage> for ReserveFile {
+    fn from(storage: &Storage) -> ReserveFile {
+        ReserveFile::beside(&storage.generation().path)
     }
 }
 
@@ -19,7 +21,7 @@ impl StorageInternals<'_> {
     /// # Errors
     /// `Io` if the file system does not answer.
     pub fn disk(&self, directory: &Path) -> Result<Disk, Error> {
-        self.reserve().disk(directory)
+        ReserveFile::from(self.0).disk(directory)
     }
 
     /// Resizes the reserve file. On a disk that is filling up, it holds up to 96 MiB for the state,
@@ -30,7 +32,7 @@ impl StorageInternals<'_> {
         // The reserve must not take back the space that a running flush has freed for itself.
         if generation.is_writable
             && !generation.is_flushing()
-            && let Err(error) = self.reserve().adjust()
+            && let Err(error) = ReserveFile::from(self.0).adjust()
         {
             tracing::debug!(%error, "could not adjust the reserve of disk space");
         }

@@ -3,9 +3,10 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use etcd_revisions::{Contents, RowSummary};
+
 use crate::Error;
 use crate::generation::Generation;
-use crate::revisions::{Contents, RowSummary};
 
 /// The rows that [`Table::Key`](crate::Table::Key) had at one moment, in parts that several threads
 /// can read. See [`StorageInternals::summaries`](crate::StorageInternals::summaries).

@@ -4,10 +4,10 @@ use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use etcd_revisions::Contents;
 use rocksdb::{ReadOptions, Snapshot};
 
 use crate::generation::Generation;
-use crate::revisions::Contents;
 use crate::tables::scan;
 use crate::{Error, TableId};
 

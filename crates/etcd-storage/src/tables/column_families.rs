@@ -8,7 +8,7 @@ use rocksdb::{
     ReadOptions, WaitForCompactOptions, WriteBatch, WriteOptions,
 };
 
-use crate::Error;
+use crate::{Error, engine_error};
 
 /// Options that keep RocksDB from flushing on its own when it is closed or recovers from an error.
 const MANUAL_FLUSH_ONLY: &str = "avoid_flush_during_shutdown=true;max_bgerror_resume_count=0";
@@ -51,7 +51,7 @@ impl Family {
 /// Opens a database for writes; `options` returns the options of a column family, which also say
 /// whether a missing database is created.
 pub(crate) fn open(options: impl Fn(Family) -> Options, path: &Path) -> Result<DB, Error> {
-    let with_path = |error: rocksdb::Error| Error::from_rocksdb(path, &error);
+    let with_path = |error: rocksdb::Error| engine_error::from_rocksdb(path, &error);
     let mut db_options =
         options(Family::Default).get_options_from_string(MANUAL_FLUSH_ONLY).map_err(with_path)?;
     db_options.create_missing_column_families(true);
@@ -68,7 +68,7 @@ pub(crate) fn open_to_read(path: &Path) -> Result<DB, Error> {
     // RocksDB aborts the process if it cannot start a thread.
     options.set_max_file_opening_threads(1);
     let db = DB::open_cf_for_read_only(&options, path, families, false);
-    db.map_err(|error| Error::from_opening(path, &error))
+    db.map_err(|error| engine_error::from_opening(path, &error))
 }
 
 /// Lists the intact SST files of a directory anew, and opens them for reads. Only [`Family::Others`] is there then.
@@ -97,7 +97,7 @@ pub(crate) fn in_use_or(path: &Path, error: Error) -> Error {
     options.set_error_if_exists(true);
     // Otherwise RocksDB would create a log file.
     options.set_info_logger(InfoLogger::new_callback_logger(LogLevel::Fatal, |_, _| {}));
-    match DB::open(&options, path).map_err(|error| Error::from_rocksdb(path, &error)) {
+    match DB::open(&options, path).map_err(|error| engine_error::from_rocksdb(path, &error)) {
         Err(in_use @ Error::InUse { .. }) => in_use,
         _ => error,
     }
@@ -158,7 +158,7 @@ pub(crate) fn checkpoint(db: &DB, directory: &Path) -> Result<(), rocksdb::Error
 
 /// Creates the same copy row by row, for file systems without hard links.
 pub(crate) fn copy(path: &Path, directory: &Path) -> Result<(), Error> {
-    let with_path = |error: rocksdb::Error| Error::from_rocksdb(directory, &error);
+    let with_path = |error: rocksdb::Error| engine_error::from_rocksdb(directory, &error);
     // A second, read-only instance sees the files only, and not the memtables.
     let flushed = open_to_read(path)?;
     let mut options = Options::default();
@@ -177,7 +177,7 @@ pub(crate) fn copy(path: &Path, directory: &Path) -> Result<(), Error> {
             }
             rows.next();
         }
-        rows.status().map_err(|error| Error::from_rocksdb(path, &error))?;
+        rows.status().map_err(|error| engine_error::from_rocksdb(path, &error))?;
         copy.write_opt(batch, &without_wal).map_err(with_path)?;
     }
     start_flush(&copy).and_then(|()| wait_for_flush(&copy)).map_err(with_path)
@@ -188,7 +188,7 @@ pub(crate) fn copy(path: &Path, directory: &Path) -> Result<(), Error> {
 /// for which a full disk has no room.
 pub(crate) fn remove_unlisted_sst_files(path: &Path) -> Result<(), Error> {
     let listed = open_to_read(path)?.live_files();
-    let listed = listed.map_err(|error| Error::from_rocksdb(path, &error))?;
+    let listed = listed.map_err(|error| engine_error::from_rocksdb(path, &error))?;
     let listed: Vec<_> = listed.iter().map(|file| file.name.trim_start_matches('/')).collect();
     for file in sst_files(path) {
         let name = file.file_name().and_then(|name| name.to_str()).unwrap_or_default();

@@ -1,5 +1,5 @@
 // The robustness suite checks responses against the requests in etcd's WAL. This file reads them
-// from this server's raft log, whose format is that of crates/etcd-storage/src/log/frame.rs.
+// from this server's raft log, whose format is that of crates/etcd-raft-log/src/frame.rs.
 
 package report
 
