@@ -2,6 +2,7 @@
 
 use bytes::BytesMut;
 use crc32c::crc32c;
+use etcd_peer_protocol::FrameCodec;
 use etcd_proto::raftpb::{Entry, Message, MessageBatch};
 use prost::Message as _;
 use tokio_util::codec::Decoder as _;
@@ -9,7 +10,6 @@ use tokio_util::codec::Decoder as _;
 use crate::member_change::encoding;
 use crate::member_change::report::ReportResponse;
 use crate::peers::peer_stream::codec;
-use crate::peers::peer_stream::framing::FrameCodec;
 
 /// Decodes the input as the payload of a frame with right checksums, and then as raw frames. Reads
 /// each message as every kind, and returns their number.

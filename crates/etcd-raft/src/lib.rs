@@ -17,7 +17,6 @@
 mod recovery;
 mod types;
 mod runtime;
-mod leadership;
 mod log;
 mod peers;
 mod state_machine;
@@ -32,12 +31,12 @@ mod raft;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 
+pub use etcd_peer_protocol::Connect;
 pub use log::force_new_cluster::force_new_cluster;
 pub use log::identity::Identity;
 pub use log::status_record::mark_rejoining;
 pub use peers::disk_space::DiskSpace;
 pub use peers::gate::comparisons::Agreement;
-pub use peers::peer_stream::route::Connect;
 pub use raft::{Founding, Options, Raft};
 pub use state_machine::checksum::RunningChecksum;
 pub use state_machine::hooks::{Hooks, OnApplied};
@@ -53,6 +52,7 @@ pub use types::status::Status;
 // What only etcd's server and its tools need. It can change in any release.
 #[doc(hidden)]
 pub use {
+    etcd_peer_protocol::ConnectFramed,
     leader::clock::{LeaderClock, Stamp},
     log::force_new_cluster::{
         force_new_cluster_at, force_new_history, purge_applied, was_in_each_quorum,
@@ -61,7 +61,7 @@ pub use {
     log::import::LogImport,
     log::stats::LogStats,
     log::status_record::{history_id, is_recovering, mark_imported, mark_joining, mark_restored},
-    peers::peer_stream::message_stream::{ConnectFramed, calling_member},
+    peers::peer_stream::route::calling_member,
     peers::peer_stream::tunnel::Tunnel,
     raft::{Progress, RaftInternals, check_state},
     recovery::history::first_term,

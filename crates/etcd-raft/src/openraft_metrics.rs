@@ -6,9 +6,8 @@ use openraft::{OptionalSend, RaftMetrics};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use crate::leadership;
 use crate::state_machine::adapter::OpenRaft;
-use crate::types::openraft_types::{MetricsReceiver, TypeConfig, Vote};
+use crate::types::openraft_types::{MetricsReceiver, TypeConfig};
 
 /// All metrics. They change several times with every entry, so a task that waits for changes is woken as often.
 pub(crate) type OpenRaftMetrics = Latest<RaftMetrics<TypeConfig>>;
@@ -27,16 +26,6 @@ pub(crate) struct Latest<T: OptionalSend + Sync> {
 /// Raft has stopped, and publishes no more metrics.
 #[derive(Debug)]
 pub(crate) struct Ended;
-
-impl From<Vote> for leadership::Vote {
-    fn from(Vote { leader_id, committed }: Vote) -> leadership::Vote {
-        leadership::Vote {
-            term: leader_id.term,
-            candidate: leader_id.voted_for,
-            has_won: committed,
-        }
-    }
-}
 
 impl OpenRaftMetrics {
     pub(crate) fn of(raft: &OpenRaft) -> OpenRaftMetrics {

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_membership::{MemberId, Members};
+use etcd_peer_protocol::{ConnectFramed, Connector, connect_framed};
 use etcd_proto::raftpb::Proposal;
 use etcd_storage::Storage;
 use etcd_transport::Dialer;
@@ -38,7 +39,6 @@ use crate::openraft_metrics::ServerMetrics;
 use crate::peers::gate::Gate;
 use crate::peers::gate::comparisons::Comparisons;
 use crate::peers::outbound::{NetworkFactory, Peers};
-use crate::peers::peer_stream::message_stream::{ConnectFramed, Connector, connect_framed};
 use crate::requests::proposer::Submission;
 use crate::requests::read_index::leader_confirmation::confirm_leader;
 use crate::retention::purge_log;

@@ -79,7 +79,7 @@ fn declared() -> BTreeSet<String> {
         let paths = routes.map(|route| route.split('"').nth(1).expect("a path"));
         declared.extend(paths.map(str::to_owned));
     }
-    let framing = include_str!("../../../crates/etcd-raft/src/peers/peer_stream/framing.rs");
+    let framing = include_str!("../../../crates/etcd-peer-protocol/src/framing.rs");
     let http2 = include_str!("../../../crates/etcd-transport/src/upgrade.rs");
     let upgrades = [framing, http2].into_iter().flat_map(|it| it.split("Upgrade { path:").skip(1));
     declared.extend(upgrades.filter_map(|rest| rest.split('"').nth(1)).map(str::to_owned));

@@ -3,9 +3,9 @@
 //! It is a ping with a context.
 
 use bytes::Bytes;
+use etcd_peer_protocol::ping_request;
 use etcd_proto::raftpb::Message;
 
-use crate::peers::peer_stream::call::ping_request;
 use crate::state_machine::checksum::Checksum;
 
 /// The context of the request.

@@ -3,6 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_peer_protocol::{
+    DEFERRABLE, MessageCounts, MessageStream, PeerCall, PendingCalls, REVERSE, ReverseReceiver,
+    is_reverse,
+};
 use etcd_proto::raftpb::{Message, MessageBatch, MessageType};
 use futures_util::SinkExt as _;
 use futures_util::future::{BoxFuture, FutureExt as _};
@@ -15,11 +19,6 @@ use tonic::Status;
 use crate::PeerMetrics;
 use crate::inbound::message_handler::MessageHandler;
 use crate::peers::gate::Remote;
-use crate::peers::peer_stream::call::{DEFERRABLE, PeerCall};
-use crate::peers::peer_stream::message_counts::MessageCounts;
-use crate::peers::peer_stream::message_stream::MessageStream;
-use crate::peers::peer_stream::pending_calls::PendingCalls;
-use crate::peers::peer_stream::reverse_calls::{REVERSE, ReverseReceiver, is_reverse};
 
 /// Requests of one stream that are handled concurrently.
 const REQUESTS_IN_FLIGHT: usize = 256;

@@ -1,8 +1,9 @@
-//! The task that drives the state machine of `leadership`, and publishes the leader.
+//! The task that drives the state machine of etcd-leadership, and publishes the leader.
 
 pub(crate) mod adapter;
 mod election_log;
 
+use etcd_leadership::{Action, Event};
 use futures_util::StreamExt as _;
 use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::stream::FuturesUnordered;
@@ -11,7 +12,6 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::Position;
 use crate::leader::watch::{Leader, LeaderChannels, LeaderWatch, Request};
-use crate::leadership::{Action, Event};
 use crate::openraft_metrics::{Ended, OpenRaftMetrics, ServerMetrics};
 use crate::peers::outbound::Peers;
 use crate::peers::peer_stream::connection::PeerConnection;

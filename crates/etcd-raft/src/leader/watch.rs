@@ -3,16 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_leadership::{Event, Fallback, Peer, View};
 use etcd_membership::MemberId;
 use openraft::ServerState;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use crate::Position;
-use crate::leadership::{Event, Fallback, Peer, View, Vote};
 use crate::openraft_metrics::{Ended, OpenRaftMetrics, ServerMetrics};
 use crate::peers::outbound::Peers;
 use crate::recovery::member_status::MemberStatus;
+use crate::types::openraft_types::leadership_vote;
 
 /// How often a caller that waits for an election looks for its result.
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -103,7 +104,7 @@ impl LeaderWatch {
         (LeaderWatch { metrics, servers, state: channels.state.subscribe(), shared }, channels)
     }
 
-    /// The state of this member now, as the state machine of `leadership` reads it.
+    /// The state of this member now, as the state machine of etcd-leadership reads it.
     pub(crate) fn view(&self) -> View {
         let peers = &self.shared.peers;
         let (gate, applied) = (peers.gate(), self.shared.applied.borrow().index);
@@ -112,7 +113,7 @@ impl LeaderWatch {
             let others = members.nodes().filter(|(member, _)| **member != id);
             View {
                 id,
-                vote: Vote::from(metrics.vote),
+                vote: leadership_vote(metrics.vote),
                 leads: metrics.state == ServerState::Leader,
                 // The membership that this member has may not name the leader yet, so its URLs are unknown.
                 leader: metrics

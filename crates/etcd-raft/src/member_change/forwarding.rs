@@ -1,6 +1,7 @@
 //! Takes requests for changes of the members to the leader.
 
 use etcd_membership::{Change, MemberId};
+use etcd_peer_protocol::CallError;
 use etcd_proto::raftpb::{Message, MessageType};
 use tokio::sync::oneshot;
 use tonic::Status;
@@ -13,7 +14,6 @@ use crate::member_change::encoding::{
 use crate::member_change::reconfiguration::{Context, MemberChanges, PendingChange, Promotion};
 use crate::member_change::rejoin_point::commit_without;
 use crate::peers::outbound::Purpose;
-use crate::peers::peer_stream::call::CallError;
 
 /// The way to whichever member leads. Cheap to clone.
 #[derive(Clone)]

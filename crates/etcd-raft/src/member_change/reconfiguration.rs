@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_leadership::{Fallback, Timing};
 use etcd_membership::{Change, MemberId, Members};
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Precondition};
@@ -12,12 +13,10 @@ use tokio::time::Instant;
 
 use crate::Position;
 use crate::leader::watch::{Leader, LeaderWatch};
-use crate::leadership::Fallback;
 use crate::member_change::encoding::ChangeResult;
 use crate::openraft_metrics::ServerMetrics;
 use crate::peers::outbound::Peers;
 use crate::runtime::tasks::Tasks;
-use crate::runtime::timing::Timing;
 use crate::state_machine::adapter::OpenRaft;
 use crate::state_machine::checksum::RunningChecksum;
 use crate::state_machine::erased::MachineFunctions;

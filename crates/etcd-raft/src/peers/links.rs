@@ -5,13 +5,13 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use etcd_peer_protocol::ping_request;
 use etcd_proto::raftpb::Message;
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use crate::log::status_record::{Addresses, encode};
 use crate::peers::outbound::{Peers, Purpose};
-use crate::peers::peer_stream::call::ping_request;
 
 /// The context of the request.
 const LINKS: &[u8] = b"Links";

@@ -13,7 +13,9 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use etcd_budget::Budget;
+use etcd_leadership::{Leadership, Peer, Response, Timing};
 use etcd_membership::{ClusterId, MemberId};
+use etcd_peer_protocol::{Connector, ReverseCalls, ping_request};
 use futures_util::future::join_all;
 use futures_util::stream::AbortHandle;
 use parking_lot::{Mutex, MutexGuard};
@@ -21,21 +23,16 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::Metrics;
-use crate::leadership::{Leadership, Peer, Response};
 use crate::peers::disk_space::DiskSpaces;
 use crate::peers::gate::Gate;
 use crate::peers::gate::incarnations::Incarnation;
 use crate::peers::outbound::acknowledged_log::AcknowledgedLog;
 use crate::peers::outbound::priorities::Priorities;
-use crate::peers::peer_stream::call::ping_request;
 use crate::peers::peer_stream::connection::PeerConnection;
 use crate::peers::peer_stream::connection_driver::{ConnectionOptions, RequestHandler};
-use crate::peers::peer_stream::message_stream::Connector;
 use crate::peers::peer_stream::probe::probe;
-use crate::peers::peer_stream::reverse_calls::ReverseCalls;
 use crate::peers::peer_stream::route::{PeerUrls, Route};
 use crate::runtime::tasks::Tasks;
-use crate::runtime::timing::Timing;
 
 pub(crate) use client::NetworkFactory;
 

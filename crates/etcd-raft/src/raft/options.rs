@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_membership::{ClusterId, MemberId};
+use etcd_peer_protocol::Connect;
 use etcd_storage::Log;
 use etcd_transport::Dialer;
 
-use crate::peers::peer_stream::route::Connect;
 use crate::{Hooks, Membership};
 
 /// The options of a member. [`Options::new`] has defaults.

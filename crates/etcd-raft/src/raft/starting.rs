@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use etcd_leadership::Timing;
 use etcd_membership::{ClusterId, MemberId};
 use etcd_storage::{Log, Storage};
 use openraft::errors::RaftError;
@@ -34,7 +35,6 @@ use crate::requests::proposer::ProposalBatcher;
 use crate::requests::read_index::ReadIndexLoop;
 use crate::runtime::first_error::FirstError;
 use crate::runtime::tasks::{BlockingExecutor, Tasks, Thread};
-use crate::runtime::timing::Timing;
 use crate::state_machine::adapter::OpenRaft;
 use crate::state_machine::waiters::Waiters;
 use crate::types::openraft_types::{TypeConfig, Vote};

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use etcd_leadership::Fallback;
 use etcd_membership::MemberId;
 use tokio::time::Instant;
 
 use super::{Raft, RaftInternals};
 use crate::TransferError;
 use crate::leader::watch::Leader;
-use crate::leadership::Fallback;
 
 impl<R: Send + 'static> Raft<R> {
     /// Transfers leadership to `target`, and waits until this member knows it as the leader. If the target does not

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use etcd_peer_protocol::CallError;
 use etcd_proto::raftpb::{Proposal, ProposalBatch};
 use futures_util::future::OptionFuture;
 use futures_util::stream::FuturesUnordered;
@@ -28,7 +29,6 @@ use crate::leader::clock::{LeaderClock, Stamp};
 use crate::leader::watch::{Leader, LeaderWatch};
 use crate::peers::disk_space::{DiskSpace, DiskSpaces};
 use crate::peers::outbound::{Peers, Purpose};
-use crate::peers::peer_stream::call::CallError;
 use crate::requests::proposer::batch_window::BatchWindow;
 use crate::requests::proposer::commit::Commit;
 use crate::requests::proposer::forwarding::{ForwardResult, ForwardedBatch};

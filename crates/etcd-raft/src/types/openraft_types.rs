@@ -92,3 +92,12 @@ impl fmt::Display for Node {
         formatter.write_str(&self.peer_urls.join(","))
     }
 }
+
+/// A vote as the rules of leadership read it.
+pub(crate) fn leadership_vote(Vote { leader_id, committed }: Vote) -> etcd_leadership::Vote {
+    etcd_leadership::Vote {
+        term: leader_id.term,
+        candidate: leader_id.voted_for,
+        has_won: committed,
+    }
+}

@@ -1,5 +1,6 @@
-//! Responds to requests for votes and pre-votes. The rules of `leadership` take the place of openraft's lease.
+//! Responds to requests for votes and pre-votes. The rules of etcd-leadership take the place of openraft's lease.
 
+use etcd_leadership::Candidacy;
 use etcd_membership::MemberId;
 use etcd_proto::raftpb::{Message, MessageType};
 use openraft::raft::VoteResponse;
@@ -8,7 +9,6 @@ use tonic::Status;
 
 use super::{MessageHandler, stopped};
 use crate::Position;
-use crate::leadership::Candidacy;
 use crate::peers::peer_stream::codec;
 use crate::types::openraft_types::vote_and_last_log_id;
 

@@ -11,7 +11,9 @@ mod tests;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use etcd_leadership::{Action, Event, Ping, Reason, Timing};
 use etcd_membership::MemberId;
+use etcd_peer_protocol::{CallError, PeerCall, ping_request};
 use etcd_proto::raftpb::Message;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -22,19 +24,18 @@ use openraft::{Config, Raft};
 use tokio::time::timeout;
 
 use crate::Position;
-use crate::leadership::{self, Action, Event, Ping, Reason};
 use crate::log::status_record::StatusRecord;
 use crate::openraft_metrics::{Ended, ServerMetrics};
 use crate::peers::links;
 use crate::peers::outbound::{Peers, Purpose};
-use crate::peers::peer_stream::call::{CallError, PeerCall, ping_request};
 use crate::peers::peer_stream::codec;
 use crate::peers::peer_stream::connection::PeerConnection;
 use crate::recovery::history::Origin;
 use crate::recovery::member_status::MemberStatus;
-use crate::runtime::timing::Timing;
 use crate::state_machine::adapter::OpenRaft;
-use crate::types::openraft_types::{LogId, TypeConfig, Vote, addresses, vote_and_last_log_id};
+use crate::types::openraft_types::{
+    LogId, TypeConfig, Vote, addresses, leadership_vote, vote_and_last_log_id,
+};
 
 const LEASE_MS: u64 = 365 * 24 * 60 * 60 * 1000;
 /// No member has this id.
@@ -105,7 +106,7 @@ impl Adapter {
             }
             Action::SyncVote => {
                 let (vote, _) = raft.with_raft_state(vote_and_last_log_id).await.ok()?;
-                return Some(Event::VoteSynced(leadership::Vote::from(vote)));
+                return Some(Event::VoteSynced(leadership_vote(vote)));
             }
             Action::PingLeader(leader) => return Some(self.ping(leader).await),
             Action::CompareLinks(follower) => {

@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
+use etcd_leadership::Timing;
 use etcd_membership::MemberId;
 use openraft::ServerState;
 use tokio::time::Instant;
 
 use crate::leader::watch::LeaderWatch;
 use crate::peers::outbound::Peers;
-use crate::runtime::timing::Timing;
 
 /// The lack of a leader is logged again after this time.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(5 * 60);

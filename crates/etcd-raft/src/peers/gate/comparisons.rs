@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use etcd_leadership::Timing;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
-
-use crate::runtime::timing::Timing;
 
 /// How the running checksum of a member compares with those of the voters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,6 +6,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use etcd_budget::{Budget, Charge, Pool};
+use etcd_peer_protocol::{CallError, CallResult};
 use etcd_proto::raftpb::{Message, MessageType};
 use futures_util::future::{
     AbortHandle, Abortable, BoxFuture, FutureExt as _, Pending, abortable, pending,
@@ -15,7 +16,6 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::peers::outbound::acknowledged_log::AcknowledgedLog;
 use crate::peers::outbound::thrifty::ThriftyQueue;
-use crate::peers::peer_stream::call::{CallError, CallResult};
 use crate::peers::peer_stream::codec;
 use crate::peers::peer_stream::connection::PeerConnection;
 use crate::types::openraft_types::{AppendEntriesRequest, LogId, Vote};

@@ -4,7 +4,9 @@ use std::future::Future;
 use std::pin::pin;
 use std::sync::{Arc, Weak};
 
+use etcd_leadership::{Response, ResponseKind};
 use etcd_membership::MemberId;
+use etcd_peer_protocol::{CallError, Connect};
 use etcd_proto::raftpb::{Message, MessageType};
 use etcd_storage::Storage;
 use futures_util::{Stream, StreamExt, stream};
@@ -19,15 +21,13 @@ use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use tokio::time::Instant;
 
 use super::{AbortOnDrop, Peers, Purpose};
-use crate::leadership::{Response, ResponseKind};
 use crate::peers::outbound::acknowledged_log::AcknowledgedLog;
 use crate::peers::outbound::append_stream::{AppendStream, SentAppend};
 use crate::peers::outbound::heartbeats::Heartbeats;
 use crate::peers::peer_stream::backoff::{pause_after, snapshot_pause};
-use crate::peers::peer_stream::call::CallError;
 use crate::peers::peer_stream::codec;
 use crate::peers::peer_stream::connection::PeerConnection;
-use crate::peers::peer_stream::route::{Connect, Route};
+use crate::peers::peer_stream::route::Route;
 use crate::peers::snapshot::transfer;
 use crate::peers::snapshot::{Snapshot, SnapshotFiles};
 use crate::runtime::tasks::TaskGuard;

@@ -6,6 +6,8 @@
 
 use std::pin::{Pin, pin};
 
+use etcd_leadership::{Response, ResponseKind};
+use etcd_peer_protocol::CallResult;
 use etcd_proto::raftpb::Message;
 use futures_util::StreamExt as _;
 use futures_util::future::FutureExt as _;
@@ -13,8 +15,6 @@ use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep_until};
 
 use super::Peers;
-use crate::leadership::{Response, ResponseKind};
-use crate::peers::peer_stream::call::CallResult;
 use crate::peers::peer_stream::codec;
 use crate::peers::peer_stream::connection::PeerConnection;
 

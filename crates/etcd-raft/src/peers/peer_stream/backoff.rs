@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::runtime::timing::MIN_PAUSE;
+use etcd_leadership::MIN_PAUSE;
 
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 const MAX_SNAPSHOT_PAUSE: Duration = Duration::from_secs(30);

@@ -3,15 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_peer_protocol::{CallError, CallResult, PeerCall, ReverseCalls, ping_request};
 use etcd_proto::raftpb::Message;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::peers::peer_stream::call::{CallError, CallResult, PeerCall, ping_request};
 use crate::peers::peer_stream::connection_driver::{
     ConnectionDriver, ConnectionOptions, ConnectionState,
 };
-use crate::peers::peer_stream::reverse_calls::ReverseCalls;
 use crate::runtime::tasks::Tasks;
 
 /// Calls one member, on a stream that is opened by the first call, and again after an error. While there is none,

@@ -4,6 +4,11 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_leadership::{MIN_PAUSE, Timing};
+use etcd_peer_protocol::{
+    Action, Attempts, BATCH_BYTES, CallError, Connector, KeepAlive, MessageCounts, MessageSink,
+    MessageStream, Opened, PeerCall, PendingCalls, ReverseCalls, is_reverse, ping_request,
+};
 use etcd_proto::raftpb::{Message, MessageBatch};
 use etcd_transport::Dialer;
 use futures_util::future::BoxFuture;
@@ -17,17 +22,9 @@ use tonic::{Request, Status};
 
 use crate::PeerMetrics;
 use crate::peers::gate::Remote;
-use crate::peers::peer_stream::attempts::{Attempts, Opened};
 use crate::peers::peer_stream::backoff::pause_after;
-use crate::peers::peer_stream::call::{CallError, PeerCall, ping_request};
 use crate::peers::peer_stream::connection_log::PeerLog;
-use crate::peers::peer_stream::keep_alive::{Action, KeepAlive};
-use crate::peers::peer_stream::message_counts::MessageCounts;
-use crate::peers::peer_stream::message_stream::{Connector, MessageSink, MessageStream};
-use crate::peers::peer_stream::pending_calls::{BATCH_BYTES, PendingCalls};
-use crate::peers::peer_stream::reverse_calls::{ReverseCalls, is_reverse};
 use crate::peers::peer_stream::route::{Route, header, log_cluster_mismatch, with_metadata};
-use crate::runtime::timing::{MIN_PAUSE, Timing};
 
 /// Waiting requests that one batch carries.
 const BATCH_REQUESTS: usize = 256;

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use etcd_peer_protocol::Connector;
 use futures_util::future::{FutureExt as _, select_ok};
 use tokio::time::timeout;
 use tonic::Request;
 
 use crate::peers::gate::handshake::Handshake;
 use crate::peers::gate::incarnations::Incarnation;
-use crate::peers::peer_stream::message_stream::Connector;
 use crate::peers::peer_stream::route::{Route, header, with_metadata};
 
 /// The most URLs of a member that are dialed.

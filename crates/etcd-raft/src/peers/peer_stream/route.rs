@@ -2,20 +2,14 @@
 
 use std::sync::Arc;
 
+use axum::http::HeaderMap;
 use etcd_membership::{ClusterId, MemberId};
-use etcd_proto::raftpb::peer_client::PeerClient;
+use etcd_peer_protocol::UPGRADE;
 use parking_lot::RwLock;
-use tonic::transport::Channel;
 use tonic::{Request, Status};
 
-use crate::peers::gate::Gate;
-
-/// Makes a channel to the peer URLs of a member, or returns why it cannot. Every connection gets a new one, so a
-/// broken one is never reused.
-pub type Connect = Arc<dyn Fn(&[String]) -> Result<Channel, String> + Send + Sync>;
-
-/// The limit of a gRPC message between members. One entry may be as large as `--max-request-bytes` allows.
-pub(crate) const MAX_MESSAGE_BYTES: usize = 1 << 30;
+use crate::Identity;
+use crate::peers::gate::{Gate, handshake};
 
 const CLUSTER_MISMATCH: &str = "cluster ID mismatch";
 
@@ -102,13 +96,6 @@ pub(crate) fn log_cluster_mismatch(route: &Route, refusal: &Status) {
     }
 }
 
-/// A client with the limits of messages between members.
-pub(crate) fn client(channel: Channel) -> PeerClient<Channel> {
-    PeerClient::new(channel)
-        .max_decoding_message_size(MAX_MESSAGE_BYTES)
-        .max_encoding_message_size(MAX_MESSAGE_BYTES)
-}
-
 /// Adds the metadata that the other member checks.
 pub(crate) fn with_metadata<T>(mut request: Request<T>, route: &Route) -> Request<T> {
     let metadata = request.metadata_mut();
@@ -125,4 +112,14 @@ pub(crate) fn with_metadata<T>(mut request: Request<T>, route: &Route) -> Reques
     }
     route.gate.handshake(route.to).write(metadata);
     request
+}
+
+/// The sender of a request with these headers, if it opens a stream of this crate to the member `own`.
+pub fn calling_member(headers: &HeaderMap, own: Identity) -> Option<MemberId> {
+    let id = |name| u64::from_str_radix(headers.get(name)?.to_str().ok()?, 16).ok();
+    // The ids alone prove nothing, since etcd's peers send the same headers.
+    let is_stream = headers.contains_key(handshake::HEADER)
+        || headers.get("upgrade").is_some_and(|it| it == UPGRADE.protocol);
+    let is_addressed = (id(header::CLUSTER)?, id(header::TO)?) == (own.cluster.0, own.member.0);
+    id(header::FROM).filter(|_| is_stream && is_addressed).map(MemberId)
 }

@@ -9,6 +9,7 @@ use std::task::{Context, Poll};
 
 use axum::http::{HeaderMap, Request, Response};
 use bytes::Bytes;
+use etcd_peer_protocol::ping_request;
 use etcd_proto::raftpb::{Entry, Message};
 use futures_util::future::BoxFuture;
 use http_body_util::{BodyExt as _, Full};
@@ -19,7 +20,6 @@ use tonic::service::Routes;
 use tower::{Service, ServiceExt as _};
 
 use crate::log::status_record::encode;
-use crate::peers::peer_stream::call::ping_request;
 use crate::peers::peer_stream::connection::PeerConnection;
 
 /// The context of both messages.

@@ -1,10 +1,9 @@
 //! The messages with which a member forwards a batch of commands to the leader.
 
 use bytes::Bytes;
+use etcd_peer_protocol::DEFERRABLE;
 use etcd_proto::raftpb::{Entry, Message, MessageType, Proposal};
 use tokio::sync::oneshot;
-
-use crate::peers::peer_stream::call::DEFERRABLE;
 
 /// The leader may defer its response to a batch of up to this many commands: the sender sees them in its log. Larger
 /// batches are a sign of full load, where the log is applied later.

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use etcd_peer_protocol::{Connect, MAX_MESSAGE_BYTES};
 use etcd_proto::raftpb::snapshots_client::SnapshotsClient;
 use etcd_proto::raftpb::transfer_message::Step;
 use etcd_proto::raftpb::{FileOffsets, Message, SnapshotOffer};
@@ -16,7 +17,7 @@ use super::duplex::{self, Duplex, IDLE_TIMEOUT, out_of_order, silent};
 use super::offer::{self, Missing};
 use crate::Applied;
 use crate::peers::peer_stream::codec;
-use crate::peers::peer_stream::route::{Connect, MAX_MESSAGE_BYTES, Route, with_metadata};
+use crate::peers::peer_stream::route::{Route, with_metadata};
 use crate::peers::snapshot::{ScratchDirectory, SendError, invalid, scratch_directory};
 use crate::runtime::tasks::Tasks;
 use crate::types::openraft_types::Vote;

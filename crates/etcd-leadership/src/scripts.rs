@@ -29,7 +29,7 @@ const TIMING: Timing = Timing {
 
 #[test]
 fn the_scripts_give_their_recorded_output() {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/leadership/testdata");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/testdata");
     let files: Vec<_> = directory.read_dir().unwrap().map(|file| file.unwrap().path()).collect();
     assert!(!files.is_empty());
     for file in files {

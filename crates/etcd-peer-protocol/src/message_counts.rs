@@ -9,18 +9,18 @@ use etcd_proto::raftpb::{Message, MessageBatch, MessageType};
 /// The other member has sent messages that did not arrive.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the stream has lost messages")]
-pub(crate) struct LostMessages;
+pub struct LostMessages;
 
 /// The numbers of messages at one end of a stream.
 #[derive(Default)]
-pub(crate) struct MessageCounts {
+pub struct MessageCounts {
     sent: u64,
     received: u64,
 }
 
 impl MessageCounts {
     /// Counts a batch that is about to be sent, and writes the count into its pings.
-    pub(crate) fn send(&mut self, batch: &mut MessageBatch) {
+    pub fn send(&mut self, batch: &mut MessageBatch) {
         for message in &mut batch.messages {
             if is_ping(message) {
                 message.index = self.sent;
@@ -30,7 +30,7 @@ impl MessageCounts {
     }
 
     /// Counts a received batch.
-    pub(crate) fn receive(&mut self, batch: &MessageBatch) -> Result<(), LostMessages> {
+    pub fn receive(&mut self, batch: &MessageBatch) -> Result<(), LostMessages> {
         for message in &batch.messages {
             if is_ping(message) && message.index > self.received {
                 return Err(LostMessages);
@@ -48,7 +48,7 @@ fn is_ping(message: &Message) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peers::peer_stream::call::ping_request;
+    use crate::call::ping_request;
 
     #[test]
     fn the_next_ping_reveals_a_lost_message() {

@@ -1,9 +1,14 @@
 //! Who leads, as a state machine: the time, a [`View`] and an [`Event`] go in, and [`Action`]s come out.
 //!
-//! `rules.rs` says when a member campaigns, refuses a candidate, steps down and hands over. The other files keep the
-//! records that the rules read, and the scripts in `testdata` show each rule. No task, clock, lock or type of openraft
-//! is in this module: `leader::task` drives it.
+//! - [`Leadership`] is the state machine of one member. `rules.rs` says when it campaigns, refuses a candidate, steps
+//!   down and hands over. The other files keep the records that the rules read.
+//! - [`Timing`] derives the timeouts of elections, leaders and connections from the two times that the user sets.
+//!
+//! Never in it: a task, a clock, a lock, the network, a type of openraft.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
+mod timing;
 mod interface;
 mod leader_liveness;
 mod quorum;
@@ -16,7 +21,7 @@ mod scripts;
 
 use std::time::Duration;
 
-pub(crate) use interface::{
+pub use interface::{
     Action, Candidacy, Event, Fallback, Peer, Ping, Reason, Response, ResponseKind, View, Vote,
 };
 use leader_liveness::LeaderLiveness;
@@ -24,12 +29,11 @@ use progress::{CHECKS_PER_TIMEOUT, ProgressChecks};
 use quorum::Quorum;
 use roles::{Election, Following, Leading};
 use tenures::Tenures;
+pub use timing::{MIN_PAUSE, Timing};
 use tokio::time::Instant;
 
-use crate::runtime::timing::Timing;
-
 /// The state machine of one member.
-pub(crate) struct Leadership {
+pub struct Leadership {
     timing: Timing,
     /// The time and the view of the last step.
     now: Instant,
@@ -54,7 +58,7 @@ pub(crate) struct Leadership {
 
 impl Leadership {
     /// The first step must be [`Event::Started`].
-    pub(crate) fn new(timing: Timing, now: Instant) -> Leadership {
+    pub fn new(timing: Timing, now: Instant) -> Leadership {
         Leadership {
             timing,
             now,
@@ -76,7 +80,7 @@ impl Leadership {
     /// Applies the rules. A step is due at [`Leadership::next_step`], and when the vote, the leader or the members
     /// change, the connection to the leader breaks, or a follower responds while [a transfer waits for
     /// it](Leadership::prepares_transfer).
-    pub(crate) fn step(&mut self, now: Instant, view: View, event: Event) -> Vec<Action> {
+    pub fn step(&mut self, now: Instant, view: View, event: Event) -> Vec<Action> {
         self.observe(now, view);
         self.handle(event);
         self.campaign();
@@ -94,7 +98,7 @@ impl Leadership {
     }
 
     /// When the next timer expires.
-    pub(crate) fn next_step(&self) -> Instant {
+    pub fn next_step(&self) -> Instant {
         let timers = [self.election_due(), self.ping_due(), self.replacement_due()];
         let timers = timers.into_iter().chain([self.heartbeat_due(), self.transfer_due()]);
         timers.flatten().fold(self.next_check, Instant::min)
@@ -118,7 +122,7 @@ impl Leadership {
     }
 
     /// Notes a message of the leader of `term`. Returns whether a step is due.
-    pub(crate) fn heard(&mut self, now: Instant, leader: u64, term: u64) -> bool {
+    pub fn heard(&mut self, now: Instant, leader: u64, term: u64) -> bool {
         let is_new_epoch = self.liveness.heartbeat(now, leader, term);
         if is_new_epoch {
             self.following = Following::default();
@@ -127,18 +131,18 @@ impl Leadership {
     }
 
     /// Notes that a follower has accepted a request. Returns whether a step is due.
-    pub(crate) fn responded(&mut self, now: Instant, response: Response) -> bool {
+    pub fn responded(&mut self, now: Instant, response: Response) -> bool {
         self.quorum.record(now, &self.view, response)
     }
 
     /// Notes that a connection to a member broke.
-    pub(crate) fn disconnected(&mut self, now: Instant, member: u64) {
+    pub fn disconnected(&mut self, now: Instant, member: u64) {
         self.liveness.disconnected(now, member);
     }
 
     /// Whether `leader` counted as alive at `moment` or later. That lasts for [`Timing::leader_timeout`] after its last
     /// message, or, if it is this member, after the last response of a quorum.
-    pub(crate) fn was_alive_since(&self, now: Instant, leader: u64, moment: Instant) -> bool {
+    pub fn was_alive_since(&self, now: Instant, leader: u64, moment: Instant) -> bool {
         let last = match leader == self.view.id {
             true => self.quorum.responded(now, &self.view),
             false => self.liveness.last_heartbeat_of(leader),
@@ -147,14 +151,14 @@ impl Leadership {
     }
 
     /// Whether any leader was alive within the timeout. This member's own election counts too.
-    pub(crate) fn had_recent_leader(&self, now: Instant) -> bool {
+    pub fn had_recent_leader(&self, now: Instant) -> bool {
         let last = self.liveness.last_heartbeat().max(self.led_at);
         last.is_some_and(|last| self.liveness.is_recent(last, now))
     }
 
     /// The epoch of the other member that leads, if this one has heard it. It changes with the term, and after each
     /// silence.
-    pub(crate) fn epoch(&self) -> Option<u64> {
+    pub fn epoch(&self) -> Option<u64> {
         self.followed().and(self.liveness.last()).map(|last| last.epoch)
     }
 
@@ -171,27 +175,27 @@ impl Leadership {
     }
 
     /// Whether no connection to this leader was found broken since then.
-    pub(crate) fn is_connected_since(&self, leader: u64, moment: Instant) -> bool {
+    pub fn is_connected_since(&self, leader: u64, moment: Instant) -> bool {
         self.liveness.is_connected_since(leader, moment)
     }
 
     /// The latest time after which a quorum still followed this member in its current term.
-    pub(crate) fn confirmed(&self, now: Instant) -> Option<Instant> {
+    pub fn confirmed(&self, now: Instant) -> Option<Instant> {
         self.quorum.confirmed(now, &self.view)
     }
 
-    /// See [`Quorum::silent_time`].
-    pub(crate) fn time_without_quorum(&mut self, now: Instant, term: u64) -> Duration {
+    /// The sum of the gaps of over an election timeout between the responses of a quorum in `term`, with the current one.
+    pub fn time_without_quorum(&mut self, now: Instant, term: u64) -> Duration {
         self.quorum.silent_time(now, &self.view, term)
     }
 
     /// How long a follower took for its last responses to this member.
-    pub(crate) fn response_time(&self, follower: u64) -> Duration {
+    pub fn response_time(&self, follower: u64) -> Duration {
         self.quorum.follower(follower).map_or(Duration::ZERO, |it| it.response_time())
     }
 
     /// Whether a member has kept up with this leader for this many election timeouts.
-    pub(crate) fn has_kept_up(&self, member: u64, timeouts: u32) -> bool {
+    pub fn has_kept_up(&self, member: u64, timeouts: u32) -> bool {
         self.progress.has_kept_up(member, timeouts)
     }
 }

@@ -4,29 +4,29 @@
 
 use std::time::Duration;
 
+use etcd_leadership::Timing;
 use futures_util::future::{BoxFuture, FutureExt as _};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
-use crate::runtime::timing::Timing;
-
 /// What an attempt has opened, and how long that took.
-pub(crate) type Opened<T> = Result<(T, Duration), Status>;
+pub type Opened<T> = Result<(T, Duration), Status>;
 
 /// At most two attempts run at a time: the oldest, and the latest.
-pub(crate) struct Attempts<T> {
+pub struct Attempts<T> {
     timing: Timing,
     /// An attempt for which calls have stopped waiting.
     slow: Option<BoxFuture<'static, Opened<T>>>,
 }
 
 impl<T: 'static> Attempts<T> {
-    pub(crate) fn new(timing: Timing) -> Attempts<T> {
+    /// No attempt runs yet.
+    pub fn new(timing: Timing) -> Attempts<T> {
         Attempts { timing, slow: None }
     }
 
     /// Makes an attempt. Returns its result or that of the slow one, or fails after [`Timing::redial_after`].
-    pub(crate) async fn attempt(
+    pub async fn attempt(
         &mut self,
         open: impl Future<Output = Result<T, Status>> + Send + 'static,
     ) -> Opened<T> {
@@ -47,7 +47,7 @@ impl<T: 'static> Attempts<T> {
     }
 
     /// Completes when the slow attempt ends, and never if there is none. It can be cancelled and called again.
-    pub(crate) async fn slow(&mut self) -> Opened<T> {
+    pub async fn slow(&mut self) -> Opened<T> {
         let Some(slow) = &mut self.slow else { return std::future::pending().await };
         let opened = slow.await;
         self.slow = None;

@@ -3,25 +3,23 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
-use axum::http::HeaderMap;
-use etcd_membership::MemberId;
 use etcd_proto::raftpb::MessageBatch;
+use etcd_proto::raftpb::peer_client::PeerClient;
 use etcd_transport::{Dialer, Upgrade, Upgraded};
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use futures_util::{Sink, SinkExt as _};
+use http::HeaderMap;
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::codec::{FramedRead, FramedWrite};
 use tokio_util::sync::PollSender;
 use tonic::metadata::MetadataMap;
+use tonic::transport::Channel;
 use tonic::{Extensions, Request, Status, Streaming};
 
-use crate::Identity;
-use crate::peers::gate::handshake;
-use crate::peers::peer_stream::framing::{FrameCodec, UPGRADE};
-use crate::peers::peer_stream::route::{Connect, client, header};
+use crate::framing::{FrameCodec, MAX_MESSAGE_BYTES, UPGRADE};
 
 /// gRPC messages in the queue of a stream.
 const BATCHES_IN_FLIGHT: usize = 4;
@@ -30,18 +28,21 @@ const BATCHES_IN_FLIGHT: usize = 4;
 pub(crate) type Item = Result<MessageBatch, Status>;
 
 /// The sending half of a stream.
-pub(crate) type MessageSink = Pin<Box<dyn Sink<Item, Error = Status> + Send>>;
+pub type MessageSink = Pin<Box<dyn Sink<Item, Error = Status> + Send>>;
 
 /// One end of a stream.
-pub(crate) struct MessageStream {
-    pub(crate) outgoing: MessageSink,
-    pub(crate) incoming: BoxStream<'static, Item>,
+pub struct MessageStream {
+    /// Takes the batches for the other member.
+    pub outgoing: MessageSink,
+    /// Yields the batches of the other member.
+    pub incoming: BoxStream<'static, Item>,
     /// A framed stream lacks the pings of HTTP/2, so its owner must watch it while it is idle.
-    pub(crate) is_framed: bool,
+    pub is_framed: bool,
 }
 
 impl MessageStream {
-    pub(crate) fn framed(connection: Upgraded) -> MessageStream {
+    /// Either end of a connection that has switched to the framed protocol.
+    pub fn framed(connection: Upgraded) -> MessageStream {
         let (reader, writer) = tokio::io::split(connection);
         MessageStream {
             outgoing: Box::pin(FramedWrite::new(writer, FrameCodec::default())),
@@ -51,9 +52,7 @@ impl MessageStream {
     }
 
     /// Accepts a gRPC call. Also returns the body of its response.
-    pub(crate) fn accept(
-        requests: Streaming<MessageBatch>,
-    ) -> (MessageStream, ReceiverStream<Item>) {
+    pub fn accept(requests: Streaming<MessageBatch>) -> (MessageStream, ReceiverStream<Item>) {
         let (outgoing, body) = mpsc::channel(BATCHES_IN_FLIGHT);
         (MessageStream::grpc(outgoing, requests), ReceiverStream::new(body))
     }
@@ -68,6 +67,10 @@ impl MessageStream {
     }
 }
 
+/// Makes a channel to the peer URLs of a member, or returns why it cannot. Every connection gets a new one, so a
+/// broken one is never reused.
+pub type Connect = Arc<dyn Fn(&[String]) -> Result<Channel, String> + Send + Sync>;
+
 /// Connects to the peer URLs of a member and asks for an upgrade with these headers, as [`Upgrade::dial`] does.
 pub type ConnectFramed = Arc<
     dyn Fn(
@@ -80,7 +83,7 @@ pub type ConnectFramed = Arc<
 >;
 
 /// Connects over the real network.
-pub(crate) fn connect_framed(dialer: Dialer) -> ConnectFramed {
+pub fn connect_framed(dialer: Dialer) -> ConnectFramed {
     Arc::new(move |upgrade, urls, headers| {
         let (dialer, urls) = (dialer.clone(), urls.to_vec());
         Box::pin(async move {
@@ -92,17 +95,18 @@ pub(crate) fn connect_framed(dialer: Dialer) -> ConnectFramed {
 
 /// Opens streams.
 #[derive(Clone)]
-pub(crate) struct Connector {
-    pub(crate) grpc: Connect,
+pub struct Connector {
+    /// Dials gRPC.
+    pub grpc: Connect,
     /// Dials the framed protocol; `None` to use only gRPC.
-    pub(crate) framed: Option<ConnectFramed>,
+    pub framed: Option<ConnectFramed>,
 }
 
 impl Connector {
     /// Opens a stream, and returns it with the metadata of the response. It falls back to gRPC if the
     /// member does not switch protocols: a proxy is in between, or it
     /// refuses this member and says why over gRPC. The caller must limit the time.
-    pub(crate) async fn open(
+    pub async fn open(
         &self,
         urls: &[String],
         metadata: MetadataMap,
@@ -136,12 +140,9 @@ impl Connector {
     }
 }
 
-/// The sender of a request with these headers, if it opens a stream of this crate to the member `own`.
-pub fn calling_member(headers: &HeaderMap, own: Identity) -> Option<MemberId> {
-    let id = |name| u64::from_str_radix(headers.get(name)?.to_str().ok()?, 16).ok();
-    // The ids alone prove nothing, since etcd's peers send the same headers.
-    let is_stream = headers.contains_key(handshake::HEADER)
-        || headers.get("upgrade").is_some_and(|it| it == UPGRADE.protocol);
-    let is_addressed = (id(header::CLUSTER)?, id(header::TO)?) == (own.cluster.0, own.member.0);
-    id(header::FROM).filter(|_| is_stream && is_addressed).map(MemberId)
+/// A client with the limits of messages between members.
+fn client(channel: Channel) -> PeerClient<Channel> {
+    PeerClient::new(channel)
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES)
 }

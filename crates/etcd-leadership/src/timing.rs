@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 /// The shortest pause between two attempts to connect to a member.
-pub(crate) const MIN_PAUSE: Duration = Duration::from_millis(100);
+pub const MIN_PAUSE: Duration = Duration::from_millis(100);
 /// The most times that a timeout doubles.
 const MAX_DOUBLINGS: u32 = 3;
 /// A name lookup, a sidecar or a TLS handshake may take this long, whatever the election timeout (etcd: 10 s).
@@ -15,24 +15,25 @@ const SLOW_HANDSHAKE: Duration = Duration::from_secs(10);
 
 /// The two times that the user sets, from which the others follow.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Timing {
-    pub(crate) heartbeat_interval: Duration,
+pub struct Timing {
+    /// How often a leader sends a heartbeat to each other member.
+    pub heartbeat_interval: Duration,
     /// A follower that hears no leader campaigns after one to two election timeouts. During the
     /// first it refuses other candidates.
-    pub(crate) election_timeout: Duration,
+    pub election_timeout: Duration,
     /// Whether a member asks for pre-votes before it campaigns.
-    pub(crate) pre_vote: bool,
+    pub pre_vote: bool,
 }
 
 /// The factor of a timeout after this many failures in a row.
-pub(crate) fn backoff(failures: u32) -> u32 {
+fn backoff(failures: u32) -> u32 {
     1 << failures.min(MAX_DOUBLINGS)
 }
 
 impl Timing {
     /// How long a leader counts as alive after its last message, or after the last response of a quorum. By then its
     /// followers have campaigned.
-    pub(crate) fn leader_timeout(self) -> Duration {
+    pub fn leader_timeout(self) -> Duration {
         self.election_timeout * 2
     }
 
@@ -78,7 +79,7 @@ impl Timing {
     }
 
     /// A leader whose port refuses connections counts as failed this long after its last heartbeat.
-    pub(crate) fn leader_failed_after(self) -> Duration {
+    pub fn leader_failed_after(self) -> Duration {
         self.heartbeat_interval * 2
     }
 
@@ -123,47 +124,47 @@ impl Timing {
 
     /// How long a new member may take for a round of catching up (Raft thesis, section 4.2.1), after this many that
     /// took longer. A member with a slow disk or link must get its vote too.
-    pub(crate) fn catch_up_round(self, failures: u32) -> Duration {
+    pub fn catch_up_round(self, failures: u32) -> Duration {
         self.election_timeout * backoff(failures)
     }
 
     /// How long a rejoining member waits for a report, after this many attempts. A member that hangs delays each one.
-    pub(crate) fn report_timeout(self, failures: u32) -> Duration {
+    pub fn report_timeout(self, failures: u32) -> Duration {
         self.leader_timeout() * backoff(failures)
     }
 
     /// The pause between two comparisons of checksums.
-    pub(crate) fn comparison_interval(self) -> Duration {
+    pub fn comparison_interval(self) -> Duration {
         self.election_timeout / 2
     }
 
     /// How long calls wait for a new connection. The attempt then goes on beside further ones.
-    pub(crate) fn redial_after(self) -> Duration {
+    pub fn redial_after(self) -> Duration {
         self.election_timeout
     }
 
     /// How long the stream of a new process waits for an answer at its member's peer URLs. It is shorter than
     /// [`Timing::redial_after`], so that no call of that process fails.
-    pub(crate) fn probe_wait(self) -> Duration {
+    pub fn probe_wait(self) -> Duration {
         self.election_timeout / 2
     }
 
     /// How long a stream may be silent while calls are pending. A shorter silence must not cost the stream, since
     /// it would not have cost the leader its term.
-    pub(crate) fn silence_timeout(self, round_trip: Duration) -> Duration {
+    pub fn silence_timeout(self, round_trip: Duration) -> Duration {
         self.leader_timeout() + (round_trip * 2).min(self.max_wait())
     }
 
     /// A disk counts as hung if a write takes longer. Its member gets no snapshot, and no log is
     /// kept for it. This also limits calls on streams without keep-alives, whose responses may wait
     /// for the disk.
-    pub(crate) fn disk_timeout(self) -> Duration {
+    pub fn disk_timeout(self) -> Duration {
         self.election_timeout * 5
     }
 
     /// The final timeout of an attempt that keeps running beside its retries: to connect, to get a
     /// vote, or to confirm a read.
-    pub(crate) fn max_wait(self) -> Duration {
+    pub fn max_wait(self) -> Duration {
         SLOW_HANDSHAKE + self.election_timeout * 10
     }
 }

@@ -5,7 +5,7 @@ use tokio::sync::oneshot;
 
 /// Why a request has no response.
 #[derive(Debug, Clone, thiserror::Error)]
-pub(crate) enum CallError {
+pub enum CallError {
     /// The request was not sent: no process listens at the URLs of the other member.
     #[error("{0}")]
     Refused(String),
@@ -18,31 +18,33 @@ pub(crate) enum CallError {
 }
 
 /// A request without an effect. Its response shows that the other member is there.
-pub(crate) fn ping_request() -> Message {
+pub fn ping_request() -> Message {
     Message { r#type: MessageType::MsgGreeting.into(), ..Message::default() }
 }
 
 /// The `context` of a forwarded proposal whose sender does not wait for the news of its success.
-pub(crate) const DEFERRABLE: &[u8] = b"Deferrable";
+pub const DEFERRABLE: &[u8] = b"Deferrable";
 
 /// The result of a request.
-pub(crate) type CallResult = Result<Message, CallError>;
+pub type CallResult = Result<Message, CallError>;
 
 /// A request, and the sender of its result.
-pub(crate) struct PeerCall {
-    pub(crate) request: Message,
+pub struct PeerCall {
+    /// The message to send. Its stream gives it a sequence number.
+    pub request: Message,
     /// `None` for a one-way request.
-    pub(crate) result: Option<oneshot::Sender<CallResult>>,
+    pub result: Option<oneshot::Sender<CallResult>>,
 }
 
 impl PeerCall {
-    pub(crate) fn new(request: Message) -> (PeerCall, oneshot::Receiver<CallResult>) {
+    /// A call, and the receiver of its result.
+    pub fn new(request: Message) -> (PeerCall, oneshot::Receiver<CallResult>) {
         let (result, receiver) = oneshot::channel();
         (PeerCall { request, result: Some(result) }, receiver)
     }
 
     /// Fails the call. The caller may be gone.
-    pub(crate) fn fail(self, error: CallError) {
+    pub fn fail(self, error: CallError) {
         if let Some(result) = self.result {
             let _ = result.send(Err(error));
         }

@@ -19,10 +19,11 @@ use prost::Message as _;
 use tokio_util::codec::{Decoder, Encoder};
 use tonic::{Code, Status};
 
-use crate::peers::peer_stream::route::MAX_MESSAGE_BYTES;
+/// The limit of a gRPC message between members. One entry may be as large as `--max-request-bytes` allows.
+pub const MAX_MESSAGE_BYTES: usize = 1 << 30;
 
 /// How a connection switches to this protocol.
-pub(crate) const UPGRADE: Upgrade = Upgrade { path: "/raft/frames", protocol: "raft-frames/1" };
+pub const UPGRADE: Upgrade = Upgrade { path: "/raft/frames", protocol: "raft-frames/1" };
 
 /// The member that has opened a connection pings it after this long without a call. The other
 /// member relies on TCP's keepalive.
@@ -39,7 +40,7 @@ const MAX_READ_BYTES: usize = 2 << 20;
 /// Encodes and decodes frames. While a frame arrives, the decoder yields an empty batch for each piece: on a thin link
 /// that is the only sign of life.
 #[derive(Default)]
-pub(crate) struct FrameCodec {
+pub struct FrameCodec {
     /// The bytes of the incomplete frame at the last empty batch.
     arrived: usize,
 }

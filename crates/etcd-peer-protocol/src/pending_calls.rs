@@ -8,21 +8,21 @@ use prost::Message as _;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::peers::peer_stream::call::{CallError, CallResult, PeerCall};
+use crate::call::{CallError, CallResult, PeerCall};
 
 /// A batch takes no further request once it has this many bytes.
-pub(crate) const BATCH_BYTES: usize = 1 << 20;
+pub const BATCH_BYTES: usize = 1 << 20;
 /// How long a call whose caller has given up may stay without a response, at least.
 const ABANDONED_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The other member keeps the stream open, but has stopped to respond, as when its disk hangs.
 #[derive(Debug, thiserror::Error)]
 #[error("a call has had no response for {ABANDONED_TIMEOUT:?}")]
-pub(crate) struct Stuck;
+pub struct Stuck;
 
 /// Pending calls by sequence number.
 #[derive(Default)]
-pub(crate) struct PendingCalls {
+pub struct PendingCalls {
     calls: HashMap<u64, Pending>,
     next_sequence: u64,
     /// Invariant: the bytes of the requests in `calls`.
@@ -40,13 +40,13 @@ struct Pending {
 
 impl PendingCalls {
     /// Sequence numbers start at `first_sequence`.
-    pub(crate) fn new(first_sequence: u64) -> PendingCalls {
+    pub fn new(first_sequence: u64) -> PendingCalls {
         PendingCalls { next_sequence: first_sequence, ..PendingCalls::default() }
     }
 
     /// Adds a call. Returns its request with a sequence number, and the bytes of the request. A one-way
     /// request gets no number.
-    pub(crate) fn insert(&mut self, call: PeerCall) -> (Message, usize) {
+    pub fn insert(&mut self, call: PeerCall) -> (Message, usize) {
         let PeerCall { mut request, result } = call;
         let Some(result) = result else {
             let bytes = request.encoded_len();
@@ -62,7 +62,7 @@ impl PendingCalls {
     }
 
     /// Passes a response to its caller, which may be gone.
-    pub(crate) fn complete(&mut self, response: Message) {
+    pub fn complete(&mut self, response: Message) {
         if let Some(call) = self.calls.remove(&response.sequence) {
             self.bytes -= call.bytes;
             let _ = call.result.send(Ok(response));
@@ -70,7 +70,7 @@ impl PendingCalls {
     }
 
     /// Fails all calls. They may have been received.
-    pub(crate) fn fail(&mut self, error: &str) {
+    pub fn fail(&mut self, error: &str) {
         self.bytes = 0;
         for (_, call) in self.calls.drain() {
             let _ = call.result.send(Err(CallError::Lost(error.to_owned())));
@@ -79,7 +79,7 @@ impl PendingCalls {
 
     /// Fails if an old call has neither a response nor a caller. Its stream must be closed then: callers that time
     /// out make new calls, which would accumulate.
-    pub(crate) fn check_abandoned(&mut self, now: Instant) -> Result<(), Stuck> {
+    pub fn check_abandoned(&mut self, now: Instant) -> Result<(), Stuck> {
         let (checked_at, end) = *self.last_check.get_or_insert((now, self.next_sequence));
         if now < checked_at + ABANDONED_TIMEOUT {
             return Ok(());
@@ -89,7 +89,8 @@ impl PendingCalls {
         if old.any(|(_, call)| call.result.is_closed()) { Err(Stuck) } else { Ok(()) }
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    /// Whether no call waits for a response.
+    pub fn is_empty(&self) -> bool {
         self.calls.is_empty()
     }
 

@@ -9,20 +9,20 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use crate::peers::peer_stream::call::{PeerCall, ping_request};
-use crate::peers::peer_stream::framing::IDLE_PING_INTERVAL;
+use crate::call::{PeerCall, ping_request};
+use crate::framing::IDLE_PING_INTERVAL;
 
 /// The bit of a sequence number that marks messages in the reverse direction of a stream.
-pub(crate) const REVERSE: u64 = 1 << 63;
+pub const REVERSE: u64 = 1 << 63;
 
 /// Whether a message belongs to a call in the reverse direction of its stream.
-pub(crate) fn is_reverse(message: &Message) -> bool {
+pub fn is_reverse(message: &Message) -> bool {
     message.sequence & REVERSE != 0
 }
 
 /// The streams that other members have opened, and on which they accept calls. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct ReverseCalls {
+pub struct ReverseCalls {
     shared: Arc<Shared>,
 }
 
@@ -47,7 +47,7 @@ impl ReverseStream {
 }
 
 /// Receives the calls to be sent on one stream.
-pub(crate) struct ReverseReceiver {
+pub struct ReverseReceiver {
     registry: ReverseCalls,
     member: u64,
     calls: mpsc::UnboundedReceiver<PeerCall>,
@@ -55,12 +55,13 @@ pub(crate) struct ReverseReceiver {
 }
 
 impl ReverseCalls {
-    pub(crate) fn new(idle_timeout: Duration) -> ReverseCalls {
+    /// No stream is registered yet. One on which nothing was received for `idle_timeout` gets no calls.
+    pub fn new(idle_timeout: Duration) -> ReverseCalls {
         ReverseCalls { shared: Arc::new(Shared { idle_timeout, streams: Mutex::default() }) }
     }
 
     /// Registers a stream that `member` has opened to this one.
-    pub(crate) fn register(&self, member: u64) -> ReverseReceiver {
+    pub fn register(&self, member: u64) -> ReverseReceiver {
         let (sender, calls) = mpsc::unbounded_channel();
         let opened_at = Instant::now();
         let last_received = Arc::new(Mutex::new(None));
@@ -71,7 +72,7 @@ impl ReverseCalls {
     }
 
     /// Queues a call. Returns it if the member has no such stream.
-    pub(crate) fn send(&self, member: u64, call: PeerCall) -> Option<PeerCall> {
+    pub fn send(&self, member: u64, call: PeerCall) -> Option<PeerCall> {
         match self.shared.streams.lock().get(&member).and_then(|all| in_use(all)) {
             Some(stream) if self.is_alive(stream) => {
                 stream.calls.send(call).err().map(|unsent| unsent.0)
@@ -82,7 +83,7 @@ impl ReverseCalls {
 
     /// Pings the member on the stream that it has opened, unless that has been silent for two idle
     /// ping intervals.
-    pub(crate) fn ping(&self, member: u64) {
+    pub fn ping(&self, member: u64) {
         if let Some(stream) = self.shared.streams.lock().get(&member).and_then(|all| in_use(all))
             && stream.was_heard_within(IDLE_PING_INTERVAL * 2)
         {
@@ -93,14 +94,14 @@ impl ReverseCalls {
     }
 
     /// When the member opened its stream, if it has one that is alive.
-    pub(crate) fn connected_since(&self, member: u64) -> Option<Instant> {
+    pub fn connected_since(&self, member: u64) -> Option<Instant> {
         let streams = self.shared.streams.lock();
         let stream = in_use(streams.get(&member)?).filter(|stream| self.is_alive(stream))?;
         Some(stream.opened_at)
     }
 
     /// When the member opened its stream, if it has one.
-    pub(crate) fn opened_at(&self, member: u64) -> Option<Instant> {
+    pub fn opened_at(&self, member: u64) -> Option<Instant> {
         self.shared.streams.lock().get(&member)?.last().map(|stream| stream.opened_at)
     }
 
@@ -116,12 +117,13 @@ fn in_use(streams: &[ReverseStream]) -> Option<&ReverseStream> {
 }
 
 impl ReverseReceiver {
-    pub(crate) async fn next(&mut self) -> PeerCall {
+    /// Waits for the next call to send. It is cancel safe.
+    pub async fn next(&mut self) -> PeerCall {
         self.calls.recv().await.expect("the sender is removed only with this receiver")
     }
 
     /// Notes that something was received on the stream.
-    pub(crate) fn record_received(&self) {
+    pub fn record_received(&self) {
         *self.last_received.lock() = Some(Instant::now());
     }
 }

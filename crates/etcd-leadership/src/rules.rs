@@ -195,12 +195,12 @@ impl Leadership {
     }
 
     /// Notes that this member has granted a pre-vote.
-    pub(crate) fn granted_pre_vote(&mut self, candidate: u64) {
+    pub fn granted_pre_vote(&mut self, candidate: u64) {
         self.election.first_to_ask.get_or_insert(candidate);
     }
 
     /// Notes that a member with a longer log has responded to a request for its vote.
-    pub(crate) fn saw_longer_log(&mut self) {
+    pub fn saw_longer_log(&mut self) {
         self.election.has_seen_longer_log = true;
     }
 
@@ -236,7 +236,7 @@ impl Leadership {
     // Following
 
     /// Whether this member refuses a vote or a pre-vote because its leader is alive (Raft thesis, section 4.2.3).
-    pub(crate) fn refuses(&self, now: Instant, candidate: u64, candidacy: Candidacy) -> bool {
+    pub fn refuses(&self, now: Instant, candidate: u64, candidacy: Candidacy) -> bool {
         let (timeout, last) = (self.timing.election_timeout, self.liveness.last());
         let is_overdue = last.is_some_and(|it| now - it.at > self.timing.heartbeat_overdue_after());
         match candidacy {
@@ -314,7 +314,7 @@ impl Leadership {
 
     /// Whether this member could serve its clients as the leader, with `backlog` committed entries to apply. If not, it
     /// reports the priority 0.
-    pub(crate) fn is_fit_to_lead(&self, backlog: u64) -> bool {
+    pub fn is_fit_to_lead(&self, backlog: u64) -> bool {
         self.view.may_campaign && backlog <= MAX_LEADER_BACKLOG && !self.is_apply_stalled()
     }
 
@@ -484,11 +484,7 @@ impl Leadership {
     /// The best of the other voters for which `is_eligible` holds; `None` unless this member leads. Those that keep up and
     /// are willing to lead come first, and then those with the longest log. Among equals it is a willing one, and then the
     /// one that responded last: in an idle cluster the log of a dead member is complete, too.
-    pub(crate) fn successor(
-        &self,
-        view: &View,
-        is_eligible: impl Fn(u64, &Peer) -> bool,
-    ) -> Option<u64> {
+    pub fn successor(&self, view: &View, is_eligible: impl Fn(u64, &Peer) -> bool) -> Option<u64> {
         let eligible =
             view.other_voters().filter(|(id, peer)| view.leads && is_eligible(*id, peer));
         let sent = |id| self.quorum.follower(id).map(|it| it.sent);
@@ -528,7 +524,7 @@ impl Leadership {
     }
 
     /// Whether a transfer waits for its target to be ready.
-    pub(crate) fn prepares_transfer(&self) -> bool {
+    pub fn prepares_transfer(&self) -> bool {
         self.leading.transfer.is_some_and(|transfer| !transfer.has_begun)
     }
 

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use etcd_leadership::Timing;
 use etcd_proto::raftpb::{Message, MessageBatch};
 use tokio::time::Instant;
 
-use crate::peers::peer_stream::call::{PeerCall, ping_request};
-use crate::peers::peer_stream::framing::IDLE_PING_INTERVAL;
-use crate::peers::peer_stream::pending_calls::PendingCalls;
-use crate::runtime::timing::Timing;
+use crate::call::{PeerCall, ping_request};
+use crate::framing::IDLE_PING_INTERVAL;
+use crate::pending_calls::PendingCalls;
 
 /// The slowest network on which a stream of gRPC does not time out, in bytes a second. On a framed stream the other
 /// member sends keep-alives while a long frame arrives.
@@ -18,15 +18,17 @@ const MAX_UNANSWERED_PINGS: u32 = 10;
 
 /// What to do if the stream stays silent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Action {
+pub enum Action {
+    /// Nothing: the stream is idle, and HTTP/2 watches it.
     None,
+    /// Send the message from [`KeepAlive::ping`].
     Ping,
     /// The stream has been silent for this long.
     Close(Duration),
 }
 
 /// The timers of one stream.
-pub(crate) struct KeepAlive {
+pub struct KeepAlive {
     timing: Timing,
     /// The shortest silence after which the stream is closed.
     min_timeout: Duration,
@@ -47,7 +49,9 @@ pub(crate) struct KeepAlive {
 }
 
 impl KeepAlive {
-    pub(crate) fn new(
+    /// Starts the timers of a stream that took `round_trip` to open. No silence shorter than `min_timeout` closes it.
+    /// It is pinged in each `ping_interval` while calls are pending.
+    pub fn new(
         timing: Timing,
         min_timeout: Duration,
         round_trip: Duration,
@@ -70,7 +74,7 @@ impl KeepAlive {
     }
 
     /// The next action, and when it is due.
-    pub(crate) fn next(&self, pending: &PendingCalls) -> (Instant, Action) {
+    pub fn next(&self, pending: &PendingCalls) -> (Instant, Action) {
         if pending.is_empty() {
             let action = if self.pings_while_idle { Action::Ping } else { Action::None };
             return (self.last_response + IDLE_PING_INTERVAL, action);
@@ -89,7 +93,7 @@ impl KeepAlive {
     }
 
     /// Restarts the timers, for the first call on an idle stream.
-    pub(crate) fn restart(&mut self) {
+    pub fn restart(&mut self) {
         self.last_response = Instant::now();
         self.last_ping = self.last_response;
         self.busy_since = self.last_response;
@@ -97,15 +101,17 @@ impl KeepAlive {
     }
 
     /// Must be called when the last pending call has got its response.
-    pub(crate) fn went_idle(&mut self) {
+    pub fn went_idle(&mut self) {
         self.round_trip = self.round_trip.min(self.last_response - self.busy_since);
     }
 
-    pub(crate) fn last_response(&self) -> Instant {
+    /// When the last batch arrived, or the timers were restarted.
+    pub fn last_response(&self) -> Instant {
         self.last_response
     }
 
-    pub(crate) fn received(&mut self, batch: &MessageBatch) {
+    /// Must be called for each batch that arrives, also for an empty one.
+    pub fn received(&mut self, batch: &MessageBatch) {
         self.last_response = Instant::now();
         if std::mem::take(&mut self.is_measuring) {
             self.round_trip = self.round_trip.max(self.last_response - self.busy_since);
@@ -116,7 +122,7 @@ impl KeepAlive {
     }
 
     /// The next ping. On an idle stream it is a call, so that the stream times out without a response.
-    pub(crate) fn ping(&mut self, pending: &mut PendingCalls) -> Message {
+    pub fn ping(&mut self, pending: &mut PendingCalls) -> Message {
         if pending.is_empty() {
             self.restart();
             return pending.insert(PeerCall::new(ping_request()).0).0;
