@@ -1,15 +1,6 @@
 //! The table of gRPC methods: their names, their RPC types, and from when etcd exports their
 //! metrics.
 
-use etcd_proto::clientspb::clients_server;
-use etcd_proto::etcdserverpb::{
-    auth_server, cluster_server, kv_server, learners_server, lease_server, maintenance_server,
-    tenants_server, watch_server,
-};
-use etcd_proto::historypb::history_server;
-use etcd_proto::v3electionpb::election_server;
-use etcd_proto::v3lockpb::lock_server;
-
 /// The path of Range.
 pub const RANGE: &str = "/etcdserverpb.KV/Range";
 /// The path of Put.
@@ -90,19 +81,19 @@ impl GrpcService {
     /// The full name, which paths begin with.
     pub(crate) const fn name(self) -> &'static str {
         match self {
-            GrpcService::Kv => kv_server::SERVICE_NAME,
-            GrpcService::Watch => watch_server::SERVICE_NAME,
-            GrpcService::Lease => lease_server::SERVICE_NAME,
-            GrpcService::Cluster => cluster_server::SERVICE_NAME,
-            GrpcService::Learners => learners_server::SERVICE_NAME,
-            GrpcService::Maintenance => maintenance_server::SERVICE_NAME,
-            GrpcService::Auth => auth_server::SERVICE_NAME,
+            GrpcService::Kv => "etcdserverpb.KV",
+            GrpcService::Watch => "etcdserverpb.Watch",
+            GrpcService::Lease => "etcdserverpb.Lease",
+            GrpcService::Cluster => "etcdserverpb.Cluster",
+            GrpcService::Learners => "etcdserverpb.Learners",
+            GrpcService::Maintenance => "etcdserverpb.Maintenance",
+            GrpcService::Auth => "etcdserverpb.Auth",
             GrpcService::Health => "grpc.health.v1.Health",
-            GrpcService::Tenants => tenants_server::SERVICE_NAME,
-            GrpcService::Clients => clients_server::SERVICE_NAME,
-            GrpcService::Lock => lock_server::SERVICE_NAME,
-            GrpcService::Election => election_server::SERVICE_NAME,
-            GrpcService::History => history_server::SERVICE_NAME,
+            GrpcService::Tenants => "etcdserverpb.Tenants",
+            GrpcService::Clients => "clientspb.Clients",
+            GrpcService::Lock => "v3lockpb.Lock",
+            GrpcService::Election => "v3electionpb.Election",
+            GrpcService::History => "historypb.History",
         }
     }
 
@@ -223,7 +214,19 @@ pub(crate) fn rpc_type(path: &str) -> Option<RpcType> {
 
 #[cfg(test)]
 mod tests {
+    use prost_reflect::DescriptorPool;
+
     use super::*;
+
+    #[test]
+    fn services_have_the_names_that_clients_call() {
+        let pool = DescriptorPool::decode(etcd_proto::DESCRIPTORS).unwrap();
+        for service in GrpcService::ALL {
+            let name = service.name();
+            let declared = pool.get_service_by_name(name).expect(name);
+            assert!(declared.name().eq_ignore_ascii_case(&format!("{service:?}")), "{name}");
+        }
+    }
 
     #[test]
     fn each_path_is_that_of_a_method() {

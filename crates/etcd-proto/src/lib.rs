@@ -4,8 +4,8 @@
 //! [`v3lockpb`], [`v3electionpb`]), what is stored ([`mvccpb`], [`authpb`], [`leasepb`]), what the
 //! replicated log holds ([`etcdserverpb::InternalRaftRequest`], the command, with
 //! [`membershippb`]), what members say to each other ([`raftpb`]), and what etcd's own write-ahead
-//! log and raft snapshot files hold ([`walpb`], [`snappb`]). Services have a client and a server stub
-//! each, as `kv_client` and `kv_server` in [`etcdserverpb`].
+//! log and raft snapshot files hold ([`walpb`], [`snappb`]). Each service has a client stub,
+//! such as `kv_client` in [`etcdserverpb`]. Only the services between members have a server stub too.
 //!
 //! The code is made by `cargo xtask codegen` from the .proto files and committed, so that the
 //! crate builds without any protobuf compiler.

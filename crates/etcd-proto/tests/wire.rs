@@ -1,6 +1,6 @@
 //! The messages on the wire: numbers and names that other programs rely on.
 
-use etcd_proto::{etcdserverpb as pb, mvccpb, raftpb, v3electionpb, v3lockpb, walpb};
+use etcd_proto::{etcdserverpb as pb, mvccpb, raftpb, walpb};
 use prost::Message;
 
 /// The field numbers of an encoded message, in the order they stand in it.
@@ -157,29 +157,4 @@ fn watch_events_and_ranges_of_a_comparison_keep_their_odd_numbers() {
     assert_eq!(numbers(&response.encode_to_vec()), [11]);
     let compare = pb::Compare { range_end: "z".into(), ..Default::default() };
     assert_eq!(numbers(&compare.encode_to_vec()), [64]);
-}
-
-#[test]
-fn services_have_the_names_that_clients_call() {
-    let names = [
-        pb::kv_server::SERVICE_NAME,
-        pb::watch_server::SERVICE_NAME,
-        pb::lease_server::SERVICE_NAME,
-        pb::cluster_server::SERVICE_NAME,
-        pb::maintenance_server::SERVICE_NAME,
-        pb::auth_server::SERVICE_NAME,
-        v3lockpb::lock_server::SERVICE_NAME,
-        v3electionpb::election_server::SERVICE_NAME,
-    ];
-    let expected = [
-        "etcdserverpb.KV",
-        "etcdserverpb.Watch",
-        "etcdserverpb.Lease",
-        "etcdserverpb.Cluster",
-        "etcdserverpb.Maintenance",
-        "etcdserverpb.Auth",
-        "v3lockpb.Lock",
-        "v3electionpb.Election",
-    ];
-    assert_eq!(names, expected);
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use prost::Message;
+use prost_build::{Service, ServiceGenerator};
 use prost_types::FileDescriptorSet;
 
 /// The files that no other file imports. The rest are compiled as their imports.
@@ -39,6 +40,17 @@ const SECRETS: [&str; 6] = [
     ".etcdserverpb.InternalAuthenticateRequest",
 ];
 
+/// The services that tonic serves, which only members call. The others get no server stub, because etcd-api and
+/// etcd-proxy route the calls of clients themselves.
+const SERVED_BY_TONIC: [&str; 6] = [
+    "etcdserverpb.LimitsFiles",
+    "leasepb.Leader",
+    "leasepb.WaitingKeys",
+    "membershippb.Promotion",
+    "raftpb.Peer",
+    "raftpb.Snapshots",
+];
+
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let fresh = generate(&checkout().join("proto"))?;
@@ -68,19 +80,32 @@ fn generate(proto: &Path) -> Result<Files> {
     let mut files = Files::from([(DESCRIPTORS.to_owned(), without_sources(&descriptors))]);
     rename_fields(&mut descriptors);
     let scratch = tempfile::tempdir().context("creating a temporary directory")?;
-    tonic_prost_build::configure()
-        .bytes(".")
+    prost_build::Config::new()
+        .bytes(["."])
         .skip_debug(SECRETS)
-        // Uses etcd-proto's codec, because the default one starts with far too large buffers.
-        .codec_path("crate::codec::FittingCodec")
-        // etcd-transport makes the connections; a client stub only takes a channel.
-        .build_transport(false)
-        .emit_rerun_if_changed(false)
+        .service_generator(Box::new(Stubs))
         .out_dir(scratch.path())
         .compile_fds(descriptors)
         .context("generating Rust code")?;
     files.extend(read(scratch.path())?);
     Ok(files)
+}
+
+/// Generates a client stub for each service, and a server stub for those of [`SERVED_BY_TONIC`].
+struct Stubs;
+
+impl ServiceGenerator for Stubs {
+    fn generate(&mut self, service: Service, code: &mut String) {
+        let name = format!("{}.{}", service.package, service.proto_name);
+        tonic_prost_build::configure()
+            // Uses etcd-proto's codec, because the default one starts with far too large buffers.
+            .codec_path("crate::codec::FittingCodec")
+            // etcd-transport makes the connections; a client stub only takes a channel.
+            .build_transport(false)
+            .build_server(SERVED_BY_TONIC.contains(&name.as_str()))
+            .service_generator()
+            .generate(service, code);
+    }
 }
 
 /// Descriptors without the comments of the .proto files.
