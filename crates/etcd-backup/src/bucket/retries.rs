@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use object_store::Result;
+use object_store::{Result, RetryError};
 use tokio::time::timeout;
 
 use crate::backoff::Backoff;
@@ -17,8 +17,10 @@ const MAX_BACKOFF: Duration = Duration::from_secs(10);
 /// How long a slow request is awaited before each further attempt. The sum is about a day.
 const PATIENCE_SECONDS: [u64; 6] = [90, 270, 810, 2430, 7290, 75_000];
 const SILENCE: &str = "no answer for";
-/// The library has no public type for a status.
-const STATUS: &str = "status code: ";
+const REQUEST_TIMEOUT: u16 = 408;
+const TOO_MANY_REQUESTS: u16 = 429;
+/// The first HTTP status of the server's own errors.
+const SERVER_ERRORS: u16 = 500;
 
 /// Repeats reads that may succeed later.
 pub(super) struct Retries {
@@ -54,15 +56,22 @@ impl Retries {
 
     /// If the very first connection fails, a setting is more likely wrong than the bucket down.
     fn may_pass(&self, error: &object_store::Error) -> bool {
-        let text = describe(error);
-        match text.split_once(STATUS) {
-            Some((_, status)) => ["5", "408", "429"].iter().any(|it| status.starts_with(it)),
+        match error_status(error) {
+            Some(status) => matches!(status, REQUEST_TIMEOUT | TOO_MANY_REQUESTS | SERVER_ERRORS..),
             None => {
                 matches!(error, object_store::Error::Generic { .. })
-                    && (text.contains(SILENCE) || self.has_answered.load(Ordering::Relaxed))
+                    && (describe(error).contains(SILENCE)
+                        || self.has_answered.load(Ordering::Relaxed))
             }
         }
     }
+}
+
+/// The HTTP status with which the server has refused a request. S3 also reports errors with the status 200, which says nothing.
+fn error_status(error: &object_store::Error) -> Option<u16> {
+    let mut causes = std::iter::successors(error.source(), |it| (*it).source());
+    let status = causes.find_map(|cause| cause.downcast_ref::<RetryError>())?.status()?;
+    (!status.is_success()).then_some(status.as_u16())
 }
 
 pub(super) async fn within<T>(limit: Duration, step: impl Future<Output = Result<T>>) -> Result<T> {
@@ -112,9 +121,65 @@ pub(super) fn describe(error: &object_store::Error) -> String {
 mod tests {
     use std::cell::Cell;
 
+    use futures_util::future::BoxFuture;
+    use object_store::aws::AmazonS3Builder;
+    use object_store::client::{
+        HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService,
+    };
+    use object_store::{ClientOptions, ObjectStore as _, ObjectStoreExt as _, RetryConfig};
     use tokio::time::sleep;
 
     use super::*;
+
+    /// Takes the place of the network, and answers each request with this status.
+    #[derive(Debug, Clone, Copy)]
+    struct Refusing(u16);
+
+    impl HttpConnector for Refusing {
+        fn connect(&self, _: &ClientOptions) -> Result<HttpClient> {
+            Ok(HttpClient::new(*self))
+        }
+    }
+
+    impl HttpService for Refusing {
+        fn call<'s: 'f, 'f>(
+            &'s self,
+            _: HttpRequest,
+        ) -> BoxFuture<'f, Result<HttpResponse, HttpError>> {
+            let mut response = HttpResponse::new(String::new().into());
+            *response.status_mut() = self.0.try_into().unwrap();
+            Box::pin(std::future::ready(Ok(response)))
+        }
+    }
+
+    #[tokio::test]
+    async fn a_read_is_repeated_only_after_the_statuses_that_may_pass() {
+        let statuses = [
+            (400, false),
+            (403, false),
+            (404, false),
+            (408, true),
+            (429, true),
+            (500, true),
+            (503, true),
+        ];
+        for (status, may_pass) in statuses {
+            let bucket = AmazonS3Builder::new()
+                .with_bucket_name("archive")
+                .with_access_key_id("id")
+                .with_secret_access_key("secret")
+                .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
+                .with_http_connector(Refusing(status))
+                .build()
+                .unwrap();
+            let read = bucket.get(&"object".into()).await.unwrap_err();
+            let listing = bucket.list_with_delimiter(None).await.unwrap_err();
+            for error in [read, listing] {
+                assert_eq!(error_status(&error), Some(status), "{error}");
+                assert_eq!(Retries::new(|_| {}).may_pass(&error), may_pass, "{error}");
+            }
+        }
+    }
 
     /// The seconds until the outcome, if the attempts take these seconds.
     async fn outcome(attempts: &[u64], is_up: bool) -> (bool, u64) {
