@@ -1,4 +1,7 @@
 //! Watches all keys of the source, and resumes the watch when it breaks.
+//!
+//! The `Watcher` of etcd-client-core does not fit here. It resumes after the last revision that it has seen, which would lose
+//! the rest of a revision that comes in fragments. This watch resumes where the copy ends, and also leaves a silent member.
 
 use std::time::{Duration, Instant};
 
