@@ -11,6 +11,7 @@ use std::sync::OnceLock;
 use etcd_bolt::{BoltWriter, Layout};
 use etcd_raft::{Applied, Membership};
 use etcd_storage::{Table, View};
+use serde::Serialize;
 
 use crate::buckets::history_row::HistoryRow;
 use crate::buckets::key_pages::KeyPages;
@@ -272,14 +273,24 @@ pub(crate) fn first_auth() -> BTreeMap<Vec<u8>, Vec<u8>> {
     [(AUTH_REVISION.as_bytes().to_vec(), FIRST_AUTH_REVISION.to_be_bytes().to_vec())].into()
 }
 
-/// The voters and learners, as the JSON that etcd 3.7.5 stores.
+/// The voters and learners as etcd 3.7.5 stores them. The order of the fields is part of the format.
+#[derive(Default, Serialize)]
+struct ConfState {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    voters: Vec<u64>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    learners: Vec<u64>,
+    auto_leave: bool,
+}
+
+/// The JSON of a membership's [`ConfState`].
 fn conf_state(membership: &Membership) -> String {
-    let list = |name: &str, learners: bool| {
-        let members = membership.members.iter().filter(|(_, member)| member.is_learner == learners);
-        let ids: Vec<String> = members.map(|(id, _)| id.0.to_string()).collect();
-        if ids.is_empty() { String::new() } else { format!("\"{name}\":[{}],", ids.join(",")) }
-    };
-    format!("{{{}{}\"auto_leave\":false}}", list("voters", false), list("learners", true))
+    let mut state = ConfState::default();
+    for (id, member) in &membership.members {
+        let list = if member.is_learner { &mut state.learners } else { &mut state.voters };
+        list.push(id.0);
+    }
+    serde_json::to_string(&state).expect("numbers and a flag are valid in JSON")
 }
 
 struct Hasher {

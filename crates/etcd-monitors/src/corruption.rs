@@ -17,6 +17,7 @@ use etcd_transport::Dialer;
 use futures_util::future::{BoxFuture, join_all};
 use prost::Message as _;
 use serde::Deserialize;
+use serde_json::json;
 use tokio::time::Instant;
 
 /// The path at which members serve the hash of their keys.
@@ -304,7 +305,7 @@ impl CorruptionChecker {
         let cluster = HeaderValue::from_str(&self.cluster.to_string());
         let cluster = cluster.expect("an id is hexadecimal");
         let headers = HeaderMap::from_iter([(CLUSTER_ID, cluster)]);
-        let body = Bytes::from(format!("{{\"revision\":{revision}}}"));
+        let body = Bytes::from(json!({ "revision": revision }).to_string());
         let response = self.dialer.get_with(url, PATH, headers, body, timeout).await;
         let response = response.map_err(|error| HashError::Unreachable(error.to_string()))?;
         if !response.status().is_success() {

@@ -1,6 +1,7 @@
 //! The stored downgrade: whether one is in progress, and to which version.
 
 use etcd_storage::{Batch, Storage, Table};
+use serde::{Deserialize, Serialize};
 
 use crate::{Error, Version};
 
@@ -14,37 +15,66 @@ pub struct Downgrade {
     pub target: Option<Version>,
 }
 
+/// A downgrade as etcd 3.7.5 stores it. The order of the fields is part of the format.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct Record {
+    /// Empty if no downgrade is in progress.
+    target_version: String,
+    enabled: bool,
+}
+
 impl Downgrade {
     /// Reads the stored downgrade.
     pub(crate) fn load(storage: &Storage) -> Result<Downgrade, Error> {
         let Some(record) = storage.get(Table::Cluster, DOWNGRADE)? else {
             return Ok(Downgrade::default());
         };
-        let damaged = || Error::Damaged {
+        Downgrade::parse(&record).ok_or_else(|| Error::Damaged {
             table: "cluster",
             reason: format!("unreadable downgrade info: {}", record.escape_ascii()),
-        };
-        let record = std::str::from_utf8(&record).map_err(|_| damaged())?;
-        if record == Downgrade::default().record() {
-            return Ok(Downgrade::default());
-        }
-        let target = record.split('"').nth(3).and_then(Version::parse);
-        let downgrade = Downgrade { target };
-        // Each downgrade has exactly one encoding.
-        if target.is_none() || downgrade.record() != record {
-            return Err(damaged());
-        }
-        Ok(downgrade)
+        })
     }
 
     pub(crate) fn save(&self, batch: &mut Batch) {
-        batch.put(Table::Cluster, DOWNGRADE, self.record().as_bytes());
+        batch.put(Table::Cluster, DOWNGRADE, &self.record());
     }
 
-    /// The JSON text that etcd 3.7.5 stores.
-    fn record(&self) -> String {
-        let target = self.target.map(|target| target.to_string()).unwrap_or_default();
-        let enabled = self.target.is_some();
-        format!("{{\"target-version\":\"{target}\",\"enabled\":{enabled}}}")
+    /// `None` unless `record` is the one encoding of a downgrade.
+    fn parse(record: &[u8]) -> Option<Downgrade> {
+        let fields: Record = serde_json::from_slice(record).ok()?;
+        let downgrade = Downgrade { target: Version::parse(&fields.target_version) };
+        (downgrade.record() == record).then_some(downgrade)
+    }
+
+    fn record(&self) -> Vec<u8> {
+        let target_version = self.target.map(|target| target.to_string()).unwrap_or_default();
+        let record = Record { target_version, enabled: self.target.is_some() };
+        serde_json::to_vec(&record).expect("a string and a flag are valid in JSON")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_records_that_etcd_writes_are_written_and_read() {
+        let cases = [
+            (None, r#"{"target-version":"","enabled":false}"#),
+            (Version::parse("3.6.0"), r#"{"target-version":"3.6.0","enabled":true}"#),
+        ];
+        for (target, record) in cases {
+            assert_eq!(Downgrade { target }.record(), record.as_bytes());
+            assert_eq!(Downgrade::parse(record.as_bytes()), Some(Downgrade { target }));
+        }
+        for damaged in [
+            r#"{"target-version":"3.6.0","enabled":false}"#,
+            r#"{"target-version":"3.6","enabled":false}"#,
+            r#"{"target-version":"","enabled":true}"#,
+            r#"{"target-version":"3.6.0""#,
+        ] {
+            assert_eq!(Downgrade::parse(damaged.as_bytes()), None, "{damaged}");
+        }
     }
 }
