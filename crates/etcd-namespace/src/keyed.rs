@@ -55,9 +55,9 @@ macro_rules! untranslated {
 }
 
 requests! { |it, namespace|
-    pb::RangeRequest, pb::DeleteRangeRequest, historypb::ChangesRequest,
+    historypb::ChangesRequest,
     historypb::ArchivedRangeRequest => namespace.prefix_range(&mut it.key, &mut it.range_end);
-    pb::PutRequest, v3lockpb::UnlockRequest => namespace.prefix_key(&mut it.key);
+    v3lockpb::UnlockRequest => namespace.prefix_key(&mut it.key);
     pb::WatchRequest => match &mut it.request_union {
         Some(RequestUnion::CreateRequest(create)) => create.add_prefix(namespace) + MAX_LENGTH_GAIN,
         _ => 0,
@@ -72,12 +72,6 @@ requests! { |it, namespace|
 }
 
 responses! { |it, namespace|
-    pb::RangeResponse => namespace.strip_all(&mut it.kvs);
-    pb::RangeStreamResponse => {
-        namespace.strip_all(it.range_response.iter_mut().flat_map(|range| &mut range.kvs));
-    };
-    pb::PutResponse => namespace.strip_all(&mut it.prev_kv);
-    pb::DeleteRangeResponse => namespace.strip_all(&mut it.prev_kvs);
     pb::WatchResponse => strip_events(&mut it.events, namespace);
     pb::LeaseTimeToLiveResponse => it.keys.retain_mut(|key| namespace.strip(key));
     pb::TenantListResponse => strip_tenants(it, namespace);

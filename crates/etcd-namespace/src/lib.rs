@@ -11,6 +11,7 @@
 mod namespace;
 mod records;
 mod keyed;
+mod kv;
 mod txn;
 mod fence;
 

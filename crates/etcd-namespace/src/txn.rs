@@ -2,7 +2,7 @@
 
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::response_op::Response;
-use etcd_proto::etcdserverpb::{TxnRequest, TxnResponse};
+use etcd_proto::etcdserverpb::{Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse};
 
 use crate::keyed::MAX_LENGTH_GAIN;
 use crate::{Keyed, Namespace};
@@ -12,13 +12,13 @@ impl Keyed for TxnRequest {
         let mut gain = 0;
         let mut nested = Vec::new();
         let mut next = Some(self);
-        while let Some(txn) = next {
-            for compare in &mut txn.compare {
-                gain += namespace.prefix_range(&mut compare.key, &mut compare.range_end);
+        while let Some(TxnRequest { compare, success, failure }) = next {
+            for Compare { result: _, target: _, key, range_end, target_union: _ } in compare {
+                gain += namespace.prefix_range(key, range_end);
                 gain += MAX_LENGTH_GAIN;
             }
-            let operations = txn.success.iter_mut().chain(&mut txn.failure);
-            for request in operations.flat_map(|operation| &mut operation.request) {
+            let operations = success.iter_mut().chain(failure);
+            for request in operations.flat_map(|RequestOp { request }| request) {
                 // The operation has a length, and so has its request.
                 gain += 2 * MAX_LENGTH_GAIN;
                 match request {
@@ -36,8 +36,8 @@ impl Keyed for TxnResponse {
     fn strip_prefix(&mut self, namespace: &Namespace) {
         let mut nested = Vec::new();
         let mut next = Some(self);
-        while let Some(txn) = next {
-            for response in txn.responses.iter_mut().flat_map(|operation| &mut operation.response) {
+        while let Some(TxnResponse { header: _, succeeded: _, responses }) = next {
+            for response in responses.iter_mut().flat_map(|ResponseOp { response }| response) {
                 match response {
                     Response::ResponseTxn(inner) => nested.push(inner),
                     leaf => leaf.strip_prefix(namespace),

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::response_op::Response;
-use etcd_proto::etcdserverpb::{TxnRequest, TxnResponse};
+use etcd_proto::etcdserverpb::{RequestOp, ResponseOp, TxnRequest, TxnResponse};
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
 
@@ -29,7 +29,10 @@ pub fn encode<T: Encode>(message: &T) -> Bytes {
         return message.encode_to_vec().into();
     }
     let mut target = Backwards::default();
-    with_stack(levels, || message.write(&mut target));
+    with_stack(levels, || {
+        message.write(&mut target);
+        debug_assert_eq!(target.reversed.len(), message.encoded_len(), "a field has vanished");
+    });
     target.finish()
 }
 
@@ -75,17 +78,19 @@ impl Backwards {
     }
 }
 
+// These patterns have no `..`, so that a new field does not compile until it is written here.
 impl Encode for TxnRequest {
     fn write(&self, target: &mut Backwards) {
-        for (field, list) in [(3, &self.failure), (2, &self.success)] {
-            for operation in list.iter().rev() {
-                target.message(field, |target| match &operation.request {
+        let TxnRequest { compare, success, failure } = self;
+        for (field, list) in [(3, failure), (2, success)] {
+            for operation @ RequestOp { request } in list.iter().rev() {
+                target.message(field, |target| match request {
                     Some(Request::RequestTxn(txn)) => target.message(4, |target| txn.write(target)),
                     _ => target.fields(operation),
                 });
             }
         }
-        for compare in self.compare.iter().rev() {
+        for compare in compare.iter().rev() {
             target.leaf(1, compare);
         }
     }
@@ -93,13 +98,13 @@ impl Encode for TxnRequest {
 
 impl Encode for TxnResponse {
     fn write(&self, target: &mut Backwards) {
-        for response in self.responses.iter().rev() {
-            target.message(3, |target| match &response.response {
+        let TxnResponse { ref header, succeeded, ref responses } = *self;
+        for operation @ ResponseOp { response } in responses.iter().rev() {
+            target.message(3, |target| match response {
                 Some(Response::ResponseTxn(txn)) => target.message(4, |target| txn.write(target)),
-                _ => target.fields(response),
+                _ => target.fields(operation),
             });
         }
-        let TxnResponse { succeeded, ref header, .. } = *self;
         target.fields(&TxnResponse { succeeded, ..TxnResponse::default() });
         if let Some(header) = header {
             target.leaf(1, header);

@@ -17,35 +17,50 @@ pub(crate) fn header(revision: i64) -> Option<ResponseHeader> {
 /// The query for a request. Invalid sort orders and targets were refused before; here they count as
 /// unset.
 pub(crate) fn query(request: &RangeRequest) -> RangeQuery {
-    let sort_order = match wire::SortOrder::try_from(request.sort_order) {
+    let RangeRequest {
+        ref key,
+        ref range_end,
+        limit,
+        revision,
+        sort_order,
+        sort_target,
+        serializable: _,
+        keys_only,
+        count_only,
+        min_mod_revision,
+        max_mod_revision,
+        min_create_revision,
+        max_create_revision,
+    } = *request;
+    let sort_order = match wire::SortOrder::try_from(sort_order) {
         Ok(wire::SortOrder::None) | Err(_) => SortOrder::None,
         Ok(wire::SortOrder::Ascend) => SortOrder::Ascend,
         Ok(wire::SortOrder::Descend) => SortOrder::Descend,
     };
-    let sort_target = match wire::SortTarget::try_from(request.sort_target) {
+    let sort_target = match wire::SortTarget::try_from(sort_target) {
         Ok(wire::SortTarget::Key) | Err(_) => SortTarget::Key,
         Ok(wire::SortTarget::Version) => SortTarget::Version,
         Ok(wire::SortTarget::Create) => SortTarget::Create,
         Ok(wire::SortTarget::Mod) => SortTarget::Mod,
         Ok(wire::SortTarget::Value) => SortTarget::Value,
     };
-    let content = match (request.count_only, request.keys_only) {
+    let content = match (count_only, keys_only) {
         (true, _) => Content::CountOnly,
         (false, true) => Content::KeysOnly,
         (false, false) => Content::Full,
     };
     RangeQuery {
-        key: request.key.clone(),
-        range_end: request.range_end.clone(),
-        revision: request.revision,
-        limit: request.limit,
+        key: key.clone(),
+        range_end: range_end.clone(),
+        revision,
+        limit,
         sort_order,
         sort_target,
         content,
-        min_mod_revision: request.min_mod_revision,
-        max_mod_revision: request.max_mod_revision,
-        min_create_revision: request.min_create_revision,
-        max_create_revision: request.max_create_revision,
+        min_mod_revision,
+        max_mod_revision,
+        min_create_revision,
+        max_create_revision,
     }
 }
 
