@@ -1,6 +1,7 @@
 //! Ranges of keys.
 
 use bytes::Bytes;
+pub use etcd_namespace::prefix_end;
 use etcd_proto::etcdserverpb::RangeRequest;
 
 /// As a key the smallest one, and as the end of a range no end.
@@ -14,12 +15,6 @@ pub fn with_prefix(prefix: &[u8]) -> (Bytes, Bytes) {
 /// The key and range end of all keys from `key` on.
 pub fn from_key(key: &[u8]) -> (Bytes, Bytes) {
     (if key.is_empty() { NUL } else { Bytes::copy_from_slice(key) }, NUL)
-}
-
-/// The first key after all that start with `prefix`.
-pub fn prefix_end(prefix: &[u8]) -> Bytes {
-    let last = prefix.iter().rposition(|&byte| byte < u8::MAX);
-    last.map_or(NUL, |last| [&prefix[..last], &[prefix[last] + 1]].concat().into())
 }
 
 /// The first key after `key`.

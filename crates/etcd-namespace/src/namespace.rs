@@ -14,7 +14,7 @@ pub struct Namespace {
 impl Namespace {
     /// The namespace of all keys that start with `prefix`.
     pub fn new(prefix: &str) -> Namespace {
-        Namespace { prefix: prefix.to_owned().into(), end: prefix_end(prefix) }
+        Namespace { prefix: prefix.to_owned().into(), end: prefix_end(prefix.as_bytes()) }
     }
 
     /// Whether the prefix is empty.
@@ -76,10 +76,10 @@ impl Namespace {
     }
 }
 
-/// The `range_end` of all keys with a prefix, which as UTF-8 has no byte 0xff.
-pub fn prefix_end(prefix: &str) -> Bytes {
-    match prefix.as_bytes().split_last() {
-        Some((last, rest)) => [rest, &[last + 1]].concat().into(),
+/// The `range_end` of all keys that start with `prefix`: the first key after them, or `\0` if there is none.
+pub fn prefix_end(prefix: &[u8]) -> Bytes {
+    match prefix.iter().rposition(|byte| *byte < u8::MAX) {
+        Some(last) => [&prefix[..last], &[prefix[last] + 1]].concat().into(),
         None => Bytes::from_static(b"\0"),
     }
 }
@@ -96,5 +96,18 @@ fn field_bytes(value: &[u8]) -> usize {
     match value.len() {
         0 => 0,
         length => key_len(1) + encoded_len_varint(length as u64) + length,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_prefix_ends_at_its_last_byte_that_can_grow() {
+        assert_eq!(prefix_end(b"/a/"), "/a0");
+        assert_eq!(prefix_end(b"a\xff\xff"), "b");
+        assert_eq!(prefix_end(b"\xff"), "\0");
+        assert_eq!(prefix_end(b""), "\0");
     }
 }

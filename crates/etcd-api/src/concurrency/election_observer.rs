@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_mvcc::{KeyRange, Kind};
+use etcd_namespace::prefix_end;
 use etcd_proto::mvccpb::KeyValue;
 use etcd_proto::v3electionpb::LeaderResponse;
 use etcd_watch::{Changed, Filter, Interest, Notification, WatchStream};
 use tonic::Status;
 
 use super::client::Client;
-use super::requests::{end_of, first_created};
+use super::requests::first_created;
 use crate::Error;
 use crate::call::caller::Caller;
 use crate::watch::permit::WatchPermit;
@@ -72,7 +73,7 @@ impl ElectionObserver {
 
     async fn check_rights(&mut self) -> bool {
         let services = &self.client.services;
-        let end = end_of(&self.prefix);
+        let end = prefix_end(&self.prefix);
         let Some(permit) = &mut self.permit else {
             let permit =
                 self.permit.insert(WatchPermit::new(&services.authorizer, &services.limits));
@@ -119,7 +120,7 @@ impl ElectionObserver {
     }
 
     async fn wait_for_candidate(&mut self, revision: i64) -> Result<KeyValue, Status> {
-        let range = KeyRange::new(self.prefix.clone(), end_of(&self.prefix));
+        let range = KeyRange::new(self.prefix.clone(), prefix_end(&self.prefix));
         let filter = Filter { no_deletes: true, ..Filter::default() };
         let mut stream = self.client.watch(Interest { range, start_revision: revision, filter })?;
         loop {

@@ -1,6 +1,7 @@
 //! The keys and requests of locks and elections.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use etcd_namespace::prefix_end;
 use etcd_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use etcd_proto::etcdserverpb::request_op::Request as Operation;
@@ -53,15 +54,8 @@ pub(crate) fn last_created(prefix: &Bytes, max_create_revision: i64) -> RangeReq
 }
 
 fn all(prefix: &Bytes) -> RangeRequest {
-    let (key, range_end) = (prefix.clone(), end_of(prefix));
+    let (key, range_end) = (prefix.clone(), prefix_end(prefix));
     RangeRequest { key, range_end, ..RangeRequest::default() }
-}
-
-/// The end of the range of all keys with this prefix, which ends with a slash.
-pub(crate) fn end_of(prefix: &Bytes) -> Bytes {
-    const AFTER_SLASH: &[u8] = b"0";
-    let name = prefix.strip_suffix(b"/").expect("a prefix ends with a slash");
-    Bytes::from([name, AFTER_SLASH].concat())
 }
 
 /// Puts a key with a lease.
@@ -138,7 +132,7 @@ mod tests {
     #[test]
     fn a_key_is_the_name_and_the_lease_in_hexadecimal() {
         let prefix = prefix_of(b"my/lock");
-        assert_eq!((&prefix[..], &end_of(&prefix)[..]), (&b"my/lock/"[..], &b"my/lock0"[..]));
+        assert_eq!((&prefix[..], &prefix_end(&prefix)[..]), (&b"my/lock/"[..], &b"my/lock0"[..]));
         assert_eq!(key_of(&prefix, 0x1234_abcd), "my/lock/1234abcd");
         assert_eq!(key_of(&prefix, -0x1f), "my/lock/-1f");
         assert_eq!(key_of(&prefix_of(b""), i64::MIN), "/-8000000000000000");

@@ -23,7 +23,7 @@ impl CallerKeyspace {
             lessor: lessor.clone(),
             lease_owner: lease_owner(&caller.keyspace),
             floor: store.floor(caller),
-            end: prefix_end(&caller.keyspace),
+            end: prefix_end(caller.keyspace.as_bytes()),
         })
     }
 

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 
 use bytes::Bytes;
 use etcd_mvcc::{KeyRange, Measure, Reader};
+use etcd_namespace::prefix_end;
 use etcd_proto::etcdserverpb::{PrefixLimit, PrefixUse};
 
 use crate::Error;
@@ -130,8 +131,7 @@ impl Account {
 
 /// The first key after all that have a prefix, if there is one.
 fn end_of(prefix: &[u8]) -> Option<Bytes> {
-    let last = prefix.iter().rposition(|byte| *byte < u8::MAX)?;
-    Some([&prefix[..last], &[prefix[last] + 1]].concat().into())
+    Some(prefix_end(prefix)).filter(|end| end != "\0")
 }
 
 /// The keys that have a prefix, from `start` on and before `end`.

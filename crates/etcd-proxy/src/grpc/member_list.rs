@@ -71,7 +71,7 @@ impl MemberList {
 
     async fn registered(&self) -> Option<Vec<Member>> {
         let prefix = self.prefix.as_ref()?;
-        let (key, range_end) = (prefix.clone().into(), prefix_end(prefix));
+        let (key, range_end) = (prefix.clone().into(), prefix_end(prefix.as_bytes()));
         let request =
             RangeRequest { key, range_end, serializable: true, ..RangeRequest::default() };
         let response = self.kv.read(&Caller::default(), request).await;
