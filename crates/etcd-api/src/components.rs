@@ -11,6 +11,7 @@ use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::response_header::ResponseHeaders;
 use crate::leader_link::LeaderLink;
+use crate::pipeline::Pipeline;
 use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::proposer::Proposer;
 use crate::proposal::quota::QuotaAlarm;
@@ -33,5 +34,6 @@ pub(crate) struct Components {
     pub(crate) proposer: Arc<Proposer>,
     pub(crate) quota: Arc<QuotaAlarm>,
     pub(crate) writer: Arc<ClientWrites>,
+    pub(crate) pipeline: Pipeline,
     pub(crate) leader_link: Arc<LeaderLink>,
 }

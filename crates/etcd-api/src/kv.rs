@@ -3,7 +3,6 @@
 pub(crate) mod request_checks;
 pub(crate) mod txn_duplicate_keys;
 pub(crate) mod command_check;
-pub(crate) mod needed_values;
 pub(crate) mod slow_read_log;
 pub(crate) mod estimates;
 mod response_bound;
@@ -20,6 +19,7 @@ pub(crate) mod compact;
 pub(crate) mod put;
 pub(crate) mod delete;
 pub(crate) mod range;
+mod txn_admission;
 pub(crate) mod txn;
 #[cfg(test)]
 mod tests;
@@ -28,7 +28,6 @@ use std::sync::Arc;
 
 use self::compact::CompactHandler;
 use self::delete::DeleteHandler;
-use self::needed_values::ValueCheck;
 use self::put::PutHandler;
 use self::range::RangeHandler;
 use self::range_stream::RangeStreamHandler;
@@ -36,7 +35,6 @@ use self::reader::RangeReader;
 use self::txn::TxnHandler;
 use self::write_paging::WritePaging;
 use crate::components::Components;
-use crate::proposal::history_booking::BookedHistory;
 
 /// What reads keys.
 pub(crate) struct KvReads {
@@ -54,16 +52,15 @@ impl KvReads {
             admission: member.admission.clone(),
         });
         let ranges = Arc::new(RangeHandler {
+            pipeline: member.pipeline.clone(),
             raft: member.raft.clone(),
             views: member.views.clone(),
-            member_id: member.member_id,
-            limits: member.limits.clone(),
             metrics: member.metrics.clone(),
             authorizer: member.authorizer.clone(),
-            admission: member.admission.clone(),
             reader: reader.clone(),
         });
         let range_streams = Arc::new(RangeStreamHandler {
+            pipeline: member.pipeline.clone(),
             raft: member.raft.clone(),
             views: member.views.clone(),
             limits: member.limits.clone(),
@@ -92,44 +89,27 @@ impl KvWrites {
             admission: member.admission.clone(),
             reader: reads.reader.clone(),
         });
-        let value_check = Arc::new(ValueCheck {
-            views: member.views.clone(),
-            authorizer: member.authorizer.clone(),
-        });
-        let booked_history = BookedHistory::default();
         let puts = Arc::new(PutHandler {
-            views: member.views.clone(),
-            limits: member.limits.clone(),
+            pipeline: member.pipeline.clone(),
             headers: member.headers.clone(),
-            admission: member.admission.clone(),
-            quota: member.quota.clone(),
-            writer: member.writer.clone(),
-            value_check: value_check.clone(),
-            booked_history: booked_history.clone(),
         });
         let deletes = Arc::new(DeleteHandler {
+            pipeline: member.pipeline.clone(),
             views: member.views.clone(),
-            limits: member.limits.clone(),
             headers: member.headers.clone(),
-            admission: member.admission.clone(),
-            writer: member.writer.clone(),
             reader: reads.reader.clone(),
             write_paging: write_paging.clone(),
         });
         let txns = Arc::new(TxnHandler {
+            pipeline: member.pipeline.clone(),
             raft: member.raft.clone(),
             views: member.views.clone(),
-            limits: member.limits.clone(),
             metrics: member.metrics.clone(),
             headers: member.headers.clone(),
             authorizer: member.authorizer.clone(),
             admission: member.admission.clone(),
-            quota: member.quota.clone(),
-            writer: member.writer.clone(),
             reader: reads.reader.clone(),
-            write_paging: write_paging.clone(),
-            value_check: value_check.clone(),
-            booked_history: booked_history.clone(),
+            write_paging,
         });
         let compactions = Arc::new(CompactHandler {
             views: member.views.clone(),

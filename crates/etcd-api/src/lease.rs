@@ -90,7 +90,7 @@ impl LeaseServices {
             headers: member.headers.clone(),
             authorizer: member.authorizer.clone(),
             admission: member.admission.clone(),
-            quota: member.quota.clone(),
+            pipeline: member.pipeline.clone(),
             writer: member.writer.clone(),
             ttl_reader: ttl_reader.clone(),
             keep_alives: keep_alives.clone(),

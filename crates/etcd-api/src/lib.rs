@@ -21,6 +21,7 @@ mod call;
 mod authorization;
 mod admission;
 mod proposal;
+mod pipeline;
 mod leader_link;
 mod components;
 mod kv;

@@ -24,7 +24,9 @@ use crate::kv::{KvReads, KvWrites, auto_compaction};
 use crate::leader_link::LeaderLink;
 use crate::lease::{LeaseServices, expiry};
 use crate::maintenance::MaintenanceServices;
+use crate::pipeline::Pipeline;
 use crate::proposal::client_writes::ClientWrites;
+use crate::proposal::history_booking::BookedHistory;
 use crate::proposal::proposer::Proposer;
 use crate::proposal::quota;
 use crate::proposal::quota::QuotaAlarm;
@@ -197,12 +199,20 @@ fn components(
         records_authors: options.authentication.records_authors,
     });
     let ApiOptions { limits, metrics, stopping, authentication, .. } = options;
+    let pipeline = Pipeline {
+        member_id,
+        limits: limits.clone(),
+        admission: admission.clone(),
+        writer: writer.clone(),
+        booked_history: BookedHistory::default(),
+    };
     let retention = match options.retention {
         Some(Retention::Time(period)) => period,
         Some(Retention::Revisions(_)) | None => Duration::ZERO,
     };
     Components {
         retention,
+        pipeline,
         raft,
         views,
         member_id,

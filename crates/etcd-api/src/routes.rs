@@ -5,6 +5,7 @@ mod trace_guard;
 mod audit_guard;
 mod encoder;
 mod keyspace;
+mod rates;
 pub(crate) mod handlers;
 pub(crate) mod clients;
 pub(crate) mod peers;

@@ -36,7 +36,6 @@ impl TenantService {
     ) -> Result<Response<TenantListResponse>, Status> {
         let Components { raft, views, limits, headers, authorizer, admission, .. } = &*self.0;
         let (caller, TenantListRequest { limits_only }) = Caller::split(request);
-        admission.throttle(&caller, b"", |_| Some(0)).await?;
         let deadline = caller.deadline(limits);
         make_linearizable(raft, deadline).await?;
         let identity = authorizer.permit_any_user(&caller, deadline).await?;

@@ -78,13 +78,12 @@ impl<'c> RequestStats<'c> {
         }
     }
 
-    /// Logs a call whose response was ready at `ended`. The response is measured only if it is
-    /// logged.
-    pub(crate) fn responded(mut self, ended: Instant, size: impl FnOnce() -> ResponseSize) {
+    /// Logs a call whose response was ready at `ended`.
+    pub(crate) fn responded(mut self, ended: Instant, size: ResponseSize) {
         let request = self.request.take();
         let spent = ended.saturating_duration_since(self.started);
         if is_logged(spent, self.slow_request) {
-            self.log(spent, request.map(|request| (request, size())));
+            self.log(spent, request.map(|request| (request, size)));
         }
     }
 

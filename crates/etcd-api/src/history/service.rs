@@ -27,6 +27,7 @@ use crate::history::stored::{self, EMPTY_REVISION};
 use crate::history::turns::Turns;
 use crate::history::usage;
 use crate::kv::reader::RangeReader;
+use crate::kv::request_checks::check_key;
 use crate::{Error, Limits};
 
 /// A page ends with the event that reaches this size.
@@ -88,7 +89,6 @@ impl HistoryService {
         request: Request<RevisionAtRequest>,
     ) -> Result<Response<RevisionAtResponse>, Status> {
         let (caller, RevisionAtRequest { time_micros, age_micros }) = Caller::split(request);
-        self.admission.throttle(&caller, b"", |_| Some(0)).await?;
         let deadline = caller.deadline(&self.limits);
         make_linearizable(&self.raft, deadline).await?;
         let identity = self.authorizer.permit_any_user(&caller, deadline).await?;
@@ -196,7 +196,7 @@ impl HistoryService {
     }
 
     async fn permit(&self, caller: &Caller, key: &[u8], end: &[u8]) -> Result<Identity, Error> {
-        self.admit(caller, key).await?;
+        check_key(key)?;
         let deadline = caller.deadline(&self.limits);
         make_linearizable(&self.raft, deadline).await?;
         self.authorizer.permit_read(caller, deadline, key, end).await
@@ -209,15 +209,8 @@ impl HistoryService {
         key: &[u8],
         end: &[u8],
     ) -> Result<Identity, Error> {
-        self.admit(caller, key).await?;
+        check_key(key)?;
         self.authorizer.permit_read(caller, caller.deadline(&self.limits), key, end).await
-    }
-
-    async fn admit(&self, caller: &Caller, key: &[u8]) -> Result<(), Error> {
-        if key.is_empty() {
-            return Err(Error::EmptyKey);
-        }
-        self.admission.throttle(caller, key, |_| None).await
     }
 
     /// Reads a page from the store if it starts after the compact revision, and otherwise from the

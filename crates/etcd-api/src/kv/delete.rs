@@ -4,13 +4,16 @@ use std::sync::Arc;
 
 use etcd_apply::{CommandResponse, PagedResults, Views};
 use etcd_grpc::methods::DELETE_RANGE;
+use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::{DeleteRangeRequest, DeleteRangeResponse, InternalRaftRequest};
+use etcd_spans::Step;
 use prost::Message as _;
 use tonic::{Response, Status};
 
-use crate::admission::accounting::{Admission, holding};
+use crate::Error;
+use crate::admission::accounting::holding;
 use crate::call::caller::Caller;
-use crate::call::request_stats::{RequestStats, RequestSummary, ResponseSize};
+use crate::call::request_stats::{RequestSummary, ResponseSize};
 use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
 use crate::kv::estimates::returned_keys;
@@ -19,17 +22,16 @@ use crate::kv::request_checks::check_delete_range;
 use crate::kv::response_layout;
 use crate::kv::response_stream::ReadResponse;
 use crate::kv::write_paging::{WritePaging, previous};
-use crate::proposal::client_writes::ClientWrites;
+use crate::pipeline::write::Booked;
+use crate::pipeline::{Admissible, Pipeline};
 use crate::proposal::command::EncodedCommand;
-use crate::{Error, Limits};
+use crate::proposal::history_guard::ExcessHistory;
 
 /// Serves DeleteRange.
 pub(crate) struct DeleteHandler {
+    pub(super) pipeline: Pipeline,
     pub(super) views: Views,
-    pub(super) limits: Limits,
     pub(super) headers: Arc<ResponseHeaders>,
-    pub(super) admission: Arc<Admission>,
-    pub(super) writer: Arc<ClientWrites>,
     pub(super) reader: Arc<RangeReader>,
     pub(super) write_paging: Arc<WritePaging>,
 }
@@ -41,28 +43,20 @@ impl DeleteHandler {
         caller: &Caller,
         request: DeleteRangeRequest,
     ) -> Result<ReadResponse<Response<DeleteRangeResponse>>, Status> {
-        let mut deadline = caller.deadline(&self.limits);
-        let stats = RequestStats::new(
-            self.limits.slow_request,
-            deadline.started,
-            DELETE_RANGE,
-            caller,
-            RequestSummary::delete_range(&request),
-        );
-        check_delete_range(&request)?;
-        let _step = caller.step("delete_range", || span_attributes::delete_range(&request));
+        let mut admitted = self.pipeline.admit(caller, &request).await?;
         let (range, mut paging) = (previous(&request.key, &request.range_end), None);
         if request.prev_kv && returned_keys(&self.views, &range) > self.reader.inline_keys() {
             let memory =
-                Box::pin(self.write_paging.reserve_deleted(caller, &range, deadline)).await?;
+                Box::pin(self.write_paging.reserve_deleted(caller, &range, admitted.deadline))
+                    .await?;
             paging = memory.map(|memory| (PagedResults::default(), memory));
-            deadline = caller.deadline(&self.limits);
+            admitted.restart_deadline();
         }
         let delete_range = Some(request);
         let mut command =
             EncodedCommand::of(&InternalRaftRequest { delete_range, ..Default::default() });
         command.paged = paging.as_ref().map(|(results, _)| results.clone());
-        let (answer, ended) = self.writer.propose_for(caller, command, &deadline).await?;
+        let (answer, ended) = admitted.propose(Booked::DELETE, command).await?;
         let CommandResponse::DeleteRange(mut reply) = answer else {
             return Err(Error::unexpected_reply().into());
         };
@@ -71,10 +65,8 @@ impl DeleteHandler {
         let (bytes, response) = match paging {
             None => {
                 let len = reply.encoded_len();
-                (
-                    len,
-                    ReadResponse::Short(holding(reply, self.admission.count_response(caller, len))),
-                )
+                let memory = self.pipeline.admission.count_response(caller, len);
+                (len, ReadResponse::Short(holding(reply, memory)))
             }
             Some((results, memory)) => {
                 let header = self.headers.with_leader(reply.header.take().unwrap_or_default());
@@ -85,8 +77,39 @@ impl DeleteHandler {
                 (response.len, ReadResponse::Long(response))
             }
         };
-        stats.responded(ended, || ResponseSize { count, bytes });
-        self.admission.record_usage(caller, "DeleteRange", &range.key, bytes);
+        admitted.responded(ended, ResponseSize { count, bytes }, |admission| {
+            admission.record_usage(caller, "DeleteRange", &range.key, bytes);
+        });
         Ok(response)
+    }
+}
+
+impl<'c> Admissible<'c> for &DeleteRangeRequest {
+    fn rated_key(&self) -> Option<&[u8]> {
+        None
+    }
+
+    fn response_bound(&self, _: &Views, _: &str) -> Option<usize> {
+        None
+    }
+
+    fn summary(&mut self) -> Option<(&'static str, RequestSummary<'c>)> {
+        Some((DELETE_RANGE, RequestSummary::delete_range(self)))
+    }
+
+    fn excess_history(&self, _: &Views) -> Option<(Box<ExcessHistory>, usize)> {
+        None
+    }
+
+    fn quota_cost(&self) -> u64 {
+        0
+    }
+
+    fn check(&self, _: &Views, _: MemberId) -> Result<(), Error> {
+        check_delete_range(self)
+    }
+
+    fn span(&self, caller: &Caller) -> Option<Step> {
+        caller.step("delete_range", || span_attributes::delete_range(self))
     }
 }

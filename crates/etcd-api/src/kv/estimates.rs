@@ -18,11 +18,27 @@ pub(crate) const INLINE_KEYS_WITHOUT_BYTE_LIMIT: i64 = 32;
 
 /// Whether a range returns keys in their order, without a filter.
 pub(crate) fn is_plain(request: &RangeRequest) -> bool {
-    let is_filtered = request.min_mod_revision != 0
-        || request.max_mod_revision != 0
-        || request.min_create_revision != 0
-        || request.max_create_revision != 0;
-    is_key_order(request) && !is_filtered
+    is_key_order(request) && !has_revision_filter(request)
+}
+
+/// Whether a range leaves out keys by their revisions. It names each field, so that a new filter is not forgotten.
+pub(crate) fn has_revision_filter(request: &RangeRequest) -> bool {
+    let RangeRequest {
+        min_mod_revision,
+        max_mod_revision,
+        min_create_revision,
+        max_create_revision,
+        key: _,
+        range_end: _,
+        limit: _,
+        revision: _,
+        sort_order: _,
+        sort_target: _,
+        serializable: _,
+        keys_only: _,
+        count_only: _,
+    } = *request;
+    [min_mod_revision, max_mod_revision, min_create_revision, max_create_revision] != [0; 4]
 }
 
 pub(crate) fn is_key_order(request: &RangeRequest) -> bool {

@@ -8,16 +8,16 @@ use etcd_grpc::methods::RANGE;
 use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::RangeRequest;
 use etcd_raft::RaftInternals;
+use etcd_spans::Step;
 use tokio::time::Instant;
 use tonic::Status;
 
-use crate::admission::accounting::Admission;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::different_data::check_readable;
 use crate::call::read_index::make_linearizable;
 use crate::call::request_metrics::RequestType;
-use crate::call::request_stats::{RequestStats, RequestSummary, ResponseSize};
+use crate::call::request_stats::{RequestSummary, ResponseSize};
 use crate::call::span_attributes;
 use crate::call::span_attributes::READ_INDEX;
 use crate::kv::range_encoder::EncodedRangeResponse;
@@ -26,17 +26,17 @@ use crate::kv::request_checks::check_range;
 use crate::kv::response_bound::ResponseBound;
 use crate::kv::response_stream::ReadResponse;
 use crate::kv::slow_read_log::SlowRead;
-use crate::{Error, Limits, Metrics};
+use crate::pipeline::{Admissible, Pipeline};
+use crate::proposal::history_guard::ExcessHistory;
+use crate::{Error, Metrics};
 
 /// Serves Range.
 pub(crate) struct RangeHandler {
+    pub(super) pipeline: Pipeline,
     pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
-    pub(super) member_id: MemberId,
-    pub(super) limits: Limits,
     pub(super) metrics: Metrics,
     pub(super) authorizer: Arc<Authorizer>,
-    pub(super) admission: Arc<Admission>,
     pub(super) reader: Arc<RangeReader>,
 }
 
@@ -47,29 +47,13 @@ impl RangeHandler {
         caller: &Caller,
         request: &RangeRequest,
     ) -> Result<ReadResponse<EncodedRangeResponse>, Status> {
-        let bound = |user: &str| ResponseBound::new(&self.views, user).of_range(request);
-        self.admission.throttle(caller, &request.key, bound).await?;
-        let deadline = caller.deadline(&self.limits);
-        let stats = RequestStats::new(
-            self.limits.slow_request,
-            deadline.started,
-            RANGE,
-            caller,
-            RequestSummary::Range(request),
-        );
-        if !request.serializable
-            && self.views.is_learner(self.member_id)
-            && !self.views.is_read_replica()
-        {
-            return Err(Error::NotSupportedForLearner.into());
-        }
-        check_range(request)?;
-        let _step = caller.step("range", || span_attributes::range(request));
-        let read = self.read_permitted(caller, request, deadline).await;
-        self.metrics.requests().observe_read(RequestType::Range, deadline, &read);
+        let admitted = self.pipeline.admit(caller, request).await?;
+        let read = self.read_permitted(caller, request, admitted.deadline).await;
+        self.metrics.requests().observe_read(RequestType::Range, admitted.deadline, &read);
         let ((mut response, RangeSummary { count, bytes, .. }), ended) = read?;
-        stats.responded(ended, || ResponseSize { count, bytes });
-        response.record_cost(&self.admission, caller, "Range", &request.key, 0, bytes);
+        admitted.responded(ended, ResponseSize { count, bytes }, |admission| {
+            response.record_cost(admission, caller, "Range", &request.key, 0, bytes);
+        });
         Ok(response)
     }
 
@@ -110,5 +94,38 @@ impl RangeHandler {
             slow.log_range(request, keys, bytes);
         }
         Ok(((response, summary), ended))
+    }
+}
+
+impl<'c> Admissible<'c> for &'c RangeRequest {
+    fn rated_key(&self) -> Option<&[u8]> {
+        Some(&self.key)
+    }
+
+    fn response_bound(&self, views: &Views, user: &str) -> Option<usize> {
+        ResponseBound::new(views, user).of_range(self)
+    }
+
+    fn summary(&mut self) -> Option<(&'static str, RequestSummary<'c>)> {
+        Some((RANGE, RequestSummary::Range(self)))
+    }
+
+    fn excess_history(&self, _: &Views) -> Option<(Box<ExcessHistory>, usize)> {
+        None
+    }
+
+    fn quota_cost(&self) -> u64 {
+        0
+    }
+
+    fn check(&self, views: &Views, member_id: MemberId) -> Result<(), Error> {
+        if !self.serializable && views.is_learner(member_id) && !views.is_read_replica() {
+            return Err(Error::NotSupportedForLearner);
+        }
+        check_range(self)
+    }
+
+    fn span(&self, caller: &Caller) -> Option<Step> {
+        caller.step("range", || span_attributes::range(self))
     }
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use etcd_apply::{List, Reply, Views};
 use etcd_auth::Identity;
 use etcd_budget::{Pool, Reservation};
+use etcd_membership::MemberId;
 use etcd_mvcc::{Fields, KeyValues, RangeResult};
 use etcd_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use etcd_proto::etcdserverpb::{RangeRequest, ResponseHeader};
@@ -21,16 +22,20 @@ use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::different_data::check_readable;
 use crate::call::read_index::make_linearizable;
+use crate::call::request_stats::RequestSummary;
 use crate::call::response_header::ResponseHeaders;
 use crate::call::scope::Scope;
 use crate::call::span_attributes;
 use crate::call::span_attributes::READ_INDEX;
+use crate::kv::estimates::has_revision_filter;
 use crate::kv::range_encoder::{EncodedRangeResponse, cut_prefix};
 use crate::kv::reader::{CLIENT_PAGE_BYTES, FIRST_BYTES, RangeReader};
 use crate::kv::request_checks::check_range;
 use crate::kv::response_bound::ResponseBound;
 use crate::kv::response_stream::{Contents, LongResponse};
 use crate::kv::slow_read_log::SlowRead;
+use crate::pipeline::{Admissible, Pipeline};
+use crate::proposal::history_guard::ExcessHistory;
 use crate::{Error, Limits};
 
 /// The name on the debug page.
@@ -48,6 +53,7 @@ type Part = Result<Box<LongResponse>, Status>;
 
 /// Serves RangeStream.
 pub(crate) struct RangeStreamHandler {
+    pub(super) pipeline: Pipeline,
     pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
     pub(super) limits: Limits,
@@ -64,12 +70,9 @@ impl RangeStreamHandler {
         caller: Caller,
         request: RangeRequest,
     ) -> Result<Messages, Status> {
-        let bound = |user: &str| ResponseBound::new(&self.views, user).of_range(&request);
-        self.admission.throttle(&caller, &request.key, bound).await?;
-        let deadline = caller.deadline(&self.limits);
-        check_range(&request)?;
-        check(&request)?;
-        let step = caller.step("range_streaming", || span_attributes::range_stream(&request));
+        let admitted = self.pipeline.admit(&caller, Streamed(&request)).await?;
+        let deadline = admitted.deadline;
+        let step = admitted.into_span();
         if !request.serializable {
             let _step = caller.step(READ_INDEX, Vec::new);
             make_linearizable(&self.raft, deadline).await?;
@@ -82,6 +85,40 @@ impl RangeStreamHandler {
     }
 }
 
+/// A range whose response is a stream.
+struct Streamed<'r>(&'r RangeRequest);
+
+impl<'c> Admissible<'c> for Streamed<'_> {
+    fn rated_key(&self) -> Option<&[u8]> {
+        Some(&self.0.key)
+    }
+
+    fn response_bound(&self, views: &Views, user: &str) -> Option<usize> {
+        ResponseBound::new(views, user).of_range(self.0)
+    }
+
+    fn summary(&mut self) -> Option<(&'static str, RequestSummary<'c>)> {
+        None
+    }
+
+    fn excess_history(&self, _: &Views) -> Option<(Box<ExcessHistory>, usize)> {
+        None
+    }
+
+    fn quota_cost(&self) -> u64 {
+        0
+    }
+
+    fn check(&self, _: &Views, _: MemberId) -> Result<(), Error> {
+        check_range(self.0)?;
+        check(self.0)
+    }
+
+    fn span(&self, caller: &Caller) -> Option<Step> {
+        caller.step("range_streaming", || span_attributes::range_stream(self.0))
+    }
+}
+
 /// Rejects sort orders and filters, which a stream in key order does not support.
 fn check(request: &RangeRequest) -> Result<(), Error> {
     let is_key_order = request.sort_order == SortOrder::None as i32
@@ -90,13 +127,7 @@ fn check(request: &RangeRequest) -> Result<(), Error> {
     if !is_key_order {
         return Err(Error::CustomSortOrder);
     }
-    let filters = [
-        request.min_mod_revision,
-        request.max_mod_revision,
-        request.min_create_revision,
-        request.max_create_revision,
-    ];
-    if filters.iter().any(|filter| *filter != 0) {
+    if has_revision_filter(request) {
         return Err(Error::RevisionFilter);
     }
     Ok(())

@@ -62,7 +62,7 @@ fn check_operation(operation: &RequestOp, max_ops: usize) -> Result<(), Error> {
     }
 }
 
-fn check_key(key: &[u8]) -> Result<(), Error> {
+pub(crate) fn check_key(key: &[u8]) -> Result<(), Error> {
     if key.is_empty() { Err(Error::EmptyKey) } else { Ok(()) }
 }
 

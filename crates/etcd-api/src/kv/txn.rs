@@ -3,48 +3,40 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use etcd_apply::{CommandResponse, PagedResults, Reply, Views, txn_cost};
+use etcd_apply::{CommandResponse, PagedResults, Reply, Views};
 use etcd_auth::Identity;
 use etcd_budget::Reservation;
 use etcd_grpc::deadline::Deadline;
-use etcd_grpc::methods::TXN;
 use etcd_nesting::Deep;
-use etcd_proto::etcdserverpb::{Compare, TxnRequest, TxnResponse, response_op};
+use etcd_proto::etcdserverpb::{TxnRequest, TxnResponse, response_op};
 use etcd_raft::RaftInternals;
 use prost::Message as _;
 use tokio::time::Instant;
 use tonic::{Response, Status};
 
-use crate::admission::accounting::{Admission, COMMAND_COPIES, SMALL_BYTES, holding};
+use crate::admission::accounting::{Admission, SMALL_BYTES, holding};
 use crate::admission::txn_request::ReceivedTxn;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::different_data::check_readable;
 use crate::call::read_index::make_linearizable;
 use crate::call::request_metrics::RequestType;
-use crate::call::request_stats::{RequestStats, RequestSummary, ResponseSize};
+use crate::call::request_stats::ResponseSize;
 use crate::call::response_header::ResponseHeaders;
 use crate::call::scope::Scope;
-use crate::call::span_attributes;
 use crate::call::span_attributes::READ_INDEX;
-use crate::call::txn_kinds::{is_guarded_delete, is_read_only, is_serializable, read_ranges};
-use crate::kv::needed_values::ValueCheck;
+use crate::call::txn_kinds::{is_read_only, is_serializable, read_ranges};
 use crate::kv::reader::RangeReader;
-use crate::kv::request_checks::check_txn;
-use crate::kv::response_bound::ResponseBound;
 use crate::kv::response_layout;
 use crate::kv::response_stream::{LongResponse, ReadResponse};
 use crate::kv::slow_read_log::SlowRead;
-use crate::kv::txn_duplicate_keys::check_overlaps;
+use crate::kv::txn_admission::CheckedTxn;
 use crate::kv::write_paging::WritePaging;
-use crate::proposal::cancellation::{CountedWrite, finish};
-use crate::proposal::client_writes::ClientWrites;
+use crate::pipeline::write::{Operations, Write};
+use crate::pipeline::{Admitted, Pipeline};
+use crate::proposal::cancellation::finish;
 use crate::proposal::command::EncodedCommand;
-use crate::proposal::history_booking::BookedHistory;
-use crate::proposal::history_guard::ExcessHistory;
-use crate::proposal::kept_values::KeptValues;
-use crate::proposal::quota::QuotaAlarm;
-use crate::{Error, Limits, Metrics};
+use crate::{Error, Metrics};
 
 /// The response to a txn. A short one has its memory with it, unless it is small.
 pub(crate) type TxnResult = ReadResponse<Response<Deep<TxnResponse>>>;
@@ -56,7 +48,9 @@ struct ExecutedTxn {
     bytes: usize,
 }
 
-struct TxnSizes {
+struct TxnCost {
+    /// The key whose prefix is charged.
+    key: Bytes,
     /// Those of the request.
     bytes: usize,
     /// The memory of a large request; zero for a small one.
@@ -66,25 +60,23 @@ struct TxnSizes {
 /// Serves Txn.
 #[derive(Clone)]
 pub(crate) struct TxnHandler {
+    pub(super) pipeline: Pipeline,
     pub(super) raft: RaftInternals<Reply>,
     pub(super) views: Views,
-    pub(super) limits: Limits,
     pub(super) metrics: Metrics,
     pub(super) headers: Arc<ResponseHeaders>,
     pub(super) authorizer: Arc<Authorizer>,
     pub(super) admission: Arc<Admission>,
-    pub(super) quota: Arc<QuotaAlarm>,
-    pub(super) writer: Arc<ClientWrites>,
     pub(super) reader: Arc<RangeReader>,
     pub(super) write_paging: Arc<WritePaging>,
-    pub(super) value_check: Arc<ValueCheck>,
-    pub(super) booked_history: BookedHistory,
 }
 
 impl TxnHandler {
     /// A handler whose txns may take so long.
     pub(crate) fn with_timeout(&self, request_timeout: std::time::Duration) -> TxnHandler {
-        TxnHandler { limits: Limits { request_timeout, ..self.limits.clone() }, ..self.clone() }
+        let mut handler = self.clone();
+        handler.pipeline.limits.request_timeout = request_timeout;
+        handler
     }
 
     /// Executes a txn of this member.
@@ -109,48 +101,20 @@ impl TxnHandler {
                 (request, Some(memory))
             }
         };
-        // The checks see the caller's keys, since etcd lets a txn put a key that it deletes with an open end.
-        let checked = request.visit(|request| {
-            check_txn(request, self.limits.max_txn_ops)?;
-            check_overlaps(request)
-        });
-        caller.translate(&mut *request);
-        caller.audit(|call| call.note_txn(&request));
-        let summary = request.visit(RequestSummary::txn);
-        let (key, operation_bytes) = summary.txn_cost();
-        let request_bytes =
-            operation_bytes + request.compare.iter().map(Compare::encoded_len).sum::<usize>();
-        if !is_guarded_delete(&request) {
-            let bound = |user: &str| ResponseBound::new(&self.views, user).of_txn(&request);
-            self.admission.throttle(caller, &key, bound).await?;
-        }
-        let deadline = caller.deadline(&self.limits);
-        let mut stats =
-            RequestStats::new(self.limits.slow_request, deadline.started, TXN, caller, summary);
-        if let Some(excess) = request.visit(|txn| ExcessHistory::of_txn(&self.views, txn)) {
-            return Err(Box::pin(excess.refuse(&self.writer, caller, request_bytes, deadline))
-                .await
-                .into());
-        }
-        // As in etcd, the quota is checked before the request.
-        self.quota.check_quota(request.visit(txn_cost), caller, deadline).await?;
-        checked?;
-        let _step = caller.step("txn", || request.visit(span_attributes::txn));
+        let txn = CheckedTxn::translate(&mut request, caller, self.pipeline.limits.max_txn_ops);
+        let decoded_bytes = memory.as_ref().map_or(0, Reservation::bytes);
+        let cost = TxnCost { key: txn.key.clone(), bytes: txn.bytes, decoded_bytes };
+        let mut admitted = self.pipeline.admit(caller, txn).await?;
         let (ExecutedTxn { mut result, succeeded, bytes }, ended) = match is_read_only(&request) {
-            true => self.read_txn(caller, request, deadline).await?,
-            false => {
-                // Its comparisons and its results would come from this member's data.
-                check_readable(&self.raft, caller)?;
-                let decoded_bytes = memory.as_ref().map_or(0, Reservation::bytes);
-                let sizes = TxnSizes { bytes: request_bytes, decoded_bytes };
-                self.write_txn(caller, request, &key, sizes, deadline).await?
-            }
+            true => self.read_txn(caller, request, admitted.deadline).await?,
+            false => self.write_txn(caller, request, &cost, &mut admitted).await?,
         };
         if !succeeded {
-            stats.txn_failed();
+            admitted.txn_failed();
         }
-        stats.responded(ended, || ResponseSize { count: 0, bytes });
-        result.record_cost(&self.admission, caller, "Txn", &key, request_bytes, bytes);
+        admitted.responded(ended, ResponseSize { count: 0, bytes }, |admission| {
+            result.record_cost(admission, caller, "Txn", &cost.key, cost.bytes, bytes);
+        });
         Ok(result)
     }
 
@@ -158,49 +122,23 @@ impl TxnHandler {
         self: &Arc<Self>,
         caller: &Caller,
         request: Deep<TxnRequest>,
-        key: &Bytes,
-        TxnSizes { bytes, decoded_bytes }: TxnSizes,
-        mut deadline: Deadline,
+        &TxnCost { ref key, bytes, decoded_bytes }: &TxnCost,
+        admitted: &mut Admitted<'_>,
     ) -> Result<(ExecutedTxn, Instant), Error> {
+        // Its comparisons and its results would come from this member's data.
+        check_readable(&self.raft, caller)?;
         let mut paging = None;
         if request.visit(|txn| self.write_paging.may_return_much(txn, bytes)) {
             let memory =
-                Box::pin(self.write_paging.reserve_paging(caller, &request, bytes, deadline))
-                    .await?;
-            paging = memory.map(|memory| (PagedResults::default(), memory));
-            deadline = caller.deadline(&self.limits);
+                self.write_paging.reserve_paging(caller, &request, bytes, admitted.deadline);
+            paging = Box::pin(memory).await?.map(|memory| (PagedResults::default(), memory));
+            admitted.restart_deadline();
         }
-        // Every member decodes it again, even if its client leaves.
-        let proposed_bytes = bytes + decoded_bytes / COMMAND_COPIES;
-        let mut kept = None;
-        if let Some(values) = request.visit(|txn| KeptValues::of(&self.views, txn)) {
-            let booking =
-                values.book(&self.writer, &self.booked_history, caller, &request, proposed_bytes);
-            kept = Box::pin(booking).await?;
-        }
-        let memory = match kept {
-            Some(_) => None,
-            None => self.admission.reserve_proposal(caller, proposed_bytes).await?,
-        };
-        let mut history = None;
-        if bytes > SMALL_BYTES && self.views.tenants().has_prefixes() {
-            let booking =
-                self.booked_history.book_sent_values(&self.writer, caller, &request, bytes);
-            history = Box::pin(booking).await?;
-        }
-        let is_booked = memory.is_some() || kept.is_some();
-        if is_booked {
-            deadline = caller.deadline(&self.limits);
-        }
-        self.value_check.check_needed_values(caller, &request, deadline).await?;
+        let write = Write { key, bytes, decoded_bytes, operations: Operations::Txn(&request) };
+        let booked = admitted.book(&write).await?;
         let mut command = EncodedCommand::txn(request);
         command.paged = paging.as_ref().map(|(results, _)| results.clone());
-        let (answer, ended) = if is_booked || self.admission.budget().has_low_rate() {
-            let write = CountedWrite { key: key.clone(), bytes, memory, kept, history };
-            write.propose(&self.writer, caller, command, deadline).await?
-        } else {
-            self.writer.propose_for(caller, command, &deadline).await?
-        };
+        let (answer, ended) = admitted.propose(booked, command).await?;
         let CommandResponse::Txn(mut response) = answer else {
             return Err(Error::unexpected_reply());
         };

@@ -6,17 +6,20 @@ use etcd_apply::{CommandResponse, LEASE_COST, Reply, Views};
 use etcd_auth::{Identity, lease_owner};
 use etcd_budget::Reservation;
 use etcd_grpc::deadline::Deadline;
+use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::{
     InternalRaftRequest, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest,
     LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus,
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
 use etcd_raft::RaftInternals;
+use etcd_spans::Step;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::admission::accounting::{Admission, holding};
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
+use crate::call::request_stats::RequestSummary;
 use crate::call::require_leader::Cancellation;
 use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
@@ -24,9 +27,10 @@ use crate::lease::keep_alive_stream;
 use crate::lease::keep_alive_stream::{KeepAliveHandler, Responses};
 use crate::lease::owners;
 use crate::lease::time_to_live::TtlReader;
+use crate::pipeline::{Admissible, Pipeline};
 use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
-use crate::proposal::quota::QuotaAlarm;
+use crate::proposal::history_guard::ExcessHistory;
 use crate::{Error, Leases, Limits, Stopping};
 
 /// The time to live in the response for a lease that does not exist.
@@ -44,7 +48,7 @@ pub(crate) struct LeaseService {
     pub(super) headers: Arc<ResponseHeaders>,
     pub(super) authorizer: Arc<Authorizer>,
     pub(super) admission: Arc<Admission>,
-    pub(super) quota: Arc<QuotaAlarm>,
+    pub(super) pipeline: Pipeline,
     pub(super) writer: Arc<ClientWrites>,
     pub(super) ttl_reader: Arc<TtlReader>,
     pub(super) keep_alives: Arc<KeepAliveHandler>,
@@ -58,8 +62,7 @@ impl LeaseService {
         mut request: LeaseGrantRequest,
         deadline: Deadline,
     ) -> Result<LeaseGrantResponse, Status> {
-        self.admission.throttle(caller, b"", |_| Some(0)).await?;
-        self.quota.check_quota(LEASE_COST, caller, deadline).await?;
+        self.pipeline.admit(caller, &request).await?;
         let identity = self.authorizer.permit_any_user(caller, deadline).await?;
         owners::check_room(&self.views, &identity)
             .inspect_err(|it| self.note_refusal(caller, it))?;
@@ -210,5 +213,36 @@ impl LeaseService {
             leases: ids.into_iter().map(|id| LeaseStatus { id }).collect(),
         };
         Ok(holding(response, memory))
+    }
+}
+
+impl<'c> Admissible<'c> for &LeaseGrantRequest {
+    fn rated_key(&self) -> Option<&[u8]> {
+        Some(b"")
+    }
+
+    fn response_bound(&self, _: &Views, _: &str) -> Option<usize> {
+        Some(0)
+    }
+
+    fn summary(&mut self) -> Option<(&'static str, RequestSummary<'c>)> {
+        None
+    }
+
+    fn excess_history(&self, _: &Views) -> Option<(Box<ExcessHistory>, usize)> {
+        None
+    }
+
+    fn quota_cost(&self) -> u64 {
+        LEASE_COST
+    }
+
+    fn check(&self, _: &Views, _: MemberId) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn span(&self, _: &Caller) -> Option<Step> {
+        // The span begins once the lease has its id.
+        None
     }
 }

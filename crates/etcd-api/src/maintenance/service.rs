@@ -196,7 +196,6 @@ impl MaintenanceService {
             let cluster = self.headers.header(0).cluster_id;
             Source::Cluster(etcd_apply::HistoryRow { cluster, history: self.raft.history_id() })
         } else {
-            self.admission.throttle(&caller, identity.keyspace.as_bytes(), |_| None).await?;
             Source::Keyspace(identity)
         };
         let client = self.admission.client(&caller);

@@ -25,7 +25,7 @@ pub(crate) async fn raise_alarms(quota: Arc<QuotaAlarm>) {
     }
 }
 
-/// Checks the storage quota, and raises the NOSPACE alarm.
+/// Raises the NOSPACE alarm.
 pub(crate) struct QuotaAlarm {
     pub(crate) views: Views,
     pub(crate) member_id: MemberId,
@@ -37,27 +37,14 @@ pub(crate) struct QuotaAlarm {
 }
 
 impl QuotaAlarm {
-    /// Checks that the quota has space for `cost` more bytes; a cost of zero always passes. If
-    /// there is no space, raises an alarm, unless the caller's token is invalid.
-    ///
-    /// # Errors
-    /// `NoSpace`, also for an invalid token.
-    pub(crate) async fn check_quota(
-        &self,
-        cost: u64,
-        caller: &Caller,
-        deadline: Deadline,
-    ) -> Result<(), Error> {
-        if self.views.quota.has_room(cost) {
-            return Ok(());
+    /// The error for a request that the quota has no space for. Raises an alarm, unless the caller's token is invalid.
+    pub(crate) async fn refuse(&self, caller: &Caller, deadline: Deadline) -> Error {
+        if self.authorizer.identify(caller, deadline).await.is_ok() {
+            let own = self.nospace_alarm();
+            let is_active = |alarms: &Alarms| alarms.iter().any(|active| active == own);
+            self.raise_unless(is_active, deadline).await;
         }
-        if self.authorizer.identify(caller, deadline).await.is_err() {
-            return Err(Error::NoSpace);
-        }
-        let own = self.nospace_alarm();
-        let is_active = |alarms: &Alarms| alarms.iter().any(|active| active == own);
-        Box::pin(self.raise_unless(is_active, deadline)).await;
-        Err(Error::NoSpace)
+        Error::NoSpace
     }
 
     /// Raises an alarm for a command that is applied already. Does nothing if any member has an

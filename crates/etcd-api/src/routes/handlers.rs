@@ -46,6 +46,7 @@ use crate::maintenance::health_service::HealthService;
 use crate::maintenance::service::MaintenanceService;
 use crate::routes::encoder::IntoHttp as _;
 use crate::routes::keyspace;
+use crate::routes::rates::{Rate, Rated};
 use crate::tenants::TenantService;
 use crate::watch::stream::WatchService;
 
@@ -89,6 +90,9 @@ macro_rules! serve_rare {
     ($handlers:ident, $request:ident, $service:ident.$method:ident) => {
         Box::pin(async move {
             let (caller, message, _memory) = $handlers.read_rare($request).await?;
+            if let Err(status) = $handlers.wait_for(Rated::rate(&message, &caller), &caller).await {
+                return Ok(status.into_http());
+            }
             let cut = caller.cut().cloned();
             let response = $handlers.$service.$method(caller.join(message)).await;
             Ok(response.into_http(&$handlers.headers, cut.as_ref()))
@@ -225,6 +229,15 @@ impl Handlers {
         caller.translate(&mut message);
         caller.audit(|call| call.note_request(&message));
         Ok((caller, message, memory))
+    }
+
+    /// Waits for the rates of a rare method. It is boxed, so that it is compiled once.
+    fn wait_for<'c>(
+        &'c self,
+        rate: Rate<'c>,
+        caller: &'c Caller,
+    ) -> BoxFuture<'c, Result<(), Status>> {
+        Box::pin(async move { Ok(rate.wait(&self.admission, caller).await?) })
     }
 
     fn call_other(self: Arc<Self>, method: &MethodMetrics, request: Request<Body>) -> Handled {

@@ -3,8 +3,6 @@
 //! A member cannot apply such a write. With peers it then recovers from them, but a lone member would
 //! fail at every start.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use etcd_apply::Views;
 use etcd_auth::Identity;
@@ -20,30 +18,20 @@ use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 
 /// Reads the values that a write depends on.
-pub(crate) struct ValueCheck {
-    pub(super) views: Views,
-    pub(super) authorizer: Arc<Authorizer>,
-}
-
-impl ValueCheck {
-    pub(crate) async fn check_needed_values(
-        &self,
-        caller: &Caller,
-        request: &Deep<TxnRequest>,
-        deadline: Deadline,
-    ) -> Result<(), Error> {
-        let views = &self.views;
-        let needed = request.visit(|txn| of_txn(views, txn));
-        let check =
-            |views: &Views, user: &Identity| request.visit(|txn| views.check_txn(user, txn));
-        // A caller without the permission gets its error from the proposal.
-        if needed.is_empty()
-            || Box::pin(self.authorizer.permit(caller, deadline, check)).await.is_err()
-        {
-            return Ok(());
-        }
-        read_values(views, needed).await
+pub(super) async fn check_needed_values(
+    authorizer: &Authorizer,
+    caller: &Caller,
+    request: &Deep<TxnRequest>,
+    deadline: &Deadline,
+) -> Result<(), Error> {
+    let views = &authorizer.views;
+    let needed = request.visit(|txn| of_txn(views, txn));
+    let check = |views: &Views, user: &Identity| request.visit(|txn| views.check_txn(user, txn));
+    // A caller without the permission gets its error from the proposal.
+    if needed.is_empty() || Box::pin(authorizer.permit(caller, *deadline, check)).await.is_err() {
+        return Ok(());
     }
+    read_values(views, needed).await
 }
 
 /// The keys and range ends of the values that a txn compares or keeps, if the quorum needs every voter.
@@ -56,7 +44,7 @@ fn of_txn(views: &Views, txn: &TxnRequest) -> Vec<(Bytes, Bytes)> {
     needed
 }
 
-pub(crate) fn needs_every_voter(views: &Views) -> bool {
+fn needs_every_voter(views: &Views) -> bool {
     views.cluster().members.voters().count() < 3
 }
 
