@@ -28,6 +28,7 @@ impl TestProgram {
     pub(super) fn build(checkout: &Checkout, targets: &str) -> Result<Vec<TestProgram>> {
         let output = cargo::dev_build(&checkout.root)
             .args(["--bins", targets])
+            .env("RUSTC_WRAPPER", checkout.root.join("xtask/src/test_all/rustc.sh"))
             .arg("--message-format=json-render-diagnostics")
             .stderr(Stdio::inherit())
             .output()
