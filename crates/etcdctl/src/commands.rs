@@ -1,62 +1,23 @@
 //! The tree of commands. Each module defines its commands and their flags, described as in etcd.
 
-/// The action that runs an async function.
-macro_rules! run {
-    ($function:ident) => {
-        etcd_cli::Action::Run(|args| Box::pin($function(args)))
-    };
-}
-
-mod key_leases;
-mod get;
-mod write;
-mod txn;
-mod watch;
-mod history;
-mod undo;
-mod export;
-mod import;
-mod kube;
-mod lease;
-mod replace;
-mod member;
-mod clients;
-mod doctor;
-mod alarm;
-mod endpoint;
-mod downgrade;
-mod etcdutl;
-mod snapshot;
-mod mirror;
-mod lock_queue;
-mod concurrency;
-mod role;
-mod user;
-mod tenant;
-mod auth_setup;
-mod auth;
-mod check;
-mod top;
-mod du;
-mod pod;
-mod ls;
-mod context;
+mod keys;
+mod leases;
+mod cluster;
+mod access;
+mod diagnosis;
 pub(crate) mod completion;
 
-use etcd_cli::{Action, ParsedArgs, Program};
-use futures_util::future::LocalBoxFuture;
+use etcd_cli::{Action, Program};
+use etcd_console::settings::GLOBAL_FLAGS;
+use etcd_console::{
+    AUTHENTICATION, CONCURRENCY, Command, KEY_VALUE, MAINTENANCE, Task, UTILITY, context,
+};
 
-use crate::Result;
-use crate::settings::GLOBAL_FLAGS;
-
-pub(crate) type Task = fn(&ParsedArgs) -> LocalBoxFuture<'_, Result>;
-type Command = etcd_cli::Command<Task>;
-
-const KEY_VALUE: &str = "Key-value commands";
-const MAINTENANCE: &str = "Cluster maintenance commands";
-const CONCURRENCY: &str = "Concurrency commands";
-const AUTHENTICATION: &str = "Authentication commands";
-const UTILITY: &str = "Utility commands";
+use self::access::{auth, role, tenant, user};
+use self::cluster::{alarm, downgrade, endpoint, member, pod, snapshot};
+use self::diagnosis::{check, clients, doctor, top};
+use self::keys::{get, ls, txn, watch, write};
+use self::leases::{concurrency, lease};
 
 pub(crate) const PROGRAM: &Program<Task> = &Program { root: ROOT };
 
@@ -76,16 +37,16 @@ const ROOT: Command = Command {
         endpoint::ENDPOINT,
         member::MOVE_LEADER,
         watch::WATCH,
-        history::HISTORY,
-        undo::UNDO,
-        export::EXPORT,
-        import::IMPORT,
-        kube::KUBE,
+        etcd_history::HISTORY,
+        etcd_history::UNDO,
+        etcd_history::EXPORT,
+        etcd_history::IMPORT,
+        etcd_history::KUBE,
         VERSION,
         lease::LEASE,
         member::MEMBER,
         snapshot::SNAPSHOT,
-        mirror::MAKE_MIRROR,
+        etcd_history::MAKE_MIRROR,
         concurrency::LOCK,
         concurrency::ELECT,
         auth::AUTH,
@@ -100,7 +61,7 @@ const ROOT: Command = Command {
         OPTIONS,
         HELP,
         top::TOP,
-        du::DU,
+        etcd_history::DU,
         ls::LS,
         context::CONTEXT,
         pod::POD,

@@ -2,20 +2,7 @@
 //!
 //! It has the same arguments, output and exit codes as etcd's own program.
 
-mod terminal;
-mod arguments;
-mod exit_code;
-mod words;
-mod child;
-mod output;
 mod scan;
-mod pace;
-mod usage;
-mod context;
-mod environment;
-mod settings;
-mod past;
-mod export_file;
 mod commands;
 
 use std::ffi::OsString;
@@ -23,8 +10,7 @@ use std::os::unix::ffi::OsStringExt as _;
 use std::process::ExitCode;
 
 use etcd_cli::{Dispatch, Failure, Invocation, dispatch_with_lookup};
-
-type Result<T = (), E = Failure> = std::result::Result<T, E>;
+use etcd_console::{Result, exit_code, terminal};
 
 fn main() -> ExitCode {
     run().map_or_else(Failure::report, |()| ExitCode::SUCCESS)

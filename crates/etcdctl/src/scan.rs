@@ -7,6 +7,7 @@ use bytes::Bytes;
 use etcd_client_core::Client;
 use etcd_client_core::error::Error;
 use etcd_client_core::key_range::{prefix_end, prefix_request, successor};
+use etcd_history::usage::level_ends;
 use etcd_proto::etcdserverpb::RangeRequest;
 use etcd_proto::mvccpb::KeyValue;
 
@@ -59,10 +60,4 @@ impl Scan {
         let names = Vec::from_iter(names);
         names.chunk_by(Bytes::eq).map(|same| (same[0].clone(), same.len() as i64)).collect()
     }
-}
-
-/// The position after each slash that ends a level. A slash right after the root ends none, so that the root `/a`
-/// leads into `/a/`.
-pub(crate) fn level_ends(key: &[u8], root_len: usize) -> impl Iterator<Item = usize> {
-    (root_len + 1..key.len()).filter(|&at| key[at] == b'/').map(|at| at + 1)
 }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use etcd_cli::{Blank, ParsedArgs};
 use etcd_client_core::Client;
+use etcd_console::context::file::ContextFile;
+use etcd_console::settings::Settings;
+use etcd_console::{Result, context};
 use etcd_proto::etcdserverpb as pb;
 
-use crate::context::file::ContextFile;
 use crate::scan::Scan;
-use crate::settings::Settings;
-use crate::{Result, context};
 
 /// The shell waits meanwhile. `--command-timeout` replaces it.
 const TIMEOUT: Duration = Duration::from_secs(1);

@@ -1,0 +1,79 @@
+//! `--tenant`: lets root use the keys of a user with a keyspace under that user's names.
+//!
+//! etcdctl adds the prefix itself. A proxy or etcd would drop a header that asks for it, and `undo` would then write
+//! the wrong keys.
+
+use etcd_cli::{Failure, Flag, Kind, ParsedArgs, quote, shell_word};
+use etcd_client_core::Client;
+use etcd_console::Result;
+use etcd_console::arguments::conflict;
+use etcd_namespace::Namespace;
+use etcd_proto::etcdserverpb::{TenantListRequest, TenantListResponse};
+
+pub(crate) const FLAG: Flag = Flag::new(
+    "tenant",
+    Kind::Text,
+    "",
+    "as root, use the keyspace of this user, also before its own compactions",
+);
+
+/// The history of a restored cluster begins with its restore. The backup has the time before in another timeline.
+pub const EARLIER_TIMELINE: &str =
+    "For a time before the last restore of the cluster, take the keys from the continuous backup:";
+
+/// The commands that follow [`EARLIER_TIMELINE`]. With a bump in the file, the cluster would need one too.
+pub fn commands_for_earlier_timeline(user: &str) -> [String; 2] {
+    let user = shell_word(user.as_bytes());
+    [
+        "etcdutl backup restore URL --to-time TIME --bump-revision 0 --to-snapshot FILE".to_owned(),
+        format!("etcdctl tenant restore {user} --from-snapshot FILE --prefix ''"),
+    ]
+}
+
+/// Checks the flag of a command that can also read a file, whose keys already have the names to use.
+pub(crate) fn check(args: &ParsedArgs) -> Result {
+    match args.is_set(FLAG.name) && args.is_set("from-snapshot") {
+        true => Err(conflict("from-snapshot", FLAG.name)),
+        false => Ok(()),
+    }
+}
+
+/// The client for the keys that the command line means, and the [first revision](first_revision) that it may read.
+pub(super) async fn enter(args: &ParsedArgs, client: Client) -> Result<(Client, i64)> {
+    if !args.is_set(FLAG.name) {
+        return Ok((client, 0));
+    }
+    args.check_once(&[FLAG.name])?;
+    let name = args.text(FLAG.name);
+    let list = list(&client).await?;
+    let keyspace = keyspace_of(&list, &name).ok_or_else(|| Failure::error(no_keyspace(&name)))?;
+    Ok((client.in_namespace(Namespace::new(keyspace)), first_revision(&list, keyspace)))
+}
+
+/// The revision since which the keys of a prefix are those of its keyspace. One that was never open has no history.
+pub(crate) fn first_revision(list: &TenantListResponse, prefix: &str) -> i64 {
+    let opened = list.keyspaces.iter().find(|it| it.prefix == prefix && it.create_revision > 0);
+    opened.map_or(list.header.unwrap_or_default().revision, |it| it.create_revision)
+}
+
+/// The users and keyspaces, with the prefixes that this client has to use.
+pub(crate) async fn list(client: &Client) -> Result<TenantListResponse> {
+    match client.timed().call(TenantListRequest::default()).await {
+        Err(error) if error.is_unknown_method() => {
+            Err(Failure::error("this server has no keyspaces, as etcd has none"))
+        }
+        Ok(list) if list.is_behind_namespace => Err(Failure::error(
+            "this endpoint is a proxy with a --namespace, which changes the keys: use a member",
+        )),
+        list => Ok(list?),
+    }
+}
+
+pub(crate) fn keyspace_of<'l>(list: &'l TenantListResponse, name: &str) -> Option<&'l str> {
+    let user = list.users.iter().find(|user| user.name == name)?;
+    Some(user.keyspace.as_str()).filter(|keyspace| !keyspace.is_empty())
+}
+
+pub(crate) fn no_keyspace(name: &str) -> String {
+    format!("there is no user {} with a keyspace, or this is not root", quote(name))
+}
