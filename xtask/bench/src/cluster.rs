@@ -1,4 +1,7 @@
 //! A cluster of one server program on loopback, with temporary data directories.
+//!
+//! It does not use the clusters of etcd-tests. That crate turns on tokio's `test-util`, which would change the runtime of
+//! the load, and it brings many libraries into the optimized build.
 
 mod delay;
 pub(crate) mod changes;

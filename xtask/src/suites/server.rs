@@ -1,4 +1,6 @@
 //! The servers that a suite talks to.
+//!
+//! They do not use the clusters of etcd-tests, because the first command would then have to compile that crate.
 
 use std::fs::{self, File};
 use std::process::{Child, Stdio};
