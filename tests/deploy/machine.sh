@@ -5,6 +5,7 @@
 # The working directory has bin (Kubernetes' and etcd's programs), cni (its network plugins), image (the image's files),
 # image.tar, deploy, scripts (this directory), definitions (CRDs), blocks (the pages' commands) and covered.
 # For hosts with systemd it also has debian-12 and debian-13 (their roots) and the package.
+# For a release it has dist (its files), bundle (its unpacked image), dpkg (this machine's records) and debian-fresh instead.
 set -Eeuo pipefail
 [ $$ = 1 ] || { echo "run this with cargo xtask deploy-check --control-plane" >&2; exit 1; }
 

@@ -1,4 +1,5 @@
 # Boots the hosts m1 to m4 with a real systemd. Each is a Debian 12, or that of DEBIAN_RELEASE, with Debian's etcd, which is not enabled.
+# The release `fresh`, which only `dist-check` provides, has no etcd and no user for it.
 # $HOSTS/HOST is root's home there, and $ROOTS/HOST has all its files. They share /run/archive with this machine.
 source $CHECK/scripts/node/mount_cgroups.sh
 source $CHECK/scripts/host_network.sh
@@ -6,7 +7,7 @@ ROOTS=$PWD/roots
 DEBIAN=$CHECK/debian-${DEBIAN_RELEASE:-12}
 ETCD_OWNER=$(awk -F : '$1 == "etcd" {print $3 ":" $4}' $DEBIAN/etc/passwd)
 mkdir archive /run/archive
-chown $ETCD_OWNER archive
+chown ${ETCD_OWNER:-root} archive
 mount --bind archive /run/archive
 declare -A INIT=()
 

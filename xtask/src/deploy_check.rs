@@ -6,12 +6,7 @@
 pub(crate) mod tools;
 mod yaml_documents;
 mod schemas;
-mod dockerfile;
 mod image;
-mod network;
-mod sandbox;
-mod systemd_unit;
-mod notify_socket;
 mod kubernetes_programs;
 mod systemd_hosts;
 mod chart;

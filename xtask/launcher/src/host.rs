@@ -62,7 +62,6 @@ const SUITES: &[Prerequisite] = &[
 const DIST: &[Prerequisite] = &[program("dpkg-deb", "dpkg", "to make a package"), AUTHORITIES];
 const DEBOOTSTRAP: Prerequisite = program("debootstrap", "debootstrap", "for a fresh Debian");
 const DIST_CHECK: &[Prerequisite] = &[
-    DEBOOTSTRAP,
     SYSUSERS,
     program("umoci", "umoci", "to unpack the image"),
     program("skopeo", "skopeo", "to copy the image"),
@@ -110,7 +109,7 @@ const PACKAGES: &[(&str, &[&[Prerequisite]])] = &[
     ("deploy-check", &[&[CURL, PYTHON]]),
     ("deploy-check --control-plane", &[MANUAL, NODE]),
     ("dist", &[DIST]),
-    ("dist-check", &[DIST_CHECK]),
+    ("dist-check", &[MANUAL, DIST_CHECK]),
     ("readme-check", &[&[DEBOOTSTRAP]]),
     ("profile", &[&[program("perf", "linux-perf", "to profile the server")]]),
 ];

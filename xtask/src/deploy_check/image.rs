@@ -1,14 +1,12 @@
 //! The image's file system. It comes from an image that docker or podman builds. Without them it is
 //! laid out as the Dockerfile specifies, with the host's libraries instead of the base image.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::{PermissionsExt, chown};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
-use super::dockerfile::Dockerfile;
 use super::subprocess::{output, run_checked};
 use super::{Options, clear};
 use crate::checkout::Checkout;
@@ -17,8 +15,19 @@ use crate::dist::oci::NSS_FILES;
 /// Container engines, in order of preference.
 const ENGINES: [&str; 2] = ["docker", "podman"];
 const TAG: &str = "etcd-rust:deploy-check";
-/// The ports of etcd's own images.
-const PORTS: [&str; 2] = ["2379", "2380"];
+/// In the Dockerfile, the command that lays out the image's files follows this.
+const LAYOUT_STAGE: &str = " AS files\nWORKDIR /image\nRUN ";
+/// Where that command finds the programs.
+const BUILT: &str = "/src/target/release";
+/// All instructions of the Dockerfile's last stage. The users of etcd's image rely on these ports, and on it having no
+/// `USER` and no `ENTRYPOINT`.
+const LAST_STAGE: [&str; 5] = [
+    "COPY --from=files /image/usr /usr",
+    "COPY --from=files /image/var /var",
+    "WORKDIR /var/lib/etcd",
+    "EXPOSE 2379 2380",
+    r#"CMD ["/usr/local/bin/etcd"]"#,
+];
 /// Each program, and the argument with which it prints its version.
 const PROGRAMS: [(&str, &str); 4] = [
     ("etcd", "--version"),
@@ -41,13 +50,8 @@ impl Image {
         options: &Options,
     ) -> Result<Image> {
         let file = checkout.root.join("deploy/Dockerfile");
-        let dockerfile =
-            Dockerfile::parse(&fs::read_to_string(&file)?).context("deploy/Dockerfile")?;
-        if let Some(port) =
-            PORTS.iter().find(|port| !dockerfile.ports.iter().any(|exposed| exposed == *port))
-        {
-            bail!("deploy/Dockerfile does not expose port {port}");
-        }
+        let dockerfile = fs::read_to_string(&file)?;
+        check_last_stage(&dockerfile)?;
         let files = scratch.join("image");
         clear(&files)?;
         match ENGINES.into_iter().find(|engine| !options.without_image && is_available(engine)) {
@@ -55,13 +59,12 @@ impl Image {
             None => {
                 say!(
                     "The image is not built ({}): its files are laid out as deploy/Dockerfile says, \
-                     with this machine's libraries instead of {}",
+                     with this machine's libraries instead of the base image",
                     if options.without_image {
                         "as asked"
                     } else {
                         "no docker or podman works here"
-                    },
-                    dockerfile.base
+                    }
                 );
                 lay_out(scratch, server, &dockerfile, &files)?;
             }
@@ -71,47 +74,12 @@ impl Image {
     }
 }
 
-/// A member's file system.
-pub(crate) struct RootFs {
-    pub(crate) host_path: PathBuf,
-}
-
-impl RootFs {
-    /// Maps a path inside the root file system to the path on the host.
-    pub(crate) fn path(&self, inside: &str) -> PathBuf {
-        self.host_path.join(inside.trim_start_matches('/'))
-    }
-
-    /// Writes a file, replacing any that the image has at that path.
-    pub(crate) fn write_file(
-        &self,
-        inside: &str,
-        text: &str,
-        owner: (u32, u32),
-        mode: u32,
-    ) -> Result<()> {
-        let path = self.path(inside);
-        let parent = path.parent().context("a file has no parent directory")?;
-        fs::create_dir_all(parent).with_context(|| format!("creating {}", parent.display()))?;
-        // The file is a hard link, so overwriting it would change all copies.
-        if path.exists() {
-            fs::remove_file(&path)?;
-        }
-        fs::write(&path, text).with_context(|| format!("writing {}", path.display()))?;
-        set_owner_and_mode(&path, owner, mode)
-    }
-
-    /// Creates an empty directory, like a newly mounted volume.
-    pub(crate) fn create_directory(
-        &self,
-        inside: &str,
-        owner: (u32, u32),
-        mode: u32,
-    ) -> Result<()> {
-        let path = self.path(inside);
-        clear(&path)?;
-        set_owner_and_mode(&path, owner, mode)
-    }
+fn check_last_stage(dockerfile: &str) -> Result<()> {
+    let (_, stage) = dockerfile.rsplit_once("\nFROM ").context("deploy/Dockerfile has no stage")?;
+    let lines = stage.lines().skip(1);
+    let instructions = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+    ensure!(instructions.eq(LAST_STAGE), "deploy/Dockerfile must end with only {LAST_STAGE:?}");
+    Ok(())
 }
 
 /// Checks that each program runs with only the image's files, and has no debug information.
@@ -124,12 +92,6 @@ pub(crate) fn check_programs(files: &Path) -> Result<()> {
             bail!("/{program} in the image is not stripped");
         }
     }
-    Ok(())
-}
-
-fn set_owner_and_mode(path: &Path, (user, group): (u32, u32), mode: u32) -> Result<()> {
-    chown(path, Some(user), Some(group))?;
-    fs::set_permissions(path, Permissions::from_mode(mode))?;
     Ok(())
 }
 
@@ -157,42 +119,30 @@ fn build(checkout: &Checkout, engine: &str, file: &Path, files: &Path) -> Result
     fs::remove_file(&archive).context("removing the archive")
 }
 
-/// Runs the Dockerfile's layout command, then emulates its `COPY` instructions.
-fn lay_out(scratch: &Path, server: &Path, dockerfile: &Dockerfile, files: &Path) -> Result<()> {
+/// Runs the Dockerfile's layout command on the programs beside `server`, and takes what [`LAST_STAGE`] copies.
+fn lay_out(scratch: &Path, server: &Path, dockerfile: &str, files: &Path) -> Result<()> {
     let layout = scratch.join("layout");
     clear(&layout)?;
-    // Absolute paths in the command name the binaries, which share one directory here too.
     let built = server.parent().context("the server has no parent directory")?;
-    let rewrite_path = |argument: &str| match argument
-        .strip_prefix('/')
-        .and_then(|path| path.rsplit('/').next())
-    {
-        Some(program) => format!("\"$BUILT\"/{program}"),
-        None => argument.to_owned(),
-    };
-    let line = dockerfile.layout.split(' ').map(rewrite_path).collect::<Vec<_>>().join(" ");
+    let line = layout_command(dockerfile)?.replace(BUILT, "\"$BUILT\"");
     let mut shell = Command::new("sh");
     run_checked(shell.args(["-euc", &line]).env("BUILT", built).current_dir(&layout))?;
+    run_checked(Command::new("mv").args(["usr", "var"]).arg(files).current_dir(&layout))?;
     add_libraries(server, files)?;
     for (name, text) in NSS_FILES {
         let path = files.join(name);
         fs::create_dir_all(path.parent().context("a file has no parent directory")?)?;
         fs::write(path, text)?;
     }
-    for copied in &dockerfile.copies {
-        let from = copied.from.strip_prefix(&dockerfile.layout_directory);
-        let from = from.with_context(|| format!("{} is not laid out", copied.from))?;
-        let (from, to) = (layout.join(from.trim_start_matches('/')), copied.to.trim_matches('/'));
-        let to = files.join(to);
-        fs::create_dir_all(&to)?;
-        // Copies the directory's contents, as `COPY` does, and its permissions.
-        run_checked(Command::new("cp").arg("--archive").arg(from.join(".")).arg(&to))?;
-        if let Some((user, group)) = copied.owner {
-            let owner = format!("{user}:{group}");
-            run_checked(Command::new("chown").args(["--recursive", &owner]).arg(&to))?;
-        }
-    }
     Ok(())
+}
+
+/// The command ends at an empty line. The shell joins its continued lines as Docker does.
+fn layout_command(dockerfile: &str) -> Result<&str> {
+    let stage = dockerfile.split_once(LAYOUT_STAGE).and_then(|(_, rest)| rest.split_once("\n\n"));
+    let (command, _) =
+        stage.with_context(|| format!("deploy/Dockerfile lacks {LAYOUT_STAGE:?}"))?;
+    Ok(command)
 }
 
 /// Copies the program's shared libraries and loader into `root`, unless it has them. A release has none.
@@ -229,16 +179,19 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_one_root_is_not_changed_in_another() {
-        let directory = tempfile::tempdir().unwrap();
-        let [one, two] =
-            ["one", "two"].map(|name| RootFs { host_path: directory.path().join(name) });
-        let me = (rustix::process::getuid().as_raw(), rustix::process::getgid().as_raw());
-        one.write_file("/etc/hosts", "first", me, 0o644).unwrap();
-        fs::create_dir_all(two.path("/etc")).unwrap();
-        fs::hard_link(one.path("/etc/hosts"), two.path("/etc/hosts")).unwrap();
-        two.write_file("/etc/hosts", "second", me, 0o600).unwrap();
-        assert_eq!(fs::read_to_string(one.path("/etc/hosts")).unwrap(), "first");
-        assert_eq!(fs::read_to_string(two.path("/etc/hosts")).unwrap(), "second");
+    fn the_layout_command_is_read_to_its_end() {
+        let text = format!("FROM build{LAYOUT_STAGE}one \\\n && two\n\nFROM base\n");
+        assert_eq!(layout_command(&text).unwrap(), "one \\\n && two");
+        assert!(layout_command(&text.replace("/image", "/other")).is_err());
+    }
+
+    #[test]
+    fn a_forced_user_or_program_and_a_missing_port_are_rejected() {
+        let text = format!("FROM a\nUSER 1\n\nFROM base\n# why\n{}\n", LAST_STAGE.join("\n"));
+        check_last_stage(&text).unwrap();
+        for line in ["USER 1:2", "ENTRYPOINT [\"/usr/p\"]"] {
+            assert!(check_last_stage(&format!("{text}{line}")).is_err());
+        }
+        assert!(check_last_stage(&text.replace(" 2380", "")).is_err());
     }
 }

@@ -17,8 +17,11 @@ use crate::dist::oci;
 use crate::left_out;
 use crate::timings::Timings;
 
-/// The scenario that needs a release.
-const PACKAGES: &str = "packages";
+pub(super) const BARE_ROOTS: &str = "bare_roots";
+pub(super) const PACKAGES: &str = "packages";
+pub(super) const PURGE: &str = "purge";
+/// The scenarios that need a release, which only `dist-check` runs.
+const OF_RELEASE: [&str; 3] = [BARE_ROOTS, PACKAGES, PURGE];
 /// The file to which scenarios add the name of each block of commands that they cover.
 const COVERED: &str = "covered";
 /// A scenario that sources one of these scripts runs a kubelet.
@@ -100,7 +103,7 @@ fn names(root: &Path) -> Result<Vec<String>> {
     for entry in fs::read_dir(root.join("tests/deploy/scenarios"))? {
         names.extend(entry?.file_name().to_string_lossy().strip_suffix(".sh").map(str::to_owned));
     }
-    names.retain(|name| name != PACKAGES);
+    names.retain(|name| !OF_RELEASE.contains(&name.as_str()));
     names.sort();
     Ok(names)
 }
@@ -139,15 +142,14 @@ pub(super) fn run_manual(checkout: &Checkout, server: &Path, directory: &Path) -
     Ok(())
 }
 
-/// Runs the scenario that installs the release in `dist` on a private copy of this machine.
-pub(super) fn run_packages(checkout: &Checkout, dist: &Path, directory: &Path) -> Result<()> {
+/// Gathers what the scenarios of the release in `dist` need. One installs it on a private copy of this machine.
+pub(super) fn lay_out_release(checkout: &Checkout, dist: &Path, directory: &Path) -> Result<()> {
     let deploy = checkout.root.join("deploy");
     write_blocks(&deploy, &directory.join("blocks"))?;
     let mut copy = Command::new("cp");
     run_checked(copy.args(["--archive", "/var/lib/dpkg"]).args([dist, &deploy, directory]))?;
     let scripts = [checkout.root.join("tests/deploy"), directory.join("scripts")];
-    run_checked(Command::new("cp").arg("--archive").args(scripts))?;
-    run_scenario(directory, PACKAGES)
+    run_checked(Command::new("cp").arg("--archive").args(scripts))
 }
 
 /// Gathers all that the scenarios need. Their mounts may hide the originals.
@@ -234,7 +236,7 @@ fn write_blocks(deploy: &Path, directory: &Path) -> Result<()> {
     Ok(())
 }
 
-fn run_scenario(directory: &Path, name: &str) -> Result<()> {
+pub(super) fn run_scenario(directory: &Path, name: &str) -> Result<()> {
     let mut command = Command::new("setpriv");
     command.env_clear().env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
     for name in ["KEYS", "SEED", "ROUNDS"] {

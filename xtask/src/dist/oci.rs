@@ -18,7 +18,7 @@ use super::sbom;
 use crate::subprocess::output;
 
 /// The search path of the image.
-pub(crate) const IMAGE_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+const IMAGE_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// Substitutes for the base image's user, group and name service files.
 pub(crate) const NSS_FILES: [(&str, &str); 3] = [
     ("etc/passwd", "root:x:0:0:root:/root:/sbin/nologin\nnonroot:x:65532:65532::/home/nonroot:\n"),
