@@ -118,6 +118,10 @@ pub const CHECKSUM_ALARM_ID: u64 = 0xc4ec_5a11;
 /// The length of the longest prefix of a keyspace.
 pub const MAX_KEYSPACE_BYTES: usize = 128;
 
+/// The shortest periodic retention with which a member creates the first keyspace. Kubernetes compacts every five
+/// minutes, up to its previous compaction. So its clients expect ten minutes of history.
+pub const MIN_KEYSPACE_RETENTION_SECONDS: i64 = 600;
+
 /// The key in the bucket `meta` of a keyspace's snapshot, whose value is the id of the keyspace in eight bytes.
 pub const KEYSPACE_ID_KEY: &[u8] = b"keyspaceId";
 

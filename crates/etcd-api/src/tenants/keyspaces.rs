@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use etcd_apply::CommandResponse;
+use etcd_proto::MIN_KEYSPACE_RETENTION_SECONDS;
 use etcd_proto::etcdserverpb::tenant_keyspace_request::Action;
 use etcd_proto::etcdserverpb::{CommandAdditions, TenantKeyspaceRequest, TenantKeyspaceResponse};
 use prost::Message as _;
@@ -13,8 +14,7 @@ use crate::call::caller::Caller;
 use crate::call::read_index::make_linearizable;
 use crate::components::Components;
 
-/// Kubernetes compacts every five minutes, up to its previous compaction. So its clients expect ten minutes of history.
-const MIN_RETENTION: Duration = Duration::from_mins(10);
+const MIN_RETENTION: Duration = Duration::from_secs(MIN_KEYSPACE_RETENTION_SECONDS.cast_unsigned());
 const SHORT_RETENTION: &str = "etcdserver: the compactions of keyspaces free no space, so the members need a periodic \
     --auto-compaction-retention of 10m or more";
 const OLD_RULES: &str = "etcdserver: keyspaces need the new rules of tenants: upgrade all members, and run `etcdctl tenant apply`";

@@ -1,7 +1,7 @@
 //! The commands below `tenant`.
 
 pub(super) mod ranges;
-pub(crate) mod keyspaces;
+mod keyspaces;
 pub(super) mod rights;
 pub(crate) mod limits;
 pub(super) mod file;

@@ -5,15 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use etcd_client_core::Client;
 use etcd_client_core::error::Error;
 use etcd_console::output::word;
-use etcd_proto::MAX_KEYSPACE_BYTES;
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb::tenant_keyspace_request::Action;
 use etcd_proto::etcdserverpb::{KeyspaceUser, TenantKeyspaceRequest, TenantListResponse};
+use etcd_proto::{MAX_KEYSPACE_BYTES, MIN_KEYSPACE_RETENTION_SECONDS};
 
 use super::ranges::permissions;
 
-/// The shortest periodic retention with which a member creates the first keyspace.
-pub(crate) const MIN_RETENTION_SECONDS: i64 = 600;
 const RESTART: &str = "restart its clients afterwards";
 
 /// The keyspaces of a cluster, and their users.
@@ -129,7 +127,7 @@ impl Keyspaces {
     /// Why the cluster would refuse to go from these keyspaces to those `after` a change. The member has the periodic
     /// retention `retention_seconds`.
     pub(super) fn obstacle(&self, after: &Keyspaces, retention_seconds: i64) -> Option<String> {
-        let is_short = retention_seconds < MIN_RETENTION_SECONDS;
+        let is_short = retention_seconds < MIN_KEYSPACE_RETENTION_SECONDS;
         if self.stored.is_empty() && !after.stored.is_empty() && is_short {
             return Some(
                 "the compactions of keyspaces free no space, so start all members with a periodic \

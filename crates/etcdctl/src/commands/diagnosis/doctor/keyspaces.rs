@@ -8,6 +8,7 @@ use etcd_client_core::Client;
 use etcd_console::output::word;
 use etcd_history::usage::Usage;
 use etcd_history::{EARLIER_TIMELINE, commands_for_earlier_timeline};
+use etcd_proto::MIN_KEYSPACE_RETENTION_SECONDS;
 use etcd_proto::etcdserverpb::{AuthStatusRequest, TenantListRequest, TenantListResponse};
 use futures_util::future::join_all;
 
@@ -15,7 +16,6 @@ use super::finding::Finding;
 use super::sample::Sample;
 use super::survey::{Health, Member, Survey};
 use super::tenants::bounded;
-use crate::commands::access::tenant::keyspaces::MIN_RETENTION_SECONDS;
 
 /// The longest time between two automatic compactions.
 const MAX_COMPACTION_INTERVAL: Duration = Duration::from_hours(1);
@@ -87,7 +87,7 @@ fn missing(tenants: &TenantListResponse) -> Vec<Finding> {
 async fn short_retention(client: &Client, member: &Member) -> Option<Finding> {
     let client = client.at(&member.record.client_urls).ok()?;
     let list = client.timed().call(TenantListRequest { limits_only: true }).await.ok()?;
-    (list.retention_seconds < MIN_RETENTION_SECONDS).then(|| {
+    (list.retention_seconds < MIN_KEYSPACE_RETENTION_SECONDS).then(|| {
         let predicate = "has no periodic retention of ten minutes or more, which keyspaces need";
         Finding::about(member, "keyspace-retention", predicate)
             .note("Their own compactions free no space, and their clients need some minutes of history.")
