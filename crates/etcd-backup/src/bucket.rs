@@ -1,7 +1,7 @@
 //! The place that a URL names: a prefix in a bucket, or a directory.
 
-mod store;
 mod retries;
+mod store;
 mod listing;
 
 use std::io::{self, ErrorKind};

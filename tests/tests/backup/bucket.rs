@@ -105,7 +105,9 @@ fn a_private_ca_is_trusted_and_slips_in_the_variables_are_named() {
     setup.archive.wait_for(1);
     setup.upload(1);
     assert_eq!(setup.archive.restored(&[]), setup.state());
+    let without_roots = untrusted.clone().with("SSL_CERT_FILE", "/dev/null");
     for (archive, name) in [
+        (without_roots.with("SSL_CERT_DIR", "/nonexistent"), "ca-certificates"),
         (untrusted.clone(), "AWS_CA_BUNDLE"),
         (untrusted.with("AWS_CA_BUNDLE", "/dev/null"), "AWS_CA_BUNDLE"),
         (plain.clone().with(endpoint, &server.address.to_string()), endpoint),

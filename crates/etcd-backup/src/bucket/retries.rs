@@ -113,6 +113,8 @@ pub(super) fn describe(error: &object_store::Error) -> String {
     }
     if text.contains("UnknownIssuer") {
         text += ": name the file of a private CA in AWS_CA_BUNDLE or SSL_CERT_FILE";
+    } else if text.contains("No CA certificates") {
+        text += ": install the package ca-certificates, or name a CA's file in SSL_CERT_FILE";
     }
     text.replace(char::is_control, " ")
 }

@@ -13,6 +13,7 @@ use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::list::PaginatedListStore;
 use object_store::{Certificate, ClientOptions, ObjectStore, RetryConfig};
 
+use super::retries::describe;
 use crate::Error;
 
 /// How often object_store retries by itself. That covers an outage of about a second.
@@ -77,7 +78,8 @@ impl Store {
         };
         let client = client.map_err(|error| {
             let names = Vec::from_iter(variables.values.iter().map(|(name, _)| &**name));
-            Error::Options(format!("{error}: check the variables {prefix}* (set: {names:?})"))
+            let cause = describe(&error);
+            Error::Options(format!("{cause}: check the variables {prefix}* (set: {names:?})"))
         })?;
         Ok(Some(Store {
             client,
