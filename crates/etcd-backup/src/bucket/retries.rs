@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use object_store::client::HttpError;
 use object_store::{Result, RetryError};
 use tokio::time::timeout;
 
@@ -59,9 +60,10 @@ impl Retries {
         match error_status(error) {
             Some(status) => matches!(status, REQUEST_TIMEOUT | TOO_MANY_REQUESTS | SERVER_ERRORS..),
             None => {
-                matches!(error, object_store::Error::Generic { .. })
-                    && (describe(error).contains(SILENCE)
-                        || self.has_answered.load(Ordering::Relaxed))
+                let is_reached = self.has_answered.load(Ordering::Relaxed)
+                    || has_broken_off(error)
+                    || describe(error).contains(SILENCE);
+                matches!(error, object_store::Error::Generic { .. }) && is_reached
             }
         }
     }
@@ -69,9 +71,18 @@ impl Retries {
 
 /// The HTTP status with which the server has refused a request. S3 also reports errors with the status 200, which says nothing.
 fn error_status(error: &object_store::Error) -> Option<u16> {
-    let mut causes = std::iter::successors(error.source(), |it| (*it).source());
-    let status = causes.find_map(|cause| cause.downcast_ref::<RetryError>())?.status()?;
+    let status = cause::<RetryError>(error)?.status()?;
     (!status.is_success()).then_some(status.as_u16())
+}
+
+/// Whether a response has begun, and has not ended. The library wraps all failures before that in a `RetryError`.
+fn has_broken_off(error: &object_store::Error) -> bool {
+    cause::<HttpError>(error).is_some() && cause::<RetryError>(error).is_none()
+}
+
+fn cause<E: std::error::Error + 'static>(error: &object_store::Error) -> Option<&E> {
+    let mut causes = std::iter::successors(error.source(), |it| (*it).source());
+    causes.find_map(|cause| cause.downcast_ref())
 }
 
 pub(super) async fn within<T>(limit: Duration, step: impl Future<Output = Result<T>>) -> Result<T> {
@@ -122,6 +133,8 @@ pub(super) fn describe(error: &object_store::Error) -> String {
 #[cfg(test)]
 mod tests {
     use std::cell::Cell;
+    use std::io::{BufRead as _, BufReader, Write as _};
+    use std::net::TcpListener;
 
     use futures_util::future::BoxFuture;
     use object_store::aws::AmazonS3Builder;
@@ -180,6 +193,31 @@ mod tests {
                 assert_eq!(error_status(&error), Some(status), "{error}");
                 assert_eq!(Retries::new(|_| {}).may_pass(&error), may_pass, "{error}");
             }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_first_listing_is_repeated_if_its_response_breaks_off_but_not_if_none_begins() {
+        let broken = "HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n<List";
+        for (response, may_pass) in [(broken, true), ("", false)] {
+            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+            let bucket = AmazonS3Builder::new()
+                .with_bucket_name("archive")
+                .with_skip_signature(true)
+                .with_endpoint(format!("http://{}", listener.local_addr().unwrap()))
+                .with_client_options(ClientOptions::new().with_no_system_certificates(true))
+                .with_allow_http(true)
+                .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
+                .build()
+                .unwrap();
+            std::thread::spawn(move || {
+                let (mut socket, _) = listener.accept().unwrap();
+                let mut head = BufReader::new(&socket).lines();
+                while !head.next().unwrap().unwrap().is_empty() {}
+                socket.write_all(response.as_bytes()).unwrap();
+            });
+            let error = bucket.list_with_delimiter(None).await.unwrap_err();
+            assert_eq!(Retries::new(|_| {}).may_pass(&error), may_pass, "{error}");
         }
     }
 
