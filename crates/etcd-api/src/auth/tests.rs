@@ -271,11 +271,16 @@ async fn an_invalid_token_is_rejected_even_where_none_is_needed() {
         let status = with_token(bad, AuthStatusRequest {});
         check(harness.auth().auth_status(status).await, Code::Unauthenticated, INVALID_TOKEN);
     }
-    // Another member may have issued the token at that index, so this member waits until the
-    // client's deadline.
-    let mut future = with_token("abcdefghijklmnop.999999", get("a"));
-    future.set_timeout(Duration::from_millis(50));
-    check(harness.kv().range(future).await, Code::Unauthenticated, INVALID_TOKEN);
+}
+
+/// A member that waited for the token's index would not answer within the test's time limit.
+#[tokio::test]
+async fn a_token_from_before_a_restore_is_rejected_without_a_wait_for_its_index() {
+    let limits = Limits { request_timeout: Duration::from_hours(24), ..Limits::default() };
+    let harness = Harness::start(Start::Alone, limits).await;
+    harness.enable_auth().await;
+    let request = with_token("abcdefghijklmnop.999999", get("a"));
+    check(harness.kv().range(request).await, Code::Unauthenticated, INVALID_TOKEN);
 }
 
 #[tokio::test]

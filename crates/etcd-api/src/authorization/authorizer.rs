@@ -90,21 +90,29 @@ impl Authorizer {
         Ok(Identity::anonymous())
     }
 
-    /// A client may use a token on this member before the command that issues it is applied here.
-    /// So this waits for the index that the token names.
     async fn identify_simple(&self, token: &str, deadline: Deadline) -> Result<Identity, Error> {
         let index = SimpleTokens::index(token).ok_or(Error::InvalidAuthToken)?;
         if self.views.applied().index < index {
-            self.raft.applied(index, deadline.at).await.map_err(|error| match error {
-                ReadError::Stopped => Error::Stopped,
-                ReadError::TimedOut | ReadError::LeaderChanged => Error::InvalidAuthToken,
-            })?;
+            Box::pin(self.wait_for_token(index, deadline)).await?;
         }
         // The revision is read first. If the auth store changes between the two reads, the identity
         // is outdated and is rejected.
         let revision = self.views.auth.store().revision();
         let user = self.views.auth.tokens().user(token).ok_or(Error::InvalidAuthToken)?;
         Ok(Identity { user: user.as_ref().to_owned(), revision, keyspace: String::new() })
+    }
+
+    /// A client may use a token on this member before the command that issues it is applied here. So this waits for
+    /// the index that the token names, but only until this member is up to date: a token from before a restore names
+    /// an index that may never come, and its client must learn to log in again before its deadline.
+    async fn wait_for_token(&self, index: u64, deadline: Deadline) -> Result<(), Error> {
+        tokio::select! {
+            applied = self.raft.applied(index, deadline.at) => applied.map_err(|error| match error {
+                ReadError::Stopped => Error::Stopped,
+                ReadError::TimedOut | ReadError::LeaderChanged => Error::InvalidAuthToken,
+            }),
+            Ok(()) = make_linearizable(&self.raft, deadline) => Ok(()),
+        }
     }
 
     /// Checks whether a caller may do something, and returns its identity. Before the result of a
