@@ -1,8 +1,9 @@
-#!/bin/sh
-# shellcheck shell=sh
+#!/usr/bin/env bash
+# shellcheck shell=bash
 # Calls rustc, and compiles a test program without optimization. A profile cannot say that. Each crate with
 # unit tests is compiled a second time, and optimizing it again takes far longer than its tests gain.
-case " $* " in
-*" --test "*) exec "$@" -Copt-level=0 ;;
-*) exec "$@" ;;
-esac
+# It needs bash: dash drops variables with a hyphen, such as CARGO_BIN_EXE_etcd-server.
+if [[ " $* " == *" --test "* ]]; then
+    exec "$@" -Copt-level=0
+fi
+exec "$@"
