@@ -4,7 +4,7 @@ use crate::member::{Member, NetworkNamespace};
 use crate::wait::eventually;
 use crate::{Certificates, Network, ports};
 use std::net::{IpAddr, Ipv4Addr};
-use tempfile::TempDir;
+use tempfile::{Builder, TempDir};
 
 /// The members' addresses in network namespaces, as in `fixtures/etcd.conf`.
 pub const ADDRESSES: [Ipv4Addr; 3] =
@@ -28,6 +28,8 @@ pub struct ClusterConfig {
 enum Layout {
     Loopback,
     Namespaces,
+    /// Each member has a host of the simulation.
+    Simulated,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,6 +56,11 @@ impl ClusterConfig {
     /// Three members, each in a network namespace of its own, without TLS.
     pub fn namespaces() -> ClusterConfig {
         ClusterConfig { layout: Layout::Namespaces, ..ClusterConfig::loopback(ADDRESSES.len()) }
+    }
+
+    /// Three members, each on a simulated host of its own, without TLS.
+    pub(crate) fn simulated() -> ClusterConfig {
+        ClusterConfig { layout: Layout::Simulated, ..ClusterConfig::loopback(ADDRESSES.len()) }
     }
 
     /// Sets the number of members.
@@ -90,6 +97,17 @@ impl ClusterConfig {
     }
 }
 
+impl Layout {
+    /// `None` if the members share an address.
+    fn own_address(self, member: usize) -> Option<Ipv4Addr> {
+        match self {
+            Layout::Loopback => None,
+            Layout::Namespaces => Some(address(member)),
+            Layout::Simulated => Some(simulated_address(member + 1)),
+        }
+    }
+}
+
 /// A running cluster. Dropping it kills the members. Its files are kept if the test fails.
 pub struct Cluster {
     /// The members.
@@ -121,10 +139,17 @@ impl Cluster {
     ///
     /// When its files or its network cannot be made.
     pub fn prepare(config: &ClusterConfig) -> Cluster {
-        let home = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
+        let home = match config.layout {
+            // The launcher owns the directory around it.
+            Layout::Simulated => {
+                Builder::new().prefix("cluster").rand_bytes(0).disable_cleanup(true).tempdir()
+            }
+            Layout::Loopback | Layout::Namespaces => TempDir::with_prefix("etcd-test-"),
+        };
+        let home = home.expect("a temporary directory");
         let addresses: Vec<_> = (0..config.size).map(address).collect();
         let network = match config.layout {
-            Layout::Loopback => None,
+            Layout::Loopback | Layout::Simulated => None,
             Layout::Namespaces => Some(Network::new(&addresses)),
         };
         let certificates = match config.security {
@@ -144,20 +169,19 @@ impl Cluster {
         });
         let members = members.collect();
         let mut cluster = Cluster { members, network, certificates, home };
-        cluster.set_urls(config.security);
+        cluster.set_urls(config);
         cluster.set_arguments(config);
         cluster
     }
 
-    fn set_urls(&mut self, security: Security) {
-        let (peer_scheme, scheme) = match security {
+    fn set_urls(&mut self, config: &ClusterConfig) {
+        let (peer_scheme, scheme) = match config.security {
             Security::Plain => ("http", "http"),
             Security::Clients => ("http", "https"),
             Security::ClientsAndPeers => ("https", "https"),
         };
         for (number, member) in self.members.iter_mut().enumerate() {
-            if self.network.is_some() {
-                let address = address(number);
+            if let Some(address) = config.layout.own_address(number) {
                 member.peer_url = format!("{peer_scheme}://{address}:2380");
                 member.advertised_url = format!("{scheme}://{address}:2379");
                 member.client_url = match &self.certificates {
@@ -293,6 +317,11 @@ impl Drop for Cluster {
 fn address(member: usize) -> Ipv4Addr {
     let host = u8::try_from(20 + member).expect("a small cluster");
     ADDRESSES.get(member).copied().unwrap_or(Ipv4Addr::new(10, 0, 52, host))
+}
+
+/// The address of a simulated host. Host 0 runs the clients, and the following ones a member each.
+pub(crate) fn simulated_address(host: usize) -> Ipv4Addr {
+    Ipv4Addr::new(127, 0, 0, u8::try_from(10 + host).expect("a small cluster"))
 }
 
 /// Flags that enable mutual TLS for clients.

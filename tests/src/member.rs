@@ -86,6 +86,13 @@ impl Member {
         member
     }
 
+    /// Another member on this one's host, with its environment. It is not started and has no arguments yet.
+    pub fn beside(&self, name: &str, home: &Path) -> Member {
+        let mut member = Member::new(name, home, self.namespace.clone());
+        member.environment.clone_from(&self.environment);
+        member
+    }
+
     /// Sets `--flag=value`, replacing any earlier value.
     pub fn set_flag(&mut self, flag: &str, value: &str) {
         let prefix = format!("{flag}=");

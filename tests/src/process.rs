@@ -13,6 +13,9 @@ use std::time::{Duration, Instant};
 
 pub use rustix::process::Signal;
 
+/// Tells the simulation's library on which host a process runs.
+pub(crate) const SIMULATION_HOST: &str = "SIMULATION_HOST";
+
 /// How many of a log's last lines are shown when a test fails.
 const SHOWN_LINES: usize = 40;
 
@@ -58,6 +61,11 @@ pub fn server_is_ours() -> bool {
     std::env::var_os("ETCD_SERVER").is_none_or(|path| {
         PathBuf::from(path).file_name().is_some_and(|name| name == "etcd-server")
     })
+}
+
+/// Whether this process runs under the simulation's library, as do all that it starts.
+pub(crate) fn is_simulated() -> bool {
+    std::env::var_os(SIMULATION_HOST).is_some()
 }
 
 /// A running process whose standard error is read line by line. Killed when dropped.
@@ -324,9 +332,13 @@ pub fn command_without_etcd_env(program: impl AsRef<OsStr>) -> Command {
 /// Wraps a command so that the kernel kills it when the starting thread exits. A test that is
 /// killed then leaves no server behind.
 pub fn kill_on_parent_exit(command: &Command) -> Command {
-    let mut wrapped = Command::new("setpriv");
-    wrapped.args(["--pdeathsig", "KILL", "--"]);
-    wrapped.arg(command.get_program()).args(command.get_args());
+    // The simulation's library sees to that itself.
+    let mut wrapped = Command::new(command.get_program());
+    if !is_simulated() {
+        wrapped = Command::new("setpriv");
+        wrapped.args(["--pdeathsig", "KILL", "--"]).arg(command.get_program());
+    }
+    wrapped.args(command.get_args());
     for (name, value) in command.get_envs() {
         match value {
             Some(value) => wrapped.env(name, value),

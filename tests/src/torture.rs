@@ -6,24 +6,43 @@
 //! all writes, so the checkers need no search. A [`Defect`] proves that they can find something.
 
 mod violation;
+mod rare;
 mod fault;
 mod defect;
+mod plan;
+mod options;
 mod event_log;
 mod history;
 mod linearizability;
+mod gaps;
 mod proxy;
 mod kv_client;
 mod lease_client;
 mod watch_client;
 pub mod preload;
+mod machines;
+mod disk;
 mod nemesis;
+mod workload;
+mod disk_faults;
 mod doctor;
 mod operator;
 mod final_state;
 mod backup;
 mod run;
+mod real_machines;
 
 pub use defect::Defect;
 pub use fault::Fault;
-pub use run::{Options, Report, run};
+pub use options::Options;
+pub use real_machines::run;
+pub use run::Report;
 pub use violation::{Property, Violation};
+
+pub(crate) use disk::Disk;
+pub(crate) use machines::{Link, Machines};
+pub(crate) use nemesis::Nemesis;
+pub(crate) use plan::Plan;
+pub(crate) use rare::Rare;
+pub(crate) use run::Run;
+pub(crate) use workload::Workload;

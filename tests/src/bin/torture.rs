@@ -12,7 +12,7 @@ fn main() -> ExitCode {
     }
     println!("seed {}", options.seed);
     match torture::run(&options, |line| println!("{line}")) {
-        Ok(Report { operations, unanswered, leases, locks }) => {
+        Ok(Report { operations, unanswered, leases, locks, .. }) => {
             println!(
                 "no violation in {operations} operations ({unanswered} unanswered), {leases} \
                  leases and {locks} locks"

@@ -45,6 +45,8 @@ pub enum Fault {
     ReplaceMember,
     /// The member is down until the others have purged the entries that it needs.
     Snapshot,
+    /// It is cut off for as long, so that it installs a Raft snapshot while its clients and watchers stay.
+    SnapshotWhileServing,
     /// A voter is killed, and `etcdctl member replace` puts a new one in its place.
     ReplaceDead,
     /// Its data are deleted, and it starts with state `existing` and all members listed.
@@ -73,15 +75,28 @@ impl Fault {
         (Fault::Wipe..=Fault::ForceNewCluster).contains(&self)
     }
 
+    /// Whether it hits the disk of a member.
+    pub(crate) fn is_of_disk(self) -> bool {
+        (Fault::FullDisk..=Fault::PowerCutAll).contains(&self)
+    }
+
+    /// Whether it can happen and heal in a cluster of this many voters and read replicas.
+    pub(crate) fn is_possible(self, members: usize, replicas: usize) -> bool {
+        self.min_members() <= members && (replicas == 0 || !self.is_operator_act())
+    }
+
     /// The size of the smallest cluster in which it can happen and heal.
-    pub(super) fn min_members(self) -> usize {
+    fn min_members(self) -> usize {
         match self {
             Fault::ForceNewCluster => 1,
             Fault::Partition
             | Fault::OneWayPartition
             | Fault::MoveLeader
             | Fault::ReplaceMember => 2,
-            Fault::PartialPartition | Fault::Snapshot | Fault::ReplaceDead => 3,
+            Fault::PartialPartition
+            | Fault::Snapshot
+            | Fault::SnapshotWhileServing
+            | Fault::ReplaceDead => 3,
             _ if self.needs_proxies() => 2,
             _ if self.is_operator_act() => 3,
             _ => 1,

@@ -8,12 +8,14 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::defect::Defect;
+use super::disk::Disk;
 use super::fault::Fault;
 use super::history::{History, SharedHistory};
-use super::preload::{self, WallClock};
+use super::machines::{Link, Machines};
+use super::plan::Plan;
 use super::violation::{Property, Violation};
-use crate::network_faults::peer_proxies::{PeerProxies, Traffic};
-use crate::{Cluster, ClusterConfig, Etcdctl, Member, Signal, VolatileDisk, growth};
+use crate::network_faults::peer_proxies::Traffic;
+use crate::{Cluster, Etcdctl, Member, Signal, growth};
 
 /// Far longer than a recovery takes on a busy machine.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(45);
@@ -23,13 +25,11 @@ const LOST_BYTES: Duration = Duration::from_millis(100);
 const DAY_SECONDS: i64 = 24 * 60 * 60;
 
 /// A cluster with everything that it takes to disturb it.
-pub(super) struct Nemesis {
+pub(crate) struct Nemesis {
     // Dropped before the cluster, whose directory has their mount points.
-    disks: Vec<VolatileDisk>,
-    proxies: Option<PeerProxies>,
-    clocks: Vec<WallClock>,
-    snapshot_count: u32,
-    defect: Option<Defect>,
+    pub(super) disks: Vec<Box<dyn Disk>>,
+    pub(super) machines: Box<dyn Machines>,
+    pub(super) plan: Plan,
     /// The program that takes turns with the server under test.
     pub(super) earlier_release: Option<PathBuf>,
     pub(super) cluster: Cluster,
@@ -37,36 +37,18 @@ pub(super) struct Nemesis {
 }
 
 impl Nemesis {
-    /// Prepares a cluster for these faults. No member runs yet.
-    pub(super) fn new(
-        members: usize,
-        snapshot_count: u32,
-        faults: &[Fault],
-        defect: Option<Defect>,
+    /// Takes a cluster of which no member runs yet, with one disk for each member.
+    pub(crate) fn new(
+        plan: Plan,
+        mut cluster: Cluster,
+        machines: Box<dyn Machines>,
+        disks: Vec<Box<dyn Disk>>,
     ) -> Nemesis {
-        let config = ClusterConfig::namespaces()
-            .default_timeouts()
-            .size(members)
-            .flag(&format!("--snapshot-count={snapshot_count}"))
-            .flag(&format!("--snapshot-catchup-entries={}", snapshot_count / 10))
-            .flag("--watch-progress-notify-interval=200ms");
-        let mut cluster = Cluster::prepare(&config);
-        let needs_proxies = faults.iter().any(|fault| fault.needs_proxies());
-        let proxies = needs_proxies.then(|| PeerProxies::start(&mut cluster));
-        let clocks = preload::install(&mut cluster, defect);
-        let home = cluster.home.path();
-        let disks = cluster.members.iter_mut().map(|member| VolatileDisk::under(member, home));
-        let disks = disks.collect();
-        Nemesis {
-            disks,
-            proxies,
-            clocks,
-            snapshot_count,
-            defect,
-            earlier_release: None,
-            cluster,
-            history: SharedHistory::default(),
+        for replica in &mut cluster.members[plan.members..] {
+            replica.set_flag("--read-replica", "true");
         }
+        let history = SharedHistory::default();
+        Nemesis { disks, machines, plan, earlier_release: None, cluster, history }
     }
 
     /// Lets a fault hit `target` for `duration`, and waits until the cluster has recovered.
@@ -87,7 +69,7 @@ impl Nemesis {
             Fault::StopAll => self.stop(&self.all(), Signal::TERM, Duration::ZERO),
             Fault::Pause => {
                 self.cluster.members[target].process().signal(Signal::STOP);
-                sleep(duration);
+                self.hold(duration);
                 self.cluster.members[target].process().signal(Signal::CONT);
             }
             Fault::RollingRestart => {
@@ -101,9 +83,10 @@ impl Nemesis {
                 }
             }
             Fault::ClockJump => {
-                self.clocks[target].set_offset(random.random_range(-DAY_SECONDS..DAY_SECONDS));
-                sleep(duration);
-                self.clocks[target].set_offset(0);
+                let offset = random.random_range(-DAY_SECONDS..DAY_SECONDS);
+                self.machines.set_clock_offset(target, offset);
+                self.hold(duration);
+                self.machines.set_clock_offset(target, 0);
             }
             Fault::Partition => self.partition(&[inbound, outbound].concat(), duration),
             Fault::OneWayPartition => self.partition(&inbound, duration),
@@ -111,14 +94,6 @@ impl Nemesis {
             Fault::Unreachable => self.disturb(target, Traffic::Held, duration),
             Fault::LostBytes => self.disturb(target, Traffic::DroppedBothWays, LOST_BYTES),
             Fault::Delay => self.disturb(target, Traffic::Delayed, duration),
-            Fault::FullDisk => {
-                self.disks[target].fill_for(duration);
-                self.restart_if_failed(target);
-            }
-            Fault::StalledDisk => self.disks[target].freeze_for(duration),
-            Fault::FailedDisk => self.fail_disk(target, duration),
-            Fault::PowerCut => self.cut_power(&[target], duration),
-            Fault::PowerCutAll => self.cut_power(&self.all(), Duration::ZERO),
             Fault::MoveLeader => self.move_leader()?,
             Fault::ReplaceDead if !growth::is_replica(&self.cluster.members[target]) => {
                 self.replace_dead(target)?
@@ -126,11 +101,17 @@ impl Nemesis {
             Fault::ReplaceMember | Fault::ReplaceDead => self.replace(target)?,
             Fault::Snapshot => {
                 self.stop(&[target], Signal::KILL, Duration::ZERO);
-                self.wait_for_revisions(i64::from(self.snapshot_count) * 2)?;
+                self.wait_for_revisions(i64::from(self.plan.snapshot_count) * 2)?;
             }
-            _ => unreachable!("{fault:?} is an operator's act"),
+            Fault::SnapshotWhileServing => {
+                let links = [inbound, outbound].concat();
+                self.set_links(&links, Link::Cut);
+                self.wait_for_revisions(i64::from(self.plan.snapshot_count) * 2)?;
+                self.set_links(&links, Link::Open);
+            }
+            _ => unreachable!("{fault:?} hits a disk, or is an operator's act"),
         }
-        if self.defect == Some(Defect::UnsafeVote) {
+        if self.plan.defect == Some(Defect::UnsafeVote) {
             self.cluster.members[target].set_flag("--force-new-cluster", "true");
         }
         self.recover()
@@ -243,54 +224,35 @@ impl Nemesis {
         })
     }
 
-    fn stop(&mut self, members: &[usize], signal: Signal, downtime: Duration) {
+    /// Signals the members, waits for their exits, and leaves them down for `downtime`.
+    pub(super) fn stop(&mut self, members: &[usize], signal: Signal, downtime: Duration) {
         members.iter().for_each(|&at| self.cluster.members[at].process().signal(signal));
         for &at in members {
             self.cluster.members[at].take_process().wait_for_exit();
         }
-        sleep(downtime);
+        self.hold(downtime);
     }
 
-    /// A member may exit at a write that fails, as etcd does. Its supervisor restarts it.
-    fn restart_if_failed(&mut self, target: usize) {
-        let member = &self.cluster.members[target];
-        if member.client().put("disk", "").is_err() && member.process().has_exited() {
-            self.stop(&[target], Signal::KILL, Duration::ZERO);
-        }
+    /// Lets a fault last for `duration`.
+    pub(super) fn hold(&self, duration: Duration) {
+        sleep(duration);
     }
 
     /// Drops the packets on these links, each from one member to another.
     fn partition(&self, links: &[(usize, usize)], duration: Duration) {
-        let network = self.cluster.network.as_ref().expect("the members have namespaces");
-        links.iter().for_each(|&(from, to)| network.block(from, to));
-        sleep(duration);
-        links.iter().for_each(|&(from, to)| network.unblock(from, to));
+        self.set_links(links, Link::Cut);
+        self.hold(duration);
+        self.set_links(links, Link::Open);
+    }
+
+    fn set_links(&self, links: &[(usize, usize)], link: Link) {
+        links.iter().for_each(|&(from, to)| self.machines.set_link(&self.cluster, from, to, link));
     }
 
     fn disturb(&self, target: usize, traffic: Traffic, duration: Duration) {
-        let proxies = self.proxies.as_ref().expect("the fault needs proxies");
-        proxies.set(target, traffic);
-        sleep(duration);
-        proxies.set(target, Traffic::Forwarded);
-    }
-
-    /// The member is paused for the moment: ext4 may report success for a sync during its shutdown.
-    fn fail_disk(&mut self, target: usize, duration: Duration) {
-        let process = self.cluster.members[target].process();
-        process.signal(Signal::STOP);
-        self.disks[target].freeze_for(Duration::ZERO);
-        self.disks[target].cut_power();
-        process.signal(Signal::CONT);
-        sleep(duration);
-        self.stop(&[target], Signal::KILL, Duration::ZERO);
-        self.disks[target].restore_power();
-    }
-
-    fn cut_power(&mut self, members: &[usize], downtime: Duration) {
-        self.stop(members, Signal::KILL, Duration::ZERO);
-        members.iter().for_each(|&at| self.disks[at].cut_power());
-        members.iter().for_each(|&at| self.disks[at].restore_power());
-        sleep(downtime);
+        self.machines.set_traffic(target, traffic);
+        self.hold(duration);
+        self.machines.set_traffic(target, Traffic::Forwarded);
     }
 
     fn move_leader(&self) -> Result<(), Violation> {

@@ -1,0 +1,60 @@
+//! The faults of disks, and what a member must do after each.
+
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use rand::rngs::StdRng;
+
+use super::fault::Fault;
+use super::nemesis::Nemesis;
+use super::violation::Violation;
+use crate::Signal;
+
+/// Lets a fault hit the disk of `target`, and waits until the cluster has recovered.
+pub(super) fn inject(
+    nemesis: &mut Nemesis,
+    fault: Fault,
+    target: usize,
+    duration: Duration,
+    _random: &mut StdRng,
+) -> Result<ControlFlow<()>, Violation> {
+    match fault {
+        Fault::FullDisk => {
+            nemesis.disks[target].fill_for(duration);
+            restart_if_failed(nemesis, target);
+        }
+        Fault::StalledDisk => nemesis.disks[target].freeze_for(duration),
+        Fault::FailedDisk => fail_disk(nemesis, target, duration),
+        Fault::PowerCut => cut_power(nemesis, &[target], duration),
+        Fault::PowerCutAll => cut_power(nemesis, &nemesis.all(), Duration::ZERO),
+        _ => unreachable!("{fault:?} is no fault of a disk"),
+    }
+    nemesis.recover().map(ControlFlow::Continue)
+}
+
+/// A member may exit at a write that fails, as etcd does. Its supervisor restarts it.
+fn restart_if_failed(nemesis: &mut Nemesis, target: usize) {
+    let member = &nemesis.cluster.members[target];
+    if member.client().put("disk", "").is_err() && member.process().has_exited() {
+        nemesis.stop(&[target], Signal::KILL, Duration::ZERO);
+    }
+}
+
+/// The member is paused for the moment: ext4 may report success for a sync during its shutdown.
+fn fail_disk(nemesis: &mut Nemesis, target: usize, duration: Duration) {
+    let process = nemesis.cluster.members[target].process();
+    process.signal(Signal::STOP);
+    nemesis.disks[target].freeze_for(Duration::ZERO);
+    nemesis.disks[target].cut_power();
+    process.signal(Signal::CONT);
+    nemesis.hold(duration);
+    nemesis.stop(&[target], Signal::KILL, Duration::ZERO);
+    nemesis.disks[target].restore_power();
+}
+
+fn cut_power(nemesis: &mut Nemesis, members: &[usize], downtime: Duration) {
+    nemesis.stop(members, Signal::KILL, Duration::ZERO);
+    members.iter().for_each(|&at| nemesis.disks[at].cut_power());
+    members.iter().for_each(|&at| nemesis.disks[at].restore_power());
+    nemesis.hold(downtime);
+}
