@@ -3,6 +3,9 @@
 //! Only one order can be valid: the write of each revision, followed by the reads at that revision.
 //! The event log says which unanswered writes took effect. The checker replays that order, compares
 //! each response with the state, and requires that the order does not contradict real time.
+//!
+//! After a recovery, the replay goes on from the restored state. An unanswered write may take effect
+//! in any epoch, but only once. Nothing is known of responses at revisions that no watcher has got.
 
 use std::collections::HashMap;
 
@@ -15,19 +18,31 @@ use super::violation::{Property, Violation};
 
 /// Checks all operations. Afterwards the event log must get no revision that they have seen.
 pub(super) fn check(operations: &[Operation], events: &EventLog) -> Result<(), Violation> {
-    let mut pending = Pending::new(operations)?;
+    let mut pending = Pending::new(operations, events)?;
     let mut replay = Replay::default();
     replay.reads(&pending.reads.remove(&(FIRST_REVISION - 1)).unwrap_or_default())?;
     for (number, revision) in events.iter() {
-        if revision.events[0].key.starts_with(KEYS.0.as_bytes()) {
-            replay.write(pending.take_write(number, &revision.events[0])?, &revision.events)?;
-            revision.apply(&mut replay.state);
+        match revision.events.first() {
+            Some(event) if is_requested(&event.key) => {
+                replay.write(pending.take_write(number, event)?, &revision.events)?;
+                revision.apply(&mut replay.state);
+            }
+            Some(_) => {}
+            None => {
+                revision.apply(&mut replay.state);
+                replay.state.retain(|key, _| is_requested(key));
+            }
         }
         replay.reads(&pending.reads.remove(&number).unwrap_or_default())?;
     }
     let left = pending.writes.values().chain(pending.reads.values().flatten()).next();
     Property::ResponseMatchesHistory
         .require(left.is_none(), || format!("the history has no such revision: {left:?}"))
+}
+
+/// Whether a key is among those that [`Request`]s use.
+pub(super) fn is_requested(key: &Bytes) -> bool {
+    key.starts_with(KEYS.0.as_bytes())
 }
 
 /// The operations that the replay has not reached.
@@ -43,10 +58,11 @@ struct Pending<'h> {
 }
 
 impl<'h> Pending<'h> {
-    fn new(operations: &'h [Operation]) -> Result<Pending<'h>, Violation> {
+    fn new(operations: &'h [Operation], events: &EventLog) -> Result<Pending<'h>, Violation> {
         let mut pending = Pending::default();
         for operation in operations {
             match (&operation.response, &operation.request) {
+                (Some(response), _) if events.is_lost(response.revision) => {}
                 (Some(response), _) if response.has_written => {
                     let other = pending.writes.insert(response.revision, operation);
                     Property::ResponseMatchesHistory.require(other.is_none(), || {
@@ -181,5 +197,41 @@ mod tests {
         assert_eq!(check_reads(0, &[(1, 2, 2), (3, 4, 1)]), Err(Property::RealTimeOrder));
         assert_eq!(check_reads(3, &[(1, 2, 2)]), Err(Property::RealTimeOrder));
         assert_eq!(check_reads(0, &[(1, 2, 3)]), Err(Property::ResponseMatchesHistory));
+    }
+
+    /// An unanswered put takes effect at each of `puts`, and a recovery to the empty state bumps the
+    /// revision to 100. The reads follow each other. Each is a revision and its number of keys.
+    fn check_recovery(puts: &[i64], reads: &[(i64, usize)]) -> Result<(), Property> {
+        let start = Instant::now();
+        let key = Bytes::from("key/1");
+        let value = Bytes::from("a");
+        let request = Request::Put { key: key.clone(), value: value.clone() };
+        let kv = KeyValue { key, value, version: 1, ..KeyValue::default() };
+        let mut events = EventLog::default();
+        events.begin_epoch(100);
+        events.set_restored(State::from([("other".into(), KeyValue::default())]));
+        for &revision in puts {
+            events.insert(revision, vec![kv.clone()]).expect("the next revision");
+        }
+        let mut operations = vec![Operation { member: 0, sent: start, request, response: None }];
+        for (seconds, &(revision, keys)) in (1..).zip(reads) {
+            let sent = start + Duration::from_secs(seconds);
+            let kvs = vec![kv.clone(); keys];
+            let response = Some(Response { received: sent, revision, has_written: false, kvs });
+            let request = Request::Range { is_serializable: false };
+            operations.push(Operation { member: 0, sent, request, response });
+        }
+        check(&operations, &events).map_err(|violation| violation.property)
+    }
+
+    #[test]
+    fn a_recovery_takes_writes_back_only_at_its_bump() {
+        assert_eq!(check_recovery(&[2], &[(2, 1), (100, 0)]), Ok(()));
+        assert_eq!(check_recovery(&[2], &[(3, 2), (100, 0)]), Ok(()), "a lost revision");
+        assert_eq!(check_recovery(&[101], &[(100, 0), (101, 1)]), Ok(()), "a late request");
+        assert_eq!(check_recovery(&[2, 101], &[]), Err(Property::AtMostOnce));
+        assert_eq!(check_recovery(&[2], &[(100, 1)]), Err(Property::ResponseMatchesHistory));
+        assert_eq!(check_recovery(&[2], &[(101, 0)]), Err(Property::ResponseMatchesHistory));
+        assert_eq!(check_recovery(&[2], &[(100, 0), (2, 1)]), Err(Property::RealTimeOrder));
     }
 }

@@ -25,6 +25,8 @@ pub enum Property {
     NoLeak,
     /// A restore from the continuous backup has the state that the cluster had.
     Restorable,
+    /// After a recovery, no revision and no lease id that a client has seen means something else.
+    NoReuse,
 }
 
 /// A property that does not hold.
