@@ -124,10 +124,6 @@ int host_at(const Command *command, int index);
 int file_open(int directory, const char *path, int flags, mode_t mode);
 ssize_t file_read(int descriptor, const struct iovec *parts, int count);
 ssize_t file_write(int descriptor, const struct iovec *parts, int count);
-/// `descriptor` is about to be closed.
-void file_closing(int descriptor);
-/// `copy` has been made from `descriptor`.
-void file_duplicated(int descriptor, int copy);
 
 #pragma GCC visibility pop
 
