@@ -14,6 +14,9 @@ pub const ADDRESSES: [Ipv4Addr; 3] =
 /// outlasts the stalls of a busy machine. A leader that is killed or stopped is still replaced at once.
 pub const LONG_ELECTION_TIMEOUT: &str = "--election-timeout=5000";
 
+/// The home of a simulated cluster, in the directory of its run.
+pub(crate) const SIMULATED_HOME: &str = "cluster";
+
 /// The configuration of a cluster.
 #[derive(Debug, Clone)]
 pub struct ClusterConfig {
@@ -142,7 +145,7 @@ impl Cluster {
         let home = match config.layout {
             // The launcher owns the directory around it.
             Layout::Simulated => {
-                Builder::new().prefix("cluster").rand_bytes(0).disable_cleanup(true).tempdir()
+                Builder::new().prefix(SIMULATED_HOME).rand_bytes(0).disable_cleanup(true).tempdir()
             }
             Layout::Loopback | Layout::Namespaces => TempDir::with_prefix("etcd-test-"),
         };

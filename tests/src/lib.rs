@@ -28,6 +28,7 @@
 //! - [`script`], [`http_script`] and [`behaviour`] run text files of commands, HTTP requests and
 //!   gRPC requests, and compare the output with the recorded one.
 //! - [`parity`] sends random operations to etcd and to this server, and shrinks any difference.
+//! - [`torture`] checks a cluster's guarantees under faults; [`simulation`] does so under one seed.
 //! - [`sweep`] runs both servers on slow disks, links and processors; [`routines`] takes an operator's steps on both.
 //! - [`hosts`] runs a lone member of either on unusual hosts.
 //!
@@ -63,6 +64,7 @@ mod disks;
 mod measurement;
 mod network_faults;
 pub mod torture;
+pub mod simulation;
 pub mod sweep;
 pub mod routines;
 pub mod hosts;

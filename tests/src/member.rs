@@ -9,7 +9,7 @@ use std::process::Command;
 use std::time::Duration;
 
 /// A member logs this line after it has published itself through raft.
-const READY_LINE: &str = "ready to serve client requests";
+pub(crate) const READY_LINE: &str = "ready to serve client requests";
 
 /// Where a member's process runs.
 #[derive(Debug, Clone, PartialEq, Eq)]

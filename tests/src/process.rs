@@ -4,7 +4,7 @@ use crate::wait::PATIENCE;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use std::ffi::OsStr;
 use std::fs::File;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, PipeWriter, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -95,13 +95,28 @@ impl Process {
     ///
     /// When the program cannot be started.
     pub fn start(name: &str, command: &Command, log_file: File) -> Process {
-        let mut child = kill_on_parent_exit(command)
+        Process::start_with(name, command, log_file, |_| Stdio::null())
+    }
+
+    /// Like [`Process::start`], but the log also has the standard output.
+    pub(crate) fn start_with_stdout(name: &str, command: &Command, log_file: File) -> Process {
+        let share = |log: &PipeWriter| log.try_clone().expect("a descriptor").into();
+        Process::start_with(name, command, log_file, share)
+    }
+
+    fn start_with(
+        name: &str,
+        command: &Command,
+        log_file: File,
+        stdout: fn(&PipeWriter) -> Stdio,
+    ) -> Process {
+        let (stderr, writer) = std::io::pipe().expect("a pipe");
+        let child = kill_on_parent_exit(command)
             .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
+            .stdout(stdout(&writer))
+            .stderr(writer)
             .spawn()
             .unwrap_or_else(|error| panic!("{command:?}: {error}"));
-        let stderr = child.stderr.take().expect("the stream is piped");
         let log = Arc::new(Log::default());
         let ours = Arc::clone(&log);
         std::thread::spawn(move || ours.read(BufReader::new(stderr), log_file));

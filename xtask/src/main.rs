@@ -100,6 +100,13 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// Run whole clusters under one seed, with simulated threads, clocks, networks and disks (`--help` for more).
+    #[command(disable_help_flag = true)]
+    Simulate {
+        /// See `cargo xtask simulate --help`; `--release` uses a release build of the server.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Compare this server with a real etcd in slow clusters, on unusual hosts, and in operators' routines (`--help` for more).
     #[command(disable_help_flag = true)]
     Sweep {
@@ -129,7 +136,7 @@ enum Command {
     Dist(dist::Options),
     /// Check the packages that `dist` made, and write a report beside them; needs root.
     Release,
-    /// Run tonight's share of the checks that `release` and the tiers leave out; needs root.
+    /// Run an hour of new simulated seeds, and tonight's share of the checks that `release` and the tiers leave out; needs root.
     Nightly {
         /// The night's number, from 1. By default the date chooses it.
         night: Option<usize>,
@@ -168,6 +175,7 @@ fn run(command: Command) -> Result<()> {
         Command::Profile(options) => profile::run(&checkout, &options),
         Command::Parity { arguments } => test_program::run(&checkout, "parity", &arguments),
         Command::Torture { arguments } => test_program::torture(&checkout, &arguments),
+        Command::Simulate { arguments } => test_program::run(&checkout, "simulate", &arguments),
         Command::Sweep { arguments } => test_program::run(&checkout, "sweep", &arguments),
         Command::Fuzz(options) => fuzz::run(&checkout, &options),
         Command::Compatibility => compatibility::run(&checkout),

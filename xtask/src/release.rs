@@ -40,7 +40,7 @@ pub(crate) fn run(checkout: &Checkout) -> Result<()> {
     Ok(())
 }
 
-/// Runs the parts of tonight, or of the night with this number.
+/// Runs new seeds of the simulation, and then the parts of tonight, or of the night with this number.
 pub(crate) fn run_nightly(checkout: &Checkout, night: Option<usize>) -> Result<()> {
     let day = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs() / DAY_SECONDS;
     let nights = table::NIGHTS.len();
@@ -50,7 +50,8 @@ pub(crate) fn run_nightly(checkout: &Checkout, night: Option<usize>) -> Result<(
     let _lock = take_directory(&logs)?;
     say!("Night {night} of {nights}");
     let runner = Runner { root: &checkout.root, logs: &logs, server: None, limit: "5h" };
-    let outcomes = runner.run(table::NIGHTS[night - 1], 1);
+    let mut outcomes = runner.run(table::SIMULATION, 1);
+    outcomes.extend(runner.run(table::NIGHTS[night - 1], 1));
     ensure!(outcomes.iter().all(|it| it.problem.is_none()), "night {night} has not passed");
     Ok(())
 }

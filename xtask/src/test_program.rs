@@ -1,4 +1,4 @@
-//! `cargo xtask parity`, `sweep` and `torture`: build the server, and run the binary of
+//! `cargo xtask parity`, `simulate`, `sweep` and `torture`: build the server, and run the binary of
 //! etcd-tests with that name. `torture` also runs the simulation of etcd-raft.
 
 use std::collections::BTreeMap;
@@ -54,11 +54,12 @@ pub(crate) fn run(checkout: &Checkout, name: &str, arguments: &[String]) -> Resu
         }
         _ => server_build::run(checkout, profile)?,
     };
-    // The torture run restores snapshots.
-    if name == "torture" || arguments.iter().any(|argument| argument == MIGRATE) {
+    // Their faults include what an operator does with the tools.
+    let has_operator = matches!(name, "torture" | "simulate");
+    if has_operator || arguments.iter().any(|argument| argument == MIGRATE) {
         cargo::build_program(&checkout.root, "etcdutl")?;
     }
-    if name == "torture" {
+    if has_operator {
         cargo::build_program(&checkout.root, "etcdctl")?;
     }
     let mut program = cargo::build_program(&checkout.root, name)?;

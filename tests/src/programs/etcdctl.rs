@@ -173,10 +173,10 @@ impl Etcdctl {
     /// When it cannot be started.
     pub fn spawn(&self, arguments: &[&str]) -> process::Process {
         assert_eq!(self.namespace, None, "it runs in the test's namespace");
-        let mut command = process::command_without_etcd_env("sh");
-        command.args(["-c", r#"exec "$0" "$@" >&2"#]).arg(&self.program).args(arguments);
-        command.envs(self.variables(arguments));
-        process::Process::start("etcdctl", &command, tempfile::tempfile().expect("a log file"))
+        let mut command = process::command_without_etcd_env(&self.program);
+        command.args(arguments).envs(self.variables(arguments));
+        let log_file = tempfile::tempfile().expect("a log file");
+        process::Process::start_with_stdout("etcdctl", &command, log_file)
     }
 
     /// etcdctl refuses a variable beside its flag, so a timeout in `arguments` replaces the long one.
@@ -188,7 +188,11 @@ impl Etcdctl {
         timeouts.map(|(_, variable)| (variable, LONG_TIMEOUT)).chain(others).collect()
     }
 
-    fn start(&self, arguments: &[&str], input: &str) -> Child {
+    fn command(&self) -> Command {
+        // A simulated process cannot replace its program.
+        if process::is_simulated() {
+            return Command::new(&self.program);
+        }
         let mut command = match &self.namespace {
             None => Command::new("env"),
             Some(namespace) => {
@@ -198,8 +202,13 @@ impl Etcdctl {
             }
         };
         // A background job of a shell ignores SIGINT, and its children would inherit that.
-        command.arg("--default-signal=INT").arg(&self.program).env("NO_PROXY", "*");
-        command.args(arguments).envs(self.variables(arguments));
+        command.arg("--default-signal=INT").arg(&self.program);
+        command
+    }
+
+    fn start(&self, arguments: &[&str], input: &str) -> Child {
+        let mut command = self.command();
+        command.env("NO_PROXY", "*").args(arguments).envs(self.variables(arguments));
         if self.has_terminal {
             return super::pty::spawn(command, input).expect("etcdctl starts on a terminal");
         }

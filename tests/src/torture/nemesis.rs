@@ -15,11 +15,19 @@ use super::machines::{Link, Machines};
 use super::plan::Plan;
 use super::violation::{Property, Violation};
 use crate::network_faults::peer_proxies::Traffic;
+use crate::process::is_simulated;
 use crate::{Cluster, Etcdctl, Member, Signal, growth};
 
 /// Far longer than a recovery takes on a busy machine.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(45);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Polls would take much of the processor's time in the simulation, where waiting is free.
+const SIMULATED_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Clients that pace themselves work at full speed around the beginning and the end of a fault.
+const BURST_BEFORE: Duration = Duration::from_millis(100);
+const BURST_AFTER: Duration = Duration::from_millis(300);
+/// They also do so in the first part of a recovery, in which members catch up.
+const BURST_IN_RECOVERY: Duration = Duration::from_secs(2);
 const RESTART_INTERVAL: Duration = Duration::from_millis(100);
 const LOST_BYTES: Duration = Duration::from_millis(100);
 const DAY_SECONDS: i64 = 24 * 60 * 60;
@@ -142,7 +150,10 @@ impl Nemesis {
         let last = self.history.lock().events.last();
         // The time limit is for each write, so it does not depend on the machine's speed.
         for revision in last..=last + count {
-            let is_past = || (self.history.lock().events.last() > revision).then_some(());
+            let is_past = || {
+                self.hurry();
+                (self.history.lock().events.last() > revision).then_some(())
+            };
             self.wait(Property::Recovery, "a write", is_past)?;
         }
         Ok(())
@@ -165,6 +176,9 @@ impl Nemesis {
             while !has_written(&self.history.lock()) {
                 let evidence = || format!("waited {TIMEOUT:?} for a write through m{}", member + 1);
                 Property::Recovery.require(Instant::now() < deadline, evidence)?;
+                if start.elapsed() < BURST_IN_RECOVERY {
+                    self.hurry();
+                }
                 self.supervise(supervised)?;
             }
         }
@@ -174,7 +188,7 @@ impl Nemesis {
     /// One round of a supervisor: starts those of `members` that do not run, and pauses.
     pub(super) fn supervise(&mut self, members: &[usize]) -> Result<(), Violation> {
         members.iter().for_each(|&at| self.cluster.members[at].keep_running());
-        sleep(if members.is_empty() { POLL_INTERVAL } else { RESTART_INTERVAL });
+        sleep(if members.is_empty() { poll_interval() } else { RESTART_INTERVAL });
         self.check_all_but(members)
     }
 
@@ -209,7 +223,7 @@ impl Nemesis {
             }
             let evidence = || format!("waited {TIMEOUT:?} for {condition}");
             property.require(Instant::now() < deadline, evidence)?;
-            sleep(POLL_INTERVAL);
+            sleep(poll_interval());
         }
     }
 
@@ -235,7 +249,20 @@ impl Nemesis {
 
     /// Lets a fault last for `duration`.
     pub(super) fn hold(&self, duration: Duration) {
+        let end = Instant::now() + duration;
+        self.history.burst(end - BURST_BEFORE..end + BURST_AFTER);
         sleep(duration);
+    }
+
+    /// Lets the clients work at full speed, so that the next fault meets requests in all their stages.
+    pub(super) fn lead_in(&self) {
+        self.hold(BURST_BEFORE);
+    }
+
+    /// Lets the clients work at full speed until the next poll.
+    fn hurry(&self) {
+        let now = Instant::now();
+        self.history.burst(now..now + 2 * poll_interval());
     }
 
     /// Drops the packets on these links, each from one member to another.
@@ -312,4 +339,8 @@ impl Nemesis {
         growth::set_joining_flags(&mut self.cluster, target);
         Ok(())
     }
+}
+
+fn poll_interval() -> Duration {
+    if is_simulated() { SIMULATED_POLL_INTERVAL } else { POLL_INTERVAL }
 }

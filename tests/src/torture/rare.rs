@@ -12,6 +12,10 @@ static COUNTS: Mutex<BTreeMap<Rare, u64>> = Mutex::new(BTreeMap::new());
 pub(crate) enum Rare {
     /// A member has installed a Raft snapshot.
     SnapshotInstalled,
+    /// A member has begun to install a Raft snapshot while it was compacting.
+    InstallDuringCompaction,
+    /// A member has installed a Raft snapshot without a restart, so its watchers and clients were there.
+    InstallWhileServing,
 }
 
 impl Rare {
@@ -29,6 +33,7 @@ impl Rare {
     pub(crate) fn log_line(self) -> Option<&'static [&'static str]> {
         match self {
             Rare::SnapshotInstalled => Some(&["applied snapshot"]),
+            _ => None,
         }
     }
 }

@@ -130,6 +130,7 @@ impl<'r> Run<'r> {
         let target = (nemesis.leader()? + offset) % size;
         let duration = Duration::from_millis(random.random_range(nemesis.plan.fault_ms.clone()));
         let role = if hits_leader { "leader" } else { "follower" };
+        nemesis.lead_in();
         self.faults += 1;
         (self.print)(format!("{}: {fault:?}, {role} m{}, {duration:?}", self.faults, target + 1));
         if fault.is_of_disk() {

@@ -36,7 +36,7 @@ pub(super) struct Clients {
 
 impl Workload {
     /// The clients of a run on real machines.
-    pub(super) fn usual(pause: Duration) -> Workload {
+    pub(crate) fn usual(pause: Duration) -> Workload {
         Workload { pause }
     }
 

@@ -39,10 +39,14 @@ pub(super) const WAITING: &[Part] = parts![
 ];
 pub(super) const WAITING_AT_ONCE: usize = 3;
 
-/// What `cargo xtask test --full` adds each night.
+/// What `cargo xtask test --full` and [`SIMULATION`] add each night.
 pub(super) const EACH_NIGHT: &str = "the slower tests, those that preload a library, \
-    jumps of the clock, full rounds, the sweeps of hosts and routines, the crates' compatibility, \
+    jumps of the clock, an hour of the simulation, full rounds, the sweeps of hosts and routines, the crates' compatibility, \
     and the advisories";
+
+/// This runs first in each night, on the `dev` build, whose assertions are part of the checks.
+pub(super) const SIMULATION: &[Part] =
+    parts!["simulation" => "cargo xtask simulate --minutes=60 --failures=10",];
 
 /// One of these lists runs each night, on the `dev` build.
 pub(super) const NIGHTS: [&[Part]; 4] = [
@@ -71,7 +75,7 @@ mod tests {
     use crate::release::part::SERVER;
 
     fn all() -> impl Iterator<Item = &'static Part> {
-        [ALONE, WAITING].into_iter().chain(NIGHTS).flatten()
+        [ALONE, WAITING, SIMULATION].into_iter().chain(NIGHTS).flatten()
     }
 
     #[test]

@@ -1,0 +1,39 @@
+//! Compiles the simulation's library.
+
+use std::fs;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result};
+
+use crate::preloaded;
+
+const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/simulation");
+const FLAGS: [&str; 4] = ["-std=c23", "-D_GNU_SOURCE", "-O2", "-g"];
+
+/// Returns the library in `directory`, and compiles it unless it is there for the present sources.
+pub(super) fn provide(directory: &Path) -> Result<PathBuf> {
+    let entries = fs::read_dir(SOURCES).with_context(|| format!("reading {SOURCES}"))?;
+    let mut files = entries.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
+    files.retain(|file| has_extension(file, "c") || has_extension(file, "h"));
+    files.sort();
+    let mut hasher = DefaultHasher::new();
+    FLAGS.hash(&mut hasher);
+    for file in &files {
+        fs::read(file)?.hash(&mut hasher);
+    }
+    let library = directory.join(format!("library-{:016x}.so", hasher.finish()));
+    if !library.exists() {
+        // Another launcher may compile it at the same time.
+        let scratch = tempfile::tempdir_in(directory)?;
+        let compiled = scratch.path().join("library.so");
+        files.retain(|file| has_extension(file, "c"));
+        preloaded::compile_all(&files, &compiled, &FLAGS);
+        fs::rename(compiled, &library)?;
+    }
+    Ok(library)
+}
+
+fn has_extension(file: &Path, extension: &str) -> bool {
+    file.extension().is_some_and(|own| own == extension)
+}

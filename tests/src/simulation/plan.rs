@@ -1,0 +1,95 @@
+//! Draws the plan of a run from its seed.
+//!
+//! Each run has only a few kinds of faults and of clients. A state that needs one kind several times, or the absence of
+//! another, is then reached far more often than if each run had all kinds.
+
+use std::time::Duration;
+
+use clap::ValueEnum as _;
+use rand::RngExt;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+
+use super::options::Scenario;
+use crate::torture::{Fault, Plan, Workload};
+
+const MEMBERS: [usize; 8] = [1, 3, 3, 3, 3, 3, 3, 5];
+const MAX_KINDS: usize = 5;
+/// No fault and its recovery take less, so a plan with one for each of these is never used up.
+const SHORTEST_FAULT_MS: u64 = 100;
+
+/// A planted defect gets the cluster and the clients of torture, all of whose checkers run.
+const PAUSE_WITH_DEFECT: Duration = Duration::from_millis(20);
+const MEMBERS_WITH_DEFECT: usize = 3;
+
+/// Draws the clients.
+pub(super) fn workload(scenario: &Scenario, random: &mut StdRng) -> Workload {
+    match scenario.defect {
+        Some(_) => Workload::usual(PAUSE_WITH_DEFECT),
+        None => Workload::draw(random),
+    }
+}
+
+/// Draws the cluster and the faults. The faults come last, so a shorter run of a seed begins with the same ones.
+pub(super) fn draw(scenario: &Scenario, workload: &Workload, random: &mut StdRng) -> Plan {
+    let drawn = *MEMBERS.choose(random).expect("there are sizes");
+    let members =
+        scenario.members.or(scenario.defect.map(|_| MEMBERS_WITH_DEFECT)).unwrap_or(drawn);
+    let is_free = scenario.faults.is_empty() && scenario.defect.is_none();
+    let has_replica = random.random_ratio(1, 8) && members > 1 && is_free;
+    let is_grown = random.random_ratio(1, 8) && is_free;
+    let has_backup = random.random_ratio(1, 3) && scenario.defect.is_none();
+    let mut plan = Plan {
+        members,
+        replicas: usize::from(has_replica),
+        founders: if is_grown { 1 } else { members },
+        faults: Vec::new(),
+        time_limit: Some(Duration::from_secs(scenario.seconds)),
+        leader_percent: random.random_range(20..=80),
+        fault_ms: 0..=*[500, 3000, 3000, 12_000].choose(random).expect("there are durations"),
+        calm_ms: 0..=*[0, 2000, 6000].choose(random).expect("there are durations"),
+        snapshot_count: random.random_range(20..=200),
+        flags: [draw_flags(random), workload.flags()].concat(),
+        restores: if has_backup { random.random_range(1..=3) } else { 0 },
+        defect: scenario.defect,
+    };
+    let kinds = draw_kinds(scenario, &plan, random);
+    let count = scenario.seconds * 1000 / SHORTEST_FAULT_MS;
+    plan.faults = (0..count).filter_map(|_| kinds.choose(random).copied()).collect();
+    plan
+}
+
+/// Flags that change the paths through a member, and no guarantee.
+fn draw_flags(random: &mut StdRng) -> Vec<String> {
+    let progress_ms = random.random_range(200..5000);
+    let mut flags = vec![format!("--watch-progress-notify-interval={progress_ms}ms")];
+    if random.random_ratio(1, 4) {
+        flags.push(format!("--corrupt-check-time={}s", random.random_range(1..10)));
+    }
+    flags
+}
+
+fn draw_kinds(scenario: &Scenario, plan: &Plan, random: &mut StdRng) -> Vec<Fault> {
+    let is_possible = |fault: &Fault| fault.is_possible(plan.members, plan.replicas);
+    if !scenario.faults.is_empty() {
+        return scenario.faults.iter().copied().filter(is_possible).collect();
+    }
+    if let Some(defect) = scenario.defect {
+        return vec![defect.revealing_fault()];
+    }
+    let possible = Vec::from_iter(Fault::value_variants().iter().copied().filter(is_possible));
+    let count = random.random_range(1..=MAX_KINDS);
+    let draw = |_| *possible.choose_weighted(random, weight).expect("a member can be killed");
+    (0..count).map(draw).collect()
+}
+
+/// Faults that replace or lose a part of a member's state are drawn more often, since silent losses hide there.
+fn weight(fault: &Fault) -> u32 {
+    match fault {
+        Fault::SnapshotWhileServing => 12,
+        Fault::Kill | Fault::Pause | Fault::Partition => 4,
+        _ if fault.is_of_disk() => 4,
+        _ if fault.is_operator_act() => 0,
+        _ => 2,
+    }
+}
