@@ -9,7 +9,7 @@ mod azurite;
 mod alerts;
 
 pub use alerts::{firing_alerts, firing_alerts_if, firing_alerts_named, install_promtool};
-pub use archive::{Archive, choose_no_key};
+pub use archive::{Archive, Span, choose_no_key};
 pub use azurite::Azurite;
 pub use bucket_proxy::{BucketFault, BucketProxy};
 pub use s3_server::S3Server;

@@ -62,7 +62,8 @@ pub fn lists(member: &Member, other: &Member) -> bool {
     listed.iter().any(|listed| listed.peer_urls == [other.advertised_peer_url()])
 }
 
-fn initial_cluster<'m>(members: impl IntoIterator<Item = &'m Member>) -> String {
+/// The value of `--initial-cluster` that lists these members.
+pub(crate) fn initial_cluster<'m>(members: impl IntoIterator<Item = &'m Member>) -> String {
     let entries = members.into_iter().map(|it| format!("{}={}", it.name, it.advertised_peer_url()));
     entries.collect::<Vec<_>>().join(",")
 }

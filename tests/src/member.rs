@@ -122,7 +122,13 @@ impl Member {
     }
 
     fn command(&self) -> Command {
-        let program = self.program.clone().unwrap_or_else(server_program);
+        let mut command = self.command_of(self.program.clone().unwrap_or_else(server_program));
+        command.args(&self.arguments);
+        command
+    }
+
+    /// A program on the member's host, with its user and its variables.
+    pub(crate) fn command_of(&self, program: PathBuf) -> Command {
         let mut command = match (&self.namespace, self.user) {
             (NetworkNamespace::Current, None) => command_without_etcd_env(program),
             (NetworkNamespace::Current, Some(id)) => {
@@ -140,7 +146,6 @@ impl Member {
             }
         };
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
-        command.args(&self.arguments);
         command
     }
 

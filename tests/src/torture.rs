@@ -29,6 +29,9 @@ mod doctor;
 mod operator;
 mod final_state;
 mod backup;
+mod recovered;
+mod etcdutl;
+mod recovery;
 mod run;
 mod real_machines;
 

@@ -27,7 +27,9 @@ fn clients_of_read_replicas_keep_their_guarantees_while_members_are_replaced() {
 #[test]
 fn a_grown_cluster_keeps_its_guarantees_through_every_act_of_an_operator() {
     if server_is_ours() {
-        check_faults(&["--grown", "--fault-ms=500"], |fault| fault.is_operator_act());
+        check_faults(&["--grown", "--fault-ms=500"], |fault| {
+            fault.is_operator_act() && !fault.is_recovery()
+        });
     }
 }
 

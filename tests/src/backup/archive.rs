@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::process::Command;
 
+use chrono::{DateTime, Utc};
 use serde_json::Value;
 
 use super::s3_server::{BUCKET, CREDENTIAL};
@@ -18,6 +19,17 @@ use crate::{Client, Member};
 pub struct Archive {
     url: String,
     environment: Vec<(String, String)>,
+}
+
+/// Consecutive moments that an archive can restore.
+#[derive(Debug, Clone)]
+pub struct Span {
+    /// The id of their timeline.
+    pub timeline: String,
+    /// Their revisions.
+    pub revisions: RangeInclusive<i64>,
+    /// Their times, by the clocks of the leaders.
+    pub times: RangeInclusive<DateTime<Utc>>,
 }
 
 impl Archive {
@@ -80,16 +92,27 @@ impl Archive {
 
     /// The restorable revisions, each range with its timeline.
     pub fn ranges(&self) -> Vec<(String, RangeInclusive<i64>)> {
+        self.spans().into_iter().map(|span| (span.timeline, span.revisions)).collect()
+    }
+
+    /// What `etcdutl backup describe` lists as restorable.
+    pub fn spans(&self) -> Vec<Span> {
         let text = self.run(&["describe", "--write-out=json"]).unwrap_or("[]".to_owned());
-        let mut ranges = Vec::new();
+        let mut spans = Vec::new();
         for timeline in serde_json::from_str::<Vec<Value>>(&text).expect("JSON") {
             for range in timeline["ranges"].as_array().expect("ranges") {
                 let revision = |end: &str| range[end]["revision"].as_i64().expect("a revision");
-                let id = timeline["timeline"].as_str().expect("an id").to_owned();
-                ranges.push((id, revision("from")..=revision("to")));
+                let time = |end: &str| {
+                    range[end]["time"].as_str().and_then(|it| it.parse().ok()).expect("a time")
+                };
+                spans.push(Span {
+                    timeline: timeline["timeline"].as_str().expect("an id").to_owned(),
+                    revisions: revision("from")..=revision("to"),
+                    times: time("from")..=time("to"),
+                });
             }
         }
-        ranges
+        spans
     }
 
     /// Waits until a range ends at this revision, and returns its timeline.

@@ -1,17 +1,20 @@
-//! An HTTP proxy in front of a bucket, which fails, delays and cuts requests.
+//! An HTTP proxy in front of a bucket, which fails, delays and drops requests.
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread;
 use std::time::Duration;
+
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
 
 /// What happens to requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BucketFault {
     /// Nothing.
     None,
-    /// One in four gets status 503, is delayed, is cut, or loses all or half of its response.
+    /// One in four gets status 503, is delayed, is dropped, or loses all or half of its response.
     Flaky,
     /// They wait until the fault ends.
     Hanging,
@@ -30,25 +33,48 @@ pub enum BucketFault {
     LockedAndShared,
 }
 
+/// A flaky bucket disturbs one request in this many in each of its ways.
+const FLAKY_ONE_IN: u32 = 20;
+const MAX_DELAY_MS: u64 = 500;
+
+/// Sends a request to the bucket, and returns the response.
+type Bucket = dyn Fn(&[u8]) -> io::Result<Vec<u8>> + Send + Sync;
+
 /// It serves until the process ends.
 #[derive(Clone)]
 pub struct BucketProxy {
     /// Where it listens.
     pub address: SocketAddr,
-    fault: Arc<Mutex<BucketFault>>,
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    fault: Mutex<BucketFault>,
+    fault_changed: Condvar,
+    bucket: Box<Bucket>,
 }
 
 impl BucketProxy {
     /// Listens on `host`, and forwards to `server`.
     pub fn start(host: IpAddr, server: SocketAddr) -> BucketProxy {
+        BucketProxy::before(Box::new(move |request| forward(request, server)), host, 0)
+    }
+
+    /// Listens on `host`. The seed decides which requests a flaky bucket disturbs.
+    pub(super) fn before(bucket: Box<Bucket>, host: IpAddr, seed: u64) -> BucketProxy {
         let listener = TcpListener::bind((host, 0)).expect("a free port");
         let address = listener.local_addr().expect("it is bound");
-        let proxy = BucketProxy { address, fault: Arc::new(Mutex::new(BucketFault::None)) };
+        let fault = Mutex::new(BucketFault::None);
+        let shared = Arc::new(Shared { fault, fault_changed: Condvar::new(), bucket });
+        let proxy = BucketProxy { address, shared };
         let serving = proxy.clone();
         thread::spawn(move || {
+            let mut random = StdRng::seed_from_u64(seed);
             for client in listener.incoming().flatten() {
                 let proxy = serving.clone();
-                thread::spawn(move || proxy.serve(client, server));
+                let luck = random.random_range(0..FLAKY_ONE_IN);
+                let delay = Duration::from_millis(random.random_range(0..MAX_DELAY_MS));
+                thread::spawn(move || proxy.serve(client, luck, delay));
             }
         });
         proxy
@@ -56,20 +82,26 @@ impl BucketProxy {
 
     /// Sets what happens to later requests.
     pub fn set(&self, fault: BucketFault) {
-        *self.fault() = fault;
+        *self.lock() = fault;
+        self.shared.fault_changed.notify_all();
     }
 
-    fn fault(&self) -> std::sync::MutexGuard<'_, BucketFault> {
-        self.fault.lock().expect("no holder panics")
+    /// What happens to requests now.
+    pub fn fault(&self) -> BucketFault {
+        *self.lock()
     }
 
-    fn serve(&self, mut client: TcpStream, server: SocketAddr) -> io::Result<()> {
+    fn lock(&self) -> MutexGuard<'_, BucketFault> {
+        self.shared.fault.lock().expect("no holder panics")
+    }
+
+    /// `luck` and `delay` count only while the bucket is flaky.
+    fn serve(&self, mut client: TcpStream, luck: u32, delay: Duration) -> io::Result<()> {
         let request = read_request(&client)?;
-        while *self.fault() == BucketFault::Hanging {
-            thread::sleep(Duration::from_millis(20));
-        }
-        let fault = *self.fault();
-        let luck = (fault == BucketFault::Flaky).then(|| rand::random_range(0..20));
+        let hangs = |fault: &mut BucketFault| *fault == BucketFault::Hanging;
+        let fault =
+            *self.shared.fault_changed.wait_while(self.lock(), hangs).expect("no holder panics");
+        let luck = (fault == BucketFault::Flaky).then_some(luck);
         let has = |part: &str| String::from_utf8_lossy(&request).contains(part);
         if fault == BucketFault::LockedAndShared {
             if request.starts_with(b"PUT") && !has("x-amz-checksum-") {
@@ -93,14 +125,12 @@ impl BucketProxy {
         if let Some(status) = status {
             return respond(client, status, "");
         }
-        let mut server = TcpStream::connect(server)?;
         match luck {
-            Some(1) => return server.write_all(&request[..request.len() - 1]),
-            Some(2) => thread::sleep(Duration::from_millis(rand::random_range(0..500))),
+            Some(1) => return Ok(()),
+            Some(2) => thread::sleep(delay),
             _ => {}
         }
-        server.write_all(&request)?;
-        let response = read_response(&server)?;
+        let response = (self.shared.bucket)(&request)?;
         match luck {
             Some(3) => Ok(()),
             Some(4) => client.write_all(&response[..response.len() / 2]),
@@ -130,6 +160,12 @@ pub(super) fn read_request(client: &TcpStream) -> io::Result<Vec<u8>> {
     }
     reader.read_exact(&mut body)?;
     Ok([head.as_bytes(), CLOSE.as_bytes(), &body].concat())
+}
+
+fn forward(request: &[u8], server: SocketAddr) -> io::Result<Vec<u8>> {
+    let mut server = TcpStream::connect(server)?;
+    server.write_all(request)?;
+    read_response(&server)
 }
 
 /// Stops at the response's `Content-Length`, because SeaweedFS sometimes leaves the connection open.

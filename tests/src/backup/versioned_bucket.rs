@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use url::Url;
 
 use super::Archive;
-use super::bucket_proxy::{CLOSE, read_request};
+use super::bucket_proxy::{BucketProxy, CLOSE, read_request};
 use super::s3_server::{BUCKET, CREDENTIAL};
 use crate::wait::eventually;
 
@@ -84,6 +84,12 @@ impl VersionedBucket {
         self.archive().with("AWS_ACCESS_KEY_ID", "reader")
     }
 
+    /// Starts a proxy for it on `host`. The seed decides which requests fail.
+    pub fn proxy(&self, host: IpAddr, seed: u64) -> BucketProxy {
+        let bucket = self.clone();
+        BucketProxy::before(Box::new(move |request| bucket.respond(request)), host, seed)
+    }
+
     /// Reads or changes it between two requests.
     pub fn with<T>(&self, change: impl FnOnce(&mut BucketContents) -> T) -> T {
         let result = change(&mut self.lock());
@@ -112,11 +118,17 @@ impl VersionedBucket {
     }
 
     fn serve(&self, mut client: TcpStream) -> io::Result<()> {
-        let request = read_request(&client)?;
+        let response = self.respond(&read_request(&client)?)?;
+        client.write_all(&response)
+    }
+
+    fn respond(&self, request: &[u8]) -> io::Result<Vec<u8>> {
         let end = request.windows(CLOSE.len()).position(|it| it == CLOSE.as_bytes());
         let (head, body) = request.split_at(end.expect("a head") + CLOSE.len());
         let head = String::from_utf8_lossy(head);
-        let [method, target, ..] = head.split(' ').collect::<Vec<_>>()[..] else { return Ok(()) };
+        let [method, target, ..] = head.split(' ').collect::<Vec<_>>()[..] else {
+            return Ok(Vec::new());
+        };
         let url = Url::parse(&format!("http://bucket{target}")).map_err(io::Error::other)?;
         let key = url.path().strip_prefix(&format!("/{BUCKET}/")).unwrap_or_default();
         let is_counted = head.contains(&format!("Credential={CREDENTIAL}/"));
@@ -130,7 +142,7 @@ impl VersionedBucket {
         let length = body.len();
         let head = format!("HTTP/1.1 {status} \r\netag: \"1\"\r\ncontent-length: {length}\r\n");
         let body = if method == "HEAD" { &[] } else { &body[..] };
-        client.write_all(&[format!("{head}{headers}{CLOSE}").as_bytes(), body].concat())
+        Ok([format!("{head}{headers}{CLOSE}").as_bytes(), body].concat())
     }
 
     fn list(&self, url: &Url, is_counted: bool) -> Response {

@@ -88,7 +88,8 @@ fn weight(fault: &Fault) -> u32 {
     match fault {
         Fault::SnapshotWhileServing => 12,
         Fault::Kill | Fault::Pause | Fault::Partition => 4,
-        _ if fault.is_of_disk() => 4,
+        Fault::LostQuorum => 6,
+        _ if fault.is_of_disk() || fault.is_recovery() => 4,
         _ if fault.is_operator_act() => 0,
         _ => 2,
     }

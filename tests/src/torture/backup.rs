@@ -1,153 +1,300 @@
-//! Backs the cluster up to a failing bucket, and compares restores with what the cluster had.
+//! Backs the cluster up to a failing bucket in memory, and compares restores with what the cluster had.
+//!
+//! The event log has the keys of every revision. Samples between the faults add the hash, leases, users and roles.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
-use std::thread::{self, JoinHandle};
+use std::collections::BTreeSet;
+use std::thread::sleep;
 use std::time::Duration;
 
+use chrono::{DateTime, SecondsFormat, TimeDelta, Utc};
 use etcd_proto::authpb::Permission;
-use etcd_proto::etcdserverpb::CompactionRequest;
+use etcd_proto::etcdserverpb::{CompactionRequest, RangeRequest};
 use rand::rngs::StdRng;
-use rand::seq::SliceRandom as _;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
+use rand::{RngExt, SeedableRng};
 
-use super::history::SharedHistory;
+use super::event_log::State as Keys;
+use super::fault::Fault;
 use super::nemesis::Nemesis;
 use super::violation::{Property, Violation};
-use crate::backup::{Archive, BucketFault, BucketProxy, S3Server, State};
-use crate::wait::eventually;
-use crate::{Client, Failure};
+use crate::backup::{Archive, BucketFault, BucketProxy, Span, State, VersionedBucket};
+use crate::{Client, Failure, Member};
 
-/// Where the members reach the test's own network namespace.
-const BRIDGE: Ipv4Addr = Ipv4Addr::new(10, 0, 52, 1);
-/// The sampler's leases. Those of the other clients expire, also in a restored member.
-const LEASES: [i64; 4] = [1 << 40, 2 << 40, 3 << 40, 4 << 40];
-const SAMPLE_PAUSE: Duration = Duration::from_millis(100);
+/// The backup's leases have ids from here on. Those of the clients expire, also in a restored member.
+const FIRST_LEASE: i64 = 1 << 40;
+/// It outlasts a run, and tells the backup's leases from others once a recovery has given them new ids.
+const LEASE_TTL_SECONDS: i64 = 3600;
+/// The names of the backup's users and roles begin with this.
+const NAME_PREFIX: &str = "backup-";
+const UPLOAD_INTERVALS: [&str; 2] = ["200ms", "1s"];
+const OUTAGES: [BucketFault; 6] = [
+    BucketFault::Hanging,
+    BucketFault::Forbidden,
+    BucketFault::Full,
+    BucketFault::AppendOnly,
+    BucketFault::Unavailable,
+    BucketFault::NoBases,
+];
+/// Each look at the archive starts etcdutl.
+const DESCRIBE_PAUSE: Duration = Duration::from_secs(1);
+/// Lets a wait repeat a call that hangs.
+const CALL_DEADLINE: Duration = Duration::from_secs(10);
+/// Far more than the clocks of the hosts drift apart in a run.
+const CLOCK_MARGIN: TimeDelta = TimeDelta::seconds(1);
 
 pub(super) struct BackupCheck {
+    /// It bypasses the proxy.
     archive: Archive,
     proxy: BucketProxy,
-    sampler: Option<JoinHandle<BTreeMap<i64, State>>>,
-    samples: Vec<State>,
-    _server: S3Server,
+    random: StdRng,
+    /// From this revision on, the cluster has the users and tenants that the clients need.
+    first_revision: i64,
+    /// A time at which the archive had that revision.
+    first_time: DateTime<Utc>,
+    /// How often leases and users were changed.
+    changes: i64,
+    /// The state after the last change, with a revision that no earlier entry exceeds.
+    changed: Option<State>,
+    samples: Vec<Sample>,
+}
+
+struct Sample {
+    state: State,
+    /// Whether the bucket took uploads at that time.
+    has_bucket: bool,
 }
 
 impl BackupCheck {
     /// The members must not run yet.
-    pub(super) fn start(nemesis: &mut Nemesis) -> BackupCheck {
-        let server = S3Server::start(nemesis.cluster.home.path());
-        let proxy = BucketProxy::start(BRIDGE.into(), server.address);
+    pub(super) fn start(nemesis: &mut Nemesis, random: &mut StdRng) -> BackupCheck {
+        let mut random = StdRng::from_rng(random);
+        let bucket = VersionedBucket::start();
+        let proxy = bucket.proxy(nemesis.machines.own_address(), random.random());
         proxy.set(BucketFault::Flaky);
+        let interval = UPLOAD_INTERVALS.choose(&mut random).expect("an interval");
         // The faults spare this file, since it is on no member's disk.
         let key_file = nemesis.cluster.home.path().join("backup.key");
         std::fs::write(&key_file, "none").expect("a writable directory");
         for member in &mut nemesis.cluster.members {
             member.set_flag("--backup-key-file", &key_file.to_string_lossy());
-            Archive::in_bucket(proxy.address).configure(member, "200ms");
+            Archive::in_bucket(proxy.address).configure(member, interval);
             member.set_flag("--bcrypt-cost", "4");
         }
-        let archive = Archive::in_bucket(server.address);
-        BackupCheck { archive, proxy, sampler: None, samples: Vec::new(), _server: server }
+        BackupCheck {
+            archive: bucket.uncounted_archive(),
+            proxy,
+            random,
+            first_revision: 0,
+            first_time: Utc::now(),
+            changes: 0,
+            changed: None,
+            samples: Vec::new(),
+        }
     }
 
-    /// Waits for the first base, since no earlier revision can be restored.
-    pub(super) fn start_sampling(&mut self, nemesis: &Nemesis) {
-        eventually("the first base", || self.archive.ranges().pop());
-        let (urls, history) = (nemesis.cluster.client_urls(), nemesis.history.clone());
-        self.sampler = Some(thread::spawn(move || sample_until_closed(&urls, &history)));
+    /// Waits until the archive has all that was set up for the clients, so that no recovery takes it back.
+    pub(super) fn wait_for_first_upload(&mut self, nemesis: &Nemesis) -> Result<(), Violation> {
+        self.first_revision = read_state(nemesis)?.revision + 1;
+        self.wait_for(nemesis, self.first_revision)?;
+        self.first_time = Utc::now() + CLOCK_MARGIN;
+        Ok(())
     }
 
-    /// To be called once the history is closed. Revokes the sampler's leases.
-    pub(super) fn stop_sampling(&mut self, nemesis: &Nemesis) -> Result<(), Violation> {
-        let samples = self.sampler.take().map(|it| it.join().expect("the sampler does not panic"));
-        self.samples.extend(samples.unwrap_or_default().into_values());
+    /// Takes a sample, and changes leases and users, which the next fault may hit before their upload. Draws what the
+    /// bucket does meanwhile. The clients must have written since the last call.
+    pub(super) fn before_fault(&mut self, nemesis: &Nemesis) -> Result<(), Violation> {
+        self.take_sample(nemesis)?;
+        let client = client(&nemesis.cluster.members[0]);
+        self.changes += 1;
+        // A change that fails may take effect later. The sample is then left out.
+        let _ = change_leases_and_users(&client, self.changes);
+        let changed = read_state(nemesis)?;
+        self.changed = Some(State { revision: read_state(nemesis)?.revision, ..changed });
+        self.proxy.set(match self.random.random_range(0..3) {
+            0 => BucketFault::None,
+            1 => BucketFault::Flaky,
+            _ => *OUTAGES.choose(&mut self.random).expect("an outage"),
+        });
+        Ok(())
+    }
+
+    /// A recovery waits for the bucket, which may stay flaky. Uploads that hang arrive now, after their member's end.
+    pub(super) fn end_outage(&mut self) {
+        if OUTAGES.contains(&self.proxy.fault()) {
+            self.proxy.set(BucketFault::Flaky);
+        }
+    }
+
+    /// Draws a restorable moment. Returns the flags that name it, and a revision that it must have.
+    pub(super) fn draw_target(&mut self, nemesis: &Nemesis) -> Result<(String, i64), Violation> {
+        let mut spans = self.archive.spans();
+        spans.retain(|span| *span.revisions.end() >= self.first_revision);
+        let evidence = || format!("the archive has lost revision {}", self.first_revision);
+        let Span { timeline, revisions, times } = spans
+            .choose(&mut self.random)
+            .ok_or_else(|| Property::Restorable.violated(evidence()))?;
+        let first = self.first_revision.max(*revisions.start());
+        let earliest = self.first_time.max(*times.start() + CLOCK_MARGIN);
+        let length_ms = (*times.end() - CLOCK_MARGIN - earliest).num_milliseconds();
+        // A jump makes times ambiguous.
+        let has_times = length_ms > 0 && !nemesis.plan.faults.contains(&Fault::ClockJump);
+        if has_times && self.random.random() {
+            let time = earliest + TimeDelta::milliseconds(self.random.random_range(0..length_ms));
+            let time = time.to_rfc3339_opts(SecondsFormat::Millis, true);
+            return Ok((format!("--timeline={timeline} --to-time={time}"), first));
+        }
+        let revision = self.random.random_range(first..=*revisions.end());
+        Ok((format!("--timeline={timeline} --to-revision={revision}"), revision))
+    }
+
+    /// Heals the bucket, and revokes the backup's leases.
+    pub(super) fn after_faults(&mut self, nemesis: &Nemesis) -> Result<(), Violation> {
+        self.take_sample(nemesis)?;
         self.proxy.set(BucketFault::None);
-        let client = nemesis.cluster.members[0].client();
-        nemesis.wait(Property::Recovery, "the end of the sampler's leases", || {
-            let leases = own_leases(State::read(&client, 0).ok()?).leases;
-            leases.iter().try_for_each(|id| client.revoke(*id)).ok()
+        let client = client(&nemesis.cluster.members[0]);
+        nemesis.wait(Property::Recovery, "the end of the backup's leases", || {
+            for id in client.leases().ok()? {
+                if client.time_to_live(id).ok()?.granted_ttl == LEASE_TTL_SECONDS {
+                    client.revoke(id).ok()?;
+                }
+            }
+            Some(())
         })
     }
 
-    /// Restores the last revision, and random ones among the samples. Returns a summary.
-    pub(super) fn check(
-        mut self,
-        nemesis: &Nemesis,
-        restores: usize,
-        random: &mut StdRng,
-    ) -> Result<String, Violation> {
-        let client = nemesis.cluster.members[0].client();
-        let last = nemesis.wait(Property::Recovery, "a hash", || State::read(&client, 0).ok())?;
-        let current = self.archive.wait_for(last.revision);
+    /// Restores the last revision, and random earlier ones. The event log must be complete. Returns a summary.
+    pub(super) fn check(mut self, nemesis: &Nemesis) -> Result<String, Violation> {
+        let last = read_state(nemesis)?;
+        let (current, spans) = self.wait_for(nemesis, last.revision)?;
         let verified = self.archive.run(&["verify", "--timeline", &current]);
         verified.map_err(|output| Property::Restorable.violated(output))?;
-        self.samples.shuffle(random);
-        let ranges = self.archive.ranges();
-        // A range starts with a base, which may be from any time within its revision.
-        self.samples.retain(|it| ranges.iter().all(|(_, range)| *range.start() != it.revision));
-        self.samples.insert(0, last);
-        let restorable = Vec::from_iter(self.samples.iter().filter_map(|state| {
-            Some((&ranges.iter().rfind(|(_, it)| it.contains(&state.revision))?.0, state))
-        }));
-        for (timeline, expected) in restorable.iter().take(restores) {
-            let found = self.restore(timeline, expected);
-            let evidence = || format!("restored {found:?}, the cluster had {expected:?}");
-            Property::Restorable.require(found == **expected, evidence)?;
+        let timeline_of = |revision: i64| {
+            spans.iter().rfind(|it| it.revisions.contains(&revision)).map(|it| &*it.timeline)
+        };
+
+        let expected = Vec::from_iter(self.samples.iter().filter(|sample| sample.has_bucket));
+        let count = expected.iter().filter(|it| timeline_of(it.state.revision).is_some()).count();
+        let evidence = || format!("only {count} of {} samples are in {spans:?}", expected.len());
+        Property::Restorable.require(count >= expected.len() / 10, evidence)?;
+
+        let known = Vec::from_iter(nemesis.history.lock().events.iter().map(|(number, _)| number));
+        let total = known.len();
+        let mut restorable = known;
+        restorable.retain(|it| *it >= self.first_revision && timeline_of(*it).is_some());
+        let mut samples = Vec::from_iter(self.samples.iter().map(|sample| &sample.state));
+        // A span starts with a base, which may be from any time within its revision.
+        samples.retain(|state| spans.iter().all(|it| *it.revisions.start() != state.revision));
+        samples.retain(|state| restorable.binary_search(&state.revision).is_ok());
+        samples.shuffle(&mut self.random);
+
+        self.check_restore(nemesis, &current, last.revision, Some(&last))?;
+        for _ in 1..nemesis.plan.restores {
+            let sample = self.random.random::<bool>().then(|| samples.pop()).flatten();
+            let any = *restorable.choose(&mut self.random).unwrap_or(&last.revision);
+            let revision = sample.map_or(any, |state| state.revision);
+            let timeline = timeline_of(revision).expect("the revision is restorable");
+            self.check_restore(nemesis, timeline, revision, sample)?;
         }
-        let (count, total) = (restorable.len(), self.samples.len());
-        let evidence = || format!("only {count} of {total} revisions are in {ranges:?}");
-        Property::Restorable.require(count >= total / 10, evidence)?;
-        let timelines = BTreeSet::from_iter(ranges.iter().map(|(id, _)| id)).len();
+        let timelines = BTreeSet::from_iter(spans.iter().map(|span| &span.timeline)).len();
         Ok(format!(
-            "{} restores were right; {count} of {total} sampled revisions are restorable, in {} ranges \
-             of {timelines} timelines",
-            count.min(restores),
-            ranges.len(),
+            "{} restores were right; {} of {total} revisions are restorable, in {} ranges of \
+             {timelines} timelines",
+            nemesis.plan.restores,
+            restorable.len(),
+            spans.len(),
         ))
     }
 
-    fn restore(&self, timeline: &str, expected: &State) -> State {
-        let arguments = ["--timeline", timeline, "--to-revision", &expected.revision.to_string()];
-        self.archive.with_restored(&arguments, |client| {
+    /// Leases and users change without a revision. So a sample needs them to be the same before and after its revision.
+    fn take_sample(&mut self, nemesis: &Nemesis) -> Result<(), Violation> {
+        let Some(before) = self.changed.take() else { return Ok(()) };
+        let state = read_state(nemesis)?;
+        let State { revision, compact_revision, hash, .. } = state;
+        let is_later = revision > before.revision.max(compact_revision);
+        if is_later && (State { revision, compact_revision, hash, ..before }) == state {
+            self.samples.push(Sample { state, has_bucket: !OUTAGES.contains(&self.proxy.fault()) });
+        }
+        Ok(())
+    }
+
+    /// Waits until the archive reaches a revision. Returns the timeline that does, and all spans.
+    fn wait_for(&self, nemesis: &Nemesis, revision: i64) -> Result<(String, Vec<Span>), Violation> {
+        nemesis.wait(Property::Restorable, &format!("revision {revision} in the archive"), || {
+            sleep(DESCRIBE_PAUSE);
+            let spans = self.archive.spans();
+            let timeline =
+                spans.iter().rfind(|it| *it.revisions.end() >= revision)?.timeline.clone();
+            Some((timeline, spans))
+        })
+    }
+
+    /// Restores a revision beside the cluster, and starts a member on it.
+    fn check_restore(
+        &self,
+        nemesis: &Nemesis,
+        timeline: &str,
+        revision: i64,
+        sample: Option<&State>,
+    ) -> Result<(), Violation> {
+        let home = tempfile::tempdir_in(nemesis.cluster.home.path()).expect("a writable directory");
+        let mut member = Member::standalone(home.path());
+        let target = format!("--to-revision={revision}");
+        let arguments = ["--timeline", timeline, &target, "--bump-revision=0", "--old-users"];
+        let failed = |output| Property::Restorable.violated(format!("{arguments:?}: {output}"));
+        self.archive.restore(&member, &arguments).map_err(failed)?;
+        let client = member.start_serving();
+        let keys = read_keys(&client, revision).map_err(|it| failed(it.to_string()))?;
+        let state = sample.map(|sample| {
             // The cluster may have compacted between the revision and its hash.
-            let revision = expected.compact_revision;
-            let _ = client.compact(CompactionRequest { revision, physical: true });
-            own_leases(State::read(client, expected.revision).expect("a restored member serves"))
+            let compaction =
+                CompactionRequest { revision: sample.compact_revision, physical: true };
+            let _ = client.compact(compaction);
+            State::read(&client, revision).map(own_part)
+        });
+        let state = state.transpose().map_err(|it| failed(it.to_string()))?;
+        let expected = nemesis.history.lock().events.state_at(revision);
+        Property::Restorable.require(expected.as_ref() == Some(&keys), || {
+            format!("{arguments:?} restores {keys:?}, and the events give {expected:?}")
+        })?;
+        Property::Restorable.require(state.as_ref() == sample, || {
+            format!("{arguments:?} restores {state:?}, and the cluster had {sample:?}")
         })
     }
 }
 
-fn sample_until_closed(urls: &[String], history: &SharedHistory) -> BTreeMap<i64, State> {
-    let client = |url: &String| Client::new(url).with_deadline(Duration::from_secs(1));
-    let clients = Vec::from_iter(urls.iter().map(client));
-    let rounds = (0..).take_while(|_| !history.lock().is_closed);
-    let samples = rounds.filter_map(|round| {
-        thread::sleep(SAMPLE_PAUSE);
-        sample(&clients[round % clients.len()], round).ok()?
-    });
-    samples.map(|state| (state.revision, state)).collect()
+/// A client for calls within a wait.
+pub(super) fn client(member: &Member) -> Client {
+    member.client().with_deadline(CALL_DEADLINE)
 }
 
-/// Changes a lease, and sometimes users and roles. Returns the state at a later revision if these were
-/// the same before and after it.
-fn sample(client: &Client, round: usize) -> Result<Option<State>, Failure> {
-    let lease = LEASES[round % LEASES.len()];
-    client.revoke(lease).or_else(|_| client.grant(lease, 3600).map(drop))?;
-    if round.is_multiple_of(50) {
-        let name = format!("r{round}");
+/// Reads all keys at a revision.
+pub(super) fn read_keys(client: &Client, revision: i64) -> Result<Keys, Failure> {
+    let all =
+        RangeRequest { key: "\0".into(), range_end: "\0".into(), revision, ..Default::default() };
+    Ok(client.range(all)?.kvs.into_iter().map(|kv| (kv.key.clone(), kv)).collect())
+}
+
+fn read_state(nemesis: &Nemesis) -> Result<State, Violation> {
+    let client = client(&nemesis.cluster.members[0]);
+    nemesis.wait(Property::Recovery, "a hash", || State::read(&client, 0).ok().map(own_part))
+}
+
+/// Grants a lease, and revokes an earlier one. Every fourth change adds a user with a role.
+fn change_leases_and_users(client: &Client, number: i64) -> Result<(), Failure> {
+    client.grant(FIRST_LEASE + number, LEASE_TTL_SECONDS)?;
+    if number % 4 == 1 {
+        let name = format!("{NAME_PREFIX}{number}");
         client.add_user(&name, "password")?;
         client.add_role(&name, Permission { key: name.clone().into(), ..Default::default() })?;
         client.grant_role(&name, &name)?;
     }
-    let before = own_leases(State::read(client, 0)?);
-    let known = client.status()?.header.unwrap_or_default().revision;
-    thread::sleep(SAMPLE_PAUSE);
-    let after = own_leases(State::read(client, 0)?);
-    let State { revision, compact_revision, hash, .. } = after;
-    let is_same = State { revision, compact_revision, hash, ..before } == after;
-    Ok((is_same && revision > known.max(compact_revision)).then_some(after))
+    client.revoke(FIRST_LEASE + number - 2)
 }
 
-fn own_leases(mut state: State) -> State {
-    state.leases.retain(|id| LEASES.contains(id));
+/// Leaves out the leases and users of the clients, which change all the time.
+fn own_part(mut state: State) -> State {
+    state.leases.retain(|id| (FIRST_LEASE..2 * FIRST_LEASE).contains(id));
+    state.users.retain(|(name, _)| name.starts_with(NAME_PREFIX));
+    state.roles.retain(|(name, _)| name.starts_with(NAME_PREFIX));
     state
 }

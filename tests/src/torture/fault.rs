@@ -67,12 +67,23 @@ pub enum Fault {
     RestoreOthers,
     /// It starts with `--force-new-cluster`. The others return, and are then wiped and added again.
     ForceNewCluster,
+    /// A majority loses its disks. The cluster is forced or restored from the copy that `etcdutl compare` advises.
+    LostQuorum,
+    /// All members lose their disks. The cluster is restored from its backup, or from a snapshot.
+    LostDisks,
+    /// The cluster is stopped, and restored to an earlier moment of its backup, or from a snapshot.
+    Rollback,
 }
 
 impl Fault {
     /// Whether an operator causes it. etcd does not survive all of these.
     pub fn is_operator_act(self) -> bool {
-        (Fault::Wipe..=Fault::ForceNewCluster).contains(&self)
+        (Fault::Wipe..=Fault::Rollback).contains(&self)
+    }
+
+    /// Whether the operator recovers from it with a copy that may lack acknowledged writes.
+    pub fn is_recovery(self) -> bool {
+        (Fault::LostQuorum..=Fault::Rollback).contains(&self)
     }
 
     /// Whether it hits the disk of a member.
@@ -88,10 +99,11 @@ impl Fault {
     /// The size of the smallest cluster in which it can happen and heal.
     fn min_members(self) -> usize {
         match self {
-            Fault::ForceNewCluster => 1,
+            Fault::ForceNewCluster | Fault::LostDisks | Fault::Rollback => 1,
             Fault::Partition
             | Fault::OneWayPartition
             | Fault::MoveLeader
+            | Fault::LostQuorum
             | Fault::ReplaceMember => 2,
             Fault::PartialPartition
             | Fault::Snapshot

@@ -46,7 +46,7 @@ pub struct Options {
     /// The mean pause between the requests of each client. There are two for each member, at least six.
     #[arg(long, default_value_t = 20)]
     pub pause_ms: u64,
-    /// Backs up to a failing S3 server, and checks up to this many restores.
+    /// Backs up to a failing bucket, and checks this many restores.
     #[arg(long, default_value_t = 0, conflicts_with_all = ["first_member", "upgrade_from"])]
     pub restores: usize,
     /// Plants a defect, which the run should find.

@@ -30,7 +30,7 @@ pub(crate) struct Plan {
     pub(crate) snapshot_count: u32,
     /// Further flags of all members.
     pub(crate) flags: Vec<String>,
-    /// With more than zero, the cluster has a continuous backup, and up to this many restores are checked.
+    /// With more than zero, the cluster has a continuous backup, and this many restores are checked.
     pub(crate) restores: usize,
     pub(crate) defect: Option<Defect>,
 }

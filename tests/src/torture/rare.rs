@@ -16,6 +16,18 @@ pub(crate) enum Rare {
     InstallDuringCompaction,
     /// A member has installed a Raft snapshot without a restart, so its watchers and clients were there.
     InstallWhileServing,
+    /// A member was forced to be a new cluster, and lacked writes that clients had seen.
+    ForcedWhileBehind,
+    /// A cluster was restored from its continuous backup.
+    ArchiveRestored,
+    /// A cluster was restored from a snapshot file.
+    SnapshotRestored,
+    /// All members have lost their disks.
+    AllDisksLost,
+    /// A step of the continuous backup has failed.
+    BackupFailed,
+    /// The continuous backup has gone on after a gap.
+    ArchiveHasGap,
 }
 
 impl Rare {
@@ -33,6 +45,8 @@ impl Rare {
     pub(crate) fn log_line(self) -> Option<&'static [&'static str]> {
         match self {
             Rare::SnapshotInstalled => Some(&["applied snapshot"]),
+            Rare::BackupFailed => Some(&["a step of the backup failed"]),
+            Rare::ArchiveHasGap => Some(&["the backup has a gap"]),
             _ => None,
         }
     }

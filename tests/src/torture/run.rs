@@ -13,6 +13,7 @@ use super::fault::Fault;
 use super::gaps::Gaps;
 use super::nemesis::Nemesis;
 use super::operator::Operator;
+use super::recovery::Recovery;
 use super::violation::Violation;
 use super::workload::{self, Workload};
 use super::{disk_faults, doctor, final_state};
@@ -55,7 +56,7 @@ impl<'r> Run<'r> {
         random: &'r mut StdRng,
         print: &'r dyn Fn(String),
     ) -> Run<'r> {
-        let backup = (nemesis.plan.restores > 0).then(|| BackupCheck::start(nemesis));
+        let backup = (nemesis.plan.restores > 0).then(|| BackupCheck::start(nemesis, random));
         growth::found(&mut nemesis.cluster, nemesis.plan.founders);
         Run { nemesis, random, print, backup, faults: 0 }
     }
@@ -67,7 +68,7 @@ impl<'r> Run<'r> {
         let runtime = runtime.expect("a runtime");
         let clients = workload.start(self.nemesis, &runtime, self.random)?;
         self.grow()?;
-        self.backup.iter_mut().for_each(|backup| backup.start_sampling(self.nemesis));
+        self.backup.iter_mut().try_for_each(|backup| backup.wait_for_first_upload(self.nemesis))?;
         let resources = self.resources_of_leader()?;
         if self.inject_all()?.is_break() {
             // The cluster is gone, so only what the clients saw until now can be checked.
@@ -106,6 +107,7 @@ impl<'r> Run<'r> {
             self.nemesis.machines.vary(self.random);
             let calm = Duration::from_millis(self.random.random_range(plan.calm_ms.clone()));
             std::thread::sleep(calm);
+            self.backup.iter_mut().try_for_each(|backup| backup.before_fault(self.nemesis))?;
             let start = Instant::now();
             let first = self.nemesis.history.lock().operations.len();
             if self.inject(fault)?.is_break() {
@@ -136,7 +138,10 @@ impl<'r> Run<'r> {
         if fault.is_of_disk() {
             return disk_faults::inject(nemesis, fault, target, duration, random);
         }
-        if fault.is_operator_act() {
+        if fault.is_recovery() {
+            let backup = self.backup.as_mut();
+            Recovery { nemesis, backup, target, duration, random }.act(fault)?;
+        } else if fault.is_operator_act() {
             Operator { nemesis, target, duration }.act(fault)?;
         } else {
             nemesis.inject(fault, target, duration, random)?;
@@ -155,7 +160,7 @@ impl<'r> Run<'r> {
 
     /// `resources` is what the leader held before the faults.
     fn check(mut self, resources: Option<Resources>) -> Result<Report, Violation> {
-        self.backup.iter_mut().try_for_each(|backup| backup.stop_sampling(self.nemesis))?;
+        self.backup.iter_mut().try_for_each(|backup| backup.after_faults(self.nemesis))?;
         // A lost write also breaks the agreement, but the history says more about it.
         let agreement = final_state::check_agreement(self.nemesis);
         workload::check(&self.nemesis.history.lock())?;
@@ -169,7 +174,7 @@ impl<'r> Run<'r> {
             final_state::check_resources(self.nemesis, before)?;
         }
         if let Some(backup) = self.backup {
-            (self.print)(backup.check(self.nemesis, self.nemesis.plan.restores, self.random)?);
+            (self.print)(backup.check(self.nemesis)?);
         }
         Ok(report)
     }

@@ -1,0 +1,301 @@
+//! Disasters, and the recoveries of the manual's pages `runbook-lost-quorum.md` and `restore.md`.
+//!
+//! Unlike an operator's other acts, these take back writes that clients have seen. The clients run throughout.
+
+use std::fs;
+use std::thread::sleep;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom as _;
+
+use super::backup::{self, BackupCheck};
+use super::etcdutl::{Advice, Etcdutl, Remedy};
+use super::fault::Fault;
+use super::nemesis::Nemesis;
+use super::rare::Rare;
+use super::recovered::Recovered;
+use super::violation::{Property, Violation};
+use crate::disks::data_directory;
+use crate::{Etcdctl, Member, Signal, growth};
+
+/// The manual's pause between two attempts to add a member.
+const ADDITION_PAUSE: Duration = Duration::from_secs(1);
+
+/// One disaster, and its recovery.
+pub(super) struct Recovery<'n> {
+    pub(super) nemesis: &'n mut Nemesis,
+    pub(super) backup: Option<&'n mut BackupCheck>,
+    /// The member that survives, or on whose host a restore begins.
+    pub(super) target: usize,
+    /// How long the cluster goes on after a copy has ended.
+    pub(super) duration: Duration,
+    pub(super) random: &'n mut StdRng,
+}
+
+/// A snapshot file.
+struct Snapshot {
+    path: String,
+    /// What its member had applied before.
+    revision: i64,
+}
+
+/// A stopped member that still has its data.
+struct Survivor {
+    member: usize,
+    /// What it had applied before it stopped.
+    revision: i64,
+}
+
+/// The copy from which the operator recovers.
+struct Choice {
+    host: usize,
+    remedy: Remedy,
+    /// The copy has at least this revision.
+    revision: i64,
+    /// Up to here, it has no entry that the cluster has overwritten.
+    committed: i64,
+}
+
+impl Recovery<'_> {
+    /// Lets the disaster happen, recovers, and waits until all members serve.
+    pub(super) fn act(mut self, disaster: Fault) -> Result<(), Violation> {
+        let choice = match disaster {
+            Fault::LostQuorum => self.lose_quorum(),
+            Fault::LostDisks => self.lose_disks(),
+            Fault::Rollback => self.stop_for_rollback(),
+            _ => unreachable!("{disaster:?} needs no recovery"),
+        }?;
+        let recovered = match &choice.remedy {
+            Remedy::Force => self.force(&choice),
+            Remedy::Restore(arguments) => self.restore(&choice, arguments),
+        }?;
+        if recovered.is_bumped() {
+            self.check_keys(&choice, recovered)?;
+        }
+        for member in self.nemesis.others(choice.host) {
+            if !self.nemesis.cluster.members[member].is_started() {
+                self.add(member, choice.host)?;
+            }
+        }
+        self.nemesis.recover()?;
+        self.nemesis.cluster.members.iter().for_each(delete_replaced_data);
+        Ok(())
+    }
+
+    /// Some survivors stop before the loss, and fall behind. The others go on without a quorum, and collect entries
+    /// that nobody commits.
+    fn lose_quorum(&mut self) -> Result<Choice, Violation> {
+        let snapshot = self.random.random_ratio(1, 4).then(|| self.save_snapshot()).transpose()?;
+        let mut lost = self.nemesis.others(self.target);
+        lost.shuffle(self.random);
+        let count = self.random.random_range(1..=self.nemesis.cluster.members.len() / 2);
+        let mut early = Vec::from_iter(lost.drain(..count - 1).chain([self.target]));
+        let late = early.split_off(self.random.random_range(0..=count));
+        let signal = if self.random.random() { Signal::TERM } else { Signal::KILL };
+
+        let mut survivors = self.stop_survivors(&early, signal)?;
+        self.nemesis.hold(self.duration);
+        self.lose(&lost);
+        self.nemesis.hold(self.duration.mul_f64(self.random.random()));
+        survivors.extend(self.stop_survivors(&late, signal)?);
+
+        let choice = self.compare(&survivors, snapshot.as_ref())?;
+        // A member may apply an entry that the others have committed before its own log has it.
+        let promised = survivors.iter().filter(|_| signal == Signal::TERM);
+        let revision = promised.map(|it| it.revision).fold(choice.revision, i64::max);
+        Ok(Choice { revision, ..choice })
+    }
+
+    fn lose_disks(&mut self) -> Result<Choice, Violation> {
+        let has_snapshot = self.backup.is_none() || self.random.random_ratio(1, 4);
+        let snapshot = has_snapshot.then(|| self.save_snapshot()).transpose()?;
+        self.nemesis.hold(self.duration);
+        self.lose(&self.nemesis.all());
+        Rare::AllDisksLost.reach();
+        self.compare(&[], snapshot.as_ref())
+    }
+
+    fn stop_for_rollback(&mut self) -> Result<Choice, Violation> {
+        let has_snapshot = self.backup.is_none() || self.random.random_ratio(1, 4);
+        let snapshot = has_snapshot.then(|| self.save_snapshot()).transpose()?;
+        self.nemesis.hold(self.duration);
+        let leader = self.nemesis.leader()?;
+        self.nemesis.stop(&[leader], Signal::TERM, Duration::ZERO);
+        self.nemesis.stop(&self.nemesis.others(leader), Signal::TERM, Duration::ZERO);
+        self.backup.iter_mut().for_each(|backup| backup.end_outage());
+        let (arguments, revision) = match (snapshot, &mut self.backup) {
+            (Some(Snapshot { path, revision }), _) => (path, revision),
+            (None, backup) => {
+                backup.as_mut().expect("there is a copy").draw_target(self.nemesis)?
+            }
+        };
+        let remedy = Remedy::Restore(arguments);
+        Ok(Choice { host: self.target, remedy, revision, committed: i64::MAX })
+    }
+
+    fn save_snapshot(&self) -> Result<Snapshot, Violation> {
+        let revision = self.revision_of(self.target)?;
+        let client = backup::client(&self.nemesis.cluster.members[self.target]);
+        let file = self.nemesis.cluster.home.path().join("backup.db");
+        self.nemesis.wait(Property::Recovery, "a snapshot", || client.save_snapshot(&file).ok())?;
+        Ok(Snapshot { path: file.display().to_string(), revision })
+    }
+
+    fn stop_survivors(
+        &mut self,
+        members: &[usize],
+        signal: Signal,
+    ) -> Result<Vec<Survivor>, Violation> {
+        let mut survivors = Vec::new();
+        for &member in members {
+            survivors.push(Survivor { member, revision: self.revision_of(member)? });
+        }
+        self.nemesis.stop(members, signal, Duration::ZERO);
+        Ok(survivors)
+    }
+
+    fn revision_of(&self, member: usize) -> Result<i64, Violation> {
+        let client = backup::client(&self.nemesis.cluster.members[member]);
+        self.nemesis.wait(Property::Recovery, "a status", || {
+            client.status().ok()?.header.map(|header| header.revision)
+        })
+    }
+
+    /// The hosts of these members get new disks.
+    fn lose(&mut self, members: &[usize]) {
+        self.nemesis.stop(members, Signal::KILL, Duration::ZERO);
+        members.iter().for_each(|&at| data_directory::wipe(&self.nemesis.cluster.members[at]));
+    }
+
+    /// Runs `etcdutl compare` on each host that has data, and chooses the highest revision.
+    fn compare(
+        &mut self,
+        survivors: &[Survivor],
+        snapshot: Option<&Snapshot>,
+    ) -> Result<Choice, Violation> {
+        self.backup.iter_mut().for_each(|backup| backup.end_outage());
+        let members = &self.nemesis.cluster.members;
+        let url = self.backup.is_some().then(|| members[0].flag("--backup-url").to_owned());
+        let shared = Vec::from_iter(url.into_iter().chain(snapshot.map(|it| it.path.clone())));
+        let mut choices = Vec::new();
+        for &Survivor { member: host, revision: applied } in survivors {
+            let copies = [vec![members[host].data_dir.display().to_string()], shared.clone()];
+            let Advice { revision, remedy } = self.etcdutl(host).compare(&copies.concat())?;
+            let committed = if remedy == Remedy::Force { applied } else { i64::MAX };
+            choices.push(Choice { host, remedy, revision, committed });
+        }
+        let best = match choices.into_iter().max_by_key(|choice| choice.revision) {
+            Some(best) => best,
+            None => {
+                let Advice { revision, remedy } = self.etcdutl(self.target).compare(&shared)?;
+                Choice { host: self.target, remedy, revision, committed: i64::MAX }
+            }
+        };
+        Ok(Choice { revision: best.revision.max(snapshot.map_or(0, |it| it.revision)), ..best })
+    }
+
+    fn force(&mut self, choice: &Choice) -> Result<Recovered, Violation> {
+        let recovered = self.etcdutl(choice.host).force(choice.revision)?;
+        if recovered.kept < self.highest_seen() {
+            Rare::ForcedWhileBehind.reach();
+        }
+        self.start_first(choice, recovered).map(|()| recovered)
+    }
+
+    /// Restores the chosen host, and runs the command that it prints on the others.
+    fn restore(&mut self, choice: &Choice, arguments: &str) -> Result<Recovered, Violation> {
+        let mut arguments = arguments.to_owned();
+        if self.random.random_ratio(1, 4) {
+            let alone = growth::initial_cluster([&self.nemesis.cluster.members[choice.host]]);
+            arguments += &format!(" --initial-cluster={alone}");
+        }
+        let first = self.etcdutl(choice.host).restore(&arguments)?;
+        self.start_first(choice, first.recovered)?;
+        for member in self.nemesis.others(choice.host) {
+            if first.others.contains(&self.nemesis.cluster.members[member].name) {
+                let other = self.etcdutl(member).restore(&first.arguments_for_others)?;
+                let evidence = || format!("one host has restored {first:?}, and another {other:?}");
+                Property::Agreement.require(other.recovered == first.recovered, evidence)?;
+                self.nemesis.cluster.members[member].start();
+            }
+        }
+        let is_of_archive = arguments.contains("--timeline");
+        if is_of_archive {
+            Rare::ArchiveRestored.reach()
+        } else {
+            Rare::SnapshotRestored.reach()
+        }
+        Ok(first.recovered)
+    }
+
+    /// Tells the checkers of the recovery, and starts the first member of the new cluster.
+    fn start_first(&mut self, choice: &Choice, recovered: Recovered) -> Result<(), Violation> {
+        Property::Restorable.require(recovered.kept >= choice.revision, || {
+            format!("{recovered:?} lacks revision {} of {:?}", choice.revision, choice.remedy)
+        })?;
+        recovered.check_revisions(self.highest_seen())?;
+        if recovered.is_bumped() {
+            let mut history = self.nemesis.history.lock();
+            history.events.begin_epoch(recovered.revision);
+            history.compacted = recovered.revision;
+        }
+        self.nemesis.cluster.members[choice.host].start();
+        Ok(())
+    }
+
+    fn highest_seen(&self) -> i64 {
+        let history = self.nemesis.history.lock();
+        let responses = history.operations.iter().flat_map(|operation| &operation.response);
+        responses.map(|response| response.revision).fold(history.events.last(), i64::max)
+    }
+
+    /// Reads the state at the bump. The new epoch of the event log begins with it.
+    fn check_keys(&self, choice: &Choice, recovered: Recovered) -> Result<(), Violation> {
+        let client = backup::client(&self.nemesis.cluster.members[choice.host]);
+        let condition = format!("the keys of {recovered:?}");
+        let read = || backup::read_keys(&client, recovered.revision).ok();
+        let found = self.nemesis.wait(Property::Recovery, &condition, read)?;
+        let events = &mut self.nemesis.history.lock().events;
+        recovered.check_keys(choice.committed, &found, events)?;
+        events.set_restored(found);
+        Ok(())
+    }
+
+    /// Adds a stopped member as a learner through the member `via`, and waits until it votes.
+    fn add(&mut self, new: usize, via: usize) -> Result<(), Violation> {
+        let members = &self.nemesis.cluster.members;
+        let url = members[new].advertised_peer_url().to_owned();
+        let client = backup::client(&members[via]);
+        let listed =
+            || client.members().ok()?.members.into_iter().find(|it| it.peer_urls == [&*url]);
+        let etcdctl =
+            Etcdctl::ours().with_default_timeouts().with_endpoints(&[&members[via].client_url]);
+        let add = ["member", "add", &members[new].name, "--learner", "--auto-promote"];
+        let arguments = [&add[..], &["--peer-urls", &url]].concat();
+        self.nemesis.wait(Property::Recovery, "the addition of a learner", || {
+            if !etcdctl.run(&arguments, "").status.success() {
+                sleep(ADDITION_PAUSE);
+            }
+            listed()
+        })?;
+        self.etcdutl(new).empty(members[via].advertised_peer_url())?;
+        self.nemesis.cluster.members[new].start();
+        let votes = || listed().filter(|member| !member.is_learner);
+        self.nemesis.wait(Property::Recovery, "the promotion of a learner", votes).map(drop)
+    }
+
+    fn etcdutl(&self, host: usize) -> Etcdutl<'_> {
+        Etcdutl { cluster: &self.nemesis.cluster, host }
+    }
+}
+
+/// The last step of each recovery.
+fn delete_replaced_data(member: &Member) {
+    for entry in fs::read_dir(&member.data_dir).expect("the member runs").flatten() {
+        if entry.file_name().to_string_lossy().starts_with("replaced-") {
+            fs::remove_dir_all(entry.path()).expect("nothing uses the replaced data");
+        }
+    }
+}
