@@ -50,8 +50,6 @@ FILE *fopen(const char *path, const char *mode) {
 
 ALIAS(openat64, openat);
 ALIAS(open64, open);
-ALIAS(__open_2, open);
-ALIAS(__open64_2, open);
 ALIAS(fopen64, fopen);
 
 ssize_t readv(int descriptor, const struct iovec *parts, int count) {
@@ -107,11 +105,7 @@ ssize_t write(int descriptor, const void *bytes, size_t length) {
 }
 
 int close(int descriptor) {
-    if (resource_of(descriptor)) {
-        forget_descriptor(descriptor);
-    } else if (is_simulated()) {
-        file_closing(descriptor);
-    }
+    if (resource_of(descriptor)) forget_descriptor(descriptor);
     return REAL(close)(descriptor);
 }
 

@@ -70,7 +70,7 @@ static void reap(Process *process, int status) {
 }
 
 /// This thread is not simulated. It takes over the baton from a process that exits or crashes.
-static void *reap_children(void *) {
+[[noreturn]] static void *reap_children(void *) {
     for (;;) {
         unsigned seen = spawns;
         int status;

@@ -47,11 +47,7 @@ static void release(Resource *resource) {
 
 void duplicate_descriptor(int descriptor, int copy) {
     descriptors[copy] = descriptors[descriptor];
-    if (descriptors[copy]) {
-        descriptors[copy]->references++;
-    } else {
-        file_duplicated(descriptor, copy);
-    }
+    if (descriptors[copy]) descriptors[copy]->references++;
 }
 
 void forget_descriptor(int descriptor) {

@@ -6,7 +6,6 @@
 
 #include <sched.h>
 #include <signal.h>
-#include <stdbit.h>
 #include <stdcountof.h>
 #include <unistd.h>
 
@@ -129,9 +128,9 @@ void become(Thread *thread) {
 /// A signal from another process would interrupt a thread that does not have the baton.
 static void raise_pending_signals(void) {
     while (own_process->pending_signals != 0 && own_thread == own_process->main_thread) {
-        unsigned signal = stdc_trailing_zeros(own_process->pending_signals);
+        int signal = __builtin_ctzll(own_process->pending_signals);
         own_process->pending_signals &= ~(1ULL << signal);
-        raise((int)signal);
+        raise(signal);
     }
 }
 

@@ -54,7 +54,7 @@ void map_world(void) {
     int file = REAL(open)(WORLD_FILE, O_RDWR);
     int flags = MAP_SHARED | MAP_FIXED_NOREPLACE | MAP_NORESERVE;
     void *address = (void *)WORLD_ADDRESS;
-    if (REAL(mmap)(address, WORLD_BYTES, PROT_READ | PROT_WRITE, flags, file, 0) != address) {
+    if (mmap(address, WORLD_BYTES, PROT_READ | PROT_WRITE, flags, file, 0) != address) {
         fail("cannot map the world: %m");
     }
     REAL(close)(file);
