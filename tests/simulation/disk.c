@@ -16,7 +16,7 @@ static Disk *disks;
 
 Disk *disk_of_host(int host) {
     Disk *disk = &disks[host];
-    if (disk->capacity == 0) disk->capacity = USUAL_CAPACITY;
+    if (disk->capacity == 0) *disk = (Disk){.capacity = USUAL_CAPACITY, .hangs_at_change = UINT64_MAX};
     return disk;
 }
 

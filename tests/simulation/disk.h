@@ -29,6 +29,8 @@ typedef struct {
     Nanos shortest_sync;
     Nanos longest_sync;
     bool is_frozen;
+    /// Once this many names have changed since the start of the run, no sync ends.
+    uint64_t hangs_at_change;
     uint64_t failures_per_mille[DISK_OPERATIONS];
 } Disk;
 
@@ -125,6 +127,8 @@ void prepare_change(const Entry *entry);
 void cancel_change(const Entry *entry);
 /// Notes that `entry` has changed. `source` is the other entry of a rename or a link, or null.
 void record_change(ChangeKind kind, const Entry *entry, const Entry *source);
+/// The number of changes since the start of the run.
+uint64_t count_changes(const Disk *disk);
 /// Makes the first `count` changes since the start of the run durable, or all if there are fewer.
 void commit_changes(Disk *disk, uint64_t count);
 /// Undoes any number of the newest changes that are not durable, and commits the others.

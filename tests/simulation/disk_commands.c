@@ -3,7 +3,9 @@
 //     disk HOST root PATH                   the empty directory PATH becomes the host's disk
 //     disk HOST capacity BYTES
 //     disk HOST sync MIN_US MAX_US          how long a sync takes
-//     disk HOST freeze | thaw               while it is frozen, writes neither succeed nor fail
+//     disk HOST freeze                      writes neither succeed nor fail
+//     disk HOST hang CHANGES                once so many more names have changed, no sync ends
+//     disk HOST thaw                        ends both
 //     disk HOST leave BYTES | all           another program takes all other free space, or none
 //     disk HOST fail read|write|sync PER_MILLE
 //     disk HOST bad-page OFFSET PATH        reads of that page fail until it is written
@@ -110,8 +112,11 @@ static void run_command(const Command *command) {
         disk->longest_sync = number_at(command, 4) * MICROSECOND;
     } else if (is_word(command, 2, "freeze")) {
         disk->is_frozen = true;
+    } else if (is_word(command, 2, "hang")) {
+        disk->hangs_at_change = count_changes(disk) + number_at(command, 3);
     } else if (is_word(command, 2, "thaw")) {
         disk->is_frozen = false;
+        disk->hangs_at_change = UINT64_MAX;
         wake(WAIT_DISK, host, INT_MAX);
     } else if (is_word(command, 2, "leave")) {
         leave_space(disk, command);

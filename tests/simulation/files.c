@@ -50,7 +50,7 @@ static int resize(Inode *inode, int descriptor, int64_t length) {
     if (shrinks) {
         commit_changes(inode->disk, UINT64_MAX);
         truncate_saved_pages(inode);
-        if (inode->bad_page_end - PAGE_BYTES >= length) inode->bad_page_end = 0;
+        if (inode->bad_page_end > length) inode->bad_page_end = 0;
     }
     return 0;
 }
@@ -207,7 +207,9 @@ static int sync_file(int descriptor, SyncKind kind) {
     bool covers_names = kind == SYNC_ALL || S_ISDIR(status.st_mode);
     uint64_t changes = covers_names ? inode->changed_by : inode->created_by;
     sleep_until(now() + draw_between(DRAW_DISK, disk->shortest_sync, disk->longest_sync));
-    wait_for_thaw(disk);
+    while (disk->is_frozen || count_changes(disk) >= disk->hangs_at_change) {
+        block(WAIT_DISK, host_of_disk(disk), NEVER);
+    }
     note("sync", inode->number, sync);
     if (draw_failure(disk, DISK_SYNC)) {
         mark_pages_failed(inode, sync);

@@ -102,6 +102,8 @@ void record_change(ChangeKind kind, const Entry *entry, const Entry *source) {
     if (source) mark_changed(source, journal->recorded);
 }
 
+uint64_t count_changes(const Disk *disk) { return journal_of(disk)->recorded; }
+
 void commit_changes(Disk *disk, uint64_t count) {
     Journal *journal = journal_of(disk);
     for (; journal->committed < count && journal->committed < journal->recorded; journal->committed++) {

@@ -118,6 +118,11 @@ bool is_word(const Command *command, int index, const char *word);
 int64_t number_at(const Command *command, int index);
 int host_at(const Command *command, int index);
 
+// stalls.c
+
+/// Sets the breakpoints of this process again, if that is due.
+void arm_stalls(void);
+
 // files.c gets the calls of a simulated thread for all that is no socket, pipe or special file.
 // They return as libc's functions do, and call `step` themselves.
 

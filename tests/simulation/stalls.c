@@ -1,0 +1,168 @@
+// Stalls the threads of members inside their own code, as a busy host does.
+//
+// The scheduler switches threads only at calls of libc, so it would miss a race between two lines of
+// synchronous code. The launcher lists the call instructions of the server. Each run draws some of
+// them, and replaces their first byte with a breakpoint, whose handler may let the thread wait.
+//
+//     stalls choose          draws the sites of this run, before a member starts
+//     stalls HOST on|off
+
+#include <elf.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/auxv.h>
+#include <sys/mman.h>
+#include <ucontext.h>
+#include <unistd.h>
+
+#include "world.h"
+
+/// The offsets of the call instructions in the server, ascending, as 32-bit numbers.
+#define SITES_FILE RUN_DIRECTORY "/stall-sites"
+#define SERVER "etcd-server"
+
+constexpr uint8_t BREAKPOINT = 0xcc;
+constexpr uintptr_t CODE_PAGE_BYTES = 4096;
+constexpr int MAX_SITES = 1 << 16;
+constexpr uint64_t CALLS_PER_SITE = 16;
+
+/// A breakpoint fires once, and is set again after this time.
+constexpr Nanos ARMING_INTERVAL = 100 * MILLISECOND;
+/// Each firing halves the chance of a stall at its site, so rare code, such as the install of a Raft
+/// snapshot, stalls most. A site that has fired this often is hot, and its chance stays.
+constexpr int HOT_FIRINGS = 7;
+/// A breakpoint costs processor time, so a hot one is set only in one of so many intervals.
+constexpr uint64_t INTERVALS_PER_HOT_ARMING = 64;
+
+/// Stalls take from 0.1 ms to 1.6 s, and each order of magnitude is equally likely.
+constexpr Nanos SHORTEST_STALL = 100 * MICROSECOND;
+constexpr uint64_t STALL_DOUBLINGS = 14;
+/// The stalls of a process add up to a quarter of its time at most, so that it still makes progress.
+constexpr uint64_t TIME_PER_STALL_TIME = 4;
+constexpr Nanos MAX_CREDIT = 3 * SECOND;
+
+typedef struct {
+    uint32_t offset;
+    /// In all processes of the run, up to `HOT_FIRINGS`.
+    uint8_t firings;
+} Site;
+
+static struct {
+    bool is_on[MAX_HOSTS];
+    int count;
+    Site sites[MAX_SITES];
+} *stalls;
+
+// The state of this process.
+static uint8_t *program;
+static uint8_t original_bytes[MAX_SITES];
+static Nanos next_arming;
+static uint64_t armings;
+/// The time for which this process may still stall.
+static Nanos credit = MAX_CREDIT;
+
+static void choose_sites(void) {
+    int file = REAL(open)(SITES_FILE, O_RDONLY | O_CLOEXEC);
+    if (file < 0) fail("cannot open %s", SITES_FILE);
+    uint32_t offsets[1024];
+    for (ssize_t bytes; (bytes = REAL(read)(file, offsets, sizeof offsets)) > 0;) {
+        for (size_t at = 0; at < bytes / sizeof *offsets; at++) {
+            if (draw(DRAW_STALL, CALLS_PER_SITE) != 0) continue;
+            if (stalls->count == MAX_SITES) fail("there are over %d sites of stalls", MAX_SITES);
+            stalls->sites[stalls->count++].offset = offsets[at];
+        }
+    }
+    REAL(close)(file);
+}
+
+static void run_command(const Command *command) {
+    if (is_word(command, 1, "choose")) {
+        choose_sites();
+    } else {
+        stalls->is_on[host_at(command, 1)] = is_word(command, 2, "on");
+    }
+}
+
+[[gnu::constructor(PREPARATION)]] static void prepare(void) {
+    stalls = share(sizeof *stalls);
+    add_command("stalls", run_command);
+}
+
+static int find_site(uintptr_t offset) {
+    int low = 0;
+    int high = stalls->count - 1;
+    while (low < high) {
+        int middle = (low + high) / 2;
+        if (stalls->sites[middle].offset < offset) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    if (stalls->sites[low].offset != offset) fail("the server has a breakpoint of its own");
+    return low;
+}
+
+static void maybe_stall(Site *site) {
+    uint64_t firings_per_stall = 2U << site->firings;
+    if (site->firings < HOT_FIRINGS) site->firings++;
+    if (!stalls->is_on[own_host()] || draw(DRAW_STALL, firings_per_stall) != 0) return;
+    Nanos least = SHORTEST_STALL << draw(DRAW_STALL, STALL_DOUBLINGS);
+    Nanos duration = draw_between(DRAW_STALL, least, 2 * least);
+    if (duration > credit) return;
+    credit -= duration;
+    note("stall", site->offset, duration);
+    reach("stall");
+    Nanos end = now() + duration;
+    while (block(WAIT_STALL, 0, end)) {}
+}
+
+static void handle_breakpoint(int, siginfo_t *, void *context) {
+    greg_t *instruction = &((ucontext_t *)context)->uc_mcontext.gregs[REG_RIP];
+    *instruction -= sizeof BREAKPOINT;
+    int index = find_site(*instruction - (uintptr_t)program);
+    program[stalls->sites[index].offset] = original_bytes[index];
+    if (is_simulated()) maybe_stall(&stalls->sites[index]);
+}
+
+/// The address at which the kernel has loaded this process's program.
+static uint8_t *find_program(void) {
+    // NOLINTNEXTLINE(performance-no-int-to-ptr): the kernel passes it as a number.
+    Elf64_Phdr *headers = (Elf64_Phdr *)getauxval(AT_PHDR);
+    if (headers->p_type != PT_PHDR) fail("the server does not say where it is loaded");
+    return (uint8_t *)headers - headers->p_vaddr;
+}
+
+static void make_code_writable(void) {
+    program = find_program();
+    uintptr_t start = stalls->sites[0].offset / CODE_PAGE_BYTES * CODE_PAGE_BYTES;
+    uintptr_t end = stalls->sites[stalls->count - 1].offset + 1;
+    if (mprotect(program + start, end - start, PROT_READ | PROT_WRITE | PROT_EXEC) != 0) {
+        fail("cannot set breakpoints in the server: errno %d", errno);
+    }
+    for (int at = 0; at < stalls->count; at++) original_bytes[at] = program[stalls->sites[at].offset];
+    struct sigaction action = {.sa_sigaction = handle_breakpoint, .sa_flags = SA_SIGINFO | SA_NODEFER};
+    sigaction(SIGTRAP, &action, nullptr);
+}
+
+void arm_stalls(void) {
+    if (now() < next_arming) return;
+    if (!program) {
+        bool is_member = own_host() != 0 && strcmp(program_invocation_short_name, SERVER) == 0;
+        if (!is_member || stalls->count == 0) {
+            next_arming = NEVER;
+            return;
+        }
+        make_code_writable();
+    }
+    credit += (now() + ARMING_INTERVAL - next_arming) / TIME_PER_STALL_TIME;
+    if (credit > MAX_CREDIT) credit = MAX_CREDIT;
+    next_arming = now() + ARMING_INTERVAL;
+    armings++;
+    for (int at = 0; at < stalls->count; at++) {
+        const Site *site = &stalls->sites[at];
+        bool is_due = site->firings < HOT_FIRINGS || (armings + at) % INTERVALS_PER_HOT_ARMING == 0;
+        if (is_due) program[site->offset] = BREAKPOINT;
+    }
+}
