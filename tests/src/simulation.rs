@@ -13,6 +13,7 @@ mod plan;
 mod counts;
 mod driver;
 mod library;
+mod stalls;
 mod member_logs;
 mod launcher;
 mod campaign;

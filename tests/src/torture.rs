@@ -24,6 +24,9 @@ mod machines;
 mod disk;
 mod nemesis;
 mod workload;
+mod damage;
+mod supervisor;
+mod simulated_disk_faults;
 mod disk_faults;
 mod doctor;
 mod operator;
@@ -42,7 +45,7 @@ pub use real_machines::run;
 pub use run::Report;
 pub use violation::{Property, Violation};
 
-pub(crate) use disk::Disk;
+pub(crate) use disk::{Disk, Failures, Trouble};
 pub(crate) use machines::{Link, Machines};
 pub(crate) use nemesis::Nemesis;
 pub(crate) use plan::Plan;

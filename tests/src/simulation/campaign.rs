@@ -42,7 +42,7 @@ struct Progress {
 /// When a seed has failed, many seeds have missed a rare state, or a run cannot be started.
 pub fn run(options: &Options, print: impl Fn(String) + Sync) -> Result<()> {
     let trace = if options.trace { Trace::Kept } else { Trace::OnlyHashed };
-    let launcher = Launcher::prepare(trace)?;
+    let launcher = Launcher::prepare(&options.scenario, trace)?;
     let end = options.minutes.map(|minutes| Instant::now() + Duration::from_mins(minutes));
     let seeds = options.seeds.unwrap_or(if end.is_some() { u64::MAX } else { 1 });
     let campaign =

@@ -12,7 +12,7 @@ use super::control::DRIVER_HOST;
 use super::counts::Counts;
 use super::driver::COUNTS_FILE;
 use super::options::Scenario;
-use super::{library, member_logs};
+use super::{library, member_logs, stalls};
 use crate::cluster::SIMULATED_HOME;
 use crate::process::{SIMULATION_HOST, profile_directory, server_is_ours, server_program};
 
@@ -37,6 +37,8 @@ pub(super) enum Trace {
 pub(super) struct Launcher {
     library: PathBuf,
     server: PathBuf,
+    /// `None` if no run has stalls.
+    stall_sites: Option<PathBuf>,
     /// `target/simulation`. It has the library, and a directory for each run that is kept.
     directory: PathBuf,
     trace: Trace,
@@ -54,12 +56,15 @@ pub(super) struct Outcome {
 }
 
 impl Launcher {
-    pub(super) fn prepare(trace: Trace) -> Result<Launcher> {
+    pub(super) fn prepare(scenario: &Scenario, trace: Trace) -> Result<Launcher> {
         ensure!(server_is_ours(), "only this project's server can be simulated");
         let directory = profile_directory().with_file_name("simulation");
         fs::create_dir_all(&directory)?;
         let library = library::provide(&directory)?;
-        Ok(Launcher { library, server: server_program().canonicalize()?, directory, trace })
+        let server = server_program().canonicalize()?;
+        let provide_sites = || stalls::provide_sites(&server, &directory);
+        let stall_sites = (!scenario.without_stalls).then(provide_sites).transpose()?;
+        Ok(Launcher { library, server, stall_sites, directory, trace })
     }
 
     /// The command that runs a scenario again.
@@ -79,6 +84,9 @@ impl Launcher {
         print: impl Fn(String),
     ) -> Result<Outcome> {
         let home = TempDir::with_prefix_in("etcd-simulation-", MEMORY)?;
+        if let Some(sites) = &self.stall_sites {
+            std::os::unix::fs::symlink(sites, home.path().join(stalls::SITES_FILE))?;
+        }
         let failure = self.run_driver(scenario, processor, home.path(), print)?;
         // A run that is killed leaves no report.
         let read = |name| fs::read_to_string(home.path().join(name)).unwrap_or_default();

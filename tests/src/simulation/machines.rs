@@ -39,6 +39,9 @@ impl SimulatedMachines {
         for (index, member) in cluster.members.iter_mut().enumerate() {
             member.environment.push((SIMULATION_HOST.to_owned(), host(index).to_string()));
         }
+        if stalls == Stalls::On {
+            control::send("stalls choose");
+        }
         SimulatedMachines { members: cluster.members.len(), stalls }
     }
 

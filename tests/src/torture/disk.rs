@@ -1,8 +1,35 @@
 //! What the nemesis does to the disk of a member.
 
+use std::path::Path;
 use std::time::Duration;
 
 use crate::VolatileDisk;
+
+/// What only a simulated disk can be made to do.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Trouble<'t> {
+    /// Another program takes all space but this.
+    Full { free_bytes: u64 },
+    /// Some calls fail with `EIO`.
+    Failing(Failures),
+    /// No sync ends, once so many files have been created, renamed or removed.
+    Hanging { after_changes: u32 },
+    /// The page with this byte cannot be read until it is written.
+    BadPage { file: &'t Path, offset: u64 },
+}
+
+/// How many of a thousand calls fail.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Failures {
+    pub(crate) reads: u32,
+    /// Also the calls that change a directory.
+    pub(crate) writes: u32,
+    pub(crate) syncs: u32,
+}
+
+impl Failures {
+    pub(crate) const ALL: u32 = 1000;
+}
 
 /// The disk of one member, real or simulated.
 pub(crate) trait Disk {
@@ -17,6 +44,14 @@ pub(crate) trait Disk {
 
     /// Discards what was not synced, and lets the disk work again.
     fn restore_power(&self);
+
+    /// Begins a trouble. Only the faults of the simulation call this.
+    fn begin(&self, trouble: Trouble<'_>) {
+        unreachable!("a real disk cannot be made {trouble:?}");
+    }
+
+    /// Ends all troubles but a bad page.
+    fn repair(&self) {}
 }
 
 impl Disk for VolatileDisk {

@@ -1,14 +1,16 @@
 //! The faults of disks, and what a member must do after each.
 
-use std::ops::ControlFlow;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
 
 use super::fault::Fault;
 use super::nemesis::Nemesis;
-use super::violation::Violation;
+use super::simulated_disk_faults::DiskFault;
+use super::supervisor::damaged_copy;
+use super::violation::{Property, Violation};
 use crate::Signal;
+use crate::process::is_simulated;
 
 /// Lets a fault hit the disk of `target`, and waits until the cluster has recovered.
 pub(super) fn inject(
@@ -16,9 +18,13 @@ pub(super) fn inject(
     fault: Fault,
     target: usize,
     duration: Duration,
-    _random: &mut StdRng,
-) -> Result<ControlFlow<()>, Violation> {
+    random: &mut StdRng,
+) -> Result<(), Violation> {
+    let repaired_before = repaired_members(nemesis);
     match fault {
+        Fault::FullDisk if is_simulated() => {
+            DiskFault::new(nemesis, target, duration, random).fill()?
+        }
         Fault::FullDisk => {
             nemesis.disks[target].fill_for(duration);
             restart_if_failed(nemesis, target);
@@ -27,9 +33,25 @@ pub(super) fn inject(
         Fault::FailedDisk => fail_disk(nemesis, target, duration),
         Fault::PowerCut => cut_power(nemesis, &[target], duration),
         Fault::PowerCutAll => cut_power(nemesis, &nemesis.all(), Duration::ZERO),
+        Fault::RepeatedPowerCut => {
+            DiskFault::new(nemesis, target, duration, random).cut_power_repeatedly()?
+        }
+        Fault::FlakyDisk => DiskFault::new(nemesis, target, duration, random).fail_calls()?,
+        Fault::DamagedFile => DiskFault::new(nemesis, target, duration, random).damage()?,
         _ => unreachable!("{fault:?} is no fault of a disk"),
     }
-    nemesis.recover().map(ControlFlow::Continue)
+    nemesis.recover()?;
+    // A repair from the peers would hide what costs a lone member its data. The clients must find a planted defect.
+    let repaired = repaired_members(nemesis);
+    let has_no_damage = repaired == repaired_before || nemesis.plan.defect.is_some();
+    Property::Durability
+        .require(has_no_damage, || format!("after {fault:?}, {repaired:?} found damaged data"))
+}
+
+/// The names of the members that have set damaged data aside.
+fn repaired_members(nemesis: &Nemesis) -> Vec<String> {
+    let repaired = nemesis.cluster.members.iter().filter(|member| damaged_copy(member).exists());
+    repaired.map(|member| member.name.clone()).collect()
 }
 
 /// A member may exit at a write that fails, as etcd does. Its supervisor restarts it.

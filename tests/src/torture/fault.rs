@@ -39,6 +39,12 @@ pub enum Fault {
     PowerCut,
     /// A power cut for all members.
     PowerCutAll,
+    /// Several power cuts, also while it starts or catches up. Only in the simulation.
+    RepeatedPowerCut,
+    /// Some of its reads, writes or syncs fail, and a power cut follows. Only in the simulation.
+    FlakyDisk,
+    /// One of its files gets a flipped bit or a bad sector, is truncated or removed, or loses writes. Only in the simulation.
+    DamagedFile,
     /// The leader transfers leadership.
     MoveLeader,
     /// The member is removed, and a new one without data is added.
@@ -88,7 +94,12 @@ impl Fault {
 
     /// Whether it hits the disk of a member.
     pub(crate) fn is_of_disk(self) -> bool {
-        (Fault::FullDisk..=Fault::PowerCutAll).contains(&self)
+        (Fault::FullDisk..=Fault::DamagedFile).contains(&self)
+    }
+
+    /// Whether it needs a simulated disk.
+    pub fn is_only_simulated(self) -> bool {
+        (Fault::RepeatedPowerCut..=Fault::DamagedFile).contains(&self)
     }
 
     /// Whether it can happen and heal in a cluster of this many voters and read replicas.

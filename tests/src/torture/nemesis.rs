@@ -228,7 +228,7 @@ impl Nemesis {
     }
 
     /// Fails if a client has found a violation, or a member without a supervisor has exited.
-    fn check_all_but(&self, supervised: &[usize]) -> Result<(), Violation> {
+    pub(super) fn check_all_but(&self, supervised: &[usize]) -> Result<(), Violation> {
         self.history.check()?;
         self.cluster.members.iter().enumerate().try_for_each(|(at, member)| {
             let has_exited = member.is_started() && member.process().has_exited();
@@ -272,7 +272,7 @@ impl Nemesis {
         self.set_links(links, Link::Open);
     }
 
-    fn set_links(&self, links: &[(usize, usize)], link: Link) {
+    pub(super) fn set_links(&self, links: &[(usize, usize)], link: Link) {
         links.iter().for_each(|&(from, to)| self.machines.set_link(&self.cluster, from, to, link));
     }
 

@@ -87,12 +87,16 @@ impl Options {
             let is_this_release =
                 server_is_ours() && self.first_member.is_none() && self.upgrade_from.is_none();
             let all = <Fault as clap::ValueEnum>::value_variants().iter();
+            let all = all.filter(|fault| !fault.is_only_simulated());
             faults.extend(all.filter(|fault| is_this_release || !fault.is_operator_act()));
         }
-        let (possible, skipped): (Vec<_>, Vec<_>) =
-            faults.into_iter().partition(|fault| fault.is_possible(self.members, self.replicas));
+        let (possible, skipped): (Vec<_>, Vec<_>) = faults.into_iter().partition(|fault| {
+            !fault.is_only_simulated() && fault.is_possible(self.members, self.replicas)
+        });
         if !skipped.is_empty() {
-            print(format!("skipped, since they need more members or no replicas: {skipped:?}"));
+            print(format!(
+                "skipped, since they need more members, no replicas or the simulation: {skipped:?}"
+            ));
         }
         possible
     }

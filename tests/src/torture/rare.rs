@@ -28,6 +28,34 @@ pub(crate) enum Rare {
     BackupFailed,
     /// The continuous backup has gone on after a gap.
     ArchiveHasGap,
+    /// A power cut has kept only some sectors of the writes to the Raft log.
+    TornWriteInLog,
+    /// A power cut has kept only some sectors of the writes to a revision file or its index.
+    TornWriteInRevisions,
+    /// A power cut has kept only some sectors of the writes to a file of RocksDB.
+    TornWriteInRocksdb,
+    /// A call on the Raft log has failed with `EIO`.
+    EioInLog,
+    /// A call on a revision file or its index has failed with `EIO`.
+    EioInRevisions,
+    /// A call on a file of RocksDB has failed with `EIO`.
+    EioInRocksdb,
+    /// A write to the Raft log has failed with `ENOSPC`.
+    EnospcInLog,
+    /// A write to a revision file or its index has failed with `ENOSPC`.
+    EnospcInRevisions,
+    /// A write to a file of RocksDB has failed with `ENOSPC`.
+    EnospcInRocksdb,
+    /// A power cut has undone a rename.
+    UndoneRename,
+    /// A power cut has brought a removed file back.
+    UndoneRemoval,
+    /// A member has replaced its damaged data with those of its peers.
+    RepairFromPeers,
+    /// A member has refused to start on damaged data.
+    RefusalToStart,
+    /// A thread of a member has stalled inside its own code.
+    Stall,
 }
 
 impl Rare {

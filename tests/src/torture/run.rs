@@ -1,7 +1,6 @@
 //! One run: starts the cluster and the clients, injects the faults, and calls the checkers.
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use rand::RngExt;
@@ -70,11 +69,7 @@ impl<'r> Run<'r> {
         self.grow()?;
         self.backup.iter_mut().try_for_each(|backup| backup.wait_for_first_upload(self.nemesis))?;
         let resources = self.resources_of_leader()?;
-        if self.inject_all()?.is_break() {
-            // The cluster is gone, so only what the clients saw until now can be checked.
-            self.nemesis.history.check()?;
-            return Ok(self.report());
-        }
+        self.inject_all()?;
         self.nemesis.machines.calm_down();
         self.nemesis.history.lock().is_closed = true;
         clients.stop(&runtime);
@@ -97,8 +92,7 @@ impl<'r> Run<'r> {
         Ok((!is_simulated()).then(|| Resources::of(leader.process())))
     }
 
-    /// Breaks if a fault has rightly ended the cluster.
-    fn inject_all(&mut self) -> Result<ControlFlow<()>, Violation> {
+    fn inject_all(&mut self) -> Result<(), Violation> {
         let plan = self.nemesis.plan.clone();
         let end = plan.time_limit.map(|limit| Instant::now() + limit);
         let has_time = || end.is_none_or(|end| Instant::now() < end);
@@ -110,20 +104,18 @@ impl<'r> Run<'r> {
             self.backup.iter_mut().try_for_each(|backup| backup.before_fault(self.nemesis))?;
             let start = Instant::now();
             let first = self.nemesis.history.lock().operations.len();
-            if self.inject(fault)?.is_break() {
-                return Ok(ControlFlow::Break(()));
-            }
+            self.inject(fault)?;
             gaps.entry(fault)
                 .or_default()
                 .add(start, &self.nemesis.history.lock().operations[first..]);
             self.after_fault()?;
         }
         gaps.iter().for_each(|(fault, gaps)| (self.print)(format!("{fault:?}: {gaps}")));
-        Ok(ControlFlow::Continue(()))
+        Ok(())
     }
 
     /// Draws the target and the duration of a fault, and lets it happen and heal.
-    fn inject(&mut self, fault: Fault) -> Result<ControlFlow<()>, Violation> {
+    fn inject(&mut self, fault: Fault) -> Result<(), Violation> {
         let nemesis = &mut *self.nemesis;
         let random = &mut *self.random;
         let size = nemesis.cluster.members.len();
@@ -146,7 +138,7 @@ impl<'r> Run<'r> {
         } else {
             nemesis.inject(fault, target, duration, random)?;
         }
-        Ok(ControlFlow::Continue(()))
+        Ok(())
     }
 
     fn after_fault(&self) -> Result<(), Violation> {

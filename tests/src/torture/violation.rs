@@ -21,6 +21,10 @@ pub enum Property {
     Agreement,
     /// Every member serves again by itself after a fault.
     Recovery,
+    /// A power cut, a full disk or a failed write leaves data that the member can start from.
+    Durability,
+    /// A member that exits because of its disk does so in order, and logs the path that has failed.
+    ExplainedExit,
     /// Members keep no files, threads or memory from faults that are over.
     NoLeak,
     /// A restore from the continuous backup has the state that the cluster had.
