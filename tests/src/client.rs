@@ -1,9 +1,9 @@
 //! A blocking client over the project's own stubs.
 
+mod login;
 mod leases;
 mod members;
 mod tenants;
-mod token;
 mod users;
 
 use crate::wait::PATIENCE;
@@ -18,25 +18,23 @@ use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
 use std::time::Duration;
-use token::Token;
 use tokio::runtime::{Builder, Runtime};
-use tonic::service::interceptor::InterceptedService;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Endpoint;
 use tonic::{Code, Response, Status};
+
+pub use login::Login;
+pub(crate) use login::LoginChannel;
 
 /// Far longer than the server's own request timeout. A wait can still repeat a call that hangs.
 const DEADLINE: Duration = Duration::from_secs(PATIENCE.as_secs() / 3);
 /// Outlasts a stall of the machine. Only a connection into a partition reaches it.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-type TokenChannel = InterceptedService<Channel, Token>;
-
 /// A connection to one member. Its calls run on the calling thread, and so in the network
 /// namespace that the thread is in.
 pub struct Client {
     runtime: Runtime,
-    channel: TokenChannel,
-    token: Token,
+    channel: LoginChannel,
     deadline: Duration,
 }
 
@@ -77,10 +75,9 @@ impl Client {
         let endpoint = Endpoint::from_shared(url.to_owned()).expect("a URL");
         let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT);
         let guard = runtime.enter();
-        let token = Token::default();
-        let channel = InterceptedService::new(endpoint.connect_lazy(), token.clone());
+        let channel = LoginChannel { channel: endpoint.connect_lazy(), login: Login::default() };
         drop(guard);
-        Client { runtime, channel, token, deadline: DEADLINE }
+        Client { runtime, channel, deadline: DEADLINE }
     }
 
     /// Sets the timeout of each call.
@@ -297,7 +294,7 @@ impl From<&Status> for Failure {
 }
 
 /// The end of the range of all keys with an ASCII prefix.
-fn prefix_end(prefix: &str) -> Bytes {
+pub(crate) fn prefix_end(prefix: &str) -> Bytes {
     let mut end = prefix.as_bytes().to_vec();
     *end.last_mut().expect("a prefix is not empty") += 1;
     end.into()

@@ -75,7 +75,7 @@ mod scripts;
 use rand_of_stateright as _;
 
 pub use certificates::Certificates;
-pub use client::{Client, Failure};
+pub use client::{Client, Failure, Login};
 pub use clients::http_client;
 pub use clients::raw_client;
 pub use clients::raw_client::{Call, Outcome, RawClient};

@@ -2,7 +2,7 @@
 
 use crate::process::{Process, Signal, command_without_etcd_env, server_program};
 use crate::wait::eventually;
-use crate::{Client, Failure};
+use crate::{Client, Failure, Login};
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -40,8 +40,8 @@ pub struct Member {
     pub environment: Vec<(String, String)>,
     /// The id of the user and the group that run the program, if root starts it in this network namespace.
     pub user: Option<u32>,
-    /// The token that each [`Member::client`] sends.
-    pub token: Option<String>,
+    /// The credentials of each [`Member::client`].
+    pub login: Login,
     namespace: NetworkNamespace,
     log_file: PathBuf,
     process: Option<Process>,
@@ -60,7 +60,7 @@ impl Member {
             arguments: Vec::new(),
             environment: Vec::new(),
             user: None,
-            token: None,
+            login: Login::default(),
             namespace,
             log_file: home.join(format!("{name}.log")),
             process: None,
@@ -244,11 +244,7 @@ impl Member {
 
     /// Creates a client of the member, without TLS.
     pub fn client(&self) -> Client {
-        let client = Client::new(&self.client_url);
-        match &self.token {
-            Some(token) => client.with_token(token.clone()),
-            None => client,
-        }
+        Client::new(&self.client_url).with_login(self.login.clone())
     }
 
     /// The member's id.

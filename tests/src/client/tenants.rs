@@ -1,6 +1,6 @@
 //! The client's calls of the Tenants service.
 
-use super::{Client, Failure, TokenChannel};
+use super::{Client, Failure, LoginChannel};
 use etcd_proto::etcdserverpb as pb;
 use pb::tenants_client::TenantsClient;
 
@@ -44,7 +44,7 @@ impl Client {
         self.call(self.tenants().tenant_keyspace(request))
     }
 
-    fn tenants(&self) -> TenantsClient<TokenChannel> {
+    fn tenants(&self) -> TenantsClient<LoginChannel> {
         TenantsClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX)
     }
 }

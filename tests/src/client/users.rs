@@ -1,6 +1,6 @@
 //! The client's calls of the Auth service.
 
-use super::{Client, Failure, TokenChannel};
+use super::{Client, Failure, Login, LoginChannel};
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb as pb;
 use pb::auth_client::AuthClient;
@@ -11,35 +11,27 @@ impl Client {
     /// # Errors
     ///
     /// [`Failure`].
-    ///
-    /// # Panics
-    ///
-    /// When the client has logged in before.
     pub fn login(self, name: &str, password: &str) -> Result<Client, Failure> {
         let request =
             pb::AuthenticateRequest { name: name.to_owned(), password: password.to_owned() };
         let token = self.call(self.auth().authenticate(request))?.token;
-        Ok(self.with_token(token))
+        Ok(self.with_login(Login::with_token(token)))
     }
 
-    /// Sends the token of an earlier login with all later calls.
-    ///
-    /// # Panics
-    ///
-    /// When the client has logged in before.
+    /// Makes all later calls with these credentials.
     #[must_use]
-    pub fn with_token(self, token: String) -> Client {
-        self.token.0.set(token).expect("a client logs in once");
+    pub fn with_login(mut self, login: Login) -> Client {
+        self.channel.login = login;
         self
     }
 
-    /// The token of the login.
+    /// The token of [`Client::login`].
     ///
     /// # Panics
     ///
     /// When the client has not logged in.
     pub fn token(&self) -> &str {
-        self.token.0.get().expect("a login")
+        self.channel.login.fixed_token().expect("a login")
     }
 
     /// Adds a user.
@@ -114,7 +106,7 @@ impl Client {
         with_permissions.collect()
     }
 
-    fn auth(&self) -> AuthClient<TokenChannel> {
+    fn auth(&self) -> AuthClient<LoginChannel> {
         AuthClient::new(self.channel.clone())
     }
 }

@@ -93,6 +93,15 @@ impl Etcdctl {
         self
     }
 
+    /// Logs in with the password of `login`, if it has one.
+    #[must_use]
+    pub fn with_login(self, login: &crate::Login) -> Etcdctl {
+        match login.user() {
+            Some((name, password)) => self.with_user(name, password),
+            None => self,
+        }
+    }
+
     /// Keeps etcdctl's own timeouts of two and five seconds, for a command that must time out. A busy
     /// machine exceeds them.
     #[must_use]

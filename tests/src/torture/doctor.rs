@@ -11,6 +11,7 @@ use crate::{Cluster, Etcdctl};
 /// the same keys.
 pub(super) fn consult(cluster: &Cluster) -> Result<(), Violation> {
     let etcdctl = Etcdctl::ours().with_default_timeouts().with_endpoints(&cluster.client_urls());
+    let etcdctl = etcdctl.with_login(&cluster.members[0].login);
     let arguments = ["doctor", "-w", "json", "--interval=150ms", "--command-timeout=300ms"];
     // Without a connection there is no report.
     let report: Value =

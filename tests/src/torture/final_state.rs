@@ -4,7 +4,7 @@ use etcd_proto::etcdserverpb::RangeRequest;
 
 use super::event_log::State;
 use super::nemesis::Nemesis;
-use super::violation::{Property, Violation};
+use super::violation::{Property, Violation, first_difference};
 use crate::{Client, Member, Resources};
 
 /// What a member may hold beyond what it held before the faults: connections of another role, files
@@ -28,11 +28,13 @@ pub(super) fn check_agreement(nemesis: &Nemesis) -> Result<(), Violation> {
     }
     let all =
         RangeRequest { key: "\0".into(), range_end: "\0".into(), revision, ..Default::default() };
-    for client in &clients {
+    for (member, client) in nemesis.cluster.members.iter().zip(&clients) {
         let kvs =
             nemesis.wait(Property::Recovery, "a range", || client.range(all.clone()).ok())?.kvs;
-        let evidence = || format!("a member has {kvs:?}, the events give {expected:?}");
-        Property::Agreement.require(expected.values().eq(&kvs), evidence)?;
+        if let Some(difference) = first_difference(kvs, expected.values().cloned()) {
+            let evidence = format!("{} has {difference} at revision {revision}", member.name);
+            return Err(Property::Agreement.violated(evidence));
+        }
     }
     // A late compaction may reach the members at different times.
     nemesis.wait(Property::Agreement, "equal hashes", || {

@@ -1,4 +1,4 @@
-//! Clients that put, delete, transact, read and compact a few contended keys.
+//! Clients that put, delete, transact and read a few contended keys.
 
 use std::time::{Duration, Instant};
 
@@ -8,14 +8,13 @@ use etcd_proto::mvccpb::KeyValue;
 use pb::compare::{CompareTarget, TargetUnion};
 use rand::RngExt;
 use rand::rngs::StdRng;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tonic::Status;
 
 use super::history::{KEYS, Operation, Request, Response, SharedHistory};
 use super::proxy::Proxy;
 
 const KEY_COUNT: usize = 8;
-const COMPACTION_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A client that sends one request at a time.
 pub(super) struct KvClient {
@@ -43,7 +42,7 @@ impl KvClient {
             }
             let operation = Operation { member: proxy.member, sent, request, response };
             history.lock().operations.push(operation);
-            sleep(self.pause.mul_f64(self.random.random_range(0.0..2.0))).await;
+            history.pace.pause(self.pause.mul_f64(self.random.random_range(0.0..2.0))).await;
         }
     }
 
@@ -95,16 +94,4 @@ async fn send(proxy: &Proxy, request: Request) -> Result<Response, Status> {
     };
     let revision = header.unwrap_or_default().revision;
     Ok(Response { received: Instant::now(), revision, has_written, kvs })
-}
-
-/// Compacts the revisions that are in the event log, until it is cancelled.
-pub(super) async fn compact(members: Vec<Proxy>, history: SharedHistory) {
-    for proxy in members.iter().cycle() {
-        let revision = history.lock().events.last();
-        history.lock().compacted = revision;
-        let request = pb::CompactionRequest { revision, physical: false };
-        // The member may be down.
-        let _ = timeout(COMPACTION_INTERVAL, proxy.kv().compact(request)).await;
-        sleep(COMPACTION_INTERVAL).await;
-    }
 }

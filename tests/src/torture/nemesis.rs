@@ -250,7 +250,7 @@ impl Nemesis {
     /// Lets a fault last for `duration`.
     pub(super) fn hold(&self, duration: Duration) {
         let end = Instant::now() + duration;
-        self.history.burst(end - BURST_BEFORE..end + BURST_AFTER);
+        self.history.pace.burst(end - BURST_BEFORE..end + BURST_AFTER);
         sleep(duration);
     }
 
@@ -262,7 +262,7 @@ impl Nemesis {
     /// Lets the clients work at full speed until the next poll.
     fn hurry(&self) {
         let now = Instant::now();
-        self.history.burst(now..now + 2 * poll_interval());
+        self.history.pace.burst(now..now + 2 * poll_interval());
     }
 
     /// Drops the packets on these links, each from one member to another.
@@ -296,7 +296,8 @@ impl Nemesis {
         let (member, urls) = (&self.cluster.members[target], self.cluster.client_urls());
         let (name, url) = (&*member.name, member.advertised_peer_url());
         self.leader()?;
-        let mut command = Etcdctl::ours().with_default_timeouts().with_endpoints(&urls).spawn(&[
+        let etcdctl = Etcdctl::ours().with_default_timeouts().with_login(&member.login);
+        let mut command = etcdctl.with_endpoints(&urls).spawn(&[
             "member",
             "replace",
             name,

@@ -6,6 +6,7 @@ use clap::builder::RangedU64ValueParser;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
+use super::client_kind::ClientKind;
 use super::defect::Defect;
 use super::fault::Fault;
 use super::plan::Plan;
@@ -46,6 +47,9 @@ pub struct Options {
     /// The mean pause between the requests of each client. There are two for each member, at least six.
     #[arg(long, default_value_t = 20)]
     pub pause_ms: u64,
+    /// Further kinds of clients, separated by commas.
+    #[arg(long, value_delimiter = ',')]
+    pub clients: Vec<ClientKind>,
     /// Backs up to a failing bucket, and checks this many restores.
     #[arg(long, default_value_t = 0, conflicts_with_all = ["first_member", "upgrade_from"])]
     pub restores: usize,

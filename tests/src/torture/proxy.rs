@@ -1,5 +1,7 @@
 //! Forwards the calls of clients to one member, faithfully or with a planted defect.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,36 +12,73 @@ use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use pb::watch_client::WatchClient;
-use tonic::Status;
-use tonic::transport::{Channel, Endpoint};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+use tonic::transport::Endpoint;
+use tonic::{Response, Status};
 
 use super::defect::Defect;
+use super::violation::Violation;
+use crate::client::LoginChannel;
+use crate::{Login, Member};
 
 /// A defect of "some" calls hits one in this many.
 const RARITY: u32 = 10;
+/// Clients of all members outwait elections, so that they get the responses of deposed leaders.
+pub(super) const LONG_TIMEOUT: Duration = Duration::from_secs(4);
+/// What a member may send on a stream before its client reads.
+const NARROW_WINDOW_BYTES: u32 = 16 << 10;
 
 /// A connection to one member. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Proxy {
     pub(super) member: usize,
     /// For calls that no defect changes.
-    pub(super) channel: Channel,
+    pub(super) channel: LoginChannel,
     defect: Option<Defect>,
+    /// The calls and responses that a defect of "some" could have hit.
+    chances: Arc<AtomicU32>,
 }
 
 impl Proxy {
-    pub(super) fn new(member: usize, url: &str, defect: Option<Defect>) -> Proxy {
-        let endpoint = Endpoint::from_shared(url.to_owned()).expect("a URL");
-        let channel = endpoint.connect_timeout(Duration::from_secs(1)).connect_lazy();
-        Proxy { member, channel, defect }
+    /// Connects to the member with this index, as the user of its own clients.
+    pub(super) fn new(index: usize, member: &Member, defect: Option<Defect>) -> Proxy {
+        let channel = endpoint(member).connect_lazy();
+        let channel = LoginChannel { channel, login: member.login.clone() };
+        Proxy { member: index, channel, defect, chances: Arc::default() }
     }
 
-    pub(super) fn kv(&self) -> KvClient<Channel> {
-        KvClient::new(self.channel.clone())
+    /// Like [`Proxy::new`], but the member soon has to wait for a client that does not read.
+    pub(super) fn narrow(index: usize, member: &Member) -> Proxy {
+        let channel = endpoint(member).initial_stream_window_size(NARROW_WINDOW_BYTES);
+        let channel = LoginChannel { channel: channel.connect_lazy(), login: member.login.clone() };
+        Proxy { member: index, channel, defect: None, chances: Arc::default() }
+    }
+
+    /// The same connection for another user.
+    pub(super) fn as_user(&self, name: &str, password: &str) -> Proxy {
+        let mut proxy = self.clone();
+        proxy.channel.login = Login::as_user(name, password);
+        proxy
+    }
+
+    /// Names the member in the evidence against its response.
+    pub(super) fn blame(&self, checked: Result<(), Violation>) -> Result<(), Violation> {
+        checked.map_err(|Violation { property, evidence }| {
+            property.violated(format!("at m{}, {evidence}", self.member + 1))
+        })
+    }
+
+    pub(super) fn kv(&self) -> KvClient<LoginChannel> {
+        KvClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX)
+    }
+
+    pub(super) fn leases(&self) -> LeaseClient<LoginChannel> {
+        LeaseClient::new(self.channel.clone())
     }
 
     pub(super) async fn put(&self, request: pb::PutRequest) -> Result<pb::PutResponse, Status> {
-        match sometimes(self.defect) {
+        match sometimes(self.defect, &self.chances) {
             Some(Defect::LostWrite) => {
                 let get = pb::RangeRequest { key: request.key, ..Default::default() };
                 let header = self.range(get).await?.header;
@@ -72,7 +111,7 @@ impl Proxy {
             return Ok(true);
         }
         let requests = stream::iter([pb::LeaseKeepAliveRequest { id }]);
-        let responses = LeaseClient::new(self.channel.clone()).lease_keep_alive(requests).await?;
+        let responses = self.leases().lease_keep_alive(requests).await?;
         let response = responses.into_inner().message().await?;
         Ok(response.ok_or_else(|| Status::aborted("no response"))?.ttl > 0)
     }
@@ -93,21 +132,42 @@ impl Proxy {
         &self,
         requests: impl Stream<Item = pb::WatchRequest> + Send + 'static,
     ) -> Result<BoxStream<'static, pb::WatchResponse>, Status> {
-        let responses = WatchClient::new(self.channel.clone()).watch(requests).await?.into_inner();
+        // A call goes on as long as it has requests, so they end when the responses are dropped.
+        let (is_read, is_dropped) = oneshot::channel::<()>();
+        let mut client =
+            WatchClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX);
+        let responses = client.watch(requests.take_until(is_dropped)).await?.into_inner();
         let defect = self.defect;
+        let chances = Arc::clone(&self.chances);
         let deliver = move |response: pb::WatchResponse| {
+            let _is_read = &is_read;
             let progress = pb::WatchResponse { header: response.header, ..Default::default() };
-            stream::iter(match sometimes(defect).filter(|_| !response.events.is_empty()) {
-                Some(Defect::SkippedEvent) => Vec::new(),
-                Some(Defect::DuplicateEvent) => vec![response.clone(), response],
-                Some(Defect::EarlyProgress) => vec![progress, response],
-                _ => vec![response],
-            })
+            stream::iter(
+                match sometimes(defect.filter(|_| !response.events.is_empty()), &chances) {
+                    Some(Defect::SkippedEvent) => Vec::new(),
+                    Some(Defect::DuplicateEvent) => vec![response.clone(), response],
+                    Some(Defect::EarlyProgress) => vec![progress, response],
+                    _ => vec![response],
+                },
+            )
         };
         Ok(tokio_stream::StreamExt::map_while(responses, Result::ok).flat_map(deliver).boxed())
     }
 }
 
-fn sometimes(defect: Option<Defect>) -> Option<Defect> {
-    defect.filter(|_| rand::random_ratio(1, RARITY))
+/// The response to a unary call, unless it takes longer than [`LONG_TIMEOUT`].
+pub(super) async fn answer<T>(
+    call: impl Future<Output = Result<Response<T>, Status>>,
+) -> Result<T, Status> {
+    let response = timeout(LONG_TIMEOUT, call).await;
+    Ok(response.map_err(|_| Status::deadline_exceeded("no response"))??.into_inner())
+}
+
+fn endpoint(member: &Member) -> Endpoint {
+    let endpoint = Endpoint::from_shared(member.client_url.clone()).expect("a URL");
+    endpoint.connect_timeout(Duration::from_secs(1))
+}
+
+fn sometimes(defect: Option<Defect>, chances: &AtomicU32) -> Option<Defect> {
+    defect.filter(|_| chances.fetch_add(1, Ordering::Relaxed) % RARITY == RARITY - 1)
 }

@@ -56,6 +56,20 @@ pub(crate) enum Rare {
     RefusalToStart,
     /// A thread of a member has stalled inside its own code.
     Stall,
+    /// A compaction has ended a watcher that started at an old revision.
+    CompactedWatcher,
+    /// Several members have told their hash at one revision.
+    HashesCompared,
+    /// A renewal has found that its lease has expired.
+    LeaseExpired,
+    /// A client has revoked a lease within its time to live, and granted its id again.
+    LeaseReplaced,
+    /// A client has replaced a lease whose time had run out, before the leader could revoke it.
+    ExpiredLeaseReplaced,
+    /// A member has canceled a watcher whose user had lost its permission.
+    WatchEndedByRevocation,
+    /// A tenant has tried to use a lease of another keyspace.
+    ForeignLeaseTried,
 }
 
 impl Rare {

@@ -39,6 +39,7 @@ struct RealMachines {
 pub fn run(options: &Options, print: impl Fn(String)) -> Result<Report, Violation> {
     let mut random = StdRng::seed_from_u64(options.seed);
     let workload = Workload::usual(Duration::from_millis(options.pause_ms));
+    let workload = workload.with_kinds(&options.clients, &mut random);
     let mut plan = options.plan(&mut random, &print);
     plan.flags.extend(workload.flags());
     let mut nemesis = prepare(plan);

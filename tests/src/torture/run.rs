@@ -65,7 +65,7 @@ impl<'r> Run<'r> {
         // Its thread inherits the network namespace from which clients reach all members.
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.expect("a runtime");
-        let clients = workload.start(self.nemesis, &runtime, self.random)?;
+        let clients = workload.start(self.nemesis, &runtime, self.random);
         self.grow()?;
         self.backup.iter_mut().try_for_each(|backup| backup.wait_for_first_upload(self.nemesis))?;
         let resources = self.resources_of_leader()?;

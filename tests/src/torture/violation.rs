@@ -1,5 +1,10 @@
 //! The properties that are checked, and their violations.
 
+use etcd_proto::mvccpb::KeyValue;
+
+/// Evidence may quote large values. Only this many bytes of its beginning and of its end are kept.
+const EVIDENCE_EDGE_BYTES: usize = 2000;
+
 /// What a cluster guarantees.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Property {
@@ -17,6 +22,10 @@ pub enum Property {
     LeaseLifetime,
     /// A lock is granted only to the oldest of its keys.
     MutualExclusion,
+    /// A user that has lost a permission gets no later write, and changes nothing.
+    Access,
+    /// A tenant sees and changes the keys, leases and compactions of its own keyspace, and no others.
+    Isolation,
     /// All members have the same events, keys and hash.
     Agreement,
     /// Every member serves again by itself after a fault.
@@ -43,7 +52,12 @@ pub struct Violation {
 }
 
 impl Property {
-    pub(super) fn violated(self, evidence: String) -> Violation {
+    pub(super) fn violated(self, mut evidence: String) -> Violation {
+        if evidence.len() > 2 * EVIDENCE_EDGE_BYTES {
+            let head = evidence.floor_char_boundary(EVIDENCE_EDGE_BYTES);
+            let tail = evidence.ceil_char_boundary(evidence.len() - EVIDENCE_EDGE_BYTES);
+            evidence.replace_range(head..tail, " […] ");
+        }
         Violation { property: self, evidence }
     }
 
@@ -55,4 +69,25 @@ impl Property {
     ) -> Result<(), Violation> {
         if holds { Ok(()) } else { Err(self.violated(evidence())) }
     }
+}
+
+/// Describes the first place at which two lists differ, if there is one.
+pub(super) fn first_difference(
+    found: impl IntoIterator<Item = KeyValue>,
+    expected: impl IntoIterator<Item = KeyValue>,
+) -> Option<String> {
+    let mut found = found.into_iter();
+    let mut expected = expected.into_iter();
+    let pairs = std::iter::repeat_with(|| (found.next(), expected.next()));
+    let mut pairs = pairs.take_while(|(one, other)| one.is_some() || other.is_some());
+    let (one, other) = pairs.find(|(one, other)| one != other)?;
+    Some(format!("{} in place of {}", describe(one), describe(other)))
+}
+
+fn describe(kv: Option<KeyValue>) -> String {
+    const VALUE_BYTES: usize = 32;
+    let Some(mut kv) = kv else { return "nothing".to_owned() };
+    let length = kv.value.len();
+    kv.value.truncate(VALUE_BYTES);
+    format!("{kv:?} (a value of {length} bytes)")
 }

@@ -1,23 +1,25 @@
 //! Watchers of all keys. They check what they get, and add it to the event log.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use etcd_proto::etcdserverpb as pb;
-use futures_util::stream::{self, StreamExt as _};
+use futures_util::future::{self, Either};
+use futures_util::stream::{self, Stream, StreamExt as _};
 use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
-use tokio::time::{sleep, timeout};
 
 use super::event_log::FIRST_REVISION;
 use super::history::{History, SharedHistory};
+use super::pace::Pace;
 use super::proxy::Proxy;
 use super::violation::{Property, Violation};
 
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 /// That of kube-apiserver, so that members also push progress.
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a watcher with several members stays with one.
 const STAY: Duration = Duration::from_millis(700);
 
@@ -38,13 +40,37 @@ pub(super) async fn run(members: Vec<Proxy>, progress: Progress, history: Shared
         watchers.push(FIRST_REVISION);
         watchers.len() - 1
     });
-    let stay = if members.len() == 1 { Duration::MAX } else { STAY };
     for proxy in members.iter().cycle() {
-        if let Ok(checked) = timeout(stay, watch(proxy, watcher, progress, &history)).await {
-            history.report(checked);
+        let stay = async {
+            match members.len() {
+                1 => future::pending().await,
+                _ => history.pace.pause(STAY).await,
+            }
+        };
+        if let Either::Left((checked, _)) =
+            future::select(pin!(watch(proxy, watcher, progress, &history)), pin!(stay)).await
+        {
+            history.report(proxy.blame(checked));
         }
-        sleep(RECONNECT_PAUSE).await;
+        history.pace.pause(RECONNECT_PAUSE).await;
     }
+}
+
+/// The requests of a stream with one watcher. With an interval, they go on to ask for progress.
+pub(super) fn requests(
+    create: pb::WatchCreateRequest,
+    progress_interval: Option<Duration>,
+    pace: Pace,
+) -> impl Stream<Item = pb::WatchRequest> + Send + 'static {
+    let later = stream::unfold(pace, move |pace| async move {
+        match progress_interval {
+            Some(interval) => pace.pause(interval).await,
+            None => future::pending().await,
+        }
+        Some((RequestUnion::ProgressRequest(pb::WatchProgressRequest {}), pace))
+    });
+    let requests = stream::iter([RequestUnion::CreateRequest(create)]).chain(later);
+    requests.map(|request| pb::WatchRequest { request_union: Some(request) })
 }
 
 /// `watcher` is its number in the history, if it must get every revision.
@@ -54,26 +80,22 @@ async fn watch(
     progress: Progress,
     history: &SharedHistory,
 ) -> Result<(), Violation> {
-    let create = RequestUnion::CreateRequest(pb::WatchCreateRequest {
+    let create = pb::WatchCreateRequest {
         key: "\0".into(),
         range_end: "\0".into(),
         start_revision: watcher.map_or(0, |watcher| history.lock().watchers[watcher]),
         filters: Vec::from_iter(watcher.is_none().then_some(FilterType::Noput.into())),
         progress_notify: progress != Progress::NotRequested,
         ..Default::default()
-    });
-    let later = stream::repeat(progress).then(|progress| async move {
-        match progress {
-            Progress::Requested | Progress::RequestedWithoutPuts => sleep(PROGRESS_INTERVAL).await,
-            Progress::NotRequested => std::future::pending().await,
-        }
-        RequestUnion::ProgressRequest(pb::WatchProgressRequest {})
-    });
+    };
+    let interval = (progress != Progress::NotRequested).then_some(PROGRESS_INTERVAL);
     let unanswered = Arc::new(AtomicUsize::new(0));
     let asked = Arc::clone(&unanswered);
-    let later = later.inspect(move |_| _ = asked.fetch_add(1, Ordering::Relaxed));
-    let requests = stream::iter([create]).chain(later);
-    let requests = requests.map(|request| pb::WatchRequest { request_union: Some(request) });
+    let requests = requests(create, interval, history.pace.clone()).inspect(move |request| {
+        if matches!(request.request_union, Some(RequestUnion::ProgressRequest(_))) {
+            asked.fetch_add(1, Ordering::Relaxed);
+        }
+    });
     let Ok(mut responses) = proxy.watch(requests).await else { return Ok(()) };
     let mut reached = 0;
     while let Some(response) = responses.next().await {
@@ -127,7 +149,7 @@ fn record(
     if response.compact_revision > 0 {
         let is_compacted = (*next + 1..=history.compacted).contains(&response.compact_revision);
         Property::WatchOrder.require(is_compacted, || evidence(*next))?;
-        *next = response.compact_revision;
+        *next = history.events.first_event_from(response.compact_revision);
     } else if response.events.is_empty() && !response.created && !response.canceled {
         let revision = response.header.unwrap_or_default().revision;
         Property::WatchProgress.require(revision < *next, || evidence(*next))?;

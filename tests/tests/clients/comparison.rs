@@ -119,7 +119,7 @@ impl Side {
         keyspaces::host_blocking(&url, &TENANTS);
         let user = keyspaces::client(&url, USER);
         for member in &mut cluster.members {
-            member.token = Some(user.token().to_owned());
+            member.login = etcd_tests::Login::with_token(user.token().to_owned());
         }
         if self.case.hosting == Hosting::BesideNeighbour {
             self.neighbour
