@@ -156,6 +156,7 @@ void tick(void) {
 }
 
 void step(void) {
+    arm_stalls();
     if (draw(DRAW_SCHEDULE, scheduler->steps_per_switch) != 0) {
         tick();
         return;
