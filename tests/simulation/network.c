@@ -85,11 +85,6 @@ static size_t room_of(const Socket *socket) {
     return network->window_bytes - socket->arrived_bytes - socket->flying_bytes;
 }
 
-/// As in Linux, a writer goes on only once a third of the window is free.
-static bool is_writable(const Socket *socket) {
-    return !socket->peer || room_of(socket->peer) >= network->window_bytes / 3;
-}
-
 Socket *add_socket(int host) {
     if (network->window_bytes == 0) {
         network->window_bytes = MIN_WINDOW_BYTES << draw_setting("window", WINDOW_DOUBLINGS);
@@ -249,7 +244,8 @@ void consume_bytes(Socket *socket, size_t length) {
     Socket *sender = socket->peer;
     if (!sender || !sender->awaits_window) return;
     sender->last_progress = now();
-    if (!is_writable(sender)) return;
+    // As in Linux, a writer goes on only once a third of the window is free.
+    if (room_of(socket) < network->window_bytes / 3) return;
     sender->awaits_window = false;
     announce(sender, EPOLLOUT);
 }

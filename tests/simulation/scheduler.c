@@ -150,19 +150,11 @@ static void count_step(void) {
     advance_to(now() + MICROSECOND);
 }
 
-void tick(void) {
-    count_step();
-    if (now() - scheduler->running_since > TIME_SLICE) switch_threads();
-}
-
 void step(void) {
     arm_stalls();
-    if (draw(DRAW_SCHEDULE, scheduler->steps_per_switch) != 0) {
-        tick();
-        return;
-    }
     count_step();
-    switch_threads();
+    bool has_run_long = now() - scheduler->running_since > TIME_SLICE;
+    if (has_run_long || draw(DRAW_SCHEDULE, scheduler->steps_per_switch) == 0) switch_threads();
 }
 
 bool block(WaitKind kind, uint64_t key, Nanos until) {

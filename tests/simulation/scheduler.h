@@ -111,8 +111,6 @@ void become(Thread *thread);
 /// Lets the seed choose a thread, and does not wait for another turn.
 void pass_baton(void);
 void remove_thread(Thread *thread);
-/// Takes a microsecond, and lets other threads run only if this one has run for long.
-void tick(void);
 /// The key with which threads wait for an address of this process.
 uint64_t key_of(const void *address);
 

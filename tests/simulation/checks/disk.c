@@ -14,11 +14,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "check.h"
+
 #define ROOT "/dev/shm/disk"
 #define FILE_PATH ROOT "/file"
 #define OTHER_PATH ROOT "/other"
-
-#define REQUIRE(condition) require(condition, #condition, __LINE__)
 
 constexpr int ROUNDS = 40;
 constexpr ssize_t SECTOR_BYTES = 512;
@@ -37,18 +37,6 @@ typedef enum : unsigned {
     LONGER = 1U << 3U,
     MISSING = 1U << 4U,
 } Outcome;
-
-static void require(bool holds, const char *condition, int line) {
-    if (holds) return;
-    dprintf(STDERR_FILENO, "line %d: %s is false; errno %d\n", line, condition, errno);
-    exit(EXIT_FAILURE);
-}
-
-static void control(const char *command) {
-    int file = open("/simulation/control", O_WRONLY);
-    REQUIRE(write(file, command, strlen(command)) > 0);
-    close(file);
-}
 
 /// Returns the open file, without a sync.
 static int fill(const char *path, int flags, char letter) {
