@@ -57,6 +57,7 @@ mod restarts;
 mod restore;
 mod reverse_proxies;
 mod routines;
+mod simulation;
 mod slowness;
 mod snapshot;
 mod spans;
