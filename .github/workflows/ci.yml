@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # Each night runs the full tier, and beside it one turn of the longer checks.
+        # Each night runs the full tier, and beside it an hour of the simulation and one turn of the longer checks.
         command: ${{ fromJSON(github.event_name == 'schedule' && '[".ci/run --full", "cargo xtask nightly"]' || '[".ci/run"]') }}
     container:
       # The tests mount file systems and make namespaces.
@@ -55,5 +55,8 @@ jobs:
         uses: actions/upload-artifact@v4
         with:
           name: logs-${{ strategy.job-index }}
-          path: target/nightly/*.log
+          path: |
+            target/nightly/*.log
+            target/simulation/*/output
+            target/simulation/*/cluster/*.log
           if-no-files-found: ignore
