@@ -41,7 +41,7 @@ struct Snapshot {
     revision: i64,
 }
 
-/// A stopped member that still has its data.
+/// A member that keeps its data.
 struct Survivor {
     member: usize,
     /// What it had applied before it stopped.
@@ -49,6 +49,7 @@ struct Survivor {
 }
 
 /// The copy from which the operator recovers.
+#[derive(Debug)]
 struct Choice {
     host: usize,
     remedy: Remedy,
@@ -95,17 +96,20 @@ impl Recovery<'_> {
         let late = early.split_off(self.random.random_range(0..=count));
         let signal = if self.random.random() { Signal::TERM } else { Signal::KILL };
 
-        let mut survivors = self.stop_survivors(&early, signal)?;
-        self.nemesis.hold(self.duration);
+        let mut survivors = self.survivors(&early)?;
+        self.nemesis.stop(&early, signal, self.duration);
+        // A login needs the quorum.
+        survivors.extend(self.survivors(&late)?);
         self.lose(&lost);
         self.nemesis.hold(self.duration.mul_f64(self.random.random()));
-        survivors.extend(self.stop_survivors(&late, signal)?);
+        self.nemesis.stop(&late, signal, Duration::ZERO);
 
         let choice = self.compare(&survivors, snapshot.as_ref())?;
-        // A member may apply an entry that the others have committed before its own log has it.
-        let promised = survivors.iter().filter(|_| signal == Signal::TERM);
-        let revision = promised.map(|it| it.revision).fold(choice.revision, i64::max);
-        Ok(Choice { revision, ..choice })
+        // A member that is killed may have applied an entry before its own log had it.
+        if signal == Signal::TERM {
+            survivors.iter().try_for_each(|survivor| choice.require(survivor.revision))?;
+        }
+        Ok(choice)
     }
 
     fn lose_disks(&mut self) -> Result<Choice, Violation> {
@@ -143,17 +147,9 @@ impl Recovery<'_> {
         Ok(Snapshot { path: file.display().to_string(), revision })
     }
 
-    fn stop_survivors(
-        &mut self,
-        members: &[usize],
-        signal: Signal,
-    ) -> Result<Vec<Survivor>, Violation> {
-        let mut survivors = Vec::new();
-        for &member in members {
-            survivors.push(Survivor { member, revision: self.revision_of(member)? });
-        }
-        self.nemesis.stop(members, signal, Duration::ZERO);
-        Ok(survivors)
+    fn survivors(&self, members: &[usize]) -> Result<Vec<Survivor>, Violation> {
+        let survivor = |&member| Ok(Survivor { member, revision: self.revision_of(member)? });
+        members.iter().map(survivor).collect()
     }
 
     fn revision_of(&self, member: usize) -> Result<i64, Violation> {
@@ -193,7 +189,8 @@ impl Recovery<'_> {
                 Choice { host: self.target, remedy, revision, committed: i64::MAX }
             }
         };
-        Ok(Choice { revision: best.revision.max(snapshot.map_or(0, |it| it.revision)), ..best })
+        snapshot.map_or(Ok(()), |snapshot| best.require(snapshot.revision))?;
+        Ok(best)
     }
 
     fn force(&mut self, choice: &Choice) -> Result<Recovered, Violation> {
@@ -288,6 +285,14 @@ impl Recovery<'_> {
 
     fn etcdutl(&self, host: usize) -> Etcdutl<'_> {
         Etcdutl { cluster: &self.nemesis.cluster, host }
+    }
+}
+
+impl Choice {
+    /// Checks that the copy is no worse than one which had this revision.
+    fn require(&self, revision: i64) -> Result<(), Violation> {
+        let evidence = || format!("{self:?} is advised, and another copy had revision {revision}");
+        Property::Restorable.require(self.revision >= revision, evidence)
     }
 }
 
