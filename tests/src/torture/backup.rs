@@ -238,6 +238,7 @@ impl BackupCheck {
     ) -> Result<(), Violation> {
         let home = tempfile::tempdir_in(nemesis.cluster.home.path()).expect("a writable directory");
         let mut member = Member::standalone(home.path());
+        member.login = nemesis.cluster.members[0].login.separate();
         let target = format!("--to-revision={revision}");
         let arguments = ["--timeline", timeline, &target, "--bump-revision=0", "--old-users"];
         let failed = |output| Property::Restorable.violated(format!("{arguments:?}: {output}"));

@@ -267,10 +267,10 @@ impl Recovery<'_> {
         let client = backup::client(&members[via]);
         let listed =
             || client.members().ok()?.members.into_iter().find(|it| it.peer_urls == [&*url]);
-        let etcdctl =
-            Etcdctl::ours().with_default_timeouts().with_endpoints(&[&members[via].client_url]);
-        let add = ["member", "add", &members[new].name, "--learner", "--auto-promote"];
-        let arguments = [&add[..], &["--peer-urls", &url]].concat();
+        let etcdctl = Etcdctl::ours().with_default_timeouts().with_login(&members[via].login);
+        let etcdctl = etcdctl.with_endpoints(&[&members[via].client_url]);
+        let name = &members[new].name;
+        let arguments = ["member", "add", name, "--learner", "--auto-promote", "--peer-urls", &url];
         self.nemesis.wait(Property::Recovery, "the addition of a learner", || {
             if !etcdctl.run(&arguments, "").status.success() {
                 sleep(ADDITION_PAUSE);
