@@ -27,7 +27,9 @@ static Clock *clocks;
 
 static Nanos elapsed_on(const Clock *clock) {
     int64_t since = (int64_t)(now() - clock->set_at);
-    int64_t drift = since / MILLION * clock->drift_ppm + since % MILLION * clock->drift_ppm / MILLION;
+    // In two parts, since the whole product could overflow.
+    int64_t drift = since / MILLION * clock->drift_ppm;
+    drift += since % MILLION * clock->drift_ppm / MILLION;
     return clock->elapsed_before + since + drift;
 }
 
@@ -114,7 +116,8 @@ time_t time(time_t *seconds) {
     return exact.tv_sec;
 }
 
-int clock_nanosleep(clockid_t clock, int flags, const struct timespec *time, struct timespec *rest) {
+int clock_nanosleep(clockid_t clock, int flags, const struct timespec *time,
+                    struct timespec *rest) {
     if (!is_simulated()) return REAL(clock_nanosleep)(clock, flags, time, rest);
     sleep_until(flags & TIMER_ABSTIME ? deadline_at(clock, time) : deadline_after(time));
     return 0;

@@ -89,7 +89,7 @@ static void set_limit(int resource, rlim_t limit) {
     if (getenv("SIMULATION_TRACE")) write_file(RUN_DIRECTORY "/trace", "");
     keep_to_one_processor();
 
-    // Addresses seed some hash maps. They depend on the stack's limit, and on the environment's size.
+    // Addresses seed some hash maps. They depend on the stack's limit and the environment's size.
     check(personality(ADDR_NO_RANDOMIZE), "turn off the randomization of addresses");
     set_limit(RLIMIT_STACK, STACK_BYTES);
     unsetenv("SIMULATION_DIRECTORY");

@@ -129,10 +129,10 @@ void close_socket(Socket *socket) {
         pending->state = SOCKET_FREE;
     }
     if (socket->peer) {
-        if (socket->arrived_bytes == 0 && !socket->options.resets_on_close) send_fin(socket);
+        bool is_abrupt = socket->arrived_bytes > 0 || socket->options.resets_on_close;
+        if (!is_abrupt) send_fin(socket);
         // Bytes that reach a closed socket are answered with a reset.
-        bool is_unread = socket->arrived_bytes + socket->flying_bytes > 0;
-        if (is_unread || socket->options.resets_on_close) add_segment(socket->peer, SEGMENT_RESET, 0);
+        if (is_abrupt || socket->flying_bytes > 0) add_segment(socket->peer, SEGMENT_RESET, 0);
     }
     disconnect(socket);
     socket->state = SOCKET_FREE;

@@ -100,7 +100,7 @@ void close_socket(Socket *socket);
 Socket *find_listener(int host, uint16_t port);
 /// Begins the handshake with `peer_host` and `peer_address`.
 void start_connection(Socket *socket);
-/// Sends as many of the bytes after the first `skipped` as the peer's window takes, and returns their number.
+/// Sends what the peer's window takes of the bytes after `skipped`, and returns their number.
 size_t send_bytes(Socket *socket, const struct iovec *parts, int count, size_t skipped);
 void send_fin(Socket *socket);
 /// Copies bytes that have arrived, and returns their number.

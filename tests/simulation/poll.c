@@ -1,4 +1,4 @@
-// epoll, eventfd and `poll`, without a call of the kernel. epoll is edge-triggered, as tokio uses it.
+// epoll, eventfd and `poll`, without the kernel. epoll is edge-triggered, as tokio uses it.
 
 #include "network.h"
 #include "resources.h"

@@ -87,6 +87,7 @@ static void reap(Process *process, int status) {
 }
 
 static void start_run(void) {
+    start_scheduler();
     own_process = add_process(0);
     own_process->real_id = REAL(getpid)();
     start_trace();

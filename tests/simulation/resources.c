@@ -67,7 +67,7 @@ int await_resource(Resource *resource, Nanos until) {
     if (resource->is_nonblocking) return EAGAIN;
     resource->is_awaited = true;
     bool is_woken = block(WAIT_RESOURCE, (uintptr_t)resource, until);
-    if (resource->kind == RESOURCE_FREE) fail("a descriptor was closed while a thread waited for it");
+    if (resource->kind == RESOURCE_FREE) fail("a thread waits for a closed descriptor");
     return is_woken ? 0 : EAGAIN;
 }
 

@@ -38,18 +38,19 @@ uint64_t key_of(const void *address) {
     return (uintptr_t)address * MAX_PROCESSES + (own_process - scheduler->processes);
 }
 
+void start_scheduler(void) {
+    scheduler->last_id = MAX_REAL_ID;
+    uint64_t choice = draw_setting("switches", countof(STEPS_PER_SWITCH));
+    scheduler->steps_per_switch = STEPS_PER_SWITCH[choice];
+}
+
 Thread *add_thread(Process *process) {
-    if (scheduler->ids == 0) {
-        scheduler->ids = MAX_REAL_ID;
-        uint64_t choice = draw_setting("switches", countof(STEPS_PER_SWITCH));
-        scheduler->steps_per_switch = STEPS_PER_SWITCH[choice];
-    }
     int index = 0;
     while (index < MAX_THREADS && scheduler->threads[index].state != THREAD_FREE) index++;
     if (index == MAX_THREADS) fail("there are more than %d threads", MAX_THREADS);
     if (index == scheduler->thread_limit) scheduler->thread_limit++;
     Thread *thread = &scheduler->threads[index];
-    *thread = (Thread){.state = THREAD_RUNNABLE, .process = process, .id = ++scheduler->ids};
+    *thread = (Thread){.state = THREAD_RUNNABLE, .process = process, .id = ++scheduler->last_id};
     return thread;
 }
 

@@ -61,7 +61,7 @@ typedef struct {
     Thread threads[MAX_THREADS];
     /// All threads from this index on are free.
     int thread_limit;
-    pid_t ids;
+    pid_t last_id;
     Thread *running;
     Nanos running_since;
     /// A thread that has passed on the baton for good, and may not have left the kernel yet.
@@ -104,6 +104,7 @@ void start_watchdog(void);
 
 // scheduler.c
 
+void start_scheduler(void);
 /// Adds a runnable thread, which has yet to call `become`.
 Thread *add_thread(Process *process);
 /// Makes the caller this thread, and waits for its first turn.

@@ -79,6 +79,13 @@ int sched_yield(void) {
     return 0;
 }
 
+/// Rust parks a thread here if another one is already exiting.
+int pause(void) {
+    if (!is_simulated()) return REAL(pause)();
+    block(WAIT_SLEEP, 0, NEVER);
+    return failure(EINTR);
+}
+
 pid_t gettid(void) {
     return is_simulated() ? own_thread->id : REAL(gettid)();
 }

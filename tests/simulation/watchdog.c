@@ -76,7 +76,7 @@ void fail(const char *format, ...) {
     memcpy(failed->reason, reason, sizeof reason);
     failed->has_failed = true;
     real_wake(&failed->has_failed);
-    for (;;) pause();
+    for (;;) REAL(pause)();
 }
 
 /// Reads the first line of a thread's file in `/proc`.

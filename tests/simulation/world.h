@@ -29,8 +29,8 @@ constexpr int MAX_DESCRIPTORS = 4096;
 /// The run's directory has this path in every run, so that no path in a log or a file differs.
 #define RUN_DIRECTORY "/dev/shm"
 
-/// The priority of a constructor that calls `share` or `add_command`. It runs in each process, before
-/// the process is simulated and while another one runs, so it must not read or write shared memory.
+/// The priority of a constructor that calls `share` or `add_command`. It runs in each process
+/// before that is simulated, so it must not read or write shared memory.
 #define PREPARATION 200
 
 /// The function of libc that this library hides.

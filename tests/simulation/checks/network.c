@@ -1,6 +1,6 @@
 // Checks the simulated network and clocks. It runs under the library, as the driver of a run.
 //
-// A child on host 1 sends back what it receives. A fault that had no effect would let every seed pass.
+// A child on host 1 sends back what it receives. A fault without effect would let all seeds pass.
 
 #include <arpa/inet.h>
 #include <netinet/tcp.h>
@@ -21,7 +21,8 @@ constexpr ssize_t MAX_WINDOW_BYTES = 256 << 10;
 static pid_t echoer;
 
 static struct sockaddr_in address_of(uint32_t ip, uint16_t port) {
-    return (struct sockaddr_in){.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {htonl(ip)}};
+    return (struct sockaddr_in){
+        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {htonl(ip)}};
 }
 
 [[noreturn]] static void echo(void) {
