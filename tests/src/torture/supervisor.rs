@@ -64,7 +64,7 @@ impl<'n> Supervisor<'n> {
     /// Keeps the member running for `duration`.
     pub(super) fn keep_running_for(&mut self, duration: Duration) -> Result<(), Violation> {
         let start = Instant::now();
-        self.nemesis.history.burst(start..start + duration.min(LONGEST_BURST));
+        self.nemesis.history.pace.burst(start..start + duration.min(LONGEST_BURST));
         loop {
             self.restart_if_due();
             sleep(POLL_INTERVAL.min(duration.saturating_sub(start.elapsed())));
